@@ -5,9 +5,9 @@
  * needs to reach a disk, and it must be stopped by whoever started it.
  */
 import { chmod, mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePorts } from './free-ports.ts'
 
 // The package ends the process with code 0 once the loop is empty, also where a test failed. Its
 // listeners are taken off again; whoever starts a server stops it.
@@ -31,7 +31,7 @@ export interface PostgresServer {
 export async function startPostgres(settings: readonly string[] = []): Promise<PostgresServer> {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   await chmod(directory, 0o755)
-  const port = await freePort()
+  const port = await freePorts(1)
   const embedded = new EmbeddedPostgres({
     databaseDir: join(directory, 'data'),
     port,
@@ -62,12 +62,3 @@ const SETTINGS = [
   // The stress run asks the server itself who committed first.
   'track_commit_timestamp=on',
 ]
-
-async function freePort(): Promise<number> {
-  const probe = createServer()
-  await new Promise<void>((resolve) => probe.listen(0, '127.0.0.1', resolve))
-  const address = probe.address()
-  await new Promise((resolve) => probe.close(resolve))
-  if (address === null || typeof address === 'string') throw new Error('no free port was found')
-  return address.port
-}
