@@ -337,13 +337,13 @@ function stateOf({ atLeast = -Infinity, atMost = Infinity }: Goal, found: Estima
   return found.high < atLeast || found.low > atMost ? 'missed' : 'open'
 }
 
-/** The name of the floor, where the goal is to be ahead of somebody else; of its own ratios it has none. */
+/** The name of the floor, where the goal is a figure or to be ahead of somebody else; of its own ratios it has none. */
 function floorOf({ bench, measure, of }: Goal, reports: readonly Report[]): string {
-  const isBesideOther = typeof of === 'object'
+  const hasFloor = typeof of === 'object' || of === 'value'
   const table = reports
     .find((report) => report.bench === bench)
     ?.tables.find(({ name }) => name === measure)
-  return (isBesideOther && table?.rows.find(({ role }) => role === 'floor')?.name) || ''
+  return (hasFloor && table?.rows.find(({ role }) => role === 'floor')?.name) || ''
 }
 
 function numberOf(

@@ -10,7 +10,8 @@ import type { Network, WireResponse, World } from '#world'
 import { EventLoop, type Pauses, VirtualTime } from '../test/support/event-loop.ts'
 import { seeded } from '../test/support/queueing.ts'
 import { slowCall, slowService } from './overload/holdfast.ts'
-import { DEADLINE_MS, WORK_MS } from './overload/load.ts'
+import { DEADLINE_MS } from './overload/goodput.ts'
+import { WORK_MS } from './overload/load.ts'
 
 /** What a call takes of its caller, an answer of it, and a request of the callee; and the way between them. */
 const CALL_MS = 0.04

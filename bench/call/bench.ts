@@ -5,10 +5,8 @@
  * The processor's time of both processes is the headline: it does not move with what else the machine
  * does, and it is what a fleet is paid for.
  */
-import { afresh } from '../method/afresh.ts'
 import type { Bench, Measure, Opened, Role, Sample, Subject } from '../method/bench.ts'
 import { type Child, startChild } from '../method/child.ts'
-import { least, WINDOW_MS } from '../method/least.ts'
 import { type PostgresServer, startPostgres } from '../method/postgres.ts'
 
 const SERVER = new URL('./server.ts', import.meta.url)
@@ -16,10 +14,14 @@ const CLIENT = new URL('./client.ts', import.meta.url)
 
 /** How many callers at once; the first is the headline. */
 const CALLERS = [32, 1, 256] as const
-/** So long 32 callers ask before anything counts, in ms: after one second code still becomes twice as fast. */
-const WARM_MS = 2_000
-/** What it costs to ask for a window must not be seen in its calls. */
-const CALLS_MIN = 100
+/** So long and so often 32 callers ask before anything counts: V8 optimizes by calls, however slow they are. */
+const WARM = [2_000, 10_000] as const
+/** The same of a window. What it costs to ask for one must not be seen in its calls. */
+const WINDOW = [25, 20] as const
+/** The same of what goes before each window: connections that were idle are open again, and caches are filled. */
+const RUN_UP = [5, 1] as const
+/** Windows of each load in a round. */
+const TURNS = 5
 
 const subjects: readonly (readonly [string, Role])[] = [
   ['framed socket, by hand', 'floor'],
@@ -64,7 +66,8 @@ export function call(loads: readonly [number, ...number[]] = CALLERS): Bench {
   return {
     name: 'call',
     isWarm: true,
-    msMax: 1_200_000,
+    turns: TURNS * loads.length,
+    msMax: 300_000,
     question: 'one small JSON call between two processes over loopback',
     measures: [
       inColumn(cpu(first)),
@@ -74,9 +77,7 @@ export function call(loads: readonly [number, ...number[]] = CALLERS): Bench {
     subjects: subjects.map(([name, role], index): Subject => ({
       name,
       role,
-      open: afresh(async () =>
-        open(loads, name, KEYED.has(name) ? await fresh(`keyed_${index}`) : ''),
-      ),
+      open: async () => open(loads, name, KEYED.has(name) ? await fresh(`keyed_${index}`) : ''),
     })),
     close: async () => (await database)?.stop(),
   }
@@ -122,8 +123,9 @@ async function open(loads: readonly number[], name: string, url: string): Promis
   try {
     const { port = 0 } = await server.ask('port')
     const client = await startChild(CLIENT, [name, String(port)])
+    await client.ask('run', CALLERS[0], ...WARM)
     return {
-      sample: () => sample(server, client, loads),
+      sample: (turn) => underLoad(server, client, loads[Math.floor(turn / TURNS)] ?? 0),
       async close() {
         await Promise.all([server.end(), client.end()])
       },
@@ -134,26 +136,10 @@ async function open(loads: readonly number[], name: string, url: string): Promis
   }
 }
 
-/** Who asks alone waits, so that his best window is the quickest and not the cheapest. */
-async function sample(server: Child, client: Child, loads: readonly number[]): Promise<Sample> {
-  const parts: Sample[] = []
-  await client.ask('run', CALLERS[0], WARM_MS, CALLS_MIN)
-  for (const callers of loads) {
-    const window = async (): Promise<Sample> => underLoad(server, client, callers)
-    // oxlint-disable-next-line no-await-in-loop -- one load at a time.
-    parts.push(await least(`${callers === 1 ? 'p50' : 'cpu'}${callers}`, window, 'warm'))
-  }
-  return Object.assign({}, ...parts)
-}
-
 async function underLoad(server: Child, client: Child, callers: number): Promise<Sample> {
+  await client.ask('run', callers, ...RUN_UP)
   const before = await server.ask('cpu')
-  const {
-    done = 0,
-    failed = 0,
-    us = 0,
-    ...took
-  } = await client.ask('run', callers, WINDOW_MS, CALLS_MIN)
+  const { done = 0, failed = 0, us = 0, ...took } = await client.ask('run', callers, ...WINDOW)
   const after = await server.ask('cpu')
   const calleeUs = (after['us'] ?? 0) - (before['us'] ?? 0)
   return {

@@ -3,6 +3,7 @@
  * the URL of a database.
  */
 import { serve } from '../method/child.ts'
+import { cpuUs } from '../method/cpu.ts'
 import { peerNamed } from '../method/peer.ts'
 import { freePort } from '../method/port.ts'
 import { held } from './held.ts'
@@ -12,10 +13,7 @@ const port = await served()
 
 serve({
   port: async () => ({ port }),
-  async cpu() {
-    const { user, system } = process.cpuUsage()
-    return { us: user + system }
-  },
+  cpu: async () => ({ us: cpuUs() }),
   held: async () => held(),
 })
 

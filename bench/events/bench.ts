@@ -1,24 +1,25 @@
 /**
  * `events`: an order and its event in one transaction, its effect once in the database of another
  * service, on a real PostgreSQL that keeps what it acknowledged.
+ *
+ * Peers poll while others are measured, so they stand still between their windows. Who stands still may do so within
+ * a transaction, so each subject has a server of its own.
  */
-import { afresh } from '../method/afresh.ts'
-import type { Bench, Measure, Opened, Role, Sample, Subject } from '../method/bench.ts'
+import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
 import { type Child, startChild } from '../method/child.ts'
-import { type PostgresServer, startPostgres } from '../method/postgres.ts'
+import { startPostgres } from '../method/postgres.ts'
+import { SENDERS } from './pipe.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
-const EVENTS = 1_000
+const EVENTS = 250
+/** Bursts in a round; one more turn is for the latency. */
+const BURSTS = 4
 
 /** At half of what the subject has just done in a burst. */
 const CALM_MS = 1_000
 
-/**
- * So many events come in bursts, or as many as there are in so many ms, and the burst that cost least counts
- * (`../method/least.ts`): a service runs for days, and its code is still being compiled after some thousands.
- */
-const BURSTS_MAX = 20
-const BURSTS_MS_MAX = 6_000
+/** A service runs for days, and its code is still being compiled after some thousand events. */
+const WARM = { events: 15_000, msMax: 15_000 }
 
 const subjects: readonly (readonly [string, Role])[] = [
   ['hand-written', 'floor'],
@@ -32,12 +33,12 @@ const subjects: readonly (readonly [string, Role])[] = [
 ]
 
 /** The bench of the event edge. */
-export async function events(): Promise<Bench> {
-  const server = await startPostgres()
+export function events(): Bench {
   return {
     name: 'events',
     isWarm: true,
-    msMax: 600_000,
+    turns: BURSTS + 1,
+    msMax: 240_000,
     question: `${EVENTS} orders by 16 senders, each with an event, until the last effect is committed`,
     measures: [
       {
@@ -59,12 +60,11 @@ export async function events(): Promise<Bench> {
       latency('p50', 'median'),
       latency('p99', '99th percentile'),
     ],
-    subjects: subjects.map(([name, role], index): Subject => ({
+    subjects: subjects.map(([name, role]): Subject => ({
       name,
       role,
-      open: afresh(() => open(server, name, index)),
+      open: () => open(name, role),
     })),
-    close: () => server.stop(),
   }
 }
 
@@ -73,27 +73,38 @@ function latency(name: string, what: string): Measure {
   return { name, unit, better: 'less', isCompared: false, column: `${name} ms` }
 }
 
-async function open(server: PostgresServer, name: string, index: number): Promise<Opened> {
-  const source = await server.fresh(`source_${index}`)
-  const target = await server.fresh(`target_${index}`)
-  const child = await startChild(WORKER, [name, source, target])
+async function open(name: string, role: Role): Promise<Opened> {
+  await using opened = new AsyncDisposableStack()
+  const server = opened.adopt(await startPostgres(), (each) => each.stop())
+  const ends = [await server.fresh('source'), await server.fresh('target')]
+  const child = opened.adopt(await startChild(WORKER, [name, ...ends]), (each) => each.end())
+  const signal = (which: 'SIGSTOP' | 'SIGCONT'): void => {
+    if (role === 'peer') process.kill(child.pid, which)
+  }
+  await warmUp(child)
+  signal('SIGSTOP')
+  let rate = 0
+  const kept = opened.move()
   return {
-    async sample() {
-      const bursts = await warmed(child)
-      const [cheapest = {}] = bursts.toSorted((one, other) => (one['us'] ?? 0) - (other['us'] ?? 0))
-      const perSecond = (bursts.at(-1)?.['rate'] ?? 0) / 2
-      return { ...cheapest, ...(await child.ask('calm', perSecond, CALM_MS)) }
+    async sample(turn) {
+      signal('SIGCONT')
+      // Connections that were idle are open again.
+      await child.ask('burst', 2 * SENDERS)
+      const found = await (turn < BURSTS
+        ? child.ask('burst', EVENTS)
+        : child.ask('calm', rate / 2, CALM_MS))
+      signal('SIGSTOP')
+      rate = found['rate'] ?? rate
+      return found
     },
-    close: () => child.end(),
+    close: () => kept.disposeAsync(),
   }
 }
 
-async function warmed(child: Child): Promise<readonly Sample[]> {
-  const untilMs = performance.now() + BURSTS_MS_MAX
-  const bursts: Sample[] = []
-  do {
+async function warmUp(child: Child): Promise<void> {
+  const untilMs = performance.now() + WARM.msMax
+  for (let sent = 0; sent < WARM.events && performance.now() < untilMs; sent += EVENTS) {
     // oxlint-disable-next-line no-await-in-loop -- one burst after the other.
-    bursts.push(await child.ask('burst', EVENTS))
-  } while (bursts.length < BURSTS_MAX && performance.now() < untilMs)
-  return bursts
+    await child.ask('burst', EVENTS)
+  }
 }

@@ -31,16 +31,27 @@ test('A2: the row in which the runs differ most is named, with the ratio and by 
   assert.deepEqual(unsteady, ['hono, µs per call, to the floor: 25 %'])
 })
 
-test('A1: what is shown only may differ as it likes', () => {
-  const runs = [run([row('holdfast', 0.5, 1)], false), run([row('holdfast', 5, 9)], false)]
+test('A1: the headline counts though it is shown only, and nothing else that is', () => {
+  const runs = [run([row('holdfast', 0.5, 1)], false), run([row('holdfast', 1, 1)], false)]
 
-  const none = { known: 0, unknown: 0, worstShare: 0, worst: '', unsteady: [] }
-  assert.deepEqual(agreementOf(runs), { runs: 2, ...none })
+  const { ratios, worstShare } = agreementOf(
+    runs.map((each) => ({ ...each, tables: [...each.tables, ...each.tables] })),
+  )
+
+  assert.deepEqual([ratios, worstShare], [2, 1])
 })
 
-test('A3: a ratio that one run does not know is counted, and agrees with nothing', () => {
-  const open = { ...row('holdfast', 5, 3), within: { ratioToFloor: 0.2, ratioToBestPeer: 0.05 } }
-  const { known, unknown, worstShare } = agreementOf([run([row('holdfast', 0.5, 3)]), run([open])])
+test('A3: a ratio that one run does not know well disagrees all the same', () => {
+  const open = { ...row('holdfast', 1, 3), within: { ratioToFloor: 0.2, ratioToBestPeer: 0.05 } }
 
-  assert.deepEqual([known, unknown, worstShare], [1, 1, 0])
+  const { unsteady } = agreementOf([run([row('holdfast', 0.5, 3)]), run([open])])
+
+  assert.deepEqual(unsteady, ['holdfast, µs per call, to the floor: 100 %'])
+})
+
+test('who reaches nothing in each run agrees, and who does so in one does not', () => {
+  const [none, some] = [run([row('fastify', 0, null)]), run([row('fastify', 0.1, null)])]
+
+  assert.deepEqual(agreementOf([none, none]).unsteady, [])
+  assert.equal(agreementOf([none, some]).unsteady.length, 1)
 })

@@ -1,8 +1,8 @@
 /**
  * The words of a benchmark: subjects that are measured, measures that are taken of each.
  *
- * Intuition: a subject is opened once, sampled in every round between its rivals, and closed. One
- * sample gives all measures at once, so that throughput and CPU tell of the same second.
+ * Intuition: a subject is opened once, works for a short window in every turn between its rivals, and is closed.
+ * One window gives several measures, so that throughput and CPU tell of the same moment.
  */
 
 /**
@@ -17,7 +17,8 @@ export type Sample = Readonly<Record<string, number>>
 
 /** A subject that is ready to be measured. */
 export interface Opened {
-  sample(): Promise<Sample>
+  /** One window. Turns count from 0 in each round, and a measure need not be taken in all of them. */
+  sample(turn: number): Promise<Sample>
   close(): Promise<void>
 }
 
@@ -38,7 +39,7 @@ export interface Measure {
   readonly unit: string
   readonly better: 'less' | 'more'
   /**
-   * Which round is the result: the middle one, or the best, where whatever disturbs can only make one worse.
+   * Which window stands for its round: the middle one, or the best, where whatever disturbs can only make one worse.
    * @defaultValue 'middle'
    */
   readonly counts?: 'middle' | 'best'
@@ -61,6 +62,8 @@ export interface Bench {
    * sample has processes of its own.
    */
   readonly isWarm?: boolean
+  /** How many windows of each subject a round has. @defaultValue 1 */
+  readonly turns?: number
   /** The least number of rounds. @defaultValue 6 */
   readonly rounds?: number
   /** No further round begins after so long, whatever is not known well enough by then. @defaultValue 120,000 */

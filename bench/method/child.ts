@@ -31,7 +31,8 @@ interface Reply {
   readonly error?: string
 }
 
-const START_MS_MAX = 60_000
+/** Some subjects warm up before they serve. */
+const START_MS_MAX = 120_000
 const PARSED = join(tmpdir(), 'holdfast-bench-parsed')
 
 /** Starts `module` with `args`; resolves when it serves. */

@@ -4,7 +4,7 @@ import { check, comparable, regressions } from './compare.ts'
 import type { Report, Row, Table } from './report.ts'
 
 function rowOf(name: string, role: Row['role'], ratioToFloor: number | null): Row {
-  const within = { value: 0.02 }
+  const within = { ratioToFloor: 0.02 }
   return { name, role, value: 100, spread: 0.01, ratioToFloor, ratioToBestPeer: null, within }
 }
 
@@ -66,7 +66,7 @@ test('what is shown only, or has nobody beside it, is never a regression', () =>
 
 test('G5: a fall that is no larger than what the figure may be off is none, and it is said how many are known', () => {
   const vague = (toFloor: number): Report =>
-    reportOf([floor, ...peers, { ...ours(toFloor), within: { value: 0.3 } }])
+    reportOf([floor, ...peers, { ...ours(toFloor), within: { ratioToFloor: 0.3 } }])
 
   assert.deepEqual(regressions(before, [vague(0.5 / 1.3)]), [])
   assert.deepEqual(regressions(vague(0.5), [reportOf(beside(0.5 / 1.3))]), [])
@@ -81,7 +81,7 @@ test('G5: a fall that is no larger than what the figure may be off is none, and 
 })
 
 test('G5: two measurements tell what one alone cannot', () => {
-  const slower = reportOf([floor, ...peers, { ...ours(0.5 / 1.3), within: { value: 0.35 } }])
+  const slower = reportOf([floor, ...peers, { ...ours(0.5 / 1.3), within: { ratioToFloor: 0.35 } }])
 
   assert.deepEqual(regressions(before, [slower]), [])
   assert.equal(regressions(before, [slower, slower]).length, 1)

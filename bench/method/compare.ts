@@ -11,7 +11,7 @@
  *   G2. A row that has fallen by more than `SLOWER_MAX` is a regression, and no smaller fall is.
  *   G3. A table or row that is missing now is not silently fine: it is named.
  *   G4. What looks worse is measured again, and both measurements count: one bad minute is no regression.
- *   G5. A fall counts only beyond what the row's own figure may be off, then and now. Errors that know nothing of each
+ *   G5. A fall counts only beyond what the row's ratio to the floor may be off, then and now. Errors that know nothing of each
  *       other add up as the sides of a right angle do, and the mean of two measurements is off by less than each.
  */
 import { ratioKinds } from './known.ts'
@@ -77,7 +77,7 @@ function fallenBehind(name: string, before: Table, now: Table): readonly number[
 
 /** By what part of itself a fall may be off, from one measurement then to all of now together. */
 function offBy(before: Row, now: readonly Row[]): number {
-  const [was, ...is] = [before, ...now].map(({ within }) => within?.value ?? Infinity)
+  const [was, ...is] = [before, ...now].map(({ within }) => within?.ratioToFloor ?? Infinity)
   return Math.hypot(was ?? Infinity, Math.hypot(...is) / now.length)
 }
 

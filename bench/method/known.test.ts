@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seeded } from '../../test/support/queueing.ts'
 import type { Bench, Measure, Role, Subject } from './bench.ts'
-import { isKnown, unsettled } from './known.ts'
+import { isKnown, isSettled } from './known.ts'
 import { report, type Row, type Table } from './report.ts'
 import { inRounds } from './rounds.ts'
 
@@ -34,7 +34,7 @@ test('K1: of three runs that know a ratio, at most one in a hundred lies more th
   }
 })
 
-test('K1: neither do those of the best rounds, on a machine that is slow for minutes', async () => {
+test('K1: neither do those of the best windows, on a machine whose speed comes and goes', async () => {
   const found: number[] = []
   for (let seed = 1; seed <= RUNS; seed += 1) {
     const draw = seeded(seed)
@@ -87,6 +87,7 @@ function pair(cost: () => number, counts: Measure['counts'] = 'middle'): Bench {
     name: 'demo',
     question: '',
     isWarm: true,
+    turns: counts === 'best' ? 5 : 1,
     measures: [{ name: 'n', unit: '', better: 'less', counts, isCompared: true }],
     subjects: [subject('by hand', 'floor'), subject('holdfast', 'holdfast')],
   }
@@ -97,18 +98,15 @@ function row(name: string, role: Role, ratioToBestPeer: number, off: number): Ro
   return { name, role, value: 1, spread: 0, ...ratios, within: { ratioToBestPeer: off } }
 }
 
-test('K2: who is not known goes on with the floor and with every peer that may be the best', () => {
+test('K1: one ratio that is not known keeps a run going, unless it is shown only', () => {
   const rows = [
-    row('by hand', 'floor', 2, 0.01),
     row('best', 'peer', 1, 0),
-    row('second', 'peer', 0.96, 0.05),
     row('slow', 'peer', 0.5, 0.05),
-    row('careless', 'weaker', 1.5, 0.05),
     row('holdfast', 'holdfast', 1.1, 0.2),
   ]
   const table: Table = { name: 'n', unit: '', better: 'less', isCompared: true, rows }
 
-  assert.deepEqual([...unsettled([table])], ['holdfast', 'by hand', 'best', 'second'])
-  assert.deepEqual([...unsettled([{ ...table, isCompared: false }])], [])
-  assert.deepEqual([...unsettled([{ ...table, rows: rows.slice(0, -1) }])], [])
+  assert.equal(isSettled([table]), false)
+  assert.equal(isSettled([{ ...table, isCompared: false }]), true)
+  assert.equal(isSettled([{ ...table, rows: rows.slice(0, -1) }]), true)
 })

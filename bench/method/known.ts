@@ -1,12 +1,10 @@
 /**
- * Which ratios are known well enough to be compared, and who must be sampled on for the others.
+ * Which ratios are known well enough to be compared.
  *
  * Intuition: two runs that both lie within 7 % of the truth lie within 15 % of each other. So a run does not stop
  * after a number of rounds but when its ratios are known so well, and says of which they are not.
  *
- * Invariants:
- *   K1. What is not known is neither compared nor counted as agreeing, and no goal is reached by it.
- *   K2. Whoever is sampled on has those beside it whom its ratios are taken to.
+ * Invariant K1: what is not known is marked, and keeps the run going for as long as it may.
  */
 import type { Ratio, Row, Table } from './report.ts'
 
@@ -30,23 +28,10 @@ export function isKnown({ within }: Row, figure: Ratio | 'value'): boolean {
   return (within?.[figure] ?? Infinity) <= WITHIN_MAX
 }
 
-/** The names of those who must go on, so that every compared ratio becomes known. */
-export function unsettled(tables: readonly Table[]): ReadonlySet<string> {
-  return new Set(
-    tables
-      .filter(({ isCompared }) => isCompared)
-      .flatMap(({ rows }) => {
-        const open = rows.filter((row) =>
-          ratioKinds.some((kind) => row[kind] !== null && !isKnown(row, kind)),
-        )
-        const beside = open.length === 0 ? [] : rows.filter(isReference)
-        return [...open, ...beside].map(({ name }) => name)
-      }),
-  )
-}
-
-/** The floor, and each peer that may be the best one for all that is known. */
-function isReference({ role, ratioToBestPeer, within }: Row): boolean {
-  const off = within?.ratioToBestPeer ?? Infinity
-  return role === 'floor' || (role === 'peer' && (ratioToBestPeer ?? 0) * (1 + off) >= 1)
+/** Is every compared ratio known? */
+export function isSettled(tables: readonly Table[]): boolean {
+  return tables
+    .filter(({ isCompared }) => isCompared)
+    .flatMap(({ rows }) => rows)
+    .every((row) => ratioKinds.every((kind) => row[kind] === null || isKnown(row, kind)))
 }

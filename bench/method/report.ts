@@ -12,8 +12,6 @@ import type { NoiseReport } from './noise.ts'
 import type { Measured, Rounds } from './rounds.ts'
 import {
   ahead,
-  aheadAtBest,
-  best,
   type Estimate,
   exponent,
   located,
@@ -64,7 +62,7 @@ export interface Report {
   /** Where the bench was run several times. */
   readonly agreement?: Agreement
   /** Where it was measured, once it is kept. */
-  readonly at?: Origin
+  readonly at?: Origin & { readonly machine?: string }
 }
 
 /** The day and the commit. */
@@ -105,7 +103,7 @@ interface Series {
 function tableOf(measure: Measure, measured: readonly Measured[]): Table {
   const all = measured
     .map(({ subject: { name, role, size }, samples }): Series => {
-      return { name, role, size, values: samples.map((sample) => sample?.[measure.name]) }
+      return { name, role, size, values: samples.map((sample) => sample[measure.name]) }
     })
     .filter(({ values }) => values.some((value) => Number.isFinite(value)))
   const rows = all.map((series) => rowOf(measure, series, all))
@@ -125,18 +123,16 @@ function growthOf(all: readonly Series[]): Pick<Table, 'exponent' | 'exponentWit
   return { exponent: rounded(value), ...(off < Infinity ? { exponentWithin: rounded(off) } : {}) }
 }
 
-function rowOf({ better, counts }: Measure, series: Series, all: readonly Series[]): Row {
+function rowOf({ better }: Measure, series: Series, all: readonly Series[]): Row {
   const { name, role, size, values } = series
   const known = values.filter((value) => value !== undefined)
-  const isBest = counts === 'best'
-  const compare = isBest ? aheadAtBest : ahead
   const to = (wanted: Role): Estimate =>
     least(
       all
         .filter((other) => other.role === wanted)
-        .map((other) => compare(values, other.values, better)),
+        .map((other) => ahead(values, other.values, better)),
     )
-  const value = isBest ? best(known, better) : located(known)
+  const value = located(known)
   const found = { value, ratioToFloor: to('floor'), ratioToBestPeer: to('peer') }
   const off = Object.entries(found)
     .map(([figure, estimate]) => [figure, within(estimate)] as const)

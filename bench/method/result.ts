@@ -6,6 +6,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { cpus } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { isoMoment, nodeClock } from '#world'
 import { writePage } from './page.ts'
@@ -32,7 +33,7 @@ export function save(report: Report): readonly string[] {
     commit,
     isDirty: git('status', '--porcelain', 'src') !== '',
     node: process.versions.node,
-    reports: replaced(before, { ...report, at: { date, commit } }),
+    reports: replaced(before, { ...report, at: { date, commit, machine: machine() } }),
   }
   writeFileSync(file, `${JSON.stringify(result, null, 2)}\n`)
   const paths = [fileURLToPath(file), ...writePage(result)]
@@ -80,6 +81,11 @@ export function lastCommitted(): Result | undefined {
 export function readResult(file: string | URL): Result {
   // As above.
   return JSON.parse(readFileSync(file, 'utf8')) as Result
+}
+
+/** A goal in ns or in calls a second is reached on one processor and missed on another. */
+function machine(): string {
+  return cpus()[0]?.model.trim() ?? process.arch
 }
 
 function git(...args: readonly string[]): string {

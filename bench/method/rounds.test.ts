@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Bench, Subject } from './bench.ts'
+import type { Bench, Sample, Subject } from './bench.ts'
 import { inRounds, type Watching } from './rounds.ts'
 
 const quiet = {
@@ -51,12 +51,45 @@ test('R1: everybody is sampled once in each round, in an order that turns around
 
   assert.deepEqual(happened.slice(0, 8).join(''), 'baabbaab')
   assert.deepEqual(
-    measured.map(({ samples }) => samples.map((sample) => sample?.['n'])),
+    measured.map(({ samples }) => samples.map((sample) => sample['n'])),
     [
       [2, 3, 4],
       [2, 3, 4],
     ],
   )
+})
+
+test('R1: the windows of one round lie between those of the others', async () => {
+  const { bench, happened } = trial(['a', 'b'])
+
+  await inRounds({ ...bench, isWarm: true, turns: 3 }, times(1))
+
+  assert.equal(happened.slice(0, 6).join(''), 'abbaab')
+})
+
+test('R4: the middle window stands for its round, or the best, of those that took the measure', async () => {
+  const windows: readonly Sample[] = [
+    { tail: 5, cost: 5 },
+    { tail: 9, cost: 2, rate: 3 },
+    { tail: 1, cost: 7, rate: 8 },
+  ]
+  const opened = { sample: async (turn: number) => windows[turn] ?? {}, close: async () => {} }
+  const less = { unit: '', better: 'less', isCompared: true } as const
+  const bench: Bench = {
+    ...trial([]).bench,
+    turns: 4,
+    subjects: [{ name: 'a', role: 'peer', open: async () => opened }],
+    measures: [
+      { ...less, name: 'tail' },
+      { ...less, name: 'cost', counts: 'best' },
+      { ...less, name: 'rate', counts: 'best', better: 'more' },
+      { ...less, name: 'never' },
+    ],
+  }
+
+  const { measured } = await inRounds(bench, times(1))
+
+  assert.deepEqual(measured[0]?.samples, [{ tail: 5, cost: 2, rate: 8 }])
 })
 
 test('a subject that cannot be opened is named with the reason, and the others run', async () => {
@@ -86,7 +119,7 @@ test('where subjects are warm when they are opened, no round is thrown away', as
 
   assert.deepEqual(happened, ['a', 'a', 'a closed'])
   assert.deepEqual(
-    measured.map(({ samples }) => samples.map((sample) => sample?.['n'])),
+    measured.map(({ samples }) => samples.map((sample) => sample['n'])),
     [[1, 2]],
   )
 })
@@ -106,24 +139,24 @@ function costing(costs: Readonly<Record<string, readonly number[]>>): Bench {
   return { name: 'demo', question: '', measures, subjects, isWarm: true }
 }
 
-test('R4: after the least rounds only who is not known goes on, with the floor beside it', async () => {
+test('R5: while one ratio is not known everybody goes on, so that all figures tell of the same minutes', async () => {
   const bench = costing({ floor: [10], calm: [20], wild: [20, 30, 20, 30, 20, 30, 20] })
 
   const { measured, rounds } = await inRounds(bench, quiet)
 
-  const taken = measured.map(({ samples }) => samples.filter((each) => each !== undefined).length)
+  const taken = measured.map(({ samples }) => samples.length)
   assert.ok(rounds > 6 && rounds < 30, `${rounds}`)
-  assert.deepEqual(taken, [rounds, 6, rounds])
+  assert.deepEqual(taken, [rounds, rounds, rounds])
 })
 
-test('R4: what is known after the least rounds is not measured on', async () => {
+test('R5: what is known after the least rounds is not measured on', async () => {
   assert.equal((await inRounds(costing({ floor: [10], calm: [20] }), quiet)).rounds, 6)
 })
 
 test('R5: what never settles ends with the rounds, or with the time', async () => {
-  const wild = Array.from({ length: 60 }, (_, round) => 1 + (round % 7))
+  const wild = Array.from({ length: 200 }, (_, round) => 1 + (round % 7))
   const bench = costing({ floor: [10], wild })
 
-  assert.equal((await inRounds(bench, quiet)).rounds, 30)
+  assert.equal((await inRounds(bench, quiet)).rounds, 100)
   assert.equal((await inRounds({ ...bench, msMax: 0 }, quiet)).rounds, 6)
 })

@@ -19,7 +19,7 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const SLOWER_BY = 0.3
 const CALLERS = 32
 /** For each of the three to five measurements. */
-const MS_MAX = 150_000
+const MS_MAX = 60_000
 
 /** Enough to fall behind, and no more: they are measured three to five times. */
 const SUBJECTS: ReadonlySet<string> = new Set([

@@ -1,16 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  ahead,
-  aheadAtBest,
-  best,
-  exponent,
-  located,
-  median,
-  quantile,
-  spread,
-  within,
-} from './statistics.ts'
+import { ahead, exponent, located, median, quantile, spread, within } from './statistics.ts'
 
 test('the median is the middle value, or the mean of the two middle ones', () => {
   assert.equal(median([9, 1, 5]), 5)
@@ -88,17 +78,6 @@ test('S3: an interval leaves out what 95 of 100 medians would, and fewer than si
 test('S3: a program that runs in two ways is told by its interval, and one bad start is not', () => {
   assert.ok(within(located([10, 14, 10, 14, 10, 14, 14, 10, 14])) >= 0.28)
   assert.equal(within(located([10, 10, 10, 10, 10, 10, 10, 10, 90])), 0)
-})
-
-test('S3: the best may be off as far as it was reached four times', () => {
-  assert.deepEqual(best([9, 5, 7, 6, 8], 'less'), { value: 5, low: 5, high: 8 })
-  assert.deepEqual(best([9, 5, 7, 6, 8], 'more'), { value: 9, low: 6, high: 9 })
-  assert.equal(within(best([5, 5, 5], 'less')), Infinity)
-
-  const ours = [10, 11, 12, undefined, 13]
-  const other = [50, 20, 22, 24, 23]
-  assert.deepEqual(aheadAtBest(ours, other, 'less'), { value: 2, low: 20 / 13, high: 2.4 })
-  assert.deepEqual(aheadAtBest(other, ours, 'more'), { value: 50 / 13, low: 22 / 13, high: 5 })
 })
 
 test('an exponent is 0 for what stays flat, 1 for what grows in proportion, whatever one point does', () => {

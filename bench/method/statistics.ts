@@ -106,48 +106,6 @@ function ratioOf(log: number): number {
   return Math.exp(log)
 }
 
-/** Of what counts, the fourth best says how far the best may be off: what was reached four times was no accident. */
-const REACHED_MIN = 4
-
-/**
- * The best of the values, where whatever disturbs can only make one worse.
- *
- * Intuition: of those who run the same distance on crowded roads, the quickest tells how long it is, and the middle one
- * how crowded they were that day.
- *
- * Source: Chen and Revels, Robust benchmarking in noisy environments (2016).
- */
-export function best(values: readonly number[], better: 'less' | 'more'): Estimate {
-  const sorted = values.toSorted((left, right) => left - right)
-  const ranked = better === 'less' ? sorted : sorted.toReversed()
-  const value = ranked[0] ?? Number.NaN
-  const reached = ranked[REACHED_MIN - 1]
-  if (better === 'less') return { value, low: value, high: reached ?? Infinity }
-  return { value, low: reached ?? -Infinity, high: value }
-}
-
-/** As `ahead`, of the best rounds of each. */
-export function aheadAtBest(
-  subject: readonly Sampled[],
-  reference: readonly Sampled[],
-  better: 'less' | 'more',
-): Estimate {
-  const [ours, other] = [subject, reference].map((values) =>
-    best(
-      values.filter((value) => value !== undefined),
-      better,
-    ),
-  )
-  if (ours === undefined || other === undefined)
-    return { value: Number.NaN, low: 0, high: Infinity }
-  const [worse, good] = better === 'less' ? (['high', 'low'] as const) : (['low', 'high'] as const)
-  return {
-    value: lead(ours.value, other.value, better),
-    low: Math.max(0, lead(ours[worse], other[good], better)),
-    high: lead(ours[good], other[worse], better),
-  }
-}
-
 /** How far `ours` is ahead of `other`, of two values that stand for all rounds. */
 export function lead(ours: number, other: number, better: 'less' | 'more'): number {
   return better === 'less' ? other / ours : ours / other

@@ -2,7 +2,7 @@
  * The words, numbers and aligned tables of all that is written about a report: a terminal and Markdown both
  * show them well.
  */
-import type { Agreement } from './agree.ts'
+import { type Agreement, APART_MAX } from './agree.ts'
 import type { Role } from './bench.ts'
 import { WITHIN_MAX } from './known.ts'
 import type { Report, Row } from './report.ts'
@@ -67,7 +67,11 @@ function joined(line: readonly string[], widths: readonly number[]): string {
 /** How far the figures can be trusted, and who is missing. */
 export function foot({ rounds, noise, missing, tookMs, agreement, at }: Report): string {
   const lines = [
-    ...(at === undefined ? [] : [`Measured at commit \`${at.commit}\` on ${at.date}.`]),
+    ...(at === undefined
+      ? []
+      : [
+          `Measured at commit \`${at.commit}\` on ${at.date}${at.machine === undefined ? '' : `, on ${at.machine}`}.`,
+        ]),
     `${rounds} rounds, ${(tookMs / 1_000).toFixed(0)} s in all. Between the rounds others ` +
       `used ${percent(noise.busyShare)} of ${noise.cpus} processors, and one fixed loop varied by ` +
       `±${percent(noise.loopSpread)}.`,
@@ -78,10 +82,10 @@ export function foot({ rounds, noise, missing, tookMs, agreement, at }: Report):
 }
 
 /** How far the runs agree, and on how much of what is compared. */
-export function agreementText({ runs, known, unknown, worstShare, worst }: Agreement): string {
-  const most = worst === '' ? '' : `; they differed most in: ${worst}`
+export function agreementText({ runs, ratios, unsteady, worstShare, worst }: Agreement): string {
+  if (ratios === 0) return `${runs} runs had no ratio to agree on.`
   return (
-    `${runs} runs agreed within ${percent(worstShare)} on all ${known} compared ratios that each of them knew` +
-    `${most}. ${unknown} were not known to all.`
+    `${runs} runs agreed within ${percent(APART_MAX)} on ${ratios - unsteady.length} of ${ratios} ratios; ` +
+    `they differed most, by ${percent(worstShare)}, in: ${worst}.`
   )
 }

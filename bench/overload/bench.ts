@@ -10,8 +10,9 @@
  * in one round and all of it in the next.
  */
 import type { Bench, Measure, Opened, Role, Sample, Subject } from '../method/bench.ts'
-import { startChild } from '../method/child.ts'
-import { CAPACITIES, DEADLINE_MS } from './load.ts'
+import { type Child, startChild } from '../method/child.ts'
+import { DEADLINE_MS } from './goodput.ts'
+import { CAPACITIES } from './load.ts'
 
 const SERVER = new URL('./server.ts', import.meta.url)
 const CLIENT = new URL('./client.ts', import.meta.url)
@@ -25,6 +26,13 @@ const FACTORS: Readonly<Record<Capacity, readonly [number, ...number[]]>> = {
   800: [2, 5],
   100: [2],
 }
+
+/** One in each turn. */
+const LOADS = CAPACITIES.flatMap((capacity) =>
+  FACTORS[capacity].map((factor) => ({ capacity, factor })),
+)
+/** Loads that do not count: a service has compiled what answers and what refuses long before it is overloaded. */
+const WARM_UP = [1, 2, 2, 2].map((factor): Load => ({ capacity: 800, factor }))
 
 /**
  * At twice the capacity a queue takes 400 ms to grow as long as callers wait. After the worst load half of the
@@ -51,10 +59,16 @@ export const overload: Bench = {
   question: `capacity ${CAPACITIES.join(' and ')}/s, callers who wait ${DEADLINE_MS} ms, up to three attempts`,
   measures: [...measuresAt(200), ...measuresAt(800), ...measuresAt(100)],
   isWarm: true,
+  turns: LOADS.length,
   subjects: subjects.map(([name, role]): Subject => ({ name, role, open: () => open(name) })),
 }
 
 type Capacity = (typeof CAPACITIES)[number]
+
+interface Load {
+  readonly capacity: Capacity
+  readonly factor: number
+}
 
 function measuresAt(capacity: Capacity): readonly [Measure, ...Measure[]] {
   const factors = FACTORS[capacity]
@@ -102,53 +116,45 @@ function lag(capacity: number, factor: number): Measure {
   return { name: `lag${capacity}x${factor}`, unit, better: 'less', isCompared: false }
 }
 
-/** Every sample has processes of its own: what an overload left behind is nobody else's. */
 async function open(name: string): Promise<Opened> {
-  await (await startChild(SERVER, [name, String(CAPACITIES[0])])).end()
-  return { sample: () => sample(name), close: async () => {} }
-}
-
-async function sample(name: string): Promise<Sample> {
-  const parts: Sample[] = []
-  for (const capacity of CAPACITIES) {
-    for (const factor of FACTORS[capacity]) {
-      // oxlint-disable-next-line no-await-in-loop -- one load at a time.
-      parts.push(await overloaded(name, capacity, factor))
-    }
+  await using opened = new AsyncDisposableStack()
+  const server = opened.adopt(await startChild(SERVER, [name]), (each) => each.end())
+  const client = opened.adopt(await startChild(CLIENT, [name]), (each) => each.end())
+  // oxlint-disable-next-line no-await-in-loop -- one load at a time.
+  for (const load of WARM_UP) await overloaded(server, client, load)
+  const kept = opened.move()
+  return {
+    sample: async (turn) => (LOADS[turn] ? overloaded(server, client, LOADS[turn]) : {}),
+    close: () => kept.disposeAsync(),
   }
-  return Object.assign({}, ...parts)
 }
 
 function worst(capacity: Capacity): number {
   return Math.max(...FACTORS[capacity])
 }
 
-async function overloaded(name: string, capacity: Capacity, factor: number): Promise<Sample> {
-  const starting = [
-    startChild(SERVER, [name, String(capacity)]),
-    startChild(CLIENT, [name]),
-  ] as const
-  try {
-    const [server, client] = await Promise.all(starting)
-    const { rate = Number.NaN } = await server.ask('possible')
-    const { port = 0 } = await server.ask('port')
-    await client.ask('meet', port)
-    const found = await client.ask('offer', factor * capacity, ...LOAD)
-    const isWorst = capacity === RECOVERING && factor === worst(capacity)
-    const after = isWorst ? await client.ask('offer', capacity / 2, ...CALM) : undefined
-    const { goodput: good = Number.NaN, share: answered = Number.NaN } = found
-    return {
-      [`possible${capacity}`]: rate,
-      // Below the capacity no more can be answered than is asked.
-      [`share${capacity}x${factor}`]: 100 * (factor < 1 ? answered : good / rate),
-      [`goodput${capacity}x${factor}`]: good,
-      [`attempts${capacity}x${factor}`]: found['attempts'] ?? Number.NaN,
-      [`lag${capacity}x${factor}`]: found['lagMs'] ?? Number.NaN,
-      ...(after === undefined ? {} : { [`recovery${capacity}`]: after['share'] ?? Number.NaN }),
-    }
-  } finally {
-    const started = await Promise.allSettled(starting)
-    const children = started.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
-    await Promise.all(children.map((child) => child.end()))
+/** Each load has a service and a client of its own: no queue, circuit or budget is left of the one before. */
+async function overloaded(
+  server: Child,
+  client: Child,
+  { capacity, factor }: Load,
+): Promise<Sample> {
+  const { port = 0 } = await server.ask('begin', capacity)
+  await client.ask('begin', port)
+  const { rate = Number.NaN } = await server.ask('possible', capacity)
+  const found = await client.ask('offer', factor * capacity, ...LOAD)
+  const isWorst = capacity === RECOVERING && factor === worst(capacity)
+  const after = isWorst ? await client.ask('offer', capacity / 2, ...CALM) : undefined
+  await client.ask('end')
+  await server.ask('end')
+  const { goodput: good = Number.NaN, share: answered = Number.NaN } = found
+  return {
+    [`possible${capacity}`]: rate,
+    // Below the capacity no more can be answered than is asked.
+    [`share${capacity}x${factor}`]: 100 * (factor < 1 ? answered : good / rate),
+    [`goodput${capacity}x${factor}`]: good,
+    [`attempts${capacity}x${factor}`]: found['attempts'] ?? Number.NaN,
+    [`lag${capacity}x${factor}`]: found['lagMs'] ?? Number.NaN,
+    ...(after === undefined ? {} : { [`recovery${capacity}`]: after['share'] ?? Number.NaN }),
   }
 }

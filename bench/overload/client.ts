@@ -11,12 +11,14 @@ const [, , name = ''] = process.argv
 /** Before the load, one after the other. */
 const WARM_CALLS = 25
 
+/** What ends with the present load. */
+let load = new AsyncDisposableStack()
 let attempts = 0
 let call: () => Promise<unknown> = () => Promise.reject(new Error('nobody said whom to call'))
 
 serve({
-  /** Apart from the start, so that both processes can start at the same time. */
-  async meet(port = 0) {
+  async begin(port = 0) {
+    load = new AsyncDisposableStack()
     call = await callOf(port)
     return { answered: await warm() }
   },
@@ -25,6 +27,11 @@ serve({
     const before = attempts
     const { arrivals, ...found } = await offer(rate, { settleMs, countedMs }, call)
     return { ...found, attempts: (attempts - before) / arrivals }
+  },
+
+  async end() {
+    await load.disposeAsync()
+    return {}
   },
 })
 
@@ -42,8 +49,9 @@ async function callOf(port: number): Promise<() => Promise<unknown>> {
   const make = (await peerNamed('overload.js', 'clients', name)) as (
     port: number,
     counted: (attempt: Attempt) => Attempt,
+    load: AsyncDisposableStack,
   ) => Promise<() => Promise<unknown>>
-  return make(port, counted)
+  return make(port, counted, load)
 }
 
 /** The first calls of a cold process may come too late; if all do, there is nothing to measure. */

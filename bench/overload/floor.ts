@@ -5,20 +5,22 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises'
 import { Pool } from 'undici'
-import { atOnceOf, compute, computes, DEADLINE_MS, WORK_MS } from './load.ts'
+import { DEADLINE_MS } from './goodput.ts'
+import { atOnceOf, compute, computes, WORK_MS } from './load.ts'
 
 const HEADER = 'deadline-ms'
 const RETRIES_MAX = 2
 const COINS_MAX = 100
 const COINS_PER_RETRY = 10
 
-/** Starts the server and gives its port. */
-export async function serveFloor(capacity: number): Promise<number> {
+/** Starts the server of one load and gives its port. */
+export async function serveFloor(capacity: number, load: AsyncDisposableStack): Promise<number> {
   const line = new Line(capacity)
   const server = createServer((request, response) => {
     if (!line.takes(response, deadlineOf(request))) refuse(response)
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', 4_096, resolve))
+  load.defer(() => server.close().closeAllConnections())
   const address = server.address()
   return typeof address === 'object' && address !== null ? address.port : 0
 }

@@ -25,12 +25,13 @@ const patient = edge(slow, { deadline: '200ms', ops: { work: { retry: 2 } } })
 /** Sessions of a service that computes: as many as an ordinary pool has. */
 const SESSIONS = 10
 
-/** Starts the server and gives its port. */
-export async function serveSlow(capacity: number): Promise<number> {
+/** Starts the server of one load and gives its port. */
+export async function serveSlow(capacity: number, load: AsyncDisposableStack): Promise<number> {
   const world = nodeWorld(httpNetwork())
   const handle = slowService(world, capacity, nodeTimers)
-  const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, handle)
-  return Number(new URL(origin).port)
+  const listener = await world.network.listen({ host: '127.0.0.1', port: 0 }, handle)
+  load.defer(() => listener.close())
+  return Number(new URL(listener.origin).port)
 }
 
 /** The service in any world; what its database takes passes on `timers`. */

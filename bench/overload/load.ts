@@ -5,6 +5,7 @@
  * not. A closed loop would slow down with the service and hide the collapse.
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises'
+import { type Arrival, DEADLINE_MS, type Goodput, goodputOf } from './goodput.ts'
 
 /**
  * What the service can do, in calls each second: two or eight at once wait for a database; one at once
@@ -33,7 +34,8 @@ export function compute(): void {
 
 /** What so many places do now, each second, if nothing keeps them from working. */
 export async function possible(capacity: number, forMs: number): Promise<number> {
-  const endMs = performance.now() + forMs
+  const startedMs = performance.now()
+  const endMs = startedMs + forMs
   let done = 0
   const place = async (): Promise<void> => {
     while (performance.now() < endMs) {
@@ -45,11 +47,8 @@ export async function possible(capacity: number, forMs: number): Promise<number>
     }
   }
   await Promise.all(Array.from({ length: atOnceOf(capacity) }, place))
-  return (done * 1_000) / forMs
+  return (done * 1_000) / (performance.now() - startedMs)
 }
-
-/** Later than this an answer is worth nothing. */
-export const DEADLINE_MS = 200
 
 /** What is counted of a load. */
 export interface Window {
@@ -59,11 +58,7 @@ export interface Window {
 }
 
 /** What came of one load. */
-export interface Offered {
-  /** Answers in time, each second. */
-  readonly goodput: number
-  /** Of the calls that were counted, how many were answered in time: 0 to 1. */
-  readonly share: number
+export interface Offered extends Goodput {
   readonly arrivals: number
   /** By how much the generator was late at worst, in ms: one that is itself overloaded proves nothing. */
   readonly lagMs: number
@@ -93,14 +88,13 @@ export async function offer(
   const endMs = startedMs + settleMs + countedMs
   const gap = gaps()
   let dueMs = startedMs
-  const count = { arrivals: 0, counted: 0, good: 0 }
+  const arrivals: Arrival[] = []
   let lagMs = 0
   const arrive = async (atMs: number): Promise<void> => {
-    const isCounted = atMs - startedMs >= settleMs
-    count.arrivals += 1
-    if (isCounted) count.counted += 1
-    const isGood = await isInTime(atMs, call)
-    if (isGood && isCounted) count.good += 1
+    const arrival = { dueMs: atMs, answeredMs: Infinity }
+    arrivals.push(arrival)
+    const [{ status }] = await Promise.allSettled([call()])
+    if (status === 'fulfilled') arrival.answeredMs = performance.now()
   }
   while (performance.now() < endMs) {
     lagMs = Math.max(lagMs, performance.now() - dueMs)
@@ -110,17 +104,7 @@ export async function offer(
     // oxlint-disable-next-line no-await-in-loop -- time passes here.
     await pause(1)
   }
-  await pause(2 * DEADLINE_MS)
-  const { arrivals, counted, good } = count
-  return { goodput: (good * 1_000) / countedMs, share: good / counted, arrivals, lagMs }
-}
-
-async function isInTime(atMs: number, call: () => Promise<unknown>): Promise<boolean> {
-  try {
-    await call()
-    return performance.now() - atMs <= DEADLINE_MS
-  } catch {
-    // A failure is not an answer; what is counted are answers.
-    return false
-  }
+  await pause(DEADLINE_MS)
+  const counted = { fromMs: startedMs + settleMs, untilMs: endMs }
+  return { ...goodputOf(arrivals, counted), arrivals: arrivals.length, lagMs }
 }

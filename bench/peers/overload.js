@@ -20,8 +20,9 @@ function workOf(compute, waiting) {
 }
 
 /** Work that queues for its turn, as it does for the connections of a pool. */
-function workplace(atOnce) {
+function workplace(atOnce, load) {
   const queue = []
+  load.defer(() => void queue.splice(0))
   let working = 0
   const leave = () => {
     const next = queue.shift()
@@ -37,37 +38,39 @@ function workplace(atOnce) {
   }
 }
 
-/** Each starts a server and gives its port. */
+/** Each starts a server, which ends with its `load`, and gives its port. */
 export const servers = {
   fastify: fastifyServer,
   'fastify + cockatiel': fastifyServer,
 
-  async 'fastify + under-pressure'(port, atOnce, compute) {
+  async 'fastify + under-pressure'(service) {
     const { default: underPressure } = await import('@fastify/under-pressure')
     const limits = { maxEventLoopDelay: 100, maxEventLoopUtilization: 0.98, retryAfter: 1 }
-    return fastifyServer(port, atOnce, compute, async (app) => {
+    return fastifyServer(service, async (app) => {
       await app.register(underPressure, limits)
     })
   },
 
-  async 'express + opossum'(_port, atOnce, compute) {
+  async 'express + opossum'({ atOnce, compute, load }) {
     const [{ default: express }, { createServer }] = await Promise.all([
       import('express'),
       import('node:http'),
     ])
     const app = express()
-    const answer = workOf(compute, workplace(atOnce))
+    const answer = workOf(compute, workplace(atOnce, load))
     app.get('/work', async (_request, response) => response.json(await answer()))
     const server = createServer(app)
     await new Promise((resolve) => server.listen(0, '127.0.0.1', 4_096, resolve))
+    load.defer(() => server.close().closeAllConnections())
     return server.address().port
   },
 
-  async moleculer(port, atOnce, compute) {
+  async moleculer({ port, atOnce, compute, load }) {
     const bulkhead = { enabled: true, concurrency: atOnce, maxQueueSize: 100 }
     const broker = await moleculer('server', { port, urls: [] }, { bulkhead })
     broker.createService({ name: 'slow', actions: { work: workOf(compute, work) } })
     await broker.start()
+    load.defer(() => broker.stop())
     return port
   },
 }
@@ -77,9 +80,9 @@ export const clients = {
   fastify: plainClient,
   'fastify + under-pressure': plainClient,
 
-  async 'express + opossum'(port, counted) {
+  async 'express + opossum'(port, counted, load) {
     const { default: CircuitBreaker } = await import('opossum')
-    const attempt = counted(await attemptAt(port))
+    const attempt = counted(await attemptAt(port, load))
     const breaker = new CircuitBreaker(() => attempt(AbortSignal.timeout(DEADLINE_MS)), {
       timeout: DEADLINE_MS,
       errorThresholdPercentage: 50,
@@ -87,12 +90,13 @@ export const clients = {
       resetTimeout: 1_000,
       rollingCountTimeout: 2_000,
     })
+    load.defer(() => breaker.shutdown())
     return threeTimes(() => breaker.fire())
   },
 
-  async 'fastify + cockatiel'(port, counted) {
+  async 'fastify + cockatiel'(port, counted, load) {
     const c = await import('cockatiel')
-    const attempt = counted(await attemptAt(port))
+    const attempt = counted(await attemptAt(port, load))
     const policy = c.wrap(
       c.retry(c.handleAll, { maxAttempts: 2, backoff: new c.ExponentialBackoff() }),
       c.circuitBreaker(c.handleAll, {
@@ -105,7 +109,7 @@ export const clients = {
     return () => policy.execute(({ signal }) => attempt(signal))
   },
 
-  async moleculer(port, counted) {
+  async moleculer(port, counted, load) {
     const urls = [`127.0.0.1:${port}/server`]
     const broker = await moleculer(
       'client',
@@ -117,7 +121,8 @@ export const clients = {
       },
     )
     await broker.start()
-    await broker.waitForServices('slow', 20_000)
+    load.defer(() => broker.stop())
+    await broker.waitForServices('slow', 20_000, 20)
     return counted(() => broker.call('slow.work'))
   },
 }
@@ -135,23 +140,25 @@ function threeTimes(attempt) {
   }
 }
 
-async function plainClient(port, counted) {
-  const attempt = counted(await attemptAt(port))
+async function plainClient(port, counted, load) {
+  const attempt = counted(await attemptAt(port, load))
   return threeTimes(() => attempt(AbortSignal.timeout(DEADLINE_MS)))
 }
 
-async function fastifyServer(_port, atOnce, compute, protect = async () => {}) {
+async function fastifyServer({ atOnce, compute, load }, protect = async () => {}) {
   const { fastify } = await import('fastify')
-  const app = fastify()
+  const app = fastify({ forceCloseConnections: true })
+  load.defer(() => app.close())
   await protect(app)
-  app.get('/work', workOf(compute, workplace(atOnce)))
+  app.get('/work', workOf(compute, workplace(atOnce, load)))
   await app.listen({ port: 0, host: '127.0.0.1', backlog: 4_096 })
   return app.server.address().port
 }
 
-async function attemptAt(port) {
+async function attemptAt(port, load) {
   const { Agent } = await import('undici')
   const agent = new Agent({ pipelining: 1 })
+  load.defer(() => agent.destroy())
   const origin = `http://127.0.0.1:${port}`
   return async (signal) => {
     const response = await agent.request({ origin, path: '/work', method: 'GET', signal })
@@ -162,7 +169,7 @@ async function attemptAt(port) {
 
 async function moleculer(nodeID, { port, urls }, settings) {
   const { default: library } = await import('moleculer')
-  const options = { udpDiscovery: false, port, urls }
+  const options = { udpDiscovery: false, gossipPeriod: 1, port, urls }
   const transporter = { type: 'TCP', options }
   return new library.ServiceBroker({
     nodeID,

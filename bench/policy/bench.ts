@@ -2,12 +2,14 @@
  * `policy`: what it costs to put retry, budget, breaker, bulkhead and deadline around a call that
  * resolves at once. Nothing is sent, so nothing hides the price of the policies.
  */
-import { afresh } from '../method/afresh.ts'
-import type { Bench, Measure, Opened, Role, Sample, Subject } from '../method/bench.ts'
+import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
 import { startChild } from '../method/child.ts'
-import { least, WINDOW_MS } from '../method/least.ts'
+import { severalStarts } from '../method/starts.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
+
+const STARTS = 3
+const WINDOW_MS = 15
 
 /** No collection may run while the bytes of a call are counted. */
 const ROOMY = ['--expose-gc', '--max-semi-space-size=256', '--min-semi-space-size=256']
@@ -28,7 +30,9 @@ export function policy(): Bench {
   return {
     name: 'policy',
     isWarm: true,
-    msMax: 90_000,
+    turns: 1 + 2 * STARTS,
+    rounds: 15,
+    msMax: 60_000,
     question:
       'retry (3), breaker, bulkhead (32) and deadline (1 s) around a call that resolves at once',
     measures: [
@@ -38,32 +42,26 @@ export function policy(): Bench {
     subjects: subjects.map(([name, role]): Subject => ({
       name,
       role,
-      open: afresh(() => open(name)),
+      open: () => open(name),
     })),
   }
 }
 
 function cost(name: string, unit: string, column: string): Measure {
-  return { name, unit, better: 'less', isCompared: true, column }
+  return { name, unit, better: 'less', counts: 'best', isCompared: true, column }
 }
 
 async function open(name: string): Promise<Opened> {
-  const child = await startChild(WORKER, [name])
+  const timed = await severalStarts(STARTS, async () => {
+    const child = await startChild(WORKER, [name])
+    return { sample: () => child.ask('time', WINDOW_MS), close: () => child.end() }
+  })
+  const weighed = await startChild(WORKER, [name], ROOMY)
   return {
-    async sample() {
-      const time = await least('ns', () => child.ask('time', WINDOW_MS))
-      return { ...time, ...(await weighed(name)) }
+    // Bytes do not move with the machine: once a round is enough.
+    sample: async (turn) => (turn === 0 ? weighed.ask('bytes') : timed.sample(turn)),
+    async close() {
+      await Promise.all([timed.close(), weighed.end()])
     },
-    close: () => child.end(),
-  }
-}
-
-/** The first calls allocate what later ones do not, until their code is optimized. */
-async function weighed(name: string): Promise<Sample> {
-  const child = await startChild(WORKER, [name], ROOMY)
-  try {
-    return await least('bytes', () => child.ask('bytes'), 'warm')
-  } finally {
-    await child.end()
   }
 }

@@ -4,21 +4,25 @@
  *
  * There is no peer, and the floor is Holdfast itself with the least of it. `holdfast` is the most of it.
  */
-import { afresh } from '../method/afresh.ts'
-import type { Bench, Measure, Opened, Role, Sample, Subject } from '../method/bench.ts'
+import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
 import { startChild } from '../method/child.ts'
-import { least } from '../method/least.ts'
 import { type PostgresServer, startPostgres } from '../method/postgres.ts'
+import { severalStarts } from '../method/starts.ts'
 import { EDGES, PARTITIONS, ROWS } from './points.ts'
 
 const ROWS_WORKER = new URL('./rows-worker.ts', import.meta.url)
 const EDGES_WORKER = new URL('./edges-worker.ts', import.meta.url)
+
+const STARTS = 3
+/** Windows in a round: those of the edges take some ms, the others seconds. */
+const TURNS = { edges: 9, partitions: 2, rows: 1 }
 
 /** The bench of how costs grow. */
 export async function scale(): Promise<Bench> {
   const server = await startPostgres()
   return {
     name: 'scale',
+    turns: TURNS.edges,
     question:
       'one event, command or call, while there is more and more around it; the most is `holdfast`',
     measures: [
@@ -58,16 +62,18 @@ export async function scale(): Promise<Bench> {
       ),
     ],
     subjects: [
-      ...points(ROWS, 'rows', (rows) => openRows(server, { rows, edges: 1 })),
-      ...points(EDGES, 'edges', (edges) => afresh(() => openEdges(edges))()),
-      ...points(PARTITIONS, 'partitions', (parts) => afresh(() => openPartitions(server, parts))()),
+      ...points(ROWS, 'rows', (rows) => openPipe(server, { rows, edges: 1, turns: TURNS.rows })),
+      ...points(EDGES, 'edges', (edges) => severalStarts(STARTS, () => openEdges(edges))),
+      ...points(PARTITIONS, 'partitions', (parts) =>
+        openPipe(server, { rows: 0, edges: parts / PARTITIONS[0], turns: TURNS.partitions }),
+      ),
     ],
     close: () => server.stop(),
   }
 }
 
 function cpu(name: string, unit: string, column: string): Measure {
-  return { name, unit, better: 'less', isCompared: true, column }
+  return { name, unit, better: 'less', counts: 'best', isCompared: true, column }
 }
 
 function text(sizes: readonly number[]): string {
@@ -88,9 +94,9 @@ function points(
   })
 }
 
-async function openRows(
+async function openPipe(
   server: PostgresServer,
-  { rows, edges }: { readonly rows: number; readonly edges: number },
+  { rows, edges, turns }: Readonly<Record<'rows' | 'edges' | 'turns', number>>,
 ): Promise<Opened> {
   const source = await server.fresh(`source_${rows}_${edges}`)
   const target = await server.fresh(`target_${rows}_${edges}`)
@@ -98,31 +104,13 @@ async function openRows(
   const child = await startChild(ROWS_WORKER, args)
   // Ten million rows take minutes to write: nobody waits for them but who asks.
   await child.ask('fill')
-  return { sample: () => child.ask('sample'), close: () => child.end() }
-}
-
-async function openPartitions(server: PostgresServer, parts: number): Promise<Opened> {
-  const opened = await openRows(server, { rows: 0, edges: parts / PARTITIONS[0] })
   return {
-    async sample() {
-      // Of the measures of rows only the processor's time is asked here.
-      const { drainCpuUs = Number.NaN } = await least('drainCpuUs', () => opened.sample(), 'warm')
-      return { partitionsUs: drainCpuUs }
-    },
-    close: () => opened.close(),
+    sample: async (turn) => (turn < turns ? child.ask('sample') : {}),
+    close: () => child.end(),
   }
 }
 
 async function openEdges(edges: number): Promise<Opened> {
   const child = await startChild(EDGES_WORKER, [String(edges)])
-  const costs = ['callUs', 'emitUs', 'mapUs'] as const
-  return {
-    async sample() {
-      const parts: Sample[] = []
-      // oxlint-disable-next-line no-await-in-loop -- one after the other.
-      for (const cost of costs) parts.push(await least(cost, () => child.ask(cost)))
-      return Object.assign({}, ...parts)
-    },
-    close: () => child.end(),
-  }
+  return { sample: () => child.ask('sample'), close: () => child.end() }
 }

@@ -23,15 +23,16 @@ import {
 import type { Database, Transaction } from '#state'
 import { type IncomingRequest, nodeClock, nodeRandom, nodeWheel, type WireResponse } from '#world'
 import { serve } from '../method/child.ts'
+import { cpuUs } from '../method/cpu.ts'
 
 const edges = Number(process.argv[2])
 
 const CALLS = 5_000
-const WARM_CALLS = 5_000
+const EMITS = 500
+const WARM_CALLS = 20_000
 const TRIES_MAX = 50
 /** A loop that never turns looks overloaded. */
 const CALLS_PER_TURN = 20
-const MAPS_MAX = 20
 /** So many edges are mapped in one sample, in one map or in several. */
 const MAPPED = 1_000
 
@@ -135,19 +136,16 @@ const placing: IncomingRequest = {
   signal: new AbortController().signal,
 }
 
-const maps = Math.min(MAPS_MAX, MAPPED / edges)
+const maps = MAPPED / edges
 await repeated(ask, WARM_CALLS)
 await repeated(emit, WARM_CALLS)
 
 serve({
-  callUs: async () => ({ callUs: (await cpuOf(() => repeated(ask, CALLS))) / CALLS }),
-  emitUs: async () => ({ emitUs: (await cpuOf(() => repeated(emit, CALLS))) / CALLS }),
-  async mapUs() {
-    const us = await cpuOf(async () => {
-      for (let n = 0; n < maps; n += 1) mapOf(star)
-    })
-    return { mapUs: us / (maps * edges) }
-  },
+  sample: async () => ({
+    callUs: (await cpuOf(() => repeated(ask, CALLS))) / CALLS,
+    emitUs: (await cpuOf(() => repeated(emit, EMITS))) / EMITS,
+    mapUs: (await cpuOf(() => repeated(async () => void mapOf(star), maps))) / MAPPED,
+  }),
 })
 
 async function repeated(work: () => Promise<void>, times: number): Promise<void> {
@@ -160,8 +158,7 @@ async function repeated(work: () => Promise<void>, times: number): Promise<void>
 }
 
 async function cpuOf(work: () => Promise<void>): Promise<number> {
-  const before = process.threadCpuUsage()
+  const beforeUs = cpuUs()
   await work()
-  const { user, system: kernel } = process.threadCpuUsage(before)
-  return user + kernel
+  return cpuUs() - beforeUs
 }

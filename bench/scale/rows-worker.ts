@@ -105,11 +105,12 @@ serve({
 
 async function sample(): Promise<Sample> {
   await fillOutbox()
-  return { ...(await drained()), ...(rows > 0 ? await claimed() : {}) }
+  const { drainUs, drainCpuUs } = await drained()
+  return rows > 0 ? { drainUs, ...(await claimed()) } : { partitionsUs: drainCpuUs }
 }
 
 /** Starts the relay and takes the time of the first events, with all others behind them. */
-async function drained(): Promise<Sample> {
+async function drained(): Promise<Readonly<Record<'drainUs' | 'drainCpuUs', number>>> {
   const relaying = hostOf(ordersService, sourceUrl, 'create table orders (id text)')
   const start = effects
   await relaying.start()

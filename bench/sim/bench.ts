@@ -2,8 +2,10 @@
  * `sim`: the market under all faults, seed after seed, with its real SQL; the same simulator where no
  * handler has any; and the market on several processes.
  *
- * No peer simulates services with their SQL, so there is a floor alone: a bare queue of events that do
- * nothing. Shown, never compared: the queue lives in the processor's cache and the databases do not, so
+ * No peer simulates services with their SQL, so there are floors alone: a bare queue of events that do
+ * nothing, and the time within PGlite (`metered.ts`).
+ *
+ * Shown, never compared: the queue lives in the processor's cache and the databases do not, so
  * a busy machine slows them unequally (two runs of one commit differed by a third).
  *
  * A hunt lasts for minutes, and its code is compiled in the first seconds. So each process works for a while
@@ -18,10 +20,12 @@ const subjects: readonly (readonly [string, Role])[] = [
   ['bare event queue', 'floor'],
   ['holdfast', 'holdfast'],
   ['holdfast, without SQL', 'variant'],
-  ['bare PGlite', 'variant'],
+  ['bare PGlite', 'floor'],
   ['holdfast, statements', 'variant'],
   ['holdfast, bank', 'variant'],
+  ['bank, its SQL alone', 'floor'],
   ['holdfast, six services', 'variant'],
+  ['six services, their SQL alone', 'floor'],
   ['holdfast, restore', 'variant'],
   ['holdfast, 2 processes', 'variant'],
   ['holdfast, 4 processes', 'variant'],

@@ -4,11 +4,12 @@
  */
 import { PGlite } from '@electric-sql/pglite'
 import { command, contract, event, type Schema, service, sql, system, when } from 'holdfast'
-import { simulate, type SimulateOptions } from 'holdfast/sim'
+import { simulate, type SimulateOptions } from '#sim'
 import type { System } from '#model'
 import { openPgliteMemory } from '#adapters'
 import { scenario as bankScenario } from '../../examples/bank/bank.sim.ts'
 import { banking } from '../../examples/bank/system.ts'
+import { openMetered } from './metered.ts'
 
 const STATEMENTS_PER_CALL = 100
 const CALLS = 50
@@ -160,7 +161,11 @@ async function flawless(
   seeds: readonly number[],
   options: SimulateOptions,
 ): Promise<number> {
-  const { violations, simulatedMs } = await simulate(subject, { ...options, seeds })
+  const { violations, simulatedMs } = await simulate(subject, {
+    ...options,
+    seeds,
+    postgres: openMetered,
+  })
   const [first] = violations
   if (first === undefined) return simulatedMs
   throw new Error(`seed ${first.seed} is violated: ${first.check}: ${first.detail}`)

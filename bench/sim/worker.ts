@@ -6,6 +6,7 @@ import { scenario } from '../../examples/market/market.sim.ts'
 import { market } from '../../examples/market/system.ts'
 import type { Sample } from '../method/bench.ts'
 import { serve } from '../method/child.ts'
+import { cpuUs } from '../method/cpu.ts'
 import {
   bankRuns,
   bareStatements,
@@ -13,6 +14,7 @@ import {
   simulatedStatements,
   sixServices,
 } from './databases.ts'
+import { sqlSeconds } from './metered.ts'
 import { quietSeed } from './quiet.ts'
 
 /** What was simulated, before it is divided by the time that it took. */
@@ -50,6 +52,8 @@ const own: Readonly<Record<string, () => Promise<Work>>> = {
   'holdfast, statements': async () => simulatedStatements(nextSeed++),
   'holdfast, bank': async () => bankRuns(nextSeed++),
   'holdfast, six services': async () => sixServices(nextSeed++),
+  'bank, its SQL alone': async () => bankRuns(nextSeed++),
+  'six services, their SQL alone': async () => sixServices(nextSeed++),
   'holdfast, restore': restores,
 }
 
@@ -67,16 +71,16 @@ serve({
 
 /** Works again and again for `leastSeconds`. */
 async function timed(work: () => Promise<Work>): Promise<Sample> {
-  const before = process.cpuUsage()
+  const before = { us: cpuUs(), sqlSeconds: sqlSeconds() }
   const startedMs = performance.now()
   const all: Work[] = []
   let cpuSeconds = 0
   while (cpuSeconds < leastSeconds) {
     // oxlint-disable-next-line no-await-in-loop -- one after the other is what is measured.
     all.push(await work())
-    const { user, system } = process.cpuUsage(before)
-    cpuSeconds = (user + system) / 1_000_000
+    cpuSeconds = (cpuUs() - before.us) / 1_000_000
   }
+  if (name.endsWith('SQL alone')) cpuSeconds = sqlSeconds() - before.sqlSeconds
   const wallSeconds = (performance.now() - startedMs) / 1_000
   const total = (of: keyof Work): number =>
     all.reduce((sum, done) => sum + (done[of] ?? Number.NaN), 0)

@@ -9,7 +9,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afresh } from '../method/afresh.ts'
 import type { Bench, Measure, Role, Sample, Subject } from '../method/bench.ts'
 import { startPostgres } from '../method/postgres.ts'
 import { buildHello } from './built.ts'
@@ -125,9 +124,21 @@ async function hello(
 }
 
 function subject(name: string, role: Role, program: Program, take: Take): Subject {
-  const open = afresh(async () => {
+  const sample = async (): Promise<Sample> => {
     const started = await start(program)
-    return { sample: async () => take(started), close: async () => started.end() }
-  })
-  return { name, role, open }
+    try {
+      return await take(started)
+    } finally {
+      await started.end()
+    }
+  }
+  return {
+    name,
+    role,
+    async open() {
+      // The first start finds out whether it is installed, and applies the migrations.
+      await (await start(program)).end()
+      return { sample, close: async () => {} }
+    },
+  }
 }

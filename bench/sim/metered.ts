@@ -1,0 +1,38 @@
+/**
+ * The floor of a simulation with databases: the time that passes within PGlite.
+ *
+ * Intuition: if simulator, framework and handlers cost nothing at all, their statements would still have to be run and
+ * their databases set back. A goal that this floor misses is not reached by making our own code faster.
+ */
+import { openPgliteMemory } from '#adapters'
+import type { SimulateWith } from '#sim'
+
+/** Taken before a simulation replaces it. */
+const stopwatchMs = performance.now.bind(performance)
+let spentMs = 0
+
+/** How long all metered databases have worked so far, in seconds. */
+export function sqlSeconds(): number {
+  return spentMs / 1_000
+}
+
+/** Opens a database whose statements and restores are timed. Both are done when they return. */
+export const openMetered: SimulateWith['postgres'] = async (opening) => {
+  const database = await openPgliteMemory(opening)
+  return Object.assign(database, {
+    query: metered(database.query.bind(database)),
+    script: metered(database.script.bind(database)),
+    restore: metered(database.restore.bind(database)),
+  })
+}
+
+function metered<Args extends unknown[], T>(work: (...args: Args) => T): (...args: Args) => T {
+  return (...args) => {
+    const startedMs = stopwatchMs()
+    try {
+      return work(...args)
+    } finally {
+      spentMs += stopwatchMs() - startedMs
+    }
+  }
+}
