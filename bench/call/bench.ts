@@ -6,7 +6,7 @@
  * does, and it is what a fleet is paid for.
  */
 import type { Bench, Measure, Opened, Role, Sample, Subject } from '../method/bench.ts'
-import { type Child, startChild } from '../method/child.ts'
+import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
 import { type PostgresServer, startPostgres } from '../method/postgres.ts'
 
 const SERVER = new URL('./server.ts', import.meta.url)
@@ -14,14 +14,24 @@ const CLIENT = new URL('./client.ts', import.meta.url)
 
 /** How many callers at once; the first is the headline. */
 const CALLERS = [32, 1, 256] as const
-/** So long and so often 32 callers ask before anything counts: V8 optimizes by calls, however slow they are. */
-const WARM = [2_000, 10_000] as const
-/** The same of a window. What it costs to ask for one must not be seen in its calls. */
+/**
+ * Callers, ms and calls at least, before anything counts. V8 optimizes by calls, however slow they are, and begins anew
+ * where another load takes another way.
+ */
+const WARM_UP = [
+  [1, 200, 100],
+  [256, 1_000, 2_000],
+  [32, 1_000, 2_000],
+  [1, 400, 300],
+  [256, 1_000, 2_000],
+  [32, 1_500, 4_000],
+] as const
+/** Ms and calls at least of a window. What it costs to ask for one must not be seen in its calls. */
 const WINDOW = [25, 20] as const
 /** The same of what goes before each window: connections that were idle are open again, and caches are filled. */
 const RUN_UP = [5, 1] as const
 /** Windows of each load in a round. */
-const TURNS = 5
+const TURNS = 4
 
 const subjects: readonly (readonly [string, Role])[] = [
   ['framed socket, by hand', 'floor'],
@@ -67,7 +77,8 @@ export function call(loads: readonly [number, ...number[]] = CALLERS): Bench {
     name: 'call',
     isWarm: true,
     turns: TURNS * loads.length,
-    msMax: 300_000,
+    rounds: 12,
+    msMax: 400_000,
     question: 'one small JSON call between two processes over loopback',
     measures: [
       inColumn(cpu(first)),
@@ -119,11 +130,12 @@ function tails(callers: number): readonly Measure[] {
 }
 
 async function open(loads: readonly number[], name: string, url: string): Promise<Opened> {
-  const server = await startChild(SERVER, [name, url])
+  const server = await startChild(SERVER, [name, url], STEADY_HEAP)
   try {
     const { port = 0 } = await server.ask('port')
-    const client = await startChild(CLIENT, [name, String(port)])
-    await client.ask('run', CALLERS[0], ...WARM)
+    const client = await startChild(CLIENT, [name, String(port)], STEADY_HEAP)
+    // oxlint-disable-next-line no-await-in-loop -- one load at a time.
+    for (const load of WARM_UP) await client.ask('run', ...load)
     return {
       sample: (turn) => underLoad(server, client, loads[Math.floor(turn / TURNS)] ?? 0),
       async close() {

@@ -6,6 +6,7 @@
  */
 import { setImmediate as turn } from 'node:timers/promises'
 import { serve } from '../method/child.ts'
+import { cpuUs } from '../method/cpu.ts'
 import { peerNamed } from '../method/peer.ts'
 import { quantile } from '../method/statistics.ts'
 import { held } from './held.ts'
@@ -27,16 +28,20 @@ serve({
     const end: End = { atMs: performance.now() + ms, least }
     const latenciesUs: number[] = []
     const count = { done: 0, failed: 0 }
-    const before = process.cpuUsage()
+    const beforeUs = cpuUs()
     const startedMs = performance.now()
-    await Promise.all(Array.from({ length: callers }, () => callerUntil(end, latenciesUs, count)))
-    const seconds = (performance.now() - startedMs) / 1_000
-    const { user, system } = process.cpuUsage(before)
+    const rates = await Promise.all(
+      Array.from({ length: callers }, async () => {
+        await callerUntil(end, latenciesUs, count)
+        return (count.done * 1_000) / (performance.now() - startedMs)
+      }),
+    )
     return {
       done: count.done,
       failed: count.failed,
-      rate: count.done / seconds,
-      us: user + system,
+      // Not that of the last caller: with nobody behind him he may wait 40 ms for Nagle's algorithm.
+      rate: Math.max(...rates),
+      us: cpuUs() - beforeUs,
       p50: quantile(latenciesUs, 0.5),
       p99: quantile(latenciesUs, 0.99),
     }

@@ -6,20 +6,20 @@
  * a transaction, so each subject has a server of its own.
  */
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
-import { type Child, startChild } from '../method/child.ts'
+import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
 import { SENDERS } from './pipe.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
 const EVENTS = 250
 /** Bursts in a round; one more turn is for the latency. */
-const BURSTS = 4
+const BURSTS = 3
 
 /** At half of what the subject has just done in a burst. */
 const CALM_MS = 1_000
 
 /** A service runs for days, and its code is still being compiled after some thousand events. */
-const WARM = { events: 15_000, msMax: 15_000 }
+const WARM = { events: 15_000, msMax: 12_000 }
 
 const subjects: readonly (readonly [string, Role])[] = [
   ['hand-written', 'floor'],
@@ -77,7 +77,9 @@ async function open(name: string, role: Role): Promise<Opened> {
   await using opened = new AsyncDisposableStack()
   const server = opened.adopt(await startPostgres(), (each) => each.stop())
   const ends = [await server.fresh('source'), await server.fresh('target')]
-  const child = opened.adopt(await startChild(WORKER, [name, ...ends]), (each) => each.end())
+  const child = opened.adopt(await startChild(WORKER, [name, ...ends], STEADY_HEAP), (each) =>
+    each.end(),
+  )
   const signal = (which: 'SIGSTOP' | 'SIGCONT'): void => {
     if (role === 'peer') process.kill(child.pid, which)
   }

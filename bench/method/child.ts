@@ -31,6 +31,16 @@ interface Reply {
   readonly error?: string
 }
 
+/**
+ * Flags for who waits between short windows. V8 would take it for idle and give its heap back, and each window would
+ * pay for new pages, as no busy service does.
+ */
+export const STEADY_HEAP: readonly string[] = [
+  '--min-semi-space-size=16',
+  '--max-semi-space-size=16',
+  '--no-memory-reducer',
+]
+
 /** Some subjects warm up before they serve. */
 const START_MS_MAX = 120_000
 const PARSED = join(tmpdir(), 'holdfast-bench-parsed')

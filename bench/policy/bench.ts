@@ -3,7 +3,7 @@
  * resolves at once. Nothing is sent, so nothing hides the price of the policies.
  */
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
-import { startChild } from '../method/child.ts'
+import { startChild, STEADY_HEAP } from '../method/child.ts'
 import { severalStarts } from '../method/starts.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
@@ -53,7 +53,7 @@ function cost(name: string, unit: string, column: string): Measure {
 
 async function open(name: string): Promise<Opened> {
   const timed = await severalStarts(STARTS, async () => {
-    const child = await startChild(WORKER, [name])
+    const child = await startChild(WORKER, [name], STEADY_HEAP)
     return { sample: () => child.ask('time', WINDOW_MS), close: () => child.end() }
   })
   const weighed = await startChild(WORKER, [name], ROOMY)

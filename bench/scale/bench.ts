@@ -5,7 +5,7 @@
  * There is no peer, and the floor is Holdfast itself with the least of it. `holdfast` is the most of it.
  */
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
-import { startChild } from '../method/child.ts'
+import { startChild, STEADY_HEAP } from '../method/child.ts'
 import { type PostgresServer, startPostgres } from '../method/postgres.ts'
 import { severalStarts } from '../method/starts.ts'
 import { EDGES, PARTITIONS, ROWS } from './points.ts'
@@ -15,7 +15,7 @@ const EDGES_WORKER = new URL('./edges-worker.ts', import.meta.url)
 
 const STARTS = 3
 /** Windows in a round: those of the edges take some ms, the others seconds. */
-const TURNS = { edges: 9, partitions: 2, rows: 1 }
+const TURNS = { edges: 6, partitions: 2, rows: 1 }
 
 /** The bench of how costs grow. */
 export async function scale(): Promise<Bench> {
@@ -101,7 +101,7 @@ async function openPipe(
   const source = await server.fresh(`source_${rows}_${edges}`)
   const target = await server.fresh(`target_${rows}_${edges}`)
   const args = [source, target, String(rows), String(edges)]
-  const child = await startChild(ROWS_WORKER, args)
+  const child = await startChild(ROWS_WORKER, args, STEADY_HEAP)
   // Ten million rows take minutes to write: nobody waits for them but who asks.
   await child.ask('fill')
   return {
@@ -111,6 +111,6 @@ async function openPipe(
 }
 
 async function openEdges(edges: number): Promise<Opened> {
-  const child = await startChild(EDGES_WORKER, [String(edges)])
+  const child = await startChild(EDGES_WORKER, [String(edges)], STEADY_HEAP)
   return { sample: () => child.ask('sample'), close: () => child.end() }
 }
