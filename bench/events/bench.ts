@@ -5,6 +5,7 @@
  * Peers poll while others are measured, so they stand still between their windows. Who stands still may do so within
  * a transaction, so each subject has a server of its own.
  */
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
 import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
@@ -20,6 +21,9 @@ const CALM_MS = 1_000
 
 /** A service runs for days, and its code is still being compiled after some thousand events. */
 const WARM = { events: 15_000, msMax: 12_000 }
+
+/** After the last effect a queue still writes down that its jobs are done. */
+const TIDY_MS = 50
 
 const subjects: readonly (readonly [string, Role])[] = [
   ['hand-written', 'floor'],
@@ -80,22 +84,19 @@ async function open(name: string, role: Role): Promise<Opened> {
   const child = opened.adopt(await startChild(WORKER, [name, ...ends], STEADY_HEAP), (each) =>
     each.end(),
   )
-  const signal = (which: 'SIGSTOP' | 'SIGCONT'): void => {
-    if (role === 'peer') process.kill(child.pid, which)
-  }
   await warmUp(child)
-  signal('SIGSTOP')
+  if (role === 'peer') await standStill(child)
   let rate = 0
   const kept = opened.move()
   return {
     async sample(turn) {
-      signal('SIGCONT')
+      process.kill(child.pid, 'SIGCONT')
       // Connections that were idle are open again.
       await child.ask('burst', 2 * SENDERS)
       const found = await (turn < BURSTS
         ? child.ask('burst', EVENTS)
         : child.ask('calm', rate / 2, CALM_MS))
-      signal('SIGSTOP')
+      if (role === 'peer') await standStill(child)
       rate = found['rate'] ?? rate
       return found
     },
@@ -109,4 +110,9 @@ async function warmUp(child: Child): Promise<void> {
     // oxlint-disable-next-line no-await-in-loop -- one burst after the other.
     await child.ask('burst', EVENTS)
   }
+}
+
+async function standStill({ pid }: Child): Promise<void> {
+  await pause(TIDY_MS)
+  process.kill(pid, 'SIGSTOP')
 }

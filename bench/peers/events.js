@@ -195,6 +195,10 @@ function outboxConfig(source) {
     nextMessagesFunctionSchema: 'public',
     nextMessagesBatchSize: 50,
     nextMessagesPollingIntervalInMs: 10,
+    // Else each five minutes it deletes what is older than 60 days, sent or not, as all is by its `createdAt`.
+    messageCleanupIntervalInMs: 0,
+    // It stands still while others are measured, and would take that for a handler that hangs.
+    messageProcessingTimeoutInMs: 600_000,
     enableMaxAttemptsProtection: false,
     enablePoisonousMessageProtection: false,
   }
@@ -218,8 +222,8 @@ function outboxSetup(source, { settings }) {
 function effects(target, onEffect) {
   const pool = new Pool({ connectionString: target, max: SENDERS })
   return async (orderId) => {
-    await pool.query({ name: 'effect', text: EFFECT, values: [orderId] })
-    onEffect(orderId)
+    const { rowCount } = await pool.query({ name: 'effect', text: EFFECT, values: [orderId] })
+    if (rowCount > 0) onEffect(orderId)
   }
 }
 
