@@ -50,6 +50,18 @@ test('a goal is one number: a value, a ratio, a ratio to some row, or the power 
   assert.deepEqual(found({ of: 'exponent', atMost: 0.05 }), [0.4, 'missed'])
 })
 
+test('two rows are compared by what was taken within each round, and not by their figures', () => {
+  const paired = {
+    ...report,
+    tables: [{ ...table, rows: [row('holdfast', 40, 0.5), row('hono', 40, 0.25)] }],
+  }
+  const goal = { text: '', bench: 'call', measure: 'us', of: { row: 'hono' }, because: '' }
+
+  const [only] = reached([paired], [{ ...goal, atLeast: 1.8 }])
+
+  assert.deepEqual([only?.found, only?.state], [2, 'open'])
+})
+
 test('a goal is open where its bound lies within what the number may be off', () => {
   assert.deepEqual(found({ atMost: 39 }), [40, 'open'])
   assert.deepEqual(found({ of: 'ratioToFloor', atLeast: 0.5 }), [0.5, 'open'])

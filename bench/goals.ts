@@ -6,8 +6,8 @@
  * is not shown.
  */
 import type { Report, Row } from './method/report.ts'
-import { bestIn } from './method/standing.ts'
-import { type Estimate, lead } from './method/statistics.ts'
+import { bestIn, leadOver } from './method/standing.ts'
+import type { Estimate } from './method/statistics.ts'
 
 /** A number that a report holds. */
 export interface Goal {
@@ -27,7 +27,7 @@ export interface Goal {
 }
 
 const ALONE =
-  'where the machine puts both processes on one processor, neither computes while the other does'
+  'who asks alone stays awake for 0.1 ms (ADR 0027): where a call takes longer than that, he sleeps like the others and has more to do'
 const LISTS =
   'the two lists of the edge take a third of a call, frames and garbage a sixth each (bench/profiles)'
 const HEADERS =
@@ -215,8 +215,7 @@ export const goals: readonly Goal[] = [
     row: 'holdfast, without SQL',
     of: 'value',
     atLeast: 50_000,
-    because:
-      'both real lists alone do some 45,000; each message is copied and drawn a fate besides',
+    because: 'both real lists run, and each message is copied and drawn a fate besides',
   },
   {
     text: 'the simulator does at least 20,000 statements per second of CPU',
@@ -234,7 +233,7 @@ export const goals: readonly Goal[] = [
     row: 'holdfast, bank',
     of: 'value',
     atLeast: 30,
-    because: 'SQL in WebAssembly is most of a run',
+    because: 'SQL in WebAssembly is nearly half of a run',
   },
   {
     text: 'the simulator does 100 seconds of six services at 20 requests a second per second of CPU',
@@ -244,7 +243,7 @@ export const goals: readonly Goal[] = [
     of: 'value',
     atLeast: 100,
     because:
-      'a request and its event are 15 statements: 0.8 ms in WebAssembly, where the goal leaves 0.5 for all',
+      'a request and its event are 15 statements in WebAssembly, where the goal leaves 0.5 ms for all',
   },
   {
     text: 'a simulated database is set back in at most 3 ms',
@@ -361,8 +360,9 @@ function numberOf(
   if (typeof of === 'string') return share(ours[of] ?? undefined, ours.within?.[of])
   const other = named(of.row)
   if (other === undefined) return undefined
-  const off = Math.hypot(ours.within?.value ?? Infinity, other.within?.value ?? Infinity)
-  return share(lead(ours.value, other.value, table.better), off)
+  const by = ours.ratioToFloor && other.ratioToFloor ? 'ratioToFloor' : 'value'
+  const off = Math.hypot(ours.within?.[by] ?? Infinity, other.within?.[by] ?? Infinity)
+  return share(leadOver(table, ours, other), off)
 }
 
 function share(value: number | undefined, off = Infinity): Estimate | undefined {

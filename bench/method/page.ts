@@ -53,10 +53,10 @@ export function pageOf(result: Result): string {
     '# Performance',
     '**Where Holdfast stands beside what a team would use instead.** ×2 means twice as good, ×0.5 half as ' +
       'good, whatever the unit. The floor is the same work written by hand without a library. The ratios ' +
-      'are the result, the absolute figures are not: they are those of one small machine.',
+      'are the result, the absolute figures are not: they are those of one small machine, and three times better or worse on another.',
     '**How sure it is.** ± says how far a ratio may be off in 95 of 100 runs. What is not known within ' +
-      `${percent(WITHIN_MAX)} has \`≈\` before it: it is a hint, never compared with a later result, and no goal is ` +
-      'reached by it alone.',
+      `${percent(WITHIN_MAX)} has \`≈\` before it: it is a hint. A goal is reached only if all of its interval ` +
+      'reaches it. A ratio is taken within each round, and so is not quite that of the two figures.',
     '![How far Holdfast is ahead of every library](performance/standing.svg)',
     standing(reports),
     ...reports.map(section),

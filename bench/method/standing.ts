@@ -21,6 +21,8 @@ export function oursIn({ rows }: Table): Row | undefined {
 /** How far we are ahead of this row; NaN where nobody reached anything. */
 export function leadOver({ better }: Table, ours: Row, other: Row): number {
   if (other.role === 'floor' && ours.ratioToFloor !== null) return ours.ratioToFloor
+  // Both are taken to the floor, which cancels out.
+  if (ours.ratioToFloor && other.ratioToFloor) return ours.ratioToFloor / other.ratioToFloor
   return lead(ours.value, other.value, better)
 }
 
