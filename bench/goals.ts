@@ -27,7 +27,7 @@ export interface Goal {
 }
 
 const ALONE =
-  'who asks alone stays awake for 0.1 ms (ADR 0027): where a call takes longer than that, he sleeps like the others and has more to do'
+  'who asks alone stays awake for 0.1 ms (ADR 0027): presumably, where a call takes longer than that, he sleeps like the others and has more to do'
 const LISTS =
   'the two lists of the edge take a third of a call, frames and garbage a sixth each (bench/profiles)'
 const HEADERS =
