@@ -95,7 +95,6 @@ export const pipes = {
               id: orderId,
               aggregateId: orderId,
               payload: { orderId },
-              createdAt: '2026-01-01T00:00:00.000Z',
             },
             client,
           )
@@ -195,8 +194,8 @@ function outboxConfig(source) {
     nextMessagesFunctionSchema: 'public',
     nextMessagesBatchSize: 50,
     nextMessagesPollingIntervalInMs: 10,
-    // Else each five minutes it deletes what is older than 60 days, sent or not, as all is by its `createdAt`.
-    messageCleanupIntervalInMs: 0,
+    // Its poller now and then locks the row that its handler is about to lock. The message then waits so long: 5 s by default.
+    nextMessagesLockInMs: 100,
     // It stands still while others are measured, and would take that for a handler that hangs.
     messageProcessingTimeoutInMs: 600_000,
     enableMaxAttemptsProtection: false,
