@@ -9,31 +9,35 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
 import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
+import { ROUNDS_LEAST } from '../method/rounds.ts'
 import { SENDERS } from './pipe.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
-const EVENTS = 250
-/** Bursts in a round; one more turn is for the latency. */
-const BURSTS = 3
 
-/** At half of what the subject has just done in a burst. */
-const CALM_MS = 1_000
+/** The same time for all: of a fixed number of events, the quickest would show little but the first and the last. */
+const BURST_MS = 250
+/** Before it, to fill the caches. */
+const RUN_UP_MS = 5
+const BURSTS = 2
+
+/** At half of what the subject has just done. Not in each round, for it is shown only and takes longer than the bursts. */
+const CALM = { ms: 1_000, everyRounds: 6 }
 
 /** A service runs for days, and its code is still being compiled after some thousand events. */
-const WARM = { events: 15_000, msMax: 12_000 }
+const WARM = { events: 15_000, msMax: 8_000 }
 
 /** After the last effect a queue still writes down that its jobs are done. */
 const TIDY_MS = 50
 
 const subjects: readonly (readonly [string, Role])[] = [
-  ['hand-written', 'floor'],
-  ['graphile-worker', 'peer'],
-  ['pg-boss', 'peer'],
-  ['pg-transactional-outbox', 'peer'],
   ['dbos', 'peer'],
-  ['bullmq', 'weaker'],
+  ['pg-transactional-outbox', 'peer'],
+  ['pg-boss', 'peer'],
+  ['graphile-worker', 'peer'],
+  ['hand-written', 'floor'],
   ['holdfast', 'holdfast'],
   ['holdfast, with a key', 'variant'],
+  ['bullmq', 'weaker'],
 ]
 
 /** The bench of the event edge. */
@@ -42,8 +46,9 @@ export function events(): Bench {
     name: 'events',
     isWarm: true,
     turns: BURSTS + 1,
-    msMax: 240_000,
-    question: `${EVENTS} orders by 16 senders, each with an event, until the last effect is committed`,
+    rounds: CALM.everyRounds * ROUNDS_LEAST,
+    msMax: 360_000,
+    question: `orders by ${SENDERS} senders for ${BURST_MS} ms, each with an event, until the last effect is committed`,
     measures: [
       {
         name: 'rate',
@@ -87,15 +92,17 @@ async function open(name: string, role: Role): Promise<Opened> {
   await warmUp(child)
   if (role === 'peer') await standStill(child)
   let rate = 0
+  let rounds = 0
   const kept = opened.move()
   return {
     async sample(turn) {
+      const isCalm = turn === BURSTS
+      if (isCalm && rounds++ % CALM.everyRounds !== 0) return {}
       process.kill(child.pid, 'SIGCONT')
-      // Connections that were idle are open again.
-      await child.ask('burst', 2 * SENDERS)
-      const found = await (turn < BURSTS
-        ? child.ask('burst', EVENTS)
-        : child.ask('calm', rate / 2, CALM_MS))
+      await child.ask('burst', RUN_UP_MS)
+      const found = await (isCalm
+        ? child.ask('calm', rate / 2, CALM.ms)
+        : child.ask('burst', BURST_MS))
       if (role === 'peer') await standStill(child)
       rate = found['rate'] ?? rate
       return found
@@ -106,9 +113,10 @@ async function open(name: string, role: Role): Promise<Opened> {
 
 async function warmUp(child: Child): Promise<void> {
   const untilMs = performance.now() + WARM.msMax
-  for (let sent = 0; sent < WARM.events && performance.now() < untilMs; sent += EVENTS) {
+  for (let sent = 0; sent < WARM.events && performance.now() < untilMs;) {
     // oxlint-disable-next-line no-await-in-loop -- one burst after the other.
-    await child.ask('burst', EVENTS)
+    const { count = 0 } = await child.ask('burst', BURST_MS)
+    sent += count
   }
 }
 

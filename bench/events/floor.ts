@@ -5,7 +5,8 @@
  * It keeps no order, has no retry, no lease and no dead letters, and reads with one reader: it says what
  * PostgreSQL allows.
  */
-import { Client, Pool } from 'pg'
+import { type Client, Pool } from 'pg'
+import { connected } from '../method/postgres.ts'
 import {
   type Ends,
   type OnEffect,
@@ -72,10 +73,4 @@ async function moveBatch(reader: Client, writer: Client): Promise<readonly strin
   if (ids.length > 0) await writer.query({ name: 'effect', text: EFFECT, values: [ids] })
   await reader.query('commit')
   return ids
-}
-
-async function connected(url: string): Promise<Client> {
-  const client = new Client({ connectionString: url })
-  await client.connect()
-  return client
 }

@@ -6,7 +6,6 @@
  * `place` is what they do: an order and its event in one transaction. `placeOnce` has a key besides,
  * under which it is done once however often it is sent, and whose answer is kept.
  */
-import { setTimeout } from 'node:timers/promises'
 import { z } from 'zod'
 import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
 import { hostService, type ServiceHost } from '#host'
@@ -23,7 +22,7 @@ import {
   when,
 } from '#model'
 import type { Observe } from '#observe'
-import type { IncomingRequest } from '#world'
+import { post } from '../method/post.ts'
 import { SENDERS, SOURCE_TABLES, type StartPipe } from './pipe.ts'
 
 const Order = z.object({ orderId: z.string() })
@@ -95,31 +94,5 @@ export const startHoldfast =
     }
     await run(shipmentsService, ends.target, 'create table shipments (order_id text not null)')
     const source = await run(ordersService, ends.source, SOURCE_TABLES)
-    return { send: async (orderId) => send(source, operation, orderId) }
+    return { send: (orderId) => post(source, `/orders/${operation}`, { orderId }) }
   }
-
-/** An overloaded service refuses a part of what comes, and whoever sent it tries again. */
-async function send(source: ServiceHost, operation: string, orderId: string): Promise<void> {
-  for (let tries = 1; ; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after the other.
-    const { status, body } = await source.handle(requestOf(operation, orderId))
-    if (status === 200) return
-    const words = new TextDecoder().decode(body)
-    if (tries === TRIES_MAX || !words.includes('HF_OVERLOADED')) throw new Error(words)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    await setTimeout(tries)
-  }
-}
-
-const TRIES_MAX = 50
-
-function requestOf(operation: string, orderId: string): IncomingRequest {
-  const body = new TextEncoder().encode(JSON.stringify({ orderId }))
-  return {
-    method: 'POST',
-    path: `/orders/${operation}`,
-    headers: { 'content-type': 'application/json' },
-    readBody: async () => body,
-    signal: new AbortController().signal,
-  }
-}

@@ -3,16 +3,14 @@
  * of the source and of the target.
  */
 import { randomUUID } from 'node:crypto'
-import { Client } from 'pg'
 import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from '../method/child.ts'
+import { cpuUs } from '../method/cpu.ts'
 import { peerNamed } from '../method/peer.ts'
+import { connected } from '../method/postgres.ts'
 import { quantile } from '../method/statistics.ts'
+import { Effects } from './effects.ts'
 import { SENDERS, SOURCE_TABLES, type StartPipe, TARGET_TABLES } from './pipe.ts'
-
-/** A pipe that lost an event must not be waited for. */
-const BURST_MS_MAX = 60_000
-const CALM_MS_MAX = 10_000
 
 const [, , name = '', source = '', target = ''] = process.argv
 /** Each loads what it measures and nothing else. */
@@ -22,46 +20,30 @@ const own: Readonly<Record<string, () => Promise<StartPipe>>> = {
   'holdfast, with a key': async () => (await import('./holdfast.ts')).startHoldfast('placeOnce'),
 }
 
-let effects = 0
-let onEffect = (): void => {}
+const effects = new Effects()
 const start = await (own[name] ?? peerPipe)()
 /** When each order was sent that has no effect yet, while that is asked. */
 const sentMs = new Map<string, number>()
 const latenciesMs: number[] = []
 const pipe = await start({ source, target }, (orderId) => {
-  effects += 1
   const atMs = sentMs.get(orderId)
   if (atMs !== undefined) latenciesMs.push(performance.now() - atMs)
   sentMs.delete(orderId)
-  onEffect()
+  effects.add()
 })
 
 serve({
-  async burst(count = 0) {
-    const all = effects + count
-    const arrived = new Promise<void>((resolve, reject) => {
-      const late = (): void => reject(new Error(`${all - effects} of ${count} events are missing`))
-      const timer = setTimeout(late, BURST_MS_MAX)
-      onEffect = () => {
-        if (effects < all) return
-        clearTimeout(timer)
-        resolve()
-      }
-    })
-    const before = process.cpuUsage()
-    const startedMs = performance.now()
-    await Promise.all([sendAll(count), arrived])
+  async burst(ms = 0) {
+    const [before, beforeUs, startedMs] = [effects.count, cpuUs(), performance.now()]
+    const count = await sendUntil(startedMs + ms)
+    await effects.until(before + count)
     const seconds = (performance.now() - startedMs) / 1_000
-    const { user, system } = process.cpuUsage(before)
-    return { rate: count / seconds, us: (user + system) / count }
+    return { count, rate: count / seconds, us: (cpuUs() - beforeUs) / count }
   },
   async calm(perSecond = 0, ms = 0) {
     latenciesMs.length = 0
     await sendEvenly(perSecond, ms)
-    const untilMs = performance.now() + CALM_MS_MAX
-    // oxlint-disable-next-line no-await-in-loop -- until the last effect is there.
-    while (sentMs.size > 0 && performance.now() < untilMs) await pause(5)
-    if (sentMs.size > 0) throw new Error(`${sentMs.size} events are missing`)
+    await effects.until(effects.count + sentMs.size)
     return { p50: quantile(latenciesMs, 0.5), p99: quantile(latenciesMs, 0.99) }
   },
 })
@@ -83,16 +65,18 @@ async function sendEvenly(perSecond: number, ms: number): Promise<void> {
   await Promise.all(sending)
 }
 
-async function sendAll(count: number): Promise<void> {
+/** Gives the number of orders. */
+async function sendUntil(endMs: number): Promise<number> {
   let sent = 0
   const sender = async (): Promise<void> => {
-    while (sent < count) {
+    do {
       sent += 1
       // oxlint-disable-next-line no-await-in-loop -- a sender sends one order after the other.
       await pipe.send(randomUUID())
-    }
+    } while (performance.now() < endMs)
   }
   await Promise.all(Array.from({ length: SENDERS }, sender))
+  return sent
 }
 
 async function peerPipe(): Promise<StartPipe> {
@@ -103,8 +87,7 @@ async function peerPipe(): Promise<StartPipe> {
 }
 
 async function tables(url: string, text: string): Promise<void> {
-  const client = new Client({ connectionString: url })
-  await client.connect()
+  const client = await connected(url)
   await client.query(text)
   await client.end()
 }

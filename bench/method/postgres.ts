@@ -38,8 +38,7 @@ export async function startPostgres(): Promise<PostgresServer> {
   const urlOf = (name: string): string => `postgres://postgres:bench@127.0.0.1:${port}/${name}`
   return {
     async fresh(name) {
-      const client = new Client({ connectionString: urlOf('postgres') })
-      await client.connect()
+      const client = await connected(urlOf('postgres'))
       try {
         await client.query(`drop database if exists ${name} with (force)`)
         await client.query(`create database ${name}`)
@@ -53,6 +52,13 @@ export async function startPostgres(): Promise<PostgresServer> {
       await rm(directory, { recursive: true, force: true })
     },
   }
+}
+
+/** One session with a database. */
+export async function connected(url: string): Promise<Client> {
+  const client = new Client({ connectionString: url })
+  await client.connect()
+  return client
 }
 
 /**
