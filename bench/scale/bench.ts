@@ -4,25 +4,35 @@
  *
  * There is no peer, and the floor is Holdfast itself with the least of it. `holdfast` is the most of it.
  */
+import { PARTITIONS as OF_AN_EDGE } from '#edge'
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
-import { startChild, STEADY_HEAP } from '../method/child.ts'
+import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
 import { type PostgresServer, startPostgres } from '../method/postgres.ts'
 import { severalStarts } from '../method/starts.ts'
-import { EDGES, PARTITIONS, ROWS } from './points.ts'
 
 const ROWS_WORKER = new URL('./rows-worker.ts', import.meta.url)
 const EDGES_WORKER = new URL('./edges-worker.ts', import.meta.url)
+const PARTITIONS_WORKER = new URL('./partitions-worker.ts', import.meta.url)
 
+/** Rows that wait in the outbox, and as many that were kept in the inbox. */
+const ROWS = [10_000, 100_000, 1_000_000, 10_000_000]
+/** Edges of one system: events that leave one service, and calls that leave another. */
+const EDGES = [10, 100, 1_000]
+/** Queues of one service's relay, all of which carry events. */
+const PARTITIONS = [1, 4, 16, 64]
+
+/** Also the windows of a round; but those of the rows take longer, and it has one. */
 const STARTS = 3
-/** Windows in a round: those of the edges take some ms, the others seconds. */
-const TURNS = { edges: 6, partitions: 2, rows: 1 }
 
 /** The bench of how costs grow. */
 export async function scale(): Promise<Bench> {
   const server = await startPostgres()
   return {
     name: 'scale',
-    turns: TURNS.edges,
+    isWarm: true,
+    turns: STARTS,
+    rounds: 20,
+    msMax: 270_000,
     question:
       'one event, command or call, while there is more and more around it; the most is `holdfast`',
     measures: [
@@ -57,16 +67,14 @@ export async function scale(): Promise<Bench> {
       ),
       cpu(
         'partitionsUs',
-        `µs of CPU per event of a relay that holds ${text(PARTITIONS)} partitions`,
+        `µs of CPU per event of as many over ${text(PARTITIONS)} partitions`,
         'µs of CPU an event, partitions',
       ),
     ],
     subjects: [
-      ...points(ROWS, 'rows', (rows) => openPipe(server, { rows, edges: 1, turns: TURNS.rows })),
-      ...points(EDGES, 'edges', (edges) => severalStarts(STARTS, () => openEdges(edges))),
-      ...points(PARTITIONS, 'partitions', (parts) =>
-        openPipe(server, { rows: 0, edges: parts / PARTITIONS[0], turns: TURNS.partitions }),
-      ),
+      ...points(ROWS, 'row', (rows) => openRows(server, rows)),
+      ...points(EDGES, 'edge', (edges) => severalStarts(STARTS, () => openEdges(edges))),
+      ...points(PARTITIONS, 'partition', (parts) => openPartitions(server, parts)),
     ],
     close: () => server.stop(),
   }
@@ -89,28 +97,33 @@ function points(
   return sizes.map((size, index): Subject => {
     const isLargest = index === sizes.length - 1
     const role: Role = index === 0 ? 'floor' : isLargest ? 'holdfast' : 'variant'
-    const name = isLargest ? 'holdfast' : `${size.toLocaleString('en-US')} ${what}`
+    const name = isLargest
+      ? 'holdfast'
+      : `${size.toLocaleString('en-US')} ${what}${size === 1 ? '' : 's'}`
     return { name, role, size, open: () => open(size) }
   })
 }
 
-async function openPipe(
-  server: PostgresServer,
-  { rows, edges, turns }: Readonly<Record<'rows' | 'edges' | 'turns', number>>,
-): Promise<Opened> {
-  const source = await server.fresh(`source_${rows}_${edges}`)
-  const target = await server.fresh(`target_${rows}_${edges}`)
-  const args = [source, target, String(rows), String(edges)]
-  const child = await startChild(ROWS_WORKER, args, STEADY_HEAP)
-  // Ten million rows take minutes to write: nobody waits for them but who asks.
+async function openRows(server: PostgresServer, rows: number): Promise<Opened> {
+  const ends = [await server.fresh(`source_${rows}`), await server.fresh(`target_${rows}`)]
+  const child = await startChild(ROWS_WORKER, [String(rows), ...ends], STEADY_HEAP)
+  // Ten million rows take minutes to write, which is longer than a child may take to start.
   await child.ask('fill')
-  return {
-    sample: async (turn) => (turn < turns ? child.ask('sample') : {}),
-    close: () => child.end(),
-  }
+  return { ...opened(child), sample: async (turn) => (turn === 0 ? child.ask('sample') : {}) }
+}
+
+async function openPartitions(server: PostgresServer, partitions: number): Promise<Opened> {
+  const owners = { length: 1 + Math.ceil(partitions / OF_AN_EDGE) }
+  const ends = await Promise.all(
+    Array.from(owners, (_, nth) => server.fresh(`of_${partitions}_${nth}`)),
+  )
+  return opened(await startChild(PARTITIONS_WORKER, [String(partitions), ...ends], STEADY_HEAP))
 }
 
 async function openEdges(edges: number): Promise<Opened> {
-  const child = await startChild(EDGES_WORKER, [String(edges)], STEADY_HEAP)
+  return opened(await startChild(EDGES_WORKER, [String(edges)], STEADY_HEAP))
+}
+
+function opened(child: Child): Opened {
   return { sample: () => child.ask('sample'), close: () => child.end() }
 }

@@ -4,7 +4,7 @@
  *
  * There is no database and no socket, so that nothing hides the cost of looking an edge up.
  */
-import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises'
+import { setImmediate as turn } from 'node:timers/promises'
 import { z } from 'zod'
 import { server, standaloneCaller } from '#edge'
 import { mapOf } from '#map'
@@ -21,16 +21,17 @@ import {
   when,
 } from '#model'
 import type { Database, Transaction } from '#state'
-import { type IncomingRequest, nodeClock, nodeRandom, nodeWheel, type WireResponse } from '#world'
+import { nodeClock, nodeRandom, nodeWheel, type WireResponse } from '#world'
 import { serve } from '../method/child.ts'
 import { cpuUs } from '../method/cpu.ts'
+import { post } from '../method/post.ts'
 
 const edges = Number(process.argv[2])
 
 const CALLS = 5_000
 const EMITS = 500
 const WARM_CALLS = 20_000
-const TRIES_MAX = 50
+const WARM_MAPS = 5
 /** A loop that never turns looks overloaded. */
 const CALLS_PER_TURN = 20
 /** So many edges are mapped in one sample, in one map or in several. */
@@ -115,36 +116,19 @@ const ask = async (): Promise<void> => {
   const arrow = arrows[next]
   if (arrow !== undefined) await caller(arrow.ask, undefined)
 }
-/** A stall of the machine makes a service refuse for a moment; whoever was refused tries again. */
-const emit = async (): Promise<void> => {
-  for (let tries = 1; ; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after the other.
-    const { status, body } = await handle(placing)
-    if (status === 200 || status === 204) return
-    if (status !== 503 || tries === TRIES_MAX) throw new Error(new TextDecoder().decode(body))
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    await pause(1)
-  }
-}
-
-const bytes = new TextEncoder().encode('{"n":1}')
-const placing: IncomingRequest = {
-  method: 'POST',
-  path: '/hub/place',
-  headers: { 'content-type': 'application/json' },
-  readBody: async () => bytes,
-  signal: new AbortController().signal,
-}
+const emit = (): Promise<void> => post({ handle }, '/hub/place', { n: 1 })
+const map = async (): Promise<void> => void mapOf(star)
 
 const maps = MAPPED / edges
 await repeated(ask, WARM_CALLS)
 await repeated(emit, WARM_CALLS)
+await repeated(map, WARM_MAPS * maps)
 
 serve({
   sample: async () => ({
     callUs: (await cpuOf(() => repeated(ask, CALLS))) / CALLS,
     emitUs: (await cpuOf(() => repeated(emit, EMITS))) / EMITS,
-    mapUs: (await cpuOf(() => repeated(async () => void mapOf(star), maps))) / MAPPED,
+    mapUs: (await cpuOf(() => repeated(map, maps))) / MAPPED,
   }),
 })
 
