@@ -14,7 +14,7 @@ export const benches: ReadonlyMap<string, () => Promise<Bench>> = new Map<
   ['events', async () => (await import('./events/bench.ts')).events()],
   ['overload', async () => (await import('./overload/bench.ts')).overload],
   ['scale', async () => (await import('./scale/bench.ts')).scale()],
-  ['sim', async () => (await import('./sim/bench.ts')).sim],
+  ['sim', async () => (await import('./sim/bench.ts')).sim()],
   ['startup', async () => (await import('./startup/bench.ts')).startup()],
   ['install', async () => (await import('./startup/bench.ts')).install()],
   ['memory', async () => (await import('./startup/bench.ts')).memory()],

@@ -27,7 +27,7 @@ export interface Goal {
 }
 
 const ALONE =
-  'who asks alone stays awake for 0.1 ms (ADR 0027): presumably, where a call takes longer than that, he sleeps like the others and has more to do'
+  'each call runs both lists of the edge with cold caches; to stay awake for the answer (ADR 0027) makes up for that only where it comes within 0.1 ms'
 const LISTS =
   'the two lists of the edge take a third of a call, frames and garbage a sixth each (bench/profiles)'
 const HEADERS =
@@ -221,7 +221,6 @@ export const goals: readonly Goal[] = [
     text: 'the simulator does at least 20,000 statements per second of CPU',
     bench: 'sim',
     measure: 'statements',
-    row: 'holdfast, statements',
     of: 'value',
     atLeast: 20_000,
     because: 'PGlite is most of it, and the rest is one turn of the schedule for each statement',
@@ -230,7 +229,6 @@ export const goals: readonly Goal[] = [
     text: 'the simulator does at least 30 runs of the bank per second of CPU',
     bench: 'sim',
     measure: 'runs',
-    row: 'holdfast, bank',
     of: 'value',
     atLeast: 30,
     because: 'SQL in WebAssembly is nearly half of a run',
@@ -239,7 +237,6 @@ export const goals: readonly Goal[] = [
     text: 'the simulator does 100 seconds of six services at 20 requests a second per second of CPU',
     bench: 'sim',
     measure: 'six',
-    row: 'holdfast, six services',
     of: 'value',
     atLeast: 100,
     because:
@@ -249,7 +246,6 @@ export const goals: readonly Goal[] = [
     text: 'a simulated database is set back in at most 3 ms',
     bench: 'sim',
     measure: 'restoreMs',
-    row: 'holdfast, restore',
     of: 'value',
     atMost: 3,
     because: 'its memory is copied, and the files that were touched',

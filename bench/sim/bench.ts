@@ -1,103 +1,148 @@
 /**
- * `sim`: the market under all faults, seed after seed, with its real SQL; the same simulator where no
- * handler has any; and the market on several processes.
+ * `sim`: the market under all faults, seed after seed, with its real SQL; smaller systems that show one cost each;
+ * the same simulator where no handler has SQL; and the market on several processes.
  *
- * No peer simulates services with their SQL, so there are floors alone: a bare queue of events that do
- * nothing, and the time within PGlite (`metered.ts`).
+ * No peer simulates services with their SQL, so there is a floor alone: the time within PGlite (`metered.ts`). It is
+ * read off the very window that it is the floor of, so that a busy machine slows both.
  *
- * Shown, never compared: the queue lives in the processor's cache and the databases do not, so
- * a busy machine slows them unequally (two runs of one commit differed by a third).
- *
- * A hunt lasts for minutes, and its code is compiled in the first seconds. So each process works for a while
- * before anything counts (`worker.ts`).
+ * Rejected: a bare queue of events as the floor (`../findings/simulation.md`).
  */
-import type { Bench, Opened, Role, Sample, Subject } from '../method/bench.ts'
+import type { Bench, Measure, Role, Sample, Subject } from '../method/bench.ts'
 import { type Child, startChild } from '../method/child.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
+/** Who waits for its turn keeps its heap, as a hunt does. */
+const NEVER_IDLE = ['--no-memory-reducer']
 
-const subjects: readonly (readonly [string, Role])[] = [
-  ['bare event queue', 'floor'],
-  ['holdfast', 'holdfast'],
-  ['holdfast, without SQL', 'variant'],
-  ['bare PGlite', 'floor'],
-  ['holdfast, statements', 'variant'],
-  ['holdfast, bank', 'variant'],
-  ['bank, its SQL alone', 'floor'],
-  ['holdfast, six services', 'variant'],
-  ['six services, their SQL alone', 'floor'],
-  ['holdfast, restore', 'variant'],
-  ['holdfast, 2 processes', 'variant'],
-  ['holdfast, 4 processes', 'variant'],
-]
+/** The workloads with SQL, each with the measure that counts what it does. */
+const COUNTED = { market: 'seeds', statements: 'statements', bank: 'runs', six: 'six' } as const
 
 /** The bench of the simulation. */
-export const sim: Bench = {
-  name: 'sim',
-  question: 'the market with its real SQL under all faults, in processes that have warmed up',
-  measures: [
-    { name: 'events', unit: 'events per second of CPU', better: 'more', isCompared: false },
-    {
-      name: 'seeds',
-      unit: 'seeds of the market per second of CPU',
-      better: 'more',
-      isCompared: false,
+export function sim(): Bench {
+  const crew = new Crew()
+  const subject = (name: string, role: Role, take: Take): Subject => ({
+    name,
+    role,
+    async open() {
+      let number = 0
+      await take(crew, number)
+      return { sample: () => take(crew, (number += 1)), close: async () => {} }
     },
-    { name: 'speed', unit: 'simulated seconds per second', better: 'more', isCompared: false },
-    {
-      name: 'wallSeeds',
-      unit: 'seeds of the market per second, all processes together',
-      better: 'more',
-      isCompared: false,
-    },
-    {
-      name: 'calls',
-      unit: 'calls per second of CPU, where no handler has SQL',
-      better: 'more',
-      isCompared: false,
-    },
-    {
-      name: 'statements',
-      unit: 'statements of a handler per second of CPU',
-      better: 'more',
-      isCompared: false,
-    },
-    { name: 'runs', unit: 'runs of the bank per second of CPU', better: 'more', isCompared: false },
-    {
-      name: 'six',
-      unit: 'simulated seconds of six services at 20 requests a second, per second of CPU',
-      better: 'more',
-      isCompared: false,
-    },
-    {
-      name: 'restoreMs',
-      unit: 'ms of CPU to set a database back',
-      better: 'less',
-      isCompared: false,
-    },
-  ],
-  subjects: subjects.map(([name, role]): Subject => ({ name, role, open: () => open(name) })),
-}
-
-async function open(name: string): Promise<Opened> {
-  const count = Number(/(\d) processes/.exec(name)?.[1] ?? 1)
-  const children = await Promise.all(
-    Array.from({ length: count }, (_, index) => startChild(WORKER, [name, String(index)])),
-  )
+  })
   return {
-    sample: async () => (count === 1 ? oneOf(children) : together(children)),
-    async close() {
-      await Promise.all(children.map((child) => child.end()))
-    },
+    name: 'sim',
+    isWarm: true,
+    msMax: 90_000,
+    question: 'the market with its real SQL under all faults, in processes that have warmed up',
+    measures: [
+      compared('seeds', 'seeds of the market per second of CPU'),
+      shown('wallSeeds', 'seeds of the market per second, all processes together'),
+      shown('speed', 'simulated seconds per second'),
+      shown('events', 'events per second'),
+      shown('calls', 'calls per second of CPU, where no handler has SQL'),
+      compared('statements', 'statements of a handler per second of CPU'),
+      compared('runs', 'runs of the bank per second of CPU'),
+      compared(
+        'six',
+        'simulated seconds of six services at 20 requests a second, per second of CPU',
+      ),
+      { ...shown('restoreMs', 'ms of CPU to set a database back'), better: 'less' },
+    ],
+    subjects: [
+      subject('its SQL alone', 'floor', countedIn('sqlSeconds')),
+      subject('holdfast', 'holdfast', whole),
+      subject('holdfast, without SQL', 'variant', withoutSql),
+      subject('holdfast, 2 processes', 'variant', together(2)),
+      subject('holdfast, 4 processes', 'variant', together(4)),
+    ],
+    close: () => crew.end(),
   }
 }
 
-async function oneOf([child]: readonly Child[]): Promise<Sample> {
-  return child === undefined ? {} : child.ask('sample')
+function shown(name: string, unit: string): Measure {
+  return { name, unit, better: 'more', isCompared: false }
 }
 
-/** Several processes are slower each and faster together: only what all do by the wall clock says how much. */
-async function together(children: readonly Child[]): Promise<Sample> {
-  const samples = await Promise.all(children.map((child) => child.ask('sample')))
-  return { wallSeeds: samples.reduce((sum, { wallSeeds = 0 }) => sum + wallSeeds, 0) }
+function compared(name: string, unit: string): Measure {
+  return { ...shown(name, unit), isCompared: true }
+}
+
+/** What a subject reads off the windows of one number. */
+type Take = (crew: Crew, number: number) => Promise<Sample>
+
+function countedIn(time: 'cpuSeconds' | 'sqlSeconds'): Take {
+  return async (crew, number) => {
+    const found: Record<string, number> = {}
+    for (const [workload, measure] of Object.entries(COUNTED)) {
+      // oxlint-disable-next-line no-await-in-loop -- one workload at a time.
+      found[measure] = per(await crew.window(workload, number), measure, time)
+    }
+    return found
+  }
+}
+
+async function whole(crew: Crew, number: number): Promise<Sample> {
+  const market = await crew.window('market', number)
+  return {
+    ...(await countedIn('cpuSeconds')(crew, number)),
+    ...(await crew.window('restore', number)),
+    ...byTheWall(market),
+    wallSeeds: per(market, 'seeds', 'wallSeconds'),
+  }
+}
+
+async function withoutSql(crew: Crew, number: number): Promise<Sample> {
+  const quiet = await crew.window('quiet', number)
+  return { ...byTheWall(quiet), calls: per(quiet, 'calls', 'cpuSeconds') }
+}
+
+/** Several processes are slower each and faster together: the last one says when all are done. */
+function together(count: number): Take {
+  return async (crew, number) => {
+    const windows = await Promise.all(
+      Array.from({ length: count }, async (_, nth) =>
+        (await crew.worker('market', nth)).ask('window', number),
+      ),
+    )
+    return {
+      wallSeeds: count * Math.min(...windows.map((each) => per(each, 'seeds', 'wallSeconds'))),
+    }
+  }
+}
+
+function byTheWall(window: Sample): Sample {
+  return {
+    events: per(window, 'events', 'wallSeconds'),
+    speed: per(window, 'simulatedMs', 'wallSeconds') / 1_000,
+  }
+}
+
+function per(window: Sample, done: string, time: string): number {
+  return (window[done] ?? Number.NaN) / (window[time] ?? Number.NaN)
+}
+
+/** The processes that all subjects share. Each is started when it is first needed. */
+class Crew {
+  readonly #workers = new Map<string, Promise<Child>>()
+  readonly #last = new Map<string, { readonly number: number; readonly window: Sample }>()
+
+  worker(workload: string, nth = 0): Promise<Child> {
+    const name = `${workload} ${nth}`
+    const worker = this.#workers.get(name) ?? startChild(WORKER, [workload], NEVER_IDLE)
+    this.#workers.set(name, worker)
+    return worker
+  }
+
+  /** It is run for who asks first; the next one reads the same. */
+  async window(workload: string, number: number): Promise<Sample> {
+    const last = this.#last.get(workload)
+    if (last?.number === number) return last.window
+    const window = await (await this.worker(workload)).ask('window', number)
+    this.#last.set(workload, { number, window })
+    return window
+  }
+
+  async end(): Promise<void> {
+    await Promise.allSettled([...this.#workers.values()].map(async (each) => (await each).end()))
+  }
 }

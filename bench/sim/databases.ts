@@ -1,15 +1,12 @@
 /**
  * What the simulator's databases can do: statements, runs of the bank, six services under load, and how
- * long it takes to set one back. The floor of a statement is PGlite itself, asked in the same way.
+ * long it takes to set one back.
  */
-import { PGlite } from '@electric-sql/pglite'
 import { command, contract, event, type Schema, service, sql, system, when } from 'holdfast'
-import { simulate, type SimulateOptions } from '#sim'
-import type { System } from '#model'
 import { openPgliteMemory } from '#adapters'
 import { scenario as bankScenario } from '../../examples/bank/bank.sim.ts'
 import { banking } from '../../examples/bank/system.ts'
-import { openMetered } from './metered.ts'
+import { flawless } from './metered.ts'
 
 const STATEMENTS_PER_CALL = 100
 const CALLS = 50
@@ -28,20 +25,8 @@ const number: Schema<number> = {
   '~standard': { version: 1, vendor: 'bench', validate: (value) => ({ value: Number(value) }) },
 }
 
-/** Opened in the round that warms up, and kept. */
-let bare: Promise<PGlite> | undefined
+/** Opened while the process warms up, and kept. */
 let restorable: ReturnType<typeof openPgliteMemory> | undefined
-
-/** As many statements as in `simulatedStatements`, without a simulator. */
-export async function bareStatements(): Promise<{ readonly statements: number }> {
-  bare ??= openBare()
-  const database = await bare
-  for (let n = 0; n < STATEMENTS_PER_CALL * CALLS; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- a session has one statement at a time.
-    await database.query(SELECT, [n])
-  }
-  return { statements: STATEMENTS_PER_CALL * CALLS }
-}
 
 const reader = contract('reader', { read: command({ input: number, key: String }) })
 const reading = system('reading', {
@@ -50,7 +35,7 @@ const reading = system('reading', {
       handle: {
         read: async ({ tx, input }) => {
           for (let n = 0; n < STATEMENTS_PER_CALL; n += 1) {
-            // oxlint-disable-next-line no-await-in-loop -- as above.
+            // oxlint-disable-next-line no-await-in-loop -- a session has one statement at a time.
             await tx.query(SELECT, [input + n])
           }
         },
@@ -108,9 +93,9 @@ const ring = system('ring', {
   }),
 })
 
-/** Six services with a database each, at a steady load and in a calm world. */
-export async function sixServices(seed: number): Promise<{ readonly sixMs: number }> {
-  const sixMs = await flawless(ring, [seed], {
+/** Six services with a database each, at a steady load and in a calm world. Gives the simulated seconds. */
+export async function sixServices(seed: number): Promise<{ readonly six: number }> {
+  const { simulatedMs } = await flawless(ring, [seed], {
     faults: [],
     load: async (w) => {
       const asked: Promise<unknown>[] = []
@@ -123,7 +108,7 @@ export async function sixServices(seed: number): Promise<{ readonly sixMs: numbe
       await Promise.all(asked)
     },
   })
-  return { sixMs }
+  return { six: simulatedMs / 1_000 }
 }
 
 /** Sets a database back after a write, and says how much CPU each time took. */
@@ -143,30 +128,8 @@ export async function restores(): Promise<{ readonly restoreMs: number }> {
   return { restoreMs: spentUs / RESTORES / 1_000 }
 }
 
-async function openBare(): Promise<PGlite> {
-  const database = await PGlite.create()
-  await database.exec(TABLE)
-  return database
-}
-
 async function openRestorable(): ReturnType<typeof openPgliteMemory> {
   const database = await openPgliteMemory({ isExact: true })
   database.script(TABLE)
   return database
-}
-
-/** Gives the simulated time. A violation ends the bench. */
-async function flawless(
-  subject: System,
-  seeds: readonly number[],
-  options: SimulateOptions,
-): Promise<number> {
-  const { violations, simulatedMs } = await simulate(subject, {
-    ...options,
-    seeds,
-    postgres: openMetered,
-  })
-  const [first] = violations
-  if (first === undefined) return simulatedMs
-  throw new Error(`seed ${first.seed} is violated: ${first.check}: ${first.detail}`)
 }

@@ -5,7 +5,8 @@
  * their databases set back. A goal that this floor misses is not reached by making our own code faster.
  */
 import { openPgliteMemory } from '#adapters'
-import type { SimulateWith } from '#sim'
+import type { System } from '#model'
+import { simulate, type SimulateOptions, type SimulateWith } from '#sim'
 
 /** Taken before a simulation replaces it. */
 const stopwatchMs = performance.now.bind(performance)
@@ -16,8 +17,24 @@ export function sqlSeconds(): number {
   return spentMs / 1_000
 }
 
+/** Simulates with metered databases. A violation ends the bench. */
+export async function flawless(
+  subject: System,
+  seeds: readonly number[],
+  options: SimulateOptions,
+): Promise<{ readonly events: number; readonly simulatedMs: number }> {
+  const { violations, events, simulatedMs } = await simulate(subject, {
+    ...options,
+    seeds,
+    postgres: openMetered,
+  })
+  const [first] = violations
+  if (first === undefined) return { events, simulatedMs }
+  throw new Error(`seed ${first.seed} is violated: ${first.check}: ${first.detail}`)
+}
+
 /** Opens a database whose statements and restores are timed. Both are done when they return. */
-export const openMetered: SimulateWith['postgres'] = async (opening) => {
+const openMetered: SimulateWith['postgres'] = async (opening) => {
   const database = await openPgliteMemory(opening)
   return Object.assign(database, {
     query: metered(database.query.bind(database)),

@@ -3,7 +3,8 @@
  * simulator itself, with both lists of every call. Its world is calm, because a fault would end a call.
  */
 import { after, contract, edge, query, type Schema, service, sql, system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import type { Sample } from '../method/bench.ts'
+import { flawless } from './metered.ts'
 
 /** Three calls for each question: from outside, to the middle, to the back. */
 const QUESTIONS = 1_000
@@ -51,17 +52,9 @@ const chain = system('chain', {
   ],
 })
 
-/** What one seed did. */
-export interface QuietSeed {
-  readonly events: number
-  readonly simulatedMs: number
-  readonly calls: number
-}
-
-/** Runs one seed. */
-export async function quietSeed(seed: number): Promise<QuietSeed> {
-  const { events, simulatedMs, violations } = await simulate(chain, {
-    seeds: [seed],
+/** Runs one seed, and says what it did. */
+export async function quietSeed(seed: number): Promise<Sample> {
+  const done = await flawless(chain, [seed], {
     faults: [],
     load: async (w) =>
       w.many(AT_ONCE, async () => {
@@ -72,7 +65,5 @@ export async function quietSeed(seed: number): Promise<QuietSeed> {
         }
       }),
   })
-  const [first] = violations
-  if (first !== undefined) throw new Error(`seed ${seed} is violated: ${first.check}`)
-  return { events, simulatedMs, calls: QUESTIONS * CALLS_PER_QUESTION }
+  return { ...done, calls: QUESTIONS * CALLS_PER_QUESTION }
 }
