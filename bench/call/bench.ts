@@ -26,29 +26,29 @@ const WARM_UP = [
   [256, 1_000, 2_000],
   [32, 1_500, 4_000],
 ] as const
-/** Ms and calls at least of a window. What it costs to ask for one must not be seen in its calls. */
-const WINDOW = [25, 20] as const
-/** The same of what goes before each window: connections that were idle are open again, and caches are filled. */
-const RUN_UP = [5, 1] as const
+/** What it costs to ask for a window must not be seen in its calls, nor that many callers begin and end together. */
+const WINDOW = { ms: 25, msPerCaller: 0.2, calls: 20 }
+/** Before each window, to fill the caches. Before the first of a load all callers ask: their connections were idle. */
+const RUN_UP = { ms: 5, callersMax: 8 }
 /** Windows of each load in a round. */
 const TURNS = 4
 
 const subjects: readonly (readonly [string, Role])[] = [
-  ['framed socket, by hand', 'floor'],
-  ['node:http + undici', 'peer'],
-  ['fastify + undici', 'peer'],
-  ['hono + undici', 'peer'],
-  ['orpc', 'peer'],
   ['trpc', 'peer'],
-  ['connect', 'peer'],
-  ['grpc-js', 'peer'],
-  ['nestjs (TCP)', 'peer'],
+  ['orpc', 'peer'],
+  ['hono + undici', 'peer'],
+  ['fastify + undici', 'peer'],
+  ['node:http + undici', 'peer'],
+  ['holdfast over HTTP', 'variant'],
+  ['holdfast', 'holdfast'],
+  ['framed socket, by hand', 'floor'],
   ['moleculer (TCP)', 'peer'],
   ['moleculer (TCP, policies)', 'peer'],
-  ['holdfast', 'holdfast'],
-  ['holdfast over HTTP', 'variant'],
+  ['nestjs (TCP)', 'peer'],
+  ['grpc-js', 'peer'],
   ['holdfast, with a key', 'variant'],
   ['holdfast, kept answer', 'variant'],
+  ['connect', 'peer'],
 ]
 
 /** Who commits each call in a database; nobody waits for the others' one. */
@@ -78,7 +78,7 @@ export function call(loads: readonly [number, ...number[]] = CALLERS): Bench {
     isWarm: true,
     turns: TURNS * loads.length,
     rounds: 12,
-    msMax: 400_000,
+    msMax: 540_000,
     question: 'one small JSON call between two processes over loopback',
     measures: [
       inColumn(cpu(first)),
@@ -137,7 +137,12 @@ async function open(loads: readonly number[], name: string, url: string): Promis
     // oxlint-disable-next-line no-await-in-loop -- one load at a time.
     for (const load of WARM_UP) await client.ask('run', ...load)
     return {
-      sample: (turn) => underLoad(server, client, loads[Math.floor(turn / TURNS)] ?? 0),
+      async sample(turn) {
+        const callers = loads[Math.floor(turn / TURNS)] ?? 0
+        const early = turn % TURNS === 0 ? callers : Math.min(callers, RUN_UP.callersMax)
+        await client.ask('run', early, RUN_UP.ms, 1)
+        return underLoad(server, client, callers)
+      },
       async close() {
         await Promise.all([server.end(), client.end()])
       },
@@ -149,9 +154,9 @@ async function open(loads: readonly number[], name: string, url: string): Promis
 }
 
 async function underLoad(server: Child, client: Child, callers: number): Promise<Sample> {
-  await client.ask('run', callers, ...RUN_UP)
+  const window = [callers, Math.max(WINDOW.ms, WINDOW.msPerCaller * callers), WINDOW.calls]
   const before = await server.ask('cpu')
-  const { done = 0, failed = 0, us = 0, ...took } = await client.ask('run', callers, ...WINDOW)
+  const { done = 0, failed = 0, us = 0, ...took } = await client.ask('run', ...window)
   const after = await server.ask('cpu')
   const calleeUs = (after['us'] ?? 0) - (before['us'] ?? 0)
   return {

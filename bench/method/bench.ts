@@ -56,6 +56,10 @@ export interface Bench {
   readonly question: string
   /** The first one is the headline. */
   readonly measures: readonly [Measure, ...Measure[]]
+  /**
+   * In the order of their windows. The floor and the best peer belong in the middle, near everybody: what disturbs them
+   * is in every ratio, and at an end of the list two windows follow each other and are disturbed together.
+   */
   readonly subjects: readonly Subject[]
   /**
    * True if no round must go before that is thrown away: because opening warms a subject up, or because every

@@ -15,14 +15,14 @@ const WINDOW_MS = 15
 const ROOMY = ['--expose-gc', '--max-semi-space-size=256', '--min-semi-space-size=256']
 
 const subjects: readonly (readonly [string, Role])[] = [
-  ['hand-written', 'floor'],
   ['cockatiel', 'peer'],
-  ['opossum', 'peer'],
-  ['effect', 'peer'],
-  ['holdfast', 'holdfast'],
-  ['holdfast without timers', 'variant'],
   ['holdfast, whole edge', 'variant'],
+  ['holdfast', 'holdfast'],
+  ['opossum', 'peer'],
+  ['hand-written', 'floor'],
   ['bare await', 'variant'],
+  ['holdfast without timers', 'variant'],
+  ['effect', 'peer'],
 ]
 
 /** The bench of the policies. */
@@ -31,8 +31,7 @@ export function policy(): Bench {
     name: 'policy',
     isWarm: true,
     turns: 1 + 2 * STARTS,
-    rounds: 15,
-    msMax: 60_000,
+    rounds: 30,
     question:
       'retry (3), breaker, bulkhead (32) and deadline (1 s) around a call that resolves at once',
     measures: [
