@@ -8,6 +8,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { Bench, Measure, Role, Sample, Subject } from '../method/bench.ts'
 import { startPostgres } from '../method/postgres.ts'
@@ -17,6 +18,8 @@ import { type Program, start, type Started } from './started.ts'
 
 const PEERS = fileURLToPath(new URL('../peers/hello.js', import.meta.url))
 const REQUESTS = 1_000
+/** A process is at rest when it uses so little of the processor between two looks. */
+const REST = { cpuMs: 10, lookMs: 100, looksMax: 100 }
 const MIB = 1_048_576
 
 /** Time and processor until the first answer. */
@@ -73,11 +76,23 @@ export async function memory(): Promise<Bench> {
       less('later', `MiB after ${REQUESTS} requests`, `MiB, ${REQUESTS} requests later`),
     ],
     async (started) => {
-      const first = await started.usage()
+      const first = await atRest(started)
       await started.ask(REQUESTS)
       return { first: first.rss / MIB, later: (await started.usage()).rss / MIB }
     },
   )
+}
+
+/** After the first answer WebAssembly is still being compiled, in memory that is given back a moment later. */
+async function atRest(started: Started): ReturnType<Started['usage']> {
+  let before = await started.usage()
+  for (let looks = 0; looks < REST.looksMax; looks += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- time passes here.
+    const now = await pause(REST.lookMs).then(() => started.usage())
+    if (now.cpuMs - before.cpuMs <= REST.cpuMs) return now
+    before = now
+  }
+  throw new Error(`it was not at rest within ${REST.looksMax * REST.lookMs} ms`)
 }
 
 function less(name: string, unit: string, column: string): Measure {
