@@ -32,7 +32,7 @@ async function one(path: string): Promise<void> {
   const make = paths[path]
   if (make === undefined)
     throw new Error(`no path is called ${path}; there are ${Object.keys(paths).join(', ')}`)
-  const { what, load } = await make()
+  const { what, load, server } = await make()
   await load(WARM_MS)
   const text = await profiled(what, load, PROFILE_MS)
   const { date, commit } = commitNow()
@@ -41,4 +41,5 @@ async function one(path: string): Promise<void> {
   writeFileSync(file, `${head}\n\n${text}\n`)
   execFileSync('oxfmt', [file], { stdio: 'ignore' })
   console.log(`wrote ${file}`)
+  await server?.stop()
 }

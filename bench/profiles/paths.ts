@@ -11,7 +11,7 @@ import { callKeyed, serveKeyed } from '../call/keyed.ts'
 import { startHoldfast } from '../events/holdfast.ts'
 import { SENDERS } from '../events/pipe.ts'
 import type { Load } from '../method/profile.ts'
-import { startPostgres } from '../method/postgres.ts'
+import { type PostgresServer, startPostgres } from '../method/postgres.ts'
 import { throughEdge } from '../policy/edge.ts'
 
 /** One path that is ready to be loaded. */
@@ -19,6 +19,8 @@ export interface Ready {
   /** What is counted. */
   readonly what: string
   readonly load: Load
+  /** What would outlive the process. */
+  readonly server?: PostgresServer
 }
 
 const CALLERS = 32
@@ -31,13 +33,13 @@ export const paths: Readonly<Record<string, () => Promise<Ready>>> = {
   key: async () => {
     const server = await startPostgres()
     const call = callKeyed(await serveKeyed(await server.fresh('keyed')), 'new')
-    return { what: 'command', load: closedLoop(call, CALLERS) }
+    return { what: 'command', load: closedLoop(call, CALLERS), server }
   },
   event: async () => {
     const server = await startPostgres()
     const ends = { source: await server.fresh('source'), target: await server.fresh('target') }
     const pipe = await startHoldfast('place')(ends, () => {})
-    return { what: 'event', load: closedLoop(async () => pipe.send(randomUUID()), SENDERS) }
+    return { what: 'event', load: closedLoop(async () => pipe.send(randomUUID()), SENDERS), server }
   },
   simulation: async () => {
     let seed = 0
