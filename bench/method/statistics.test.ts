@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ahead, exponent, located, median, quantile, spread, within } from './statistics.ts'
+import { ahead, exponent, lead, located, median, quantile, spread, within } from './statistics.ts'
 
 test('the median is the middle value, or the mean of the two middle ones', () => {
   assert.equal(median([9, 1, 5]), 5)
@@ -36,7 +36,8 @@ function ratio(...of: Parameters<typeof ahead>): number {
 
 test('what fell below nothing has no ratio', () => {
   assert.ok(Number.isNaN(ratio([-1, 2], [-3, -4], 'less')))
-  assert.equal(ratio([-1, 2, 2], [3, 4, 4], 'less'), 2)
+  assert.ok(Number.isNaN(ratio([-1, 2, 2], [3, 4, 4], 'less')))
+  assert.ok(Number.isNaN(lead(-1.36, -0.02, 'less')))
 })
 
 test('S2: a machine that slows down for everybody leaves the ratio as it is', () => {

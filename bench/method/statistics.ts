@@ -87,10 +87,11 @@ export function ahead(
   reference: readonly Sampled[],
   better: 'less' | 'more',
 ): Estimate {
+  // What can fall below nothing, as a gain, has no ratio: not in the rounds in which it did not, either.
+  const isSigned = [...subject, ...reference].some((value = 0) => value < 0)
   const logs = subject.flatMap((value, round) => {
     const other = reference[round]
-    // What can fall below nothing, as a gain, has no ratio.
-    if (value === undefined || other === undefined || other < 0 || value < 0) return []
+    if (value === undefined || other === undefined || isSigned) return []
     const log = Math.log(lead(value, other, better))
     // Of two who reached nothing neither is ahead; who is ahead without a bound still has a middle with others.
     return Number.isNaN(log) ? [] : [Math.min(LOG_MAX, Math.max(-LOG_MAX, log))]
@@ -106,8 +107,9 @@ function ratioOf(log: number): number {
   return Math.exp(log)
 }
 
-/** How far `ours` is ahead of `other`, of two values that stand for all rounds. */
+/** How far `ours` is ahead of `other`, of two values that stand for all rounds. NaN below nothing. */
 export function lead(ours: number, other: number, better: 'less' | 'more'): number {
+  if (ours < 0 || other < 0) return Number.NaN
   return better === 'less' ? other / ours : ours / other
 }
 
