@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { agreementOf } from './agree.ts'
 import type { Report, Row, Table } from './report.ts'
+import { agreementText } from './text.ts'
 
 const within = { ratioToFloor: 0.05, ratioToBestPeer: 0.05 }
 
@@ -47,6 +48,27 @@ test('A3: a ratio that one run does not know well disagrees all the same', () =>
   const { unsteady } = agreementOf([run([row('holdfast', 0.5, 3)]), run([open])])
 
   assert.deepEqual(unsteady, ['holdfast, µs per call, to the floor: 100 %'])
+})
+
+test('A4: a column that is never compared is counted apart, and that is said', () => {
+  const steady = run([row('holdfast', 0.5, 1)])
+  const withTail = (ratio: number): Report => {
+    const rows = [row('holdfast', ratio, 1)]
+    const tail: Table = {
+      name: 'p99',
+      unit: 'ms',
+      column: 'p99',
+      better: 'less',
+      isCompared: false,
+      rows,
+    }
+    return { ...steady, tables: [...steady.tables, tail] }
+  }
+
+  const agreement = agreementOf([withTail(1), withTail(2)])
+
+  assert.deepEqual(agreement.others?.unsteady, ['holdfast, ms, to the floor: 100 %'])
+  assert.match(agreementText(agreement), /on 2 of 2 ratios.*never compared, on 1 of 2\.$/)
 })
 
 test('who reaches nothing in each run agrees, and who does so in one does not', () => {

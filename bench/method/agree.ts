@@ -5,9 +5,10 @@
  *   A1. The headline counts, and each measure that is compared.
  *   A2. Every row counts, peers included: a peer that wanders moves our ratio to it.
  *   A3. A ratio counts however wide its interval is: what is left out for being unsure cannot disagree.
+ *   A4. The other measures with a column, such as latencies, are counted apart: they are shown, and so is how they move.
  */
 import { ratioKinds, towards } from './known.ts'
-import type { Ratio, Report } from './report.ts'
+import type { Ratio, Report, Table } from './report.ts'
 
 /** How far the runs lie apart. */
 export interface Agreement {
@@ -20,6 +21,8 @@ export interface Agreement {
   readonly worst: string
   /** Every ratio that moves by more than `APART_MAX`, the worst first. */
   readonly unsteady: readonly string[]
+  /** The same of the other measures that have a column. */
+  readonly others?: Pick<Agreement, 'ratios' | 'unsteady'>
 }
 
 /** Half of what `bench:check` must see. */
@@ -30,9 +33,18 @@ const APART_WHOLLY = 9.99
 
 /** Compares runs of one bench. */
 export function agreementOf(reports: readonly Report[]): Agreement {
-  const [first] = reports
-  const all = (first?.tables ?? [])
-    .filter(({ isCompared }, index) => isCompared || index === 0)
+  const [headline, ...more] = reports[0]?.tables ?? []
+  const compared = more.filter(({ isCompared }) => isCompared)
+  const others = more.filter(({ isCompared, column }) => !isCompared && column !== undefined)
+  const { ratios, unsteady } = agreementIn(others, reports)
+  return {
+    ...agreementIn(headline === undefined ? [] : [headline, ...compared], reports),
+    ...(ratios === 0 ? {} : { others: { ratios, unsteady } }),
+  }
+}
+
+function agreementIn(tables: readonly Table[], reports: readonly Report[]): Agreement {
+  const all = tables
     .flatMap(({ name, unit, rows }) =>
       rows.flatMap((row) =>
         ratioKinds

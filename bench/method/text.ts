@@ -82,10 +82,18 @@ export function foot({ rounds, noise, missing, tookMs, agreement, at }: Report):
 }
 
 /** How far the runs agree, and on how much of what is compared. */
-export function agreementText({ runs, ratios, unsteady, worstShare, worst }: Agreement): string {
+export function agreementText(agreement: Agreement): string {
+  const { runs, ratios, worstShare, worst, others } = agreement
   if (ratios === 0) return `${runs} runs had no ratio to agree on.`
   return (
-    `${runs} runs agreed within ${percent(APART_MAX)} on ${ratios - unsteady.length} of ${ratios} ratios; ` +
-    `they differed most, by ${percent(worstShare)}, in: ${worst}.`
+    `${runs} runs agreed within ${percent(APART_MAX)} on ${steady(agreement)} ratios; ` +
+    `they differed most, by ${percent(worstShare)}, in: ${worst}.` +
+    (others === undefined
+      ? ''
+      : ` Of those that are shown and never compared, on ${steady(others)}.`)
   )
+}
+
+function steady({ ratios, unsteady }: Pick<Agreement, 'ratios' | 'unsteady'>): string {
+  return `${ratios - unsteady.length} of ${ratios}`
 }
