@@ -98,35 +98,30 @@ async function all(often: Often): Promise<void> {
 }
 
 /** The last of the runs, with how far all of them agree. */
-async function repeated(name: string, { runs, rounds }: Often): Promise<Report> {
-  const reports: Report[] = []
-  for (let run = 0; run < runs; run += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    reports.push(await measured(await benches.get(name)?.(), rounds))
-  }
+async function repeated(name: string, often: Often): Promise<Report> {
+  const whole = await benches.get(name)?.()
+  if (whole === undefined) throw new Error('a name that was looked up has a bench')
+  // What the subjects have in common may take minutes to make, and so outlasts a run.
+  await using shared = new AsyncDisposableStack()
+  shared.defer(async () => whole.close?.())
+  const reports = await measured({ ...whole, close: async () => {} }, often)
   const [last] = reports.slice(-1)
   if (last === undefined) throw new Error('there is at least one run')
-  if (runs === 1) return last
+  if (reports.length === 1) return last
   const agreement = agreementOf(reports)
   console.log(`${name}: ${agreementText(agreement)}\n`)
   for (const line of agreement.unsteady) console.log(`unsteady  ${line}`)
   return { ...last, agreement }
 }
 
-async function measured(whole: Bench | undefined, rounds: number): Promise<Report> {
-  if (whole === undefined) throw new Error('a name that was looked up has a bench')
-  const bench = await partOf(whole)
-  const found = await runOf(bench, rounds || undefined)
-  console.log(values.full ? fullText(found) : textOf(found))
-  return found
-}
-
-/** The subjects that were asked for. What a bench has opened is closed where there are none. */
-async function partOf(bench: Bench): Promise<Bench> {
-  try {
-    return subset(bench, values.only)
-  } catch (error) {
-    await bench.close?.()
-    throw error
+async function measured(whole: Bench, { runs, rounds }: Often): Promise<readonly Report[]> {
+  const bench = subset(whole, values.only)
+  const reports: Report[] = []
+  while (reports.length < runs) {
+    // oxlint-disable-next-line no-await-in-loop -- as above.
+    const found = await runOf(bench, rounds || undefined)
+    console.log(values.full ? fullText(found) : textOf(found))
+    reports.push(found)
   }
+  return reports
 }

@@ -72,6 +72,6 @@ export interface Bench {
   readonly rounds?: number
   /** No further round begins after so long, whatever is not known well enough by then. @defaultValue 120,000 */
   readonly msMax?: number
-  /** Frees what the subjects have in common, such as a database server. */
+  /** Frees what the subjects have in common, such as a database server. Several runs share it; each opens the subjects anew. */
   close?(): Promise<void>
 }

@@ -32,7 +32,7 @@ export async function scale(): Promise<Bench> {
     isWarm: true,
     turns: STARTS,
     rounds: 20,
-    msMax: 270_000,
+    msMax: 330_000,
     question:
       'one event, command or call, while there is more and more around it; the most is `holdfast`',
     measures: [
@@ -72,8 +72,10 @@ export async function scale(): Promise<Bench> {
       ),
     ],
     subjects: [
-      ...points(ROWS, 'row', (rows) => openRows(server, rows)),
-      ...points(EDGES, 'edge', (edges) => severalStarts(STARTS, () => openEdges(edges))),
+      ...points(ROWS, 'row', rowsOn(server)),
+      ...['emitUs', 'callUs', 'mapUs'].flatMap((measure) =>
+        points(EDGES, 'edge', (edges) => severalStarts(STARTS, () => openEdges(edges, measure))),
+      ),
       ...points(PARTITIONS, 'partition', (parts) => openPartitions(server, parts)),
     ],
     close: () => server.stop(),
@@ -104,12 +106,20 @@ function points(
   })
 }
 
-async function openRows(server: PostgresServer, rows: number): Promise<Opened> {
-  const ends = [await server.fresh(`source_${rows}`), await server.fresh(`target_${rows}`)]
-  const child = await startChild(ROWS_WORKER, [String(rows), ...ends], STEADY_HEAP)
-  // Ten million rows take minutes to write, which is longer than a child may take to start.
-  await child.ask('fill')
-  return { ...opened(child), sample: async (turn) => (turn === 0 ? child.ask('sample') : {}) }
+/** Ten million rows take minutes to write. A run leaves as many as it found, so the next one takes them over. */
+function rowsOn(server: PostgresServer): (rows: number) => Promise<Opened> {
+  const filled = new Map<number, readonly string[]>()
+  return async (rows) => {
+    const ends = filled.get(rows) ?? [
+      await server.fresh(`source_${rows}`),
+      await server.fresh(`target_${rows}`),
+    ]
+    const child = await startChild(ROWS_WORKER, [String(rows), ...ends], STEADY_HEAP)
+    if (!filled.has(rows)) await child.ask('fill')
+    filled.set(rows, ends)
+    await child.ask('warm')
+    return { ...opened(child), sample: async (turn) => (turn === 0 ? child.ask('sample') : {}) }
+  }
 }
 
 async function openPartitions(server: PostgresServer, partitions: number): Promise<Opened> {
@@ -120,8 +130,8 @@ async function openPartitions(server: PostgresServer, partitions: number): Promi
   return opened(await startChild(PARTITIONS_WORKER, [String(partitions), ...ends], STEADY_HEAP))
 }
 
-async function openEdges(edges: number): Promise<Opened> {
-  return opened(await startChild(EDGES_WORKER, [String(edges)], STEADY_HEAP))
+async function openEdges(edges: number, measure: string): Promise<Opened> {
+  return opened(await startChild(EDGES_WORKER, [String(edges), measure], STEADY_HEAP))
 }
 
 function opened(child: Child): Opened {

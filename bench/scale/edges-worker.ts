@@ -1,6 +1,6 @@
 /**
- * A system with many edges. Argument: how many. Half of the questions is what one command costs that emits
- * over one of them, and one call over one of them; the other half is what the map of all costs.
+ * A system with many edges. Arguments: how many, and the measure: a command that emits over one of them, a call
+ * over one of them, or the map of all. Each has a process of its own, and does not pay for the garbage of another.
  *
  * There is no database and no socket, so that nothing hides the cost of looking an edge up.
  */
@@ -26,12 +26,12 @@ import { serve } from '../method/child.ts'
 import { cpuUs } from '../method/cpu.ts'
 import { post } from '../method/post.ts'
 
-const edges = Number(process.argv[2])
+const [, , count = '', measure = ''] = process.argv
+const edges = Number(count)
 
 const CALLS = 5_000
 const EMITS = 500
-const WARM_CALLS = 20_000
-const WARM_MAPS = 5
+const WARM_MS = 2_000
 /** A loop that never turns looks overloaded. */
 const CALLS_PER_TURN = 20
 /** So many edges are mapped in one sample, in one map or in several. */
@@ -119,18 +119,17 @@ const ask = async (): Promise<void> => {
 const emit = (): Promise<void> => post({ handle }, '/hub/place', { n: 1 })
 const map = async (): Promise<void> => void mapOf(star)
 
-const maps = MAPPED / edges
-await repeated(ask, WARM_CALLS)
-await repeated(emit, WARM_CALLS)
-await repeated(map, WARM_MAPS * maps)
+const windows: Readonly<Record<string, () => Promise<number>>> = {
+  callUs: async () => (await cpuOf(() => repeated(ask, CALLS))) / CALLS,
+  emitUs: async () => (await cpuOf(() => repeated(emit, EMITS))) / EMITS,
+  mapUs: async () => (await cpuOf(() => repeated(map, MAPPED / edges))) / MAPPED,
+}
+const window = windows[measure]
+if (window === undefined) throw new Error(`there are ${Object.keys(windows).join(', ')}`)
 
-serve({
-  sample: async () => ({
-    callUs: (await cpuOf(() => repeated(ask, CALLS))) / CALLS,
-    emitUs: (await cpuOf(() => repeated(emit, EMITS))) / EMITS,
-    mapUs: (await cpuOf(() => repeated(map, maps))) / MAPPED,
-  }),
-})
+// oxlint-disable-next-line no-await-in-loop -- one window after the other.
+for (const endMs = performance.now() + WARM_MS; performance.now() < endMs;) await window()
+serve({ sample: async () => ({ [measure]: await window() }) })
 
 async function repeated(work: () => Promise<void>, times: number): Promise<void> {
   for (let n = 0; n < times; n += 1) {

@@ -14,12 +14,12 @@ import { post } from '../method/post.ts'
 import { connected } from '../method/postgres.ts'
 import { openShop } from './shop.ts'
 
-/** The first ones start the walk before the clock does. The others are one reading of each partition. */
-const EVENTS = { early: 200, timed: 2_000 }
+/** The early ones are not timed: a relay that starts counts what waits, and that takes one of two processors. */
+const EVENTS = { early: 4_000, timed: 4_000 }
 const COMMANDS = 320
 /** All keys have as many digits. */
 const KEY_FIRST = 100_000_000
-const WARM_WINDOWS = 6
+const WARM_WINDOWS = 3
 
 /** An event that is older than a week is not delivered. */
 const HEAD = {
@@ -40,6 +40,9 @@ serve({
     await Promise.all([fillInbox(), fillOutbox(Number(rows))])
     // What was written in bulk is on the disk: the server must not see to it while it is timed.
     await source.query('analyze hf.outbox; checkpoint')
+    return {}
+  },
+  async warm() {
     // oxlint-disable-next-line no-await-in-loop -- one window after the other.
     for (let n = 0; n < WARM_WINDOWS; n += 1) await sample()
     return {}
@@ -51,6 +54,8 @@ async function sample(): Promise<Sample> {
   const before = shop.effects.count
   const found = { drainUs: await drainUs(), claimUs: await claimUs() }
   await fillOutbox(shop.effects.count - before)
+  // Else the smallest inbox would be thirty times its size at the end of a run.
+  await target.query("delete from hf.inbox where scope = 'event:orders>shipments0'")
   return found
 }
 

@@ -26,7 +26,7 @@ export function sim(): Bench {
     async open() {
       let number = 0
       await take(crew, number)
-      return { sample: () => take(crew, (number += 1)), close: async () => {} }
+      return { sample: () => take(crew, (number += 1)), close: () => crew.end() }
     },
   })
   return {
@@ -55,7 +55,6 @@ export function sim(): Bench {
       subject('holdfast, 2 processes', 'variant', together(2)),
       subject('holdfast, 4 processes', 'variant', together(4)),
     ],
-    close: () => crew.end(),
   }
 }
 
@@ -142,7 +141,11 @@ class Crew {
     return window
   }
 
+  /** The next run starts its own. */
   async end(): Promise<void> {
-    await Promise.allSettled([...this.#workers.values()].map(async (each) => (await each).end()))
+    const workers = [...this.#workers.values()]
+    this.#workers.clear()
+    this.#last.clear()
+    await Promise.allSettled(workers.map(async (each) => (await each).end()))
   }
 }
