@@ -62,8 +62,12 @@ test('two rows are compared by what was taken within each round, and not by thei
   assert.deepEqual([only?.found, only?.state], [2, 'open'])
 })
 
+test('a number on the wrong side of its bound is a miss, however unsure it is', () => {
+  assert.deepEqual(found({ atMost: 39 }), [40, 'missed'])
+})
+
 test('a goal is open where its bound lies within what the number may be off', () => {
-  assert.deepEqual(found({ atMost: 39 }), [40, 'open'])
+  assert.deepEqual(found({ atMost: 41 }), [40, 'open'])
   assert.deepEqual(found({ of: 'ratioToFloor', atLeast: 0.5 }), [0.5, 'open'])
   assert.deepEqual(found({ of: 'exponent', atMost: 0.45 }), [0.4, 'open'])
   assert.deepEqual(found({ row: 'hono', of: { row: 'holdfast' }, atLeast: 0.65 }), [0.67, 'open'])

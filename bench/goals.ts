@@ -306,9 +306,9 @@ export const goals: readonly Goal[] = [
 export interface Reached {
   readonly goal: Goal
   readonly found: number
-  /** `'open'` where the bound lies within what the number may be off. */
+  /** The doubt counts against us: `'open'` where the number reaches the bound, but may be off by more. */
   readonly state: 'reached' | 'missed' | 'open'
-  /** What the floor found in the same run, where it misses the goal, too: then nobody can reach it here. */
+  /** What the floor found in the same run, where it misses the goal, too. */
   readonly floor: number | undefined
 }
 
@@ -329,7 +329,7 @@ export function reached(
 
 function stateOf({ atLeast = -Infinity, atMost = Infinity }: Goal, found: Estimate) {
   if (found.low >= atLeast && found.high <= atMost) return 'reached'
-  return found.high < atLeast || found.low > atMost ? 'missed' : 'open'
+  return found.value < atLeast || found.value > atMost ? 'missed' : 'open'
 }
 
 /** The name of the floor, where the goal is a figure or to be ahead of somebody else; of its own ratios it has none. */
