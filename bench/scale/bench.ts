@@ -24,6 +24,9 @@ const PARTITIONS = [1, 4, 16, 64]
 /** Also the windows of a round; but those of the rows take longer, and it has one. */
 const STARTS = 3
 
+/** In a large system V8 decides by chance to make some objects old at once, for the life of the process: 40 % of a call. */
+const FLAGS = [...STEADY_HEAP, '--no-allocation-site-pretenuring']
+
 /** The bench of how costs grow. */
 export async function scale(): Promise<Bench> {
   const server = await startPostgres()
@@ -114,7 +117,7 @@ function rowsOn(server: PostgresServer): (rows: number) => Promise<Opened> {
       await server.fresh(`source_${rows}`),
       await server.fresh(`target_${rows}`),
     ]
-    const child = await startChild(ROWS_WORKER, [String(rows), ...ends], STEADY_HEAP)
+    const child = await startChild(ROWS_WORKER, [String(rows), ...ends], FLAGS)
     if (!filled.has(rows)) await child.ask('fill')
     filled.set(rows, ends)
     await child.ask('warm')
@@ -127,11 +130,11 @@ async function openPartitions(server: PostgresServer, partitions: number): Promi
   const ends = await Promise.all(
     Array.from(owners, (_, nth) => server.fresh(`of_${partitions}_${nth}`)),
   )
-  return opened(await startChild(PARTITIONS_WORKER, [String(partitions), ...ends], STEADY_HEAP))
+  return opened(await startChild(PARTITIONS_WORKER, [String(partitions), ...ends], FLAGS))
 }
 
 async function openEdges(edges: number, measure: string): Promise<Opened> {
-  return opened(await startChild(EDGES_WORKER, [String(edges), measure], STEADY_HEAP))
+  return opened(await startChild(EDGES_WORKER, [String(edges), measure], FLAGS))
 }
 
 function opened(child: Child): Opened {
