@@ -1,6 +1,6 @@
 /**
- * `npm run stress -- events|backlog|snapshot`: the event edge on a real PostgreSQL until it breaks or is
- * believed. Prints one line of JSON; exit code 1 if a claim is refuted.
+ * `npm run stress -- events|backlog|snapshot|kills`: the event edge on a real PostgreSQL, or an embedded database,
+ * until it breaks or is believed. Prints one line of JSON; exit code 1 if a claim is refuted.
  *
  * `events`: nothing is lost, doubled or out of order. `--events N` (100,000), `--keys N` keys (200),
  * `--writers N` (32). `--calm` leaves out what hurts (pauses, failures, lost answers, restarts, open
@@ -10,6 +10,8 @@
  *
  * `snapshot`: a transaction that is forgotten for `--minutes N` (10) makes the relay at most twice as
  * slow, is reported by name, and leaves nothing behind.
+ *
+ * `kills`: an embedded database has all that it acknowledged, after whichever change of its files it was killed.
  */
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
@@ -17,6 +19,7 @@ import { runInNewContext } from 'node:vm'
 import { startPostgres } from '../support/postgres-server.ts'
 import { stressBacklog } from './backlog.ts'
 import { stressEvents } from './events.ts'
+import { stressKills } from './kills.ts'
 import { stressSnapshot } from './snapshot.ts'
 
 const { values, positionals } = parseArgs({
@@ -30,10 +33,11 @@ const { values, positionals } = parseArgs({
   },
 })
 
-const runs: Readonly<Record<string, (url: string) => Promise<boolean>>> = {
-  events,
-  backlog,
-  snapshot,
+const runs: Readonly<Record<string, () => Promise<boolean>>> = {
+  events: () => onPostgres(events),
+  backlog: () => onPostgres(backlog),
+  snapshot: () => onPostgres(snapshot),
+  kills,
 }
 const run = runs[positionals[0] ?? '']
 
@@ -41,16 +45,21 @@ if (run === undefined) {
   process.stderr.write(
     'usage: npm run stress -- events [--events N] [--keys N] [--writers N] [--calm]\n' +
       '       npm run stress -- backlog [--events N]\n' +
-      '       npm run stress -- snapshot [--minutes N]\n',
+      '       npm run stress -- snapshot [--minutes N]\n' +
+      '       npm run stress -- kills\n',
   )
   process.exit(2)
 }
 
-const server = await startPostgres()
-try {
-  if (!(await run(server.url))) process.exitCode = 1
-} finally {
-  await server.stop()
+if (!(await run())) process.exitCode = 1
+
+async function onPostgres(holds: (url: string) => Promise<boolean>): Promise<boolean> {
+  const server = await startPostgres()
+  try {
+    return await holds(server.url)
+  } finally {
+    await server.stop()
+  }
 }
 
 /** True if every claim of `events.ts` held. */
@@ -100,6 +109,13 @@ async function snapshot(url: string): Promise<boolean> {
   print(report)
   const hasRecovered = report.afterwards >= report.before / 2
   return report.slowdown <= 2 && hasRecovered && report.report.includes('forgotten')
+}
+
+/** True if no kill did harm. */
+async function kills(): Promise<boolean> {
+  const report = await stressKills()
+  print(report)
+  return report.kills > 1 && report.harms.length === 0
 }
 
 function print(report: object): void {

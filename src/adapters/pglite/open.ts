@@ -25,11 +25,13 @@ export interface OpenPglite {
   close(): Promise<void>
 }
 
-/** Opens the database; creates it if it is new. */
+/** Opens the database; creates it if it is new. The caller holds the lock of its directory. */
 export async function openPglite({ directory, template }: Place): Promise<OpenPglite> {
   if (directory === undefined) return create(undefined, template)
   const files = join(directory, 'data')
   if (template !== undefined && !existsSync(files)) unpack(template, files)
+  // PostgreSQL's own lock keeps nobody out here. But a kill may leave it empty, and then it never starts again.
+  rmSync(join(files, 'postmaster.pid'), { force: true })
   return create(files, undefined)
 }
 
@@ -62,9 +64,17 @@ async function create(
   template: string | undefined,
 ): Promise<OpenPglite> {
   const { PGlite } = await import('@electric-sql/pglite')
+  // PGlite says only that it failed; why stands in the log of PostgreSQL.
+  let reason: string | undefined
   return PGlite.create({
     initDbStartParams: SEGMENTS,
+    onStderr(line) {
+      reason ??= /\b(?:FATAL|PANIC): +(.+)/.exec(line)?.[1]
+      return false
+    },
     ...(files === undefined ? {} : { dataDir: files }),
     ...(template === undefined ? {} : { loadDataDir: await openAsBlob(template) }),
+  }).catch((cause: unknown) => {
+    throw reason === undefined ? cause : new Error(reason, { cause })
   })
 }

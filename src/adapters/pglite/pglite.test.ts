@@ -81,6 +81,30 @@ test('a database that was left half unpacked is made anew', async (context) => {
   await database.close()
 })
 
+test('L3: a database that was killed while it wrote its process id opens again', async (context) => {
+  const directory = folderFor(context)
+  const database = openDatabase(await connectPglite({ directory, templates }), world)
+  await database.query('create table t as select 1 as a')
+  await database.close()
+  writeFileSync(join(directory, 'data', 'postmaster.pid'), '')
+
+  const again = openDatabase(await connectPglite({ directory, templates }), world)
+
+  assert.equal(await rowsIn(again), 1)
+  await again.close()
+})
+
+test('a database that does not start says why, in the words of PostgreSQL', async (context) => {
+  const directory = folderFor(context)
+  await (await connectPglite({ directory, templates })).close()
+  writeFileSync(join(directory, 'data', 'PG_VERSION'), '12\n')
+
+  await assert.rejects(connectPglite({ directory, templates }), {
+    code: 'HF_DB_UNREACHABLE',
+    message: /cannot be opened: database files are incompatible with server$/,
+  })
+})
+
 test('files that are not a database are refused by name, and the lock is given back', async (context) => {
   const directory = folderFor(context)
   mkdirSync(join(directory, 'data'))

@@ -9,6 +9,8 @@
  *   L1. One process at a time has the directory open, however the last one ended.
  *   L2. A statement that cannot be ended is ended with its thread; a database in a directory is then
  *       opened again and has everything that was committed.
+ *   L3. So is one whose process was killed, also while it recovered (`npm run stress -- kills`). Not so after a loss
+ *       of power: PGlite never waits for the disk.
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
