@@ -125,8 +125,9 @@ export function graphOf(system: System, causes: Causes = {}): Graph {
   const contracts = contractsOf(system)
   const calls = system.services.flatMap((each) => callsOf(each, contracts))
   const events = system.services.flatMap((each) => eventsOf(each, contracts))
+  const leaving = Map.groupBy(calls, ({ source }) => source)
   const handlers = [
-    ...system.services.flatMap((each) => handlersOf(each, calls)),
+    ...system.services.flatMap((each) => handlersOf(each, leaving.get(each.name) ?? [])),
     ...system.foreign.flatMap(({ name, contract }) => foreignHandlers(name, contract)),
   ]
   const stores = storesOf(system)
@@ -241,9 +242,7 @@ function refuseUnpromised(
 }
 
 function handlersOf(service: Service, calls: readonly CallArrow[]): HandlerNode[] {
-  const uses = calls
-    .filter((each) => each.source === service.name)
-    .map((arrow) => ({ arrow, times: 1 }))
+  const uses = calls.map((arrow) => ({ arrow, times: 1 }))
   const operations = Object.values(operationsOf(service.contract))
   const events = operations.filter((each) => each.kind === 'event')
   const emits = events.map((each) => `${service.name}.${each.name}`)

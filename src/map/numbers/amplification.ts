@@ -58,6 +58,7 @@ export function loadsFrom(calling: Calling, root: number): ReadonlyMap<number, L
   const ownLoop = loopOf.get(root)
   if (ownLoop === undefined) loads.set(root, ONE)
   else flood(ownLoop)
+  let passed = 0
   for (let place = ownLoop?.[0] ?? root; place < handlers.length; place += 1) {
     const load = loads.get(place)
     if (load === undefined) continue
@@ -67,6 +68,9 @@ export function loadsFrom(calling: Calling, root: number): ReadonlyMap<number, L
         loads.set(step.to, added(loads.get(step.to) ?? NONE, load, place, step))
       else flood(loop)
     }
+    passed += 1
+    // Most paths are short, and would else look at every handler of a large system.
+    if (passed === loads.size) break
   }
   return loads
 }
