@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
 import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
 import { startPostgres } from '../method/postgres.ts'
-import { ROUNDS_LEAST } from '../method/rounds.ts'
+import { median } from '../method/statistics.ts'
 import { SENDERS } from './pipe.ts'
 
 const WORKER = new URL('./worker.ts', import.meta.url)
@@ -20,8 +20,8 @@ const BURST_MS = 250
 const RUN_UP_MS = 5
 const BURSTS = 2
 
-/** At half of what the subject has just done. Not in each round, for it is shown only and takes longer than the bursts. */
-const CALM = { ms: 1_000, everyRounds: 6 }
+/** At half of the median of the subject's bursts: by the last one alone, each window would have another load. */
+const CALM = { ms: 1_000, everyRounds: 2 }
 
 /** A service runs for days, and its code is still being compiled after some thousand events. */
 const WARM = { events: 15_000, msMax: 8_000 }
@@ -46,8 +46,8 @@ export function events(): Bench {
     name: 'events',
     isWarm: true,
     turns: BURSTS + 1,
-    rounds: CALM.everyRounds * ROUNDS_LEAST,
-    msMax: 360_000,
+    rounds: 40,
+    msMax: 460_000,
     question: `orders by ${SENDERS} senders for ${BURST_MS} ms, each with an event, until the last effect is committed`,
     measures: [
       {
@@ -91,7 +91,7 @@ async function open(name: string, role: Role): Promise<Opened> {
   )
   await warmUp(child)
   if (role === 'peer') await standStill(child)
-  let rate = 0
+  const rates: number[] = []
   let rounds = 0
   const kept = opened.move()
   return {
@@ -101,10 +101,10 @@ async function open(name: string, role: Role): Promise<Opened> {
       process.kill(child.pid, 'SIGCONT')
       await child.ask('burst', RUN_UP_MS)
       const found = await (isCalm
-        ? child.ask('calm', rate / 2, CALM.ms)
+        ? child.ask('calm', median(rates) / 2, CALM.ms)
         : child.ask('burst', BURST_MS))
       if (role === 'peer') await standStill(child)
-      rate = found['rate'] ?? rate
+      if (found['rate'] !== undefined) rates.push(found['rate'])
       return found
     },
     close: () => kept.disposeAsync(),
