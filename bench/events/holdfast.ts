@@ -7,23 +7,22 @@
  * under which it is done once however often it is sent, and whose answer is kept.
  */
 import { z } from 'zod'
-import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
-import { hostService, type ServiceHost } from '#host'
 import {
   command,
   contract,
   type Emit,
   event,
-  type Service,
   service,
   type SqlExecutor,
   sql,
   system,
   when,
 } from '#model'
-import type { Observe } from '#observe'
+import { hosting } from '../method/hosting.ts'
 import { post } from '../method/post.ts'
-import { SENDERS, SOURCE_TABLES, type StartPipe } from './pipe.ts'
+import { type Ends, type OnEffect, type Pipe, SENDERS, SOURCE_TABLES } from './pipe.ts'
+
+const SHIPMENTS = 'create table shipments (order_id text not null)'
 
 const Order = z.object({ orderId: z.string() })
 const nowhere = sql({ migrations: new URL('file:///nowhere/') })
@@ -66,33 +65,20 @@ const shop = system('bench', { services: [ordersService, shipmentsService] })
 
 /** Starts both services, for one of the two commands. */
 export const startHoldfast =
-  (operation: 'place' | 'placeOnce'): StartPipe =>
-  async (ends, onEffect) => {
-    const world = nodeWorld(httpNetwork())
-    const origins = new Map<string, string>()
-    const observe: Observe = (fact) => {
-      if (fact.fact === 'consumed' && !fact.duplicate) {
-        onEffect(orderOf.get(fact.id) ?? '')
-        orderOf.delete(fact.id)
-      }
-      if (fact.fact === 'failed' || fact.fact === 'undelivered') console.error(fact)
+  (operation: 'place' | 'placeOnce') =>
+  async (ends: Ends, onEffect: OnEffect): Promise<Pipe & AsyncDisposable> => {
+    const onConsumed = (id: string): void => {
+      onEffect(orderOf.get(id) ?? '')
+      orderOf.delete(id)
     }
-    const run = async (declared: Service, url: string, tables: string): Promise<ServiceHost> => {
-      const host = hostService({
-        service: declared,
-        system: shop,
-        world,
-        connections: connectPostgres({ url, sessionsMax: SENDERS }),
-        migrations: [{ number: 1, name: 'tables', sql: tables }],
-        resolve: (target) => origins.get(target) ?? '',
-        observe,
-      })
-      const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
-      origins.set(declared.name, origin)
-      await host.start()
-      return host
+    const start = hosting({ system: shop, sessionsMax: SENDERS, onConsumed })
+    const target = await start(shipmentsService, ends.target, SHIPMENTS)
+    const source = await start(ordersService, ends.source, SOURCE_TABLES)
+    return {
+      send: (orderId) => post(source, `/orders/${operation}`, { orderId }),
+      async [Symbol.asyncDispose]() {
+        await source.drain()
+        await target.drain()
+      },
     }
-    await run(shipmentsService, ends.target, 'create table shipments (order_id text not null)')
-    const source = await run(ordersService, ends.source, SOURCE_TABLES)
-    return { send: (orderId) => post(source, `/orders/${operation}`, { orderId }) }
   }

@@ -32,7 +32,8 @@ async function one(path: string): Promise<void> {
   const make = paths[path]
   if (make === undefined)
     throw new Error(`no path is called ${path}; there are ${Object.keys(paths).join(', ')}`)
-  const { what, load, server } = await make()
+  await using opened = new AsyncDisposableStack()
+  const { what, load } = await make(opened)
   await load(WARM_MS)
   const text = await profiled(what, load, PROFILE_MS)
   const { date, commit } = commitNow()
@@ -41,5 +42,4 @@ async function one(path: string): Promise<void> {
   writeFileSync(file, `${head}\n\n${text}\n`)
   execFileSync('oxfmt', [file], { stdio: 'ignore' })
   console.log(`wrote ${file}`)
-  await server?.stop()
 }

@@ -11,7 +11,7 @@ import { callKeyed, serveKeyed } from '../call/keyed.ts'
 import { startHoldfast } from '../events/holdfast.ts'
 import { SENDERS } from '../events/pipe.ts'
 import type { Load } from '../method/profile.ts'
-import { type PostgresServer, startPostgres } from '../method/postgres.ts'
+import { startPostgres } from '../method/postgres.ts'
 import { throughEdge } from '../policy/edge.ts'
 
 /** One path that is ready to be loaded. */
@@ -19,27 +19,25 @@ export interface Ready {
   /** What is counted. */
   readonly what: string
   readonly load: Load
-  /** What would outlive the process. */
-  readonly server?: PostgresServer
 }
 
 const CALLERS = 32
 
-/** Makes each path ready, by its name. */
-export const paths: Readonly<Record<string, () => Promise<Ready>>> = {
+/** Makes each path ready, by its name. What must be ended afterwards is put on `opened`. */
+export const paths: Readonly<Record<string, (opened: AsyncDisposableStack) => Promise<Ready>>> = {
   policy: async () => ({ what: 'call', load: closedLoop(throughEdge(), 1) }),
   session: async () => calling('session'),
   http: async () => calling('http'),
-  key: async () => {
-    const server = await startPostgres()
+  key: async (opened) => {
+    const server = opened.adopt(await startPostgres(), (each) => each.stop())
     const call = callKeyed(await serveKeyed(await server.fresh('keyed')), 'new')
-    return { what: 'command', load: closedLoop(call, CALLERS), server }
+    return { what: 'command', load: closedLoop(call, CALLERS) }
   },
-  event: async () => {
-    const server = await startPostgres()
+  event: async (opened) => {
+    const server = opened.adopt(await startPostgres(), (each) => each.stop())
     const ends = { source: await server.fresh('source'), target: await server.fresh('target') }
-    const pipe = await startHoldfast('place')(ends, () => {})
-    return { what: 'event', load: closedLoop(async () => pipe.send(randomUUID()), SENDERS), server }
+    const pipe = opened.use(await startHoldfast('place')(ends, () => {}))
+    return { what: 'event', load: closedLoop(async () => pipe.send(randomUUID()), SENDERS) }
   },
   simulation: async () => {
     let seed = 0

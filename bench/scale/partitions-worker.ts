@@ -4,7 +4,7 @@
  *
  * An edge has four partitions. More are more subscribers; fewer are keys that all fall into the same one.
  */
-import { partitionOf } from '../../src/edge/event/outbox/partition.ts'
+import { partitionOf } from '#edge'
 import type { Sample } from '../method/bench.ts'
 import { serve } from '../method/child.ts'
 import { cpuUs } from '../method/cpu.ts'

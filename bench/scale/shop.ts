@@ -3,12 +3,11 @@
  * database of its own and joined by HTTP.
  */
 import { z } from 'zod'
-import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
-import { hostService, type ServiceHost } from '#host'
+import type { ServiceHost } from '#host'
 import { command, contract, event, type Service, service, sql, system, when } from '#model'
-import type { Observe } from '#observe'
 import { Effects } from '../events/effects.ts'
 import { SENDERS } from '../events/pipe.ts'
+import { hosting } from '../method/hosting.ts'
 
 const TABLE = 'create table notes (order_id text not null)'
 const NOTE = 'insert into notes values ($1)'
@@ -41,36 +40,16 @@ export interface Shop {
 export async function openShop(source: string, targets: readonly string[]): Promise<Shop> {
   const hearing = targets.map((url, index) => ({ url, declared: subscriber(index) }))
   const services = [ordersService, ...hearing.map(({ declared }) => declared)]
-  const shop = system('bench', { services })
-  const world = nodeWorld(httpNetwork())
-  const origins = new Map<string, string>()
   const effects = new Effects()
-  const observe: Observe = (fact) => {
-    if (fact.fact === 'consumed' && !fact.duplicate) effects.add()
-    if (fact.fact === 'failed' || fact.fact === 'undelivered') console.error(fact)
-  }
-  const start = async (declared: Service, url: string): Promise<ServiceHost> => {
-    const host = hostService({
-      service: declared,
-      system: shop,
-      world,
-      connections: connectPostgres({ url, sessionsMax: SENDERS }),
-      migrations: [{ number: 1, name: 'tables', sql: TABLE }],
-      resolve: (name) => origins.get(name) ?? '',
-      observe,
-    })
-    await host.start()
-    return host
-  }
+  const start = hosting({
+    system: system('bench', { services }),
+    sessionsMax: SENDERS,
+    onConsumed: () => effects.add(),
+  })
   const subscribers = await Promise.all(
-    hearing.map(async ({ declared, url }) => {
-      const host = await start(declared, url)
-      const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
-      origins.set(declared.name, origin)
-      return host
-    }),
+    hearing.map(({ declared, url }) => start(declared, url, TABLE)),
   )
-  return { subscribers, effects, startOrders: () => start(ordersService, source) }
+  return { subscribers, effects, startOrders: () => start(ordersService, source, TABLE) }
 }
 
 function subscriber(index: number): Service {

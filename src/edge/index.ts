@@ -52,7 +52,7 @@ export {
 } from './event/dead-letter.ts'
 export type { Message } from './event/message/message.ts'
 export { skipStranded, strandedIn, type Stranded } from './event/outbox/stranded.ts'
-export { PARTITIONS } from './event/outbox/partition.ts'
+export { partitionOf, PARTITIONS } from './event/outbox/partition.ts'
 export { EVENTS_PATH, httpPush } from './event/broker/push.ts'
 export type { Partition } from './event/outbox/queue.ts'
 export { queuedBroker } from './event/broker/queued-broker.ts'
