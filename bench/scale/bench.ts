@@ -21,7 +21,7 @@ const EDGES = [10, 100, 1_000]
 /** Queues of one service's relay, all of which carry events. */
 const PARTITIONS = [1, 4, 16, 64]
 
-/** Also the windows of a round; but those of the rows take longer, and it has one. */
+/** A round has two windows of each; but those of the rows take longer, and it has one. */
 const STARTS = 3
 
 /** In a large system V8 decides by chance to make some objects old at once, for the life of the process: 40 % of a call. */
@@ -33,9 +33,9 @@ export async function scale(): Promise<Bench> {
   return {
     name: 'scale',
     isWarm: true,
-    turns: STARTS,
+    turns: 2 * STARTS,
     rounds: 20,
-    msMax: 330_000,
+    msMax: 410_000,
     question:
       'one event, command or call, while there is more and more around it; the most is `holdfast`',
     measures: [
