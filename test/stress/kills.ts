@@ -1,8 +1,8 @@
 /**
  * The run of all kills: does an embedded database open again, with all that it acknowledged, wherever its process ended?
  *
- * Intuition: `kill -9` leaves the files as they were after some call of the system. A kill at a random moment meets
- * a gap between two such calls once in thousands, so here each gap is tried.
+ * Intuition: `kill -9` leaves the files as they were after some call of the system. A kill at a random moment seldom
+ * meets the gap between two calls that follow each other closely, so here each gap is tried.
  *
  * Method: a database that was killed recovers, commits, tidies and shuts down, and each change of its files is written
  * down. The changes are made again, one by one, and after each a copy is opened. Not tried: half of one write, and a
