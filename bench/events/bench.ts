@@ -36,6 +36,7 @@ const subjects: readonly (readonly [string, Role])[] = [
   ['graphile-worker', 'peer'],
   ['hand-written', 'floor'],
   ['holdfast', 'holdfast'],
+  ['holdfast, batch subscription', 'variant'],
   ['holdfast, with a key', 'variant'],
   ['bullmq', 'weaker'],
 ]

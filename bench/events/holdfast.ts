@@ -17,6 +17,7 @@ import {
   sql,
   system,
   when,
+  whenBatch,
 } from '#model'
 import { hosting } from '../method/hosting.ts'
 import { post } from '../method/post.ts'
@@ -51,7 +52,7 @@ const shipments = contract('shipments', {})
 /** The order of each message that was handled and not told of yet. */
 const orderOf = new Map<string, string>()
 
-const shipmentsService = service(shipments, nowhere, {
+const oneByOne = service(shipments, nowhere, {
   handle: {},
   when: [
     when(orders.placed, async ({ tx, event: order, id }) => {
@@ -61,12 +62,23 @@ const shipmentsService = service(shipments, nowhere, {
   ],
 })
 
-const shop = system('bench', { services: [ordersService, shipmentsService] })
+const batched = service(shipments, nowhere, {
+  handle: {},
+  when: [
+    whenBatch(orders.placed, async ({ tx, events }) => {
+      for (const { id, event: order } of events) orderOf.set(id, order.orderId)
+      const orderIds = events.map(({ event: order }) => order.orderId)
+      await tx.query('insert into shipments select unnest($1::text[])', [orderIds])
+    }),
+  ],
+})
 
-/** Starts both services, for one of the two commands. */
+/** Starts both services, for one of the two commands and one of the two kinds of subscription. */
 export const startHoldfast =
-  (operation: 'place' | 'placeOnce') =>
+  (operation: 'place' | 'placeOnce', subscription: 'single' | 'batch' = 'single') =>
   async (ends: Ends, onEffect: OnEffect): Promise<Pipe & AsyncDisposable> => {
+    const shipmentsService = subscription === 'batch' ? batched : oneByOne
+    const shop = system('bench', { services: [ordersService, shipmentsService] })
     const onConsumed = (id: string): void => {
       onEffect(orderOf.get(id) ?? '')
       orderOf.delete(id)

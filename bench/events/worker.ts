@@ -17,6 +17,8 @@ const [, , name = '', source = '', target = ''] = process.argv
 const own: Readonly<Record<string, () => Promise<StartPipe>>> = {
   'hand-written': async () => (await import('./floor.ts')).startFloor,
   holdfast: async () => (await import('./holdfast.ts')).startHoldfast('place'),
+  'holdfast, batch subscription': async () =>
+    (await import('./holdfast.ts')).startHoldfast('place', 'batch'),
   'holdfast, with a key': async () => (await import('./holdfast.ts')).startHoldfast('placeOnce'),
 }
 

@@ -83,9 +83,13 @@ export {
 } from './schema.ts'
 export {
   after,
+  BATCH_SIZE_MAX,
   service,
   when,
+  whenBatch,
   type AskContext,
+  type BatchContext,
+  type BatchSubscriptionOptions,
   type Call,
   type CallOptions,
   type CommandContext,
@@ -97,6 +101,7 @@ export {
   type Handles,
   type QueryContext,
   type Quota,
+  type ReceivedEvent,
   type Refusal,
   type Refuse,
   type ResultOf,

@@ -46,8 +46,6 @@ export interface Connection extends SqlExecutor {
 export interface Connections {
   /** True if no other process can have the database open: then no lease of another holder can live. */
   readonly exclusive: boolean
-  /** True if a connection can send several statements at once. @defaultValue false */
-  readonly isPipelined?: boolean
   /**
    * Waits at most `waitMsMax` for a connection.
    *

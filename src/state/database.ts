@@ -39,8 +39,6 @@ export interface TransactionOptions {
 /** A database that one service owns. */
 export interface Database {
   readonly exclusive: boolean
-  /** As in `Connections`. @defaultValue false */
-  readonly isPipelined?: boolean
   /** One statement in its own transaction. `timeoutMs` defaults to 5 s. */
   query<Row = Record<string, unknown>>(
     text: string,

@@ -11,10 +11,13 @@
  *   I2. `prior` is a statement of its own: in one statement with the insert it would read the
  *       snapshot from before the winner committed, and find nothing.
  *   I3. A reply is kept as the bytes that were sent, so that a replay is the same to the byte.
+ *   I4. A transaction that reports an earlier claim locks that claim's row. With synchronous replication, a
+ *       row can be visible on the primary before any standby has it: after a restart of the primary, or after
+ *       the original's wait was canceled. A read-only commit does not wait for the standby. A row lock writes
+ *       WAL, so the commit waits, and a standby that confirms it also has the earlier WAL of the original.
  *
  * Source: IETF draft idempotency-key-header; ADR 0017.
  */
-import { isHoldfastError } from '#errors'
 import type { Rows } from '#model'
 import type { Statement } from './connection.ts'
 import type { Database } from './database.ts'
@@ -66,6 +69,10 @@ export async function claimAll(
   scope: string,
   ids: readonly string[],
 ): Promise<ReadonlySet<string>> {
+  const [only] = ids
+  // The single-row insert is the common case, and is cheaper for the server.
+  if (only !== undefined && ids.length === 1)
+    return new Set((await claim(tx, { scope, id: only })) ? ids : [])
   const { rows } = await tx.query<{ id: string }>(
     `insert into hf.inbox (scope, id) select $1, id from unnest($2::text[]) as wanted(id)
      on conflict do nothing returning id`,
@@ -74,57 +81,15 @@ export async function claimAll(
   return new Set(rows.map(({ id }) => id))
 }
 
-/**
- * The statement that claims what nobody is expected to have claimed. If somebody has, it fails, and what stands
- * behind it in the same trip is not executed.
- */
-export function claimingNew(claims: readonly Claim[]): Statement {
-  return { text: CLAIM_NEW, params: columnsOf(claims) }
+/** The statement that makes a commit wait until these earlier claims are replicated (I4). */
+export function lockClaims(scope: string, ids: readonly string[]): Statement {
+  return {
+    text: 'select 1 from hf.inbox where scope = $1 and id = any($2::text[]) for key share',
+    params: [scope, ids],
+  }
 }
 
-/** True if the statement of `claimingNew` failed because something was claimed before. */
-export function isTaken(error: unknown): boolean {
-  const { particulars } = isHoldfastError(error, 'HF_DB_STATEMENT_FAILED') ? error : {}
-  return Reflect.get(Object(particulars), 'constraint') === 'inbox_pkey'
-}
-
-/**
- * Claims each, in one order for everybody, and gives those that were not claimed before: of several with one
- * id the first, whose fingerprint is the one that is kept.
- */
-export async function claimEach(
-  tx: Executor,
-  claims: readonly Claim[],
-): Promise<ReadonlySet<Claim>> {
-  // Only the first is sent: the order of equals is not the server's to keep.
-  const first = new Map<string, Claim>()
-  for (const each of claims) if (!first.has(nameOf(each))) first.set(nameOf(each), each)
-  const wanted = columnsOf([...first.values()])
-  const { rows } = await tx.query<{ scope: string; id: string }>(CLAIM_EACH, wanted)
-  return new Set(rows.flatMap((row) => first.get(nameOf(row)) ?? []))
-}
-
-function nameOf({ scope, id }: Pick<Claim, 'scope' | 'id'>): string {
-  return `${scope}\n${id}`
-}
-
-function columnsOf(claims: readonly Claim[]): readonly unknown[] {
-  return [
-    claims.map(({ scope }) => scope),
-    claims.map(({ id }) => id),
-    claims.map(({ fingerprint }) => fingerprint ?? null),
-  ]
-}
-
-const CLAIM_NEW = `
-  insert into hf.inbox (scope, id, fp)
-  select scope, id, fp from unnest($1::text[], $2::text[], $3::bytea[]) as wanted(scope, id, fp)
-  order by scope, id`
-
-const CLAIM_EACH = `${CLAIM_NEW}
-  on conflict do nothing returning scope, id`
-
-/** What an earlier, committed claim left behind; `undefined` if there is none. */
+/** The row of an earlier, committed claim, locked (I4); `undefined` if there is none. */
 export async function prior(executor: Executor, wanted: Claim): Promise<Prior | undefined> {
   const { text, params } = finding(wanted)
   const { rows } = await executor.query<Found>(text, params)
@@ -157,7 +122,7 @@ interface Found {
 
 function finding({ scope, id }: Claim): Statement & { readonly params: readonly unknown[] } {
   return {
-    text: 'select state, fp, status, reply from hf.inbox where scope = $1 and id = $2',
+    text: 'select state, fp, status, reply from hf.inbox where scope = $1 and id = $2 for key share',
     params: [scope, id],
   }
 }
@@ -170,11 +135,6 @@ function priorIn([row]: readonly Found[]): Prior | undefined {
     status: row.status ?? undefined,
     reply: row.reply ?? undefined,
   }
-}
-
-/** The statement that takes back a claim of the same transaction. */
-export function withdrawn({ scope, id }: Claim): Statement {
-  return { text: 'delete from hf.inbox where scope = $1 and id = $2', params: [scope, id] }
 }
 
 /** Keeps the answer beside the claim, in the transaction that has the effect. */

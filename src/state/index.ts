@@ -9,15 +9,12 @@ export type { Database, Transaction, TransactionOptions } from './database.ts'
 export {
   claim,
   claimAll,
-  claimEach,
-  claimingNew,
-  isTaken,
+  lockClaims,
   forestall,
   keepReply,
   keptReply,
   prior,
   priorWithin,
-  withdrawn,
   type Claim,
   type Executor,
   type Prior,
@@ -35,4 +32,4 @@ export { parseMigrations, type Migration, type MigrationFile } from './migration
 export { openDatabase } from './open.ts'
 export { forgetQuotas, takeQuota, type QuotaQuestion } from './quota.ts'
 export { databaseError, failureBehind, isOutdated } from './sqlstate.ts'
-export { assertOutsideTransaction, carrying } from './within.ts'
+export { assertOutsideTransaction } from './within.ts'

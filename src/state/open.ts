@@ -40,13 +40,11 @@ export function openDatabase(
 
 class OpenDatabase implements Database {
   readonly exclusive: boolean
-  readonly isPipelined: boolean
   readonly #connections: Connections
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
 
   constructor(connections: Connections, world: Pick<World, 'clock' | 'timers' | 'random'>) {
     this.exclusive = connections.exclusive
-    this.isPipelined = connections.isPipelined ?? false
     this.#connections = connections
     this.#world = world
   }

@@ -32,14 +32,3 @@ export function assertOutsideTransaction(what: string): void {
     detail: `${what} was used inside a transaction of Holdfast, where only its \`tx\` may be`,
   })
 }
-
-/**
- * The same work, for somebody else to begin inside a transaction: it keeps what its owner's work carries,
- * such as the trace.
- */
-export function carrying<Argument, Result>(
-  work: (argument: Argument) => Promise<Result>,
-): (argument: Argument) => Promise<Result> {
-  const asHere = AsyncLocalStorage.snapshot()
-  return (argument) => asHere(() => insideTransaction(() => work(argument)))
-}

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { once } from '#edge'
 import { isHoldfastError } from '#errors'
-import { claim, claimEach, type Database, keepReply, migrate, openDatabase, prior } from '#state'
+import { claim, type Database, keepReply, migrate, openDatabase, prior } from '#state'
 import { nodeClock, nodeRandom, nodeTimers } from '#world'
 import { engines } from '../support/databases.ts'
 import { eventDatabase, eventSystem, manualWorld, siteOf } from '../support/event-world.ts'
@@ -51,24 +51,6 @@ for (const engine of engines) {
 
     await assert.rejects(failing, RangeError)
     assert.equal(await prior(database, wanted), undefined)
-  })
-
-  test(`${engine.name}: of two inputs under one key, the one that may act is the one that is kept`, async () => {
-    await using fresh = await engine.fresh()
-    const database = openDatabase(fresh, world)
-    await migrate(database, [])
-    const claims = Array.from({ length: 60 }, (_, place) => ({
-      scope: 's',
-      id: `k${(place * 7) % 20}`,
-      fingerprint: new Uint8Array([place]),
-    }))
-
-    const taken = await database.transaction(bounds, (tx) => claimEach(tx, claims))
-    const kept = await Promise.all(claims.map((each) => prior(database, each)))
-
-    assert.deepEqual(taken, new Set(claims.slice(0, 20)))
-    for (const [place, { id }] of claims.entries())
-      assert.deepEqual(kept[place]?.fingerprint, Buffer.from([place % 20]), id)
   })
 
   test(`${engine.name}: a key that was cancelled before its command came is never executed`, async () => {

@@ -40,7 +40,6 @@ function written(connections: Connections): Connections {
   return {
     // As if others could come: then a relay looks after them, too.
     exclusive: false,
-    isPipelined: connections.isPipelined ?? false,
     close: () => connections.close(),
     async acquire(waitMsMax) {
       const connection = await connections.acquire(waitMsMax)
@@ -111,19 +110,20 @@ test('an event that comes alone is nine statements', async () => {
   ])
 })
 
-test('its effect is two round trips, where several statements can be sent at once', async () => {
+test('consuming an event takes three round trips: BEGIN with the claim, the handler, and COMMIT', async () => {
   const database = await eventDatabase(written(await postgres.fresh()))
   const { running, emit } = joined(database)
   await emit()
   sent.length = 0
 
   await emit()
-  const effect = sent.slice(sent.findIndex((text) => text.includes(AND))).slice(0, 2)
+  const effect = sent.slice(sent.findIndex((text) => text.includes(AND))).slice(0, 3)
   await running.stop()
   await database.close()
 
   assert.deepEqual(effect, [
-    ['begin isolation level', 'insert into hf.inbox', 'insert into seen'].join(AND),
+    ['begin isolation level', 'insert into hf.inbox'].join(AND),
+    'insert into seen',
     'commit',
   ])
 })

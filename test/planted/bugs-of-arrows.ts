@@ -33,10 +33,5 @@ export const bugsOfArrows: readonly Bug[] = [
       right: 'if (wanted !== undefined && !(await claiming(() => claim(tx, wanted), wanted.id))) {',
       wrong: 'if (wanted !== undefined && !(await claiming(async () => true, wanted.id))) {',
     },
-    {
-      file: 'src/edge/together.ts',
-      right: 'areNew && claims.length > 0 ? claimingNew(claims) : undefined',
-      wrong: 'undefined',
-    },
   ),
 ]

@@ -26,20 +26,6 @@ export const bugsOfHoldfast: readonly Bug[] = [
   if (text !== undefined) await site.database.query(text, params)
   done.flushed?.committed()`,
     },
-    {
-      file: 'src/edge/together.ts',
-      right: 'if (flushed.statement !== undefined) tx.beforeCommit(flushed.statement)',
-      wrong: '',
-    },
-    {
-      file: 'src/edge/together.ts',
-      right: 'committed: () => flushed.committed() }',
-      wrong: `committed: () => {
-    const { text, params } = flushed.statement ?? {}
-    if (text !== undefined) void site.database.query(text, params).catch(() => {})
-    flushed.committed()
-  } }`,
-    },
   ),
   holdfast(
     'delete-before-send',
@@ -53,8 +39,8 @@ export const bugsOfHoldfast: readonly Bug[] = [
   ),
   holdfast('ack-before-commit', 'M5: the consumer acknowledges an event before it has committed.', {
     file: 'src/edge/event/receive.ts',
-    right: 'duplicates += await consumed(reception, group)',
-    wrong: 'void consumed(reception, group).catch(() => 0)',
+    right: 'const count = await consumed(reception, group)',
+    wrong: 'const count = 0; void consumed(reception, group).catch(() => 0)',
   }),
   holdfast(
     'failed-key-goes-on',
@@ -78,11 +64,6 @@ export const bugsOfHoldfast: readonly Bug[] = [
       right: 'tx.beforeCommit(keptReply(wanted, { status, reply }))',
       wrong: 'void keptReply',
     },
-    {
-      file: 'src/edge/together.ts',
-      right: 'tx.beforeCommit(keptReply(claim, { status, reply }))',
-      wrong: 'void keptReply',
-    },
   ),
   holdfast(
     'any-input-under-a-key',
@@ -100,8 +81,8 @@ export const bugsOfHoldfast: readonly Bug[] = [
   }),
   holdfast('consumer-without-inbox', 'The consumer does not remember which events it has had.', {
     file: 'src/edge/once.ts',
-    right: 'const fresh = await claiming(() => claimAll(tx, scope, ids), scope)',
-    wrong: 'const fresh = new Set(ids); void claimAll; void scope',
+    right: 'const claimed = await claiming(() => claimAll(tx, scope, ids), scope)',
+    wrong: 'const claimed = new Set(ids); void claimAll; void scope',
   }),
   holdfast('command-without-inbox', 'The callee does not remember which keys it has had.', {
     file: 'src/edge/call/in/execute.ts',

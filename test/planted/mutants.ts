@@ -232,8 +232,8 @@ export const mutants: readonly Mutant[] = [
       },
     ],
     killedBy: {
-      file: 'test/event/receive.test.ts',
-      test: 'C2: a delivery that comes while the first works waits for it, and has no effect',
+      file: 'test/event/batch-subscription.test.ts',
+      test: 'concurrent deliveries of one batch commit each event once',
     },
   },
   {
@@ -364,8 +364,8 @@ export const mutants: readonly Mutant[] = [
       },
     ],
     killedBy: {
-      file: 'test/event/receive.test.ts',
-      test: 'an event that was undone before it came is acknowledged, and has no effect',
+      file: 'test/event/batch-subscription.test.ts',
+      test: 'a batch leaves out events that were consumed, canceled or repeated',
     },
   },
 ]

@@ -104,7 +104,6 @@ function withUrl(connections: Connections, url: string | undefined): FreshDataba
   return {
     url,
     exclusive: connections.exclusive,
-    isPipelined: connections.isPipelined ?? false,
     acquire: (waitMsMax) => connections.acquire(waitMsMax),
     close: () => connections.close(),
     [Symbol.asyncDispose]: () => connections.close(),

@@ -120,7 +120,6 @@ export async function working<T>(work: Promise<T>): Promise<T> {
 function counted(database: Database): Database {
   return {
     exclusive: database.exclusive,
-    isPipelined: database.isPipelined ?? false,
     query: (text, params, options) => working(database.query(text, params, options)),
     queryAll: (all, options) => working(database.queryAll(all, options)),
     transaction: (options, work) => {

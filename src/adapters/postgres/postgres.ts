@@ -66,7 +66,6 @@ const STATEMENT_MS_MAX = 60_000
 
 class PostgresConnections implements Connections {
   readonly exclusive = false
-  readonly isPipelined = true
   readonly #url: string
   readonly #slots: Slots
   readonly #idle: PgSession[] = []

@@ -9,6 +9,7 @@
  *   C2. Whatever a dead client rejects with carries a code of class 08, or the server's own.
  *   C3. A name under which a statement is prepared means that statement in every session of every process: a
  *       pooler may hand the connection of one to another.
+ *   C4. A commit whose wait for a synchronous standby was canceled does not count as a success.
  */
 import { createHash } from 'node:crypto'
 import type { Socket } from 'node:net'
@@ -49,6 +50,7 @@ export class PgSession {
   readonly #client: Client
   readonly #stream: Duplex
   #death: Error | undefined
+  #unreplicated: Error | undefined
   readonly #names = new Map<string, Prepared>()
   readonly #prepared = new Set<string>()
   readonly #canPipeline: boolean
@@ -61,6 +63,13 @@ export class PgSession {
     this.#canPipeline = canPipeline
     client.on('error', (error) => this.#die(error))
     client.on('end', () => this.#die(undefined))
+    client.on('notice', ({ routine }) => {
+      // After `pg_cancel_backend`, PostgreSQL only warns and then reports COMMIT. The warning's text is
+      // translated, but the name of the routine that raised it is not.
+      if (routine !== 'SyncRepWaitForLSN') return
+      this.#unreplicated = new ConnectionLost('the wait for synchronous replication was canceled')
+      this.#die(this.#unreplicated)
+    })
     client.on('notification', () => this.onNotice())
   }
 
@@ -168,7 +177,9 @@ export class PgSession {
   async #answer<T>(sent: Promise<T>): Promise<T> {
     this.#running += 1
     try {
-      return await sent
+      const result = await sent
+      if (this.#unreplicated !== undefined) throw this.#unreplicated
+      return result
     } catch (error) {
       if (this.isAlive || hasCode(error)) throw error
       throw new ConnectionLost('the connection is gone', { cause: this.#death ?? error })

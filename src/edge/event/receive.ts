@@ -1,13 +1,13 @@
 /**
- * The consumer's end of an event edge: one message in, or several of one edge in their order; one
- * transaction, one acknowledgement.
+ * The consumer's end of an event edge: receives one or more events of one edge, runs their handlers, and
+ * acknowledges the delivery.
  *
  * Invariants:
  *   C1. 204 is answered only once the effect is committed, now or by an earlier delivery.
  *   C2. The effect is committed once per message and edge, while the inbox row is kept.
  *   C3. `ask` holds no transaction and is skipped where the message was consumed before.
- *   C4. Several messages have their effect together or not at all, so that the sender may try them
- *       one by one. Where one must `ask`, each has a transaction of its own.
+ *   C4. Each handler invocation has its own transaction. If one fails, the delivery fails, although other
+ *       events in it may be committed. The sender then delivers them one at a time, and C2 drops the duplicates.
  *   C5. Whatever the handler throws rolls everything back and is answered as HF_HANDLER_FAILED, as what the
  *       database said (HF_DB_*), or as HF_NEIGHBOUR_DOWN: what a neighbour said to `ask` must not be taken
  *       for what this service says about itself.
@@ -24,8 +24,7 @@ import { type Calls, calls } from '../call/out/caller.ts'
 import { problemReply } from '../call/wire/problem.ts'
 import { validate } from '../call/wire/validate.ts'
 import { header, readDeadlineMs } from '../call/wire/headers.ts'
-import { habitOf } from '../abreast.ts'
-import { onceEach, repliedBefore } from '../once.ts'
+import { onceForEvents, repliedBefore } from '../once.ts'
 import type { Site } from '../site.ts'
 import { type Emission, emitter } from './outbox/emission.ts'
 import {
@@ -40,6 +39,7 @@ import { Questioner } from '../call/in/questioner.ts'
 import { heed } from './message/age.ts'
 import { isBinaryMode } from './message/binary-mode.ts'
 import { EVENTS_PATH } from './broker/push.ts'
+import { runInKeyOrder } from './key-order.ts'
 import { presentPayload } from './message/version.ts'
 
 /** Larger events belong into a store, with a reference in the event. */
@@ -77,19 +77,18 @@ export async function receive(
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
     const reception = { site, deadline, signal: request.signal, neighbours }
-    const envelopes = await read(reception, request)
+    const envelopes = withoutRepeats(await read(reception, request))
     if (envelopes[0] !== undefined) work = workOf(site, envelopes[0])
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
     const arrivals = await Promise.all(
       envelopes.map((each) => arrivalOf(reception, each, traceOf(each))),
     )
-    const isMany = !arrivals.some(({ subscription }) => subscription.handler.ask !== undefined)
     let duplicates = 0
-    for (const group of isMany ? [arrivals] : arrivals.map((each) => [each])) {
-      // oxlint-disable-next-line no-await-in-loop -- what stands behind may build upon what stands before.
-      duplicates += await consumed(reception, group)
-    }
+    await runInKeyOrder(arrivals, async (group) => {
+      const count = await consumed(reception, group)
+      duplicates += count
+    })
     return acknowledgement(duplicates === arrivals.length)
   } catch (error) {
     return refusal(site, error, { work, trace })
@@ -112,7 +111,7 @@ async function arrivalOf(
   }
 }
 
-/** Consumes what one transaction can, states it, and counts what was consumed before. */
+/** Runs one handler invocation, reports its events to telemetry, and returns how many were duplicates. */
 async function consumed(reception: Reception, arrivals: readonly Arrival[]): Promise<number> {
   const { site } = reception
   const startedMs = site.world.clock.monotonicMs()
@@ -148,6 +147,12 @@ async function read(reception: Reception, request: IncomingRequest): Promise<rea
   })
 }
 
+/** Keeps the first event with each ID, so that a batch handler never sees an event twice. */
+function withoutRepeats(envelopes: readonly Envelope[]): readonly Envelope[] {
+  const ids = new Set<string>()
+  return envelopes.filter(({ id }) => !ids.has(id) && ids.add(id))
+}
+
 /** @throws HF_EVENT_UNKNOWN (effect none) if the edge does not lead here or carries no such event. */
 function subscriptionOf(site: Site, { edge, event }: Envelope): Subscription {
   const known = site.system.eventEdges.find(
@@ -168,7 +173,6 @@ async function consume(
   arrivals: readonly Arrival[],
 ): Promise<ReadonlySet<string>> {
   const { site, deadline } = reception
-  const byId = new Map(arrivals.map((each) => [each.envelope.id, each]))
   const [first] = arrivals
   assert(first !== undefined, 'a delivery holds at least one message')
   const scope = `event:${first.envelope.edge}`
@@ -178,29 +182,35 @@ async function consume(
     return new Set()
   const asked = await inContext(first.context, () => askFirst(reception, first, claim))
   if (deadline.hasPassed()) throw tooLate(first.envelope)
-  const claims = { scope, ids: [...byId.keys()], timeoutMs: deadline.remainingMs() }
-  return onceEach(site, claims, (id) => {
-    const arrival = byId.get(id)
-    assert(arrival !== undefined, 'only what arrived is claimed')
-    return {
-      habit: habitOf(site.database, arrival.subscription),
-      run: async (tx) => inContext(arrival.context, () => run(site, tx, arrival, asked)),
-    }
+  const ids = arrivals.map(({ envelope }) => envelope.id)
+  return onceForEvents(site, { scope, ids, timeoutMs: deadline.remainingMs() }, (tx, newIds) => {
+    const fresh = arrivals.filter(({ envelope }) => newIds.has(envelope.id))
+    return run(site, tx, fresh, asked)
   })
 }
 
+/** Calls the handler once: with the only event, or with all of them for a batch subscription. */
 async function run(
   site: Site,
   tx: SqlExecutor,
-  { envelope, subscription, event }: Arrival,
+  arrivals: readonly Arrival[],
   asked: unknown,
 ): Promise<readonly Emission[]> {
-  const emitted = emitter(site.service.contract)
-  const { id, stamp = writeStamp(hybridOf(site.world.clock).tick()) } = envelope
-  const context = { tx: site.service.db.over(tx), event, emit: emitted.emit, id, stamp, asked }
-  // The handler was declared for this event's payload, this contract and this database.
-  await subscription.handler.run(context as never)
-  return emitted.collect()
+  const [first] = arrivals
+  assert(first !== undefined, 'a handler runs for at least one event')
+  const { handler, maxBatchSize } = first.subscription
+  const events = arrivals.map(({ event, envelope: { id, stamp } }) => ({
+    event,
+    id,
+    stamp: stamp ?? writeStamp(hybridOf(site.world.clock).tick()),
+  }))
+  const received = maxBatchSize === undefined ? { ...events[0], asked } : { events }
+  return inContext(first.context, async () => {
+    const emitted = emitter(site.service.contract)
+    // The handler was declared for this event's payload, this contract and this database.
+    await handler.run({ tx: site.service.db.over(tx), emit: emitted.emit, ...received } as never)
+    return emitted.collect()
+  })
 }
 
 async function validated(envelope: Envelope, { event: declared }: Subscription): Promise<unknown> {

@@ -20,7 +20,6 @@ export function connectionsOf(
   let isClosed = false
   return {
     exclusive: false,
-    isPipelined: server.isPipelined,
     acquire: async (waitMsMax) => {
       if (client.isDead) return never()
       if (isClosed) throw unreachable(server.name, 'its connections were closed')

@@ -10,7 +10,6 @@
 import { assert, HoldfastError, isHoldfastError } from '#errors'
 import type { Handler, SqlExecutor } from '#model'
 import { type Claim, failureBehind, type Transaction } from '#state'
-import { habitOf } from '../../abreast.ts'
 import { emitter } from '../../event/outbox/emission.ts'
 import { type Answer, type Effect, once, repliedBefore } from '../../once.ts'
 import type { Site } from '../../site.ts'
@@ -79,8 +78,7 @@ async function command(entrance: Entrance, incoming: Incoming, handler: Runs): P
       ? undefined
       : await answersOfNeighbours(entrance, incoming, handler, claim)
   const { begun, timeoutMs } = waitsForSession(entrance, incoming)
-  const terms = { claim, timeoutMs, habit: habitOf(site.database, handler) }
-  const answer = await once(site, terms, async (tx) => {
+  const answer = await once(site, { claim, timeoutMs }, async (tx) => {
     begun()
     return effectOf(site, incoming, handler, { tx, found })
   })

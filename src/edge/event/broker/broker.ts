@@ -9,7 +9,7 @@
  *   R1. It resolves only once the consumer committed every effect, or had committed it before. Where the
  *       edge may be acknowledged by the broker and the broker keeps messages: once it keeps them.
  *   R2. It rejects within `timeoutMs`, and then says nothing about whether an effect was committed.
- *   R3. Messages that are carried together take effect in their order.
+ *   R3. Messages with the same key that are carried together take effect in their order.
  */
 import type { BrokerPromises } from '#model'
 import type { WireHandler } from '#world'

@@ -113,9 +113,10 @@ const BLOCKED = `
       and (due_at is distinct from 'infinity' or head ->> 'event' <> all($4::text[]))
     limit ${PARKED_MAX}) as parked`
 
+/** If the row exists, the lock makes the commit wait for its replication (I4 in `state/inbox.ts`). */
 const PARK = `
   insert into hf.outbox (edge, part, id, key, body, head, attempts, error, due_at)
   select $1, $2, $3, $4, $5::jsonb, $6::jsonb, $7, $8,
     case when $8::text is null then null when $9::float8 is null then 'infinity'
       else clock_timestamp() + $9 * interval '1 millisecond' end
-  where not exists (select 1 from hf.outbox where edge = $1 and part = $2 and id = $3)`
+  where not exists (select 1 from hf.outbox where edge = $1 and part = $2 and id = $3 for key share)`

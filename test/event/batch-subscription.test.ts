@@ -1,0 +1,184 @@
+/** Batch subscriptions: several events in one handler invocation and one transaction. */
+import assert from 'node:assert/strict'
+import { after, beforeEach, describe, test } from 'node:test'
+import { contract, event, service, type SqlExecutor, system, when, whenBatch } from '#model'
+import { httpPush } from '../../src/edge/event/broker/push.ts'
+import { CLOUD_EVENTS, writeEnvelopes } from '../../src/edge/event/message/envelope.ts'
+import type { Message } from '../../src/edge/event/message/message.ts'
+import { receive } from '../../src/edge/event/receive.ts'
+import { relay } from '../../src/edge/event/relay/relay.ts'
+import { engines } from '../support/databases.ts'
+import {
+  clear,
+  emitSteps,
+  eventDatabase,
+  eventSystem,
+  incoming,
+  manualWorld,
+  orders,
+  siteOf,
+  type Step,
+  until,
+  waiting,
+} from '../support/event-world.ts'
+
+const inventory = contract('inventory', { counted: event({ payload: orders.placed.payload }) })
+const { orders: producer } = eventSystem()
+const { db } = producer
+
+function message(n: number, name = 'placed'): Message {
+  return {
+    id: `event-${n}`,
+    edge: 'orders>inventory',
+    event: `orders.${name}`,
+    key: 'k',
+    payload: { key: 'k', n },
+    time: '2026-01-01T00:00:00.000Z',
+    traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
+    attempt: 1,
+  }
+}
+
+for (const engine of engines) {
+  const database = await eventDatabase(await engine.fresh())
+  const producerDatabase = await eventDatabase(await engine.fresh())
+  after(() => Promise.all([database.close(), producerDatabase.close()]))
+
+  const insert = (tx: unknown, steps: readonly Step[]) =>
+    // `eventSystem` declares a plain SQL database.
+    (tx as SqlExecutor).query(
+      'insert into seen (key, n) select * from unnest($1::text[], $2::int[])',
+      [steps.map(({ key }) => key), steps.map(({ n }) => n)],
+    )
+
+  /** `placed` goes to a batch handler, which calls `check` last. `noted` goes to an ordinary handler. */
+  function consumer(maxSize = 100, check = (_steps: readonly Step[]): unknown => undefined) {
+    const batches: number[][] = []
+    const subscriber = service(inventory, db, {
+      handle: {},
+      when: [
+        whenBatch(
+          orders.placed,
+          async ({ tx, events, emit }) => {
+            const steps = events.map(({ event: step }) => step)
+            batches.push(steps.map(({ n }) => n))
+            await insert(tx, steps)
+            for (const step of steps) emit.counted(step)
+            await check(steps)
+          },
+          { maxSize },
+        ),
+        when(orders.noted, async ({ tx, event: step }) => void (await insert(tx, [step]))),
+      ],
+    })
+    const mail = service(contract('mail', {}), db, {
+      handle: {},
+      when: [when(inventory.counted, () => {})],
+    })
+    const shop = system('shop', { services: [producer, subscriber, mail] })
+    const site = siteOf({ system: shop, service: subscriber }, { world: manualWorld(), database })
+    const deliver = (messages: readonly Message[]) =>
+      receive(site, incoming(writeEnvelopes(messages, 'orders'), { 'content-type': CLOUD_EVENTS }))
+    return { batches, deliver, shop, site }
+  }
+
+  const seen = async () =>
+    (await database.query<{ n: number }>('select n from seen order by place')).rows.map(
+      ({ n }) => n,
+    )
+
+  describe(`batch subscriptions on ${engine.name}`, () => {
+    beforeEach(() => Promise.all([clear(database), clear(producerDatabase)]))
+
+    test('a batch has at most maxSize events, and commits with the events that it emits', async () => {
+      const { batches, deliver } = consumer(2)
+
+      const response = await deliver([1, 2, 3, 4, 5].map((n) => message(n)))
+
+      assert.equal(response.status, 204)
+      assert.deepEqual(batches, [[1, 2], [3, 4], [5]])
+      assert.equal(await waiting(database), 5)
+      const transactions = await database.query('select distinct xmin::text from hf.inbox')
+      assert.equal(transactions.rowCount, 3)
+    })
+
+    test('a batch leaves out events that were consumed, canceled or repeated', async () => {
+      const { batches, deliver } = consumer()
+      await deliver([message(1)])
+      await database.query(
+        `insert into hf.inbox (scope, id, state) values ('event:orders>inventory', 'event-3', 'void')`,
+      )
+
+      await deliver([1, 2, 2, 3, 4].map((n) => message(n)))
+      const again = await deliver([1, 2, 3, 4].map((n) => message(n)))
+
+      assert.deepEqual(batches, [[1], [2, 4]])
+      assert.equal(again.headers['holdfast-duplicate'], 'true')
+    })
+
+    test('events of one key stay in order across a batch handler and an ordinary handler', async () => {
+      const { batches, deliver } = consumer()
+
+      await deliver([message(1), message(2), message(3, 'noted'), message(4)])
+
+      assert.deepEqual(batches, [[1, 2], [4]])
+      assert.deepEqual(await seen(), [1, 2, 3, 4])
+    })
+
+    test('a failing event is isolated, and holds up only its own key', async () => {
+      const { shop, site } = consumer(100, (steps) => assert.ok(steps.every(({ n }) => n !== 2)))
+      const world = manualWorld({
+        float: 0.9,
+        send: (_, { headers, body }) => receive(site, incoming(body ?? '', headers)),
+      })
+      const source = siteOf(
+        { system: shop, service: producer },
+        { world, database: producerDatabase },
+      )
+      await emitSteps(
+        source,
+        'placed',
+        ['a', 'b', 'b', 'c'].map((key, index) => ({ key, n: index + 1 })),
+      )
+      const running = relay(source, httpPush(source))
+
+      running.start()
+      await until(world, async () => (await waiting(producerDatabase)) === 2)
+      await running.stop()
+
+      assert.deepEqual(new Set(await seen()), new Set([1, 4]))
+      assert.equal(await waiting(database), 2)
+    })
+
+    if (!engine.isConcurrent) return
+
+    test('concurrent deliveries of one batch commit each event once', async () => {
+      const lockWaits = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
+      const started = Promise.withResolvers<void>()
+      const mayEnd = Promise.withResolvers<void>()
+      const { batches, deliver } = consumer(100, () => (started.resolve(), mayEnd.promise))
+
+      const first = deliver([message(1), message(2)])
+      await started.promise
+      const second = deliver([message(1), message(2), message(3)])
+      // oxlint-disable-next-line no-await-in-loop -- until the second delivery waits for the first.
+      while ((await database.query(lockWaits)).rowCount === 0) continue
+      mayEnd.resolve()
+      await Promise.all([first, second])
+
+      assert.deepEqual(batches, [[1, 2], [3]])
+    })
+  })
+}
+
+test('invalid options of a batch subscription are rejected', () => {
+  const declare = (options: object) => () => whenBatch(orders.placed, () => {}, options)
+
+  for (const maxSize of [0, 1.5, 101, Number.NaN])
+    assert.throws(declare({ maxSize }), /maxSize must be an integer from 1 to 100/)
+  assert.throws(declare({ size: 5 }), /unknown option 'size'/)
+  assert.throws(
+    () => whenBatch(orders.placed, { ask() {}, run() {} } as never),
+    /must be a function/,
+  )
+})
