@@ -83,13 +83,9 @@ export {
 } from './schema.ts'
 export {
   after,
-  BATCH_SIZE_MAX,
   service,
   when,
-  whenBatch,
   type AskContext,
-  type BatchContext,
-  type BatchSubscriptionOptions,
   type Call,
   type CallOptions,
   type CommandContext,
@@ -113,3 +109,9 @@ export {
 export { matchRoute, routeShape } from './route.ts'
 export { unchecked } from './unchecked.ts'
 export { foreign, system, systemIn, type EventEdge, type Foreign, type System } from './system.ts'
+export {
+  BATCH_SIZE_MAX,
+  whenBatch,
+  type BatchContext,
+  type BatchSubscriptionOptions,
+} from './batch-subscription.ts'

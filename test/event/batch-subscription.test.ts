@@ -39,17 +39,17 @@ function message(n: number, name = 'placed'): Message {
   }
 }
 
+const insert = (tx: unknown, steps: readonly Step[]) =>
+  // `eventSystem` declares a plain SQL database.
+  (tx as SqlExecutor).query(
+    'insert into seen (key, n) select * from unnest($1::text[], $2::int[])',
+    [steps.map(({ key }) => key), steps.map(({ n }) => n)],
+  )
+
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   const producerDatabase = await eventDatabase(await engine.fresh())
   after(() => Promise.all([database.close(), producerDatabase.close()]))
-
-  const insert = (tx: unknown, steps: readonly Step[]) =>
-    // `eventSystem` declares a plain SQL database.
-    (tx as SqlExecutor).query(
-      'insert into seen (key, n) select * from unnest($1::text[], $2::int[])',
-      [steps.map(({ key }) => key), steps.map(({ n }) => n)],
-    )
 
   /** `placed` goes to a batch handler, which calls `check` last. `noted` goes to an ordinary handler. */
   function consumer(maxSize = 100, check = (_steps: readonly Step[]): unknown => undefined) {
@@ -171,9 +171,9 @@ for (const engine of engines) {
   })
 }
 
-test('invalid options of a batch subscription are rejected', () => {
-  const declare = (options: object) => () => whenBatch(orders.placed, () => {}, options)
+const declare = (options: object) => () => whenBatch(orders.placed, () => {}, options)
 
+test('invalid options of a batch subscription are rejected', () => {
   for (const maxSize of [0, 1.5, 101, Number.NaN])
     assert.throws(declare({ maxSize }), /maxSize must be an integer from 1 to 100/)
   assert.throws(declare({ size: 5 }), /unknown option 'size'/)

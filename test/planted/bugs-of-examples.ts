@@ -63,8 +63,8 @@ export const bugsOfExamples: readonly Bug[] = [
     changes: [
       {
         file: `${MARKET}/ledger/service.ts`,
-        right: '[orderId, cents, -cents]',
-        wrong: '[orderId, cents, cents > 5_000 ? 0 : -cents]',
+        right: 'select order_id, account, sign * cents',
+        wrong: 'select order_id, account, case when cents > 5000 then 0 else sign * cents end',
       },
     ],
   },

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
 import { onceIn, server } from '#edge'
+import { isHoldfastError } from '#errors'
 import {
   after as afterAsking,
   command,
@@ -24,6 +25,7 @@ import {
 } from '#model'
 import { migrate, openDatabase } from '#state'
 import { CLOUD_EVENTS, writeEnvelopes } from '../../src/edge/event/message/envelope.ts'
+import { exchange } from '../../src/edge/event/outbox/queue.ts'
 import { incoming, siteOf } from '../support/event-world.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 
@@ -152,6 +154,30 @@ test('a commit whose wait for the standby is canceled is not reported as a succe
 
   assert.equal(succeeded, false)
   assert.equal(await call('plain', 'canceled', LONG_MS), true)
+})
+
+test('the relay does not read an event until a standby has it', async () => {
+  await standby.crash()
+  const inserted = queryOnce(
+    primary.url,
+    `insert into hf.outbox (edge, part, id, body) values ('store>feed', 0, 'e', '{}')`,
+  )
+  await untilWaiting(1, inserted)
+  await queryOnce(primary.url, `select pg_cancel_backend(pid) ${WAITING_FOR_STANDBY}`)
+  await inserted
+
+  const read = exchange(
+    database,
+    { edge: 'store>feed', parts: [0] },
+    { limit: 1, skips: [], delivered: [] },
+  )
+  await untilWaiting(1, read)
+  const waiting = await queryOnce(primary.url, `select ${WAITING_FOR_STANDBY}`)
+  await standby.start()
+  // On a slow machine the read times out before the standby is back, which is also correct.
+  await read.catch((error: unknown) => assert.ok(isHoldfastError(error, 'HF_DB_TIMEOUT')))
+
+  assert.equal(waiting.length, 1)
 })
 
 test('D1: a duplicate is acknowledged only once a standby has the original', async () => {

@@ -123,6 +123,8 @@ async function deliver(events: readonly z.infer<typeof Statements>[]): Promise<v
   assert.equal(status, 204)
 }
 
+const update = (name: string): string => `update counter set n = n + 1 where name = '${name}'`
+
 const fourTimes = <T>(...items: T[]): T[] => [...items, ...items, ...items, ...items]
 
 test("an administrator's transaction-local flag does not show other tenants' rows to a tenant", async () => {
@@ -173,7 +175,6 @@ test('SET LOCAL in one event handler does not reach the next event', async () =>
 })
 
 test("an event handler's row locks are released before the next event starts", async () => {
-  const update = (name: string): string => `update counter set n = n + 1 where name = '${name}'`
   const isWaiting = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
   const holdsA = Promise.withResolvers<void>()
   const secondEventWaits = Promise.withResolvers<void>()

@@ -36,7 +36,7 @@ export async function queryOnce<Row extends object>(url: string, text: string): 
 
 /** Starts the cluster with the same programs and the same system user as the test process's own server. */
 export async function startCluster(): Promise<PostgresCluster> {
-  const [{ bin = '', data = '' } = {}] = await queryOnce<{ bin: string; data: string }>(
+  const [{ bin, data } = { bin: '', data: '' }] = await queryOnce<{ bin: string; data: string }>(
     await freshPostgresUrl(),
     `select setting as bin, current_setting('data_directory') as data from pg_config where name = 'BINDIR'`,
   )

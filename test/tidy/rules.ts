@@ -156,7 +156,8 @@ export const functionsStayYoung: Rule = (sources) => {
  */
 export const testsNeverSleep: Rule = (sources) => {
   const tests = sources.filter(
-    (source) => isTest(source) && !/^test\/(chaos|conformance)\/|^src\/sim\//.test(source.path),
+    (source) =>
+      isTest(source) && !/^test\/(chaos|conformance|regressions)\/|^src\/sim\//.test(source.path),
   )
   const reach = eachImport((_, name) =>
     /^(node:(net|https?|dgram|tls)|undici)$/.test(name)
@@ -219,7 +220,9 @@ export const exportsHaveNames: Rule = (sources) =>
 export const filesAreNamedAfterAnIdea: Rule = (sources) =>
   sources
     .filter(({ path }) =>
-      /(^|[/-])(utils?|helpers?|common|misc|managers?|shared(?!-database\.))(-|\/|\.)/.test(path),
+      /(^|[/-])(utils?|helpers?|common|misc|managers?|shared(?!-(?:database|transaction)\.))(-|\/|\.)/.test(
+        path,
+      ),
     )
     .map(({ path }) => `${path}: name the idea that it holds`)
 

@@ -3,7 +3,7 @@
  *
  * Plain SQL instead of a query builder: `tx` is whatever the database declaration makes of it.
  */
-import { service, sql, when } from 'holdfast'
+import { service, sql, whenBatch } from 'holdfast'
 import { payments } from '../payments/contract.ts'
 import { ledger } from './contract.ts'
 
@@ -22,14 +22,17 @@ export const ledgerService = service(ledger, database, {
   },
 
   when: [
-    when(payments.charged, async ({ tx, event, emit }) => {
-      const { orderId, cents } = event
+    // A batch subscription: all charges that are waiting are booked in one transaction.
+    whenBatch(payments.charged, async ({ tx, events, emit }) => {
+      const charges = events.map(({ event }) => event)
       await tx.query(
         `insert into entries (order_id, account, cents)
-         values ($1, 'cash', $2), ($1, 'sales', $3)`,
-        [orderId, cents, -cents],
+         select order_id, account, sign * cents
+         from unnest($1::uuid[], $2::int[]) as charge (order_id, cents)
+         cross join (values ('cash', 1), ('sales', -1)) as side (account, sign)`,
+        [charges.map(({ orderId }) => orderId), charges.map(({ cents }) => cents)],
       )
-      emit.booked({ orderId })
+      for (const { orderId } of charges) emit.booked({ orderId })
     }),
   ],
 })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import fc from 'fast-check'
 import { runInKeyOrder, type Schedulable } from './key-order.ts'
 
@@ -21,37 +22,33 @@ test('K1, K2: every event runs once, in order per key, with at most four handler
     fc.constantFrom<Schedulable['subscription']>(single, batchOfThree, batchOfHundred),
   )
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(pair, { maxLength: 40 }),
-      fc.scheduler(),
-      async (pairs, scheduler) => {
-        const events = eventsOf(pairs)
-        const committed = new Set<number>()
-        let running = 0
+    fc.asyncProperty(fc.array(pair, { maxLength: 40 }), fc.scheduler(), async (pairs, order) => {
+      const events = eventsOf(pairs)
+      const committed = new Set<number>()
+      let running = 0
 
-        const done = runInKeyOrder(events, async (group) => {
-          running += 1
-          assert.ok(running <= 4)
-          assert.equal(new Set(group.map(({ subscription }) => subscription)).size, 1)
-          assert.ok(group.length <= (group[0]?.subscription.maxBatchSize ?? 1))
-          const before = new Set(committed)
-          for (const { envelope, position } of group) {
-            const earlier = events
-              .slice(0, position)
-              .filter((each) => each.envelope.key === envelope.key)
-            assert.ok(envelope.key === '' || earlier.every((each) => before.has(each.position)))
-            assert.ok(!before.has(position))
-            before.add(position)
-          }
-          await scheduler.schedule(Promise.resolve())
-          for (const { position } of group) committed.add(position)
-          running -= 1
-        })
-        await scheduler.waitFor(done)
+      const done = runInKeyOrder(events, async (group) => {
+        running += 1
+        assert.ok(running <= 4)
+        assert.equal(new Set(group.map(({ subscription }) => subscription)).size, 1)
+        assert.ok(group.length <= (group[0]?.subscription.maxBatchSize ?? 1))
+        const before = new Set(committed)
+        for (const { envelope, position } of group) {
+          const earlier = events
+            .slice(0, position)
+            .filter((each) => each.envelope.key === envelope.key)
+          assert.ok(envelope.key === '' || earlier.every((each) => before.has(each.position)))
+          assert.ok(!before.has(position))
+          before.add(position)
+        }
+        await order.schedule(Promise.resolve())
+        for (const { position } of group) committed.add(position)
+        running -= 1
+      })
+      await order.waitFor(done)
 
-        assert.equal(committed.size, events.length)
-      },
-    ),
+      assert.equal(committed.size, events.length)
+    }),
   )
 })
 
@@ -110,7 +107,7 @@ test('K3: after a failure nothing starts, and running handlers finish first', as
 
   const done = runInKeyOrder(events, async ([event]) => {
     if (event?.position === 0) throw new RangeError('failed')
-    await Promise.resolve().then().then().then().then()
+    await setImmediate()
     finished.push(event?.position ?? -1)
   })
 

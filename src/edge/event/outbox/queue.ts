@@ -123,16 +123,28 @@ export async function exchange(
     next,
   ])
   // The statement decides what its rows are.
-  const rows = (answers.at(-1)?.rows ?? []) as readonly (Queued & { readonly dated: boolean })[]
-  if (rows[0]?.dated === true) {
+  const rows = (answers.at(-1)?.rows ?? []) as readonly (Queued & OutboxState)[]
+  const { dated = false, isReplicated = false } = rows[0] ?? {}
+  let messages: readonly Queued[] = rows.filter(({ seq }) => seq !== null)
+  if (dated) {
     const params = [edge, parts, limit, skips, marks, resting]
     const statement = { text: READ, params, isPlannedOnce: true }
     const [read] = await byIndex(database, [statement], { timeoutMs: READ_MS_MAX })
     // As above.
-    return { messages: (read?.rows ?? []) as readonly Queued[], isAll: false }
+    messages = (read?.rows ?? []) as readonly Queued[]
   }
-  const messages = rows.filter(({ seq }) => seq !== null)
-  return { messages, isAll: messages.length < limit && bytesOf(messages) < READ_BYTES_MAX }
+  if (isReplicated && messages.length > 0)
+    await database.query(AWAIT_STANDBY, [edge, parts, messages.map(({ seq }) => seq)])
+  const isAll = !dated && messages.length < limit && bytesOf(messages) < READ_BYTES_MAX
+  return { messages, isAll }
+}
+
+/** What `NEXT` reports on every row, even if no message is waiting. */
+interface OutboxState {
+  /** True if a delayed message is due or a message has failed, so that `READ` is needed. */
+  readonly dated: boolean
+  /** True if the server is configured for synchronous replication. */
+  readonly isReplicated: boolean
 }
 
 function bytesOf(messages: readonly Queued[]): number {
@@ -249,7 +261,8 @@ const READ = `
 
 // What a date says is not asked where none has come and nothing has failed: the server is done in a tenth of the time.
 const NEXT = `
-  select dated, part, seq::text, id, key, body, bytes, head, attempts, "hasFailed", "ageMs"
+  select dated, current_setting('synchronous_standby_names') <> '' as "isReplicated",
+    part, seq::text, id, key, body, bytes, head, attempts, "hasFailed", "ageMs"
   from (select exists (select 1 from hf.outbox
       where edge = $1 and part = any($2::smallint[]) and due_at <= ${NOW})
     or exists (select 1 from hf.outbox
@@ -262,6 +275,12 @@ const NEXT = `
           order by seq limit $4) as due
       where not dated) as next on ahead < ${READ_BYTES_MAX}
   order by next.seq`
+
+// A row can be visible before a synchronous standby has it (I4 in `state/inbox.ts`), and a failover would then erase
+// the cause of a delivered event. Locking any row makes this commit wait for everything that was written before it.
+const AWAIT_STANDBY = `
+  select 1 from hf.outbox where edge = $1 and part = any($2::smallint[]) and seq = any($3::bigint[])
+  limit 1 for key share`
 
 // The parts are there for the index, and `is true` for the speed: it keeps the ids a hashed set. Without it they would be
 // joined, and as an array they would be searched from the front for each row.
