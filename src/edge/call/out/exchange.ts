@@ -47,7 +47,7 @@ export function headers(arrow: Arrow): Step {
   const own = isOurs ? undefined : credentials?.get(target)
   return {
     out: (call) => {
-      const { method, path, body: text } = addressOf(call.input)
+      const { method, path, body: text } = addressOf(isOurs ? call.input : call.validated)
       // What goes without saying is not said: each header is written, sent and read for every call. The names
       // of `header` are written out, because computed ones are added one by one, which costs more.
       const fields: Record<string, string> = {

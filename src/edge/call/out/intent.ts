@@ -108,7 +108,7 @@ export function input(arrow: Arrow): Step {
         cause: verdict.cause,
       })
     }
-    const field = fieldElsewhere(call.input)
+    const field = fieldElsewhere(verdict.value)
     if (field !== undefined) {
       const message = `stands in the path, where nothing, '.' and '..' lead to another resource`
       return failed(arrow, call, 'HF_INPUT_INVALID', {
