@@ -4,7 +4,13 @@
  * This door holds what a user writes: contracts, edges, services, systems. They are plain values;
  * importing them starts nothing. `holdfast/node` runs them, `holdfast/sim` breaks them.
  */
-export { HoldfastError, isHoldfastError, type Code, type Effect } from '#errors'
+export {
+  HoldfastError,
+  isHoldfastError,
+  type Code,
+  type Effect,
+  type ExternalResponse,
+} from '#errors'
 export type { Duration } from '#clock'
 export {
   after,

@@ -43,6 +43,12 @@ export const catalogue: Readonly<Record<Code, Entry>> = {
     title: 'the callee refused the call as wrong',
     fix: 'Compare the call with what the callee expects; repeated unchanged, it is refused again.',
   },
+  HF_CALL_REDIRECTED: {
+    effect: 'unknown',
+    status: 502,
+    title: 'a redirect was not followed',
+    fix: "Update the service's URL or the contract's route to the target of the redirect.",
+  },
   HF_CALL_UNDECLARED: {
     effect: 'none',
     status: 500,

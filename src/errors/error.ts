@@ -14,6 +14,17 @@ import type { Code, Effect } from './code.ts'
  */
 export type RetryAdvice = 'never' | 'elsewhere' | 'later'
 
+/** The response of an external service that caused an error. Holdfast neither logs nor forwards it. */
+export interface ExternalResponse {
+  readonly status: number
+  /** Names are lowercase. `set-cookie` is removed. */
+  readonly headers: Readonly<Record<string, string>>
+  /** The first 8,192 bytes of the decompressed body as UTF-8 text. Empty if it could not be decompressed. */
+  readonly body: string
+  /** True if the body was longer than that. */
+  readonly isTruncated: boolean
+}
+
 /** What the thrower knows beyond the code. `detail` is a sentence with the number and the limit. */
 export interface Facts {
   readonly detail: string
@@ -29,6 +40,7 @@ export interface Facts {
   readonly advice?: RetryAdvice | undefined
   /** Machine-readable particulars, such as the issues of a validation. Must be JSON, must be public. */
   readonly particulars?: unknown
+  readonly response?: ExternalResponse | undefined
   readonly cause?: unknown
 }
 
@@ -43,6 +55,8 @@ export class HoldfastError extends Error {
   readonly retryAfterMs: number | undefined
   readonly advice: RetryAdvice | undefined
   readonly particulars: unknown
+  /** Set if the error was caused by a response from an external service. */
+  readonly response: ExternalResponse | undefined
 
   constructor(code: Code, facts: Facts) {
     const entry = catalogue[code]
@@ -56,6 +70,7 @@ export class HoldfastError extends Error {
     this.retryAfterMs = facts.retryAfterMs
     this.advice = facts.advice
     this.particulars = facts.particulars
+    this.response = facts.response
   }
 }
 

@@ -6,5 +6,11 @@
  */
 export { catalogue } from './catalogue.ts'
 export type { Code, Effect, Entry } from './code.ts'
-export { HoldfastError, isHoldfastError, type Facts, type RetryAdvice } from './error.ts'
+export {
+  HoldfastError,
+  isHoldfastError,
+  type ExternalResponse,
+  type Facts,
+  type RetryAdvice,
+} from './error.ts'
 export { assert, unreachable } from './assert.ts'

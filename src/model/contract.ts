@@ -11,6 +11,7 @@
  */
 import { type Duration, durationMs } from '#clock'
 import { HoldfastError } from '#errors'
+import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
 import { type InputOf, type OutputOf, type Schema, nothing } from './schema.ts'
 
@@ -25,11 +26,19 @@ type NoRefusals = Readonly<Record<never, Schema>>
  * Where an operation is reachable over plain HTTP, beside its default `POST /contract/operation`.
  * Fields that stand in a path or a query arrive as text: for a number write `z.coerce.number()`.
  */
-export interface HttpRoute {
+export interface HttpRoute<ErrorName extends string = string> {
   /** `'POST /orders'`, or with parameters that become fields of the input: `'GET /orders/:orderId'`. */
   readonly route: `${'GET' | 'POST' | 'PUT' | 'DELETE'} /${string}`
   /** Status of a `done` answer. @defaultValue 200 */
   readonly status?: number
+  /**
+   * For an external service: the 2xx, 4xx or 5xx statuses of each business error, such as `{ declined: 402 }`.
+   * A response becomes the first listed error that has its status and whose schema in `refuses` accepts its
+   * body. It is then not retried and does not count against the circuit breaker.
+   *
+   * @defaultValue none
+   */
+  readonly errorStatus?: ErrorStatus<ErrorName>
 }
 
 /** How a command gets its idempotency key: from its input, or from the caller's `Idempotency-Key`. */
@@ -146,7 +155,7 @@ interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals>
    */
   readonly refuses?: R
   /** The public route; without one the operation is for other services. @defaultValue none */
-  readonly http?: HttpRoute
+  readonly http?: HttpRoute<keyof NoInfer<R> & string>
 }
 
 /** How a command knows that it was done before. */
@@ -212,7 +221,7 @@ export function query<
   /** How old the answer may be. @defaultValue 'latest' */
   readonly freshness?: Freshness
   /** The public route; without one the query is for other services. @defaultValue none */
-  readonly http?: HttpRoute
+  readonly http?: HttpRoute<keyof NoInfer<R> & string>
 }): Query<I, O, R> {
   return {
     kind: 'query',
@@ -289,7 +298,7 @@ const NAME = /^[a-z][A-Za-z0-9]{0,62}$/
 /**
  * Declares a contract.
  *
- * @throws HF_DECLARATION_INVALID if a name cannot stand in a URL or two routes are the same.
+ * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or `http.errorStatus` is invalid.
  * @example
  * const payments = contract('payments', {
  *   authorize: command({ input: Charge, output: Receipt, key: (charge) => charge.orderId }),
@@ -300,9 +309,13 @@ export function contract<Ops extends Operations>(name: string, operations: Ops):
     if (!NAME.test(each)) refuse(name, `the name '${each}' must match ${NAME.source}`)
   }
   // Whatever has such a kind was made by `command`, `query` or `event`.
-  const routes = (Object.values(operations) as (Command | Query | Event)[]).flatMap((op) =>
-    op.kind === 'event' ? [] : (op.http?.route ?? []),
-  )
+  const entries = Object.entries(operations) as [string, Command | Query | Event][]
+  for (const [key, op] of entries) {
+    const fault =
+      op.kind === 'event' ? undefined : checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses)
+    if (fault !== undefined) refuse(name, `${key}: ${fault}`)
+  }
+  const routes = entries.flatMap(([, op]) => (op.kind === 'event' ? [] : (op.http?.route ?? [])))
   const twice = routes.find((route, index) => routes.indexOf(route) !== index)
   if (twice !== undefined) refuse(name, `the route '${twice}' is declared twice`)
   const named = Object.fromEntries(

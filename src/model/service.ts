@@ -331,6 +331,9 @@ function refuseMismatch(contract: Contract, given: readonly string[]): void {
       .filter((each) => !wanted.includes(each))
       .map((each) => `a handler for '${each}', which cannot be called`),
     ...routesTwice(contract),
+    ...Object.values(operations)
+      .filter((each) => each.kind !== 'event' && each.http?.errorStatus !== undefined)
+      .map((each) => `'${each.name}' has http.errorStatus, which is only for external services`),
   ]
   if (faults.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {

@@ -26,6 +26,7 @@ export {
   nodeWheel,
   utf8,
 } from './node.ts'
+export { ACCEPT_ENCODING, decompress } from './decompress.ts'
 export { sleep, timerAt, TimedSignal, withDeadline, type Reason } from './wait.ts'
 export { randomHex, randomInteger, uuid } from './random.ts'
 export { isoMoment, momentOf, momentOfHttp } from './moment.ts'

@@ -17,6 +17,11 @@ export interface OutgoingRequest {
   /** Path with query, beginning with `/`. */
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
+  /**
+   * The `holdfast-*` headers that an external service does not receive. A network must not transmit them.
+   * The simulator reads them to check deadlines and retry budgets.
+   */
+  readonly withheldHeaders?: Readonly<Record<string, string>> | undefined
   readonly body: Uint8Array | undefined
   /** Aborts the exchange; the network then rejects at once and releases the connection. */
   readonly signal: AbortSignal

@@ -8,8 +8,10 @@ export const provider = contract('provider', {
   charge: command({
     input: z.object({ orderId: z.uuid(), cents: z.int().positive() }),
     output: z.object({ chargeId: z.string() }),
-    refuses: { declined: z.object({ reason: z.string().max(200) }) },
+    refuses: {
+      declined: z.object({ code: z.literal('card_declined'), reason: z.string().max(200) }),
+    },
     key: (charge) => charge.orderId,
-    http: { route: 'POST /charges' },
+    http: { route: 'POST /charges', errorStatus: { declined: 402 } },
   }),
 })

@@ -94,8 +94,8 @@ test('an amount over the limit is declined by name, and stays declined', async (
   assert.deepEqual(problem, {
     status: 402,
     title: 'declined',
-    refusal: 'declined',
-    data: { reason: '1001 cents are over the limit of 1000' },
+    code: 'card_declined',
+    reason: '1001 cents are over the limit of 1000',
   })
   assert.deepEqual(await json(again), problem)
 })

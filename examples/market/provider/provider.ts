@@ -84,7 +84,7 @@ function act(books: Books, key: string, wanted: Amount, centsMax: number): Respo
   }
   if (made.status === 'charged') return Response.json({ chargeId: made.chargeId })
   const reason = `${made.cents} cents are over the limit of ${centsMax}`
-  return problem(402, { title: 'declined', refusal: 'declined', data: { reason } })
+  return problem(402, { title: 'declined', code: 'card_declined', reason })
 }
 
 function decide({ orderId, cents }: Amount, centsMax: number): Charge {

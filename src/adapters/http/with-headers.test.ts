@@ -12,7 +12,8 @@ import { withHeaders } from './with-headers.ts'
 function calling(world: ManualWorld) {
   const network = withHeaders(world.network, (origin) => ({
     Authorization: `Bearer for ${origin}`,
-    'Holdfast-Attempt': '7',
+    Accept: 'text/html',
+    'User-Agent': 'shop/1.0',
   }))
   const { clock, timers, random } = world
   return standaloneCaller({
@@ -30,7 +31,8 @@ test('what is asked of a foreign service carries its credentials beside the head
 
   const { headers } = world.network.sent[0] ?? assert.fail('one request')
   assert.equal(headers['authorization'], 'Bearer for http://payments:1')
-  assert.equal(headers['holdfast-caller'], 'anonymous')
+  assert.equal(headers['accept'], 'application/json')
+  assert.equal(headers['user-agent'], 'shop/1.0')
 })
 
 test('a request with credentials ends at its deadline all the same', async () => {

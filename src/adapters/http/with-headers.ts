@@ -7,7 +7,7 @@ import type { Network, OutgoingRequest } from '#world'
 
 /**
  * The same network, which adds to each request what `headersFor` gives for its origin. What Holdfast sets
- * itself is not replaced.
+ * itself is not replaced, except for `User-Agent`.
  *
  * @example
  * const network = withHeaders(httpNetwork(), () => ({ authorization: 'Bearer token' }))
@@ -35,6 +35,7 @@ class Dressed implements OutgoingRequest {
   readonly method: string
   readonly path: string
   readonly headers: OutgoingRequest['headers']
+  readonly withheldHeaders: OutgoingRequest['withheldHeaders']
   readonly body: OutgoingRequest['body']
   readonly answerBytesMax: number
   readonly transport: OutgoingRequest['transport']
@@ -44,7 +45,9 @@ class Dressed implements OutgoingRequest {
   constructor(request: OutgoingRequest, more: OutgoingRequest['headers']) {
     this.method = request.method
     this.path = request.path
-    this.headers = { ...more, ...request.headers }
+    const agent = more['user-agent'] === undefined ? {} : { 'user-agent': more['user-agent'] }
+    this.headers = { ...more, ...request.headers, ...agent }
+    this.withheldHeaders = request.withheldHeaders
     this.body = request.body
     this.answerBytesMax = request.answerBytesMax
     this.transport = request.transport

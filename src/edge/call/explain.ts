@@ -46,6 +46,7 @@ export function explain(
 ): readonly ExplainedStage[] {
   const policy = isForeign ? overHttp(declared) : declared
   return outgoing.map(({ name, why, fixed }) => {
+    if (name === 'external request') return { name, why, isActive: isForeign, numbers: [] }
     const [first, ...more] = places[name] ?? []
     if (first === undefined) return { name, why, isActive: true, numbers: numbersOf(fixed) }
     const isActive = at(policy, first) !== undefined || name === 'headers'

@@ -32,6 +32,7 @@ test('every stage of the list says why it stands where it stands', () => {
       'fact',
       'declared',
       'input',
+      'external request',
       'fallback',
       'deadline',
       'cache',

@@ -16,6 +16,7 @@
  * Source: the orders of resilience4j, .NET's standard handler and Finagle agree on this skeleton.
  */
 import { attemptNumbers, breakerNumbers, ejectionNumbers } from '#policy'
+import { externalRequest } from './external/request.ts'
 import { answer } from './out/answer.ts'
 import type { Arrow, Stage, Way } from './out/arrow.ts'
 import { attemptDeadline, attempts } from './out/attempts.ts'
@@ -52,6 +53,11 @@ export const outgoing: readonly Stage[] = [
     name: 'input',
     why: "above the fallback, which would hide the caller's own mistake, and before anything is sent",
     stage: input,
+  },
+  {
+    name: 'external request',
+    why: 'encodes the input for an external service once for all attempts; above the fallback, which would hide a value that cannot be encoded',
+    stage: externalRequest,
   },
   {
     name: 'fallback',

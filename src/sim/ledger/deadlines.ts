@@ -18,6 +18,7 @@ import { declaredBetween } from './declared.ts'
 import {
   asked,
   type Breach,
+  callHeaders,
   edgeOf,
   type Monitor,
   nowMsOf,
@@ -87,8 +88,8 @@ export class Deadlines implements Monitor {
   }
 }
 
-function leftMsOf({ headers }: Sight['request']): number | undefined {
-  const ms = Number(headers[header.deadline])
+function leftMsOf(request: Sight['request']): number | undefined {
+  const ms = Number(callHeaders(request)[header.deadline])
   return ms > 0 ? ms : undefined
 }
 

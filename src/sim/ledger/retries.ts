@@ -21,6 +21,7 @@ import { declaredBetween } from './declared.ts'
 import {
   asked,
   type Breach,
+  callHeaders,
   edgeOf,
   type Monitor,
   nowMsOf,
@@ -72,7 +73,7 @@ export class Retries implements Monitor {
     const callId = callIdOf(sight.request)
     if (callId === undefined) return undefined
     const account = this.#accountOf(sight)
-    const isRepeated = sight.request.headers[header.attempt] !== undefined
+    const isRepeated = callHeaders(sight.request)[header.attempt] !== undefined
     if (isRepeated) return this.#repeated(sight, account, this.#troubles.get(callId))
     account.calls += 1
     return undefined
@@ -119,7 +120,8 @@ export class Retries implements Monitor {
 }
 
 /** Of which call this is an attempt: the first is known by its span, and others name it. Events are no calls. */
-function callIdOf({ headers }: Sight['request']): string | undefined {
+function callIdOf(request: Sight['request']): string | undefined {
+  const headers = callHeaders(request)
   if (headers[header.attempt] !== undefined) return headers[header.callId]
   return headers[header.deadline] === undefined
     ? undefined

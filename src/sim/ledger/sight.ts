@@ -26,7 +26,18 @@ export interface Sight {
   readonly target: Named
   /** Who should have been, if a name led elsewhere. @defaultValue `target` */
   readonly meant?: Named
-  readonly request: Pick<OutgoingRequest, 'method' | 'path' | 'headers' | 'body'>
+  readonly request: Pick<
+    OutgoingRequest,
+    'method' | 'path' | 'headers' | 'withheldHeaders' | 'body'
+  >
+}
+
+/** The headers that describe the call, including those that an external service does not receive. */
+export function callHeaders({
+  headers,
+  withheldHeaders,
+}: Sight['request']): OutgoingRequest['headers'] {
+  return withheldHeaders === undefined ? headers : { ...headers, ...withheldHeaders }
 }
 
 /** What is wrong with an arrow: which one, which sentence is not true, and the numbers. */

@@ -14,6 +14,7 @@
 import { syncBuiltinESMExports } from 'node:module'
 import { fetchPatches } from './fetch.ts'
 import { gatePatches } from './gate.ts'
+import { syncZlibPatches } from './sync-zlib.ts'
 import { processPatches } from './process.ts'
 import { randomPatches } from './random.ts'
 import { refusalPatches } from './refused.ts'
@@ -36,6 +37,7 @@ export function installGlobals(): () => void {
     ...randomPatches(),
     ...fetchPatches(),
     ...gatePatches(),
+    ...syncZlibPatches(),
     ...refusalPatches(),
     ...serverPatches(),
     ...processPatches(),

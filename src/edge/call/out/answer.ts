@@ -8,6 +8,7 @@
 import { assert, isHoldfastError } from '#errors'
 import { describeIssues } from '#model'
 import type { WireResponse } from '#world'
+import { externalResponse } from '../external/response.ts'
 import { type Arrow, type Ending, failed, late, type Outgoing, type Step } from './arrow.ts'
 import { readDegraded } from '../wire/degraded.ts'
 import { readHint } from '../wire/hint.ts'
@@ -19,6 +20,7 @@ import { header, isJson } from '../wire/headers.ts'
 
 /** Reads the answer. The last stage: it lets nothing pass. */
 export function answer(arrow: Arrow): Step {
+  if (arrow.caller.isForeign(arrow.reference.target)) return externalResponse(arrow)
   return {
     out: (call) => {
       const { response } = call

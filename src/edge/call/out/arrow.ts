@@ -6,6 +6,8 @@ import type { CallOptions, Criticality, EdgeOperation } from '#model'
 import type { Observe, Trace } from '#observe'
 import type { BreakerPermit, Draw, Endpoint, Hedge, OutcomeClass, UsualTime } from '#policy'
 import type { Abort, WireResponse, World } from '#world'
+import type { Redirects } from '../external/redirect.ts'
+import type { Address } from './address.ts'
 import type { Circuits } from './circuits.ts'
 import type { Posted } from './exchange.ts'
 import type { Neighbour } from './neighbour.ts'
@@ -89,6 +91,8 @@ export class Outgoing implements Begun {
   /** The input as the schema reads it; the key is derived from this. */
   validated: unknown
   key: string | undefined
+  /** The encoded request, if the callee is an external service. */
+  address: Address | undefined
   /** 1 for the first; 0 before any. */
   attempt = 0
   attemptBeganMs: number
@@ -104,6 +108,8 @@ export class Outgoing implements Begun {
   origin = ''
   request: Posted | undefined
   response: WireResponse | undefined
+  /** Set if an external service redirected this attempt. */
+  redirects: Redirects | undefined
   /** Work on this side that goes on after the attempt was given up. It keeps its slot, and never rejects. */
   running: Promise<void> | undefined
 
@@ -140,6 +146,7 @@ export class Outgoing implements Begun {
     const call = new Outgoing({ ...this.#begun(), ...own })
     call.validated = this.validated
     call.key = this.key
+    call.address = this.address
     call.tried = this.tried
     return call
   }
@@ -258,13 +265,14 @@ export function failedBy(
   error: HoldfastError,
   more: Partial<FailedFacts> = {},
 ): Failed {
-  const { code, detail, effect, fix, retryAfterMs, advice, particulars } = error
+  const { code, detail, effect, fix, retryAfterMs, advice, particulars, response } = error
   return failed(arrow, call, code, {
     detail,
     effect,
     fix,
     advice,
     particulars,
+    response,
     cause: error,
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     ...more,

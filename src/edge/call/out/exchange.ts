@@ -8,6 +8,7 @@
 import { assert, HoldfastError, isHoldfastError } from '#errors'
 import { childTraceparent, formatTraceparent, type Luggage } from '#observe'
 import {
+  ACCEPT_ENCODING,
   type OutgoingRequest,
   type Random,
   type Reason,
@@ -17,6 +18,7 @@ import {
   utf8,
   type WireResponse,
 } from '#world'
+import { sendFollowingRedirects } from '../external/redirect.ts'
 import { addresses } from './address.ts'
 import {
   type Arrow,
@@ -33,8 +35,12 @@ import { writeKey } from '../wire/key.ts'
 /** Longer answers are not read to the end: an event loop that parses one serves nobody meanwhile. */
 export const ANSWER_BYTES_MAX = 8_388_608
 
-/** Some strangers would answer in XML. */
-const ACCEPTED = { accept: 'application/json' }
+/** Sent to every external service. Some default to XML, and some reject requests without a user agent. */
+const EXTERNAL_HEADERS = {
+  accept: 'application/json',
+  'accept-encoding': ACCEPT_ENCODING,
+  'user-agent': 'holdfast',
+}
 
 /** Writes the request. */
 export function headers(arrow: Arrow): Step {
@@ -47,7 +53,7 @@ export function headers(arrow: Arrow): Step {
   const own = isOurs ? undefined : credentials?.get(target)
   return {
     out: (call) => {
-      const { method, path, body: text } = addressOf(isOurs ? call.input : call.validated)
+      const { method, path, body: text } = call.address ?? addressOf(call.input)
       // What goes without saying is not said: each header is written, sent and read for every call. The names
       // of `header` are written out, because computed ones are added one by one, which costs more.
       const fields: Record<string, string> = {
@@ -61,11 +67,28 @@ export function headers(arrow: Arrow): Step {
       // What is new in each call goes last: what stands before is read once by the other end of a session.
       identify(fields, call, world.random)
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
-      if (!isOurs) Object.assign(fields, ACCEPTED, own)
       const body = text === undefined ? undefined : utf8(text)
-      call.request = new Posted(call, { method, path, headers: fields, body, transport: carrier })
+      const request = { method, path, headers: fields, body, transport: carrier }
+      call.request = new Posted(
+        call,
+        isOurs ? request : { ...request, ...externalHeaders(fields, own) },
+      )
       return undefined
     },
+  }
+}
+
+/** Withholds the `holdfast-*` headers, which describe our system, and adds the service's credentials. */
+function externalHeaders(
+  fields: OutgoingRequest['headers'],
+  credentials: OutgoingRequest['headers'] | undefined,
+): Pick<OutgoingRequest, 'headers' | 'withheldHeaders'> {
+  const { sent = [], withheld = [] } = Object.groupBy(Object.entries(fields), ([name]) =>
+    name.startsWith('holdfast-') ? 'withheld' : 'sent',
+  )
+  return {
+    headers: { ...Object.fromEntries(sent), ...EXTERNAL_HEADERS, ...credentials },
+    withheldHeaders: Object.fromEntries(withheld),
   }
 }
 
@@ -91,11 +114,14 @@ function load(
 /** Sends the request and waits for the answer, as long as this attempt may take. */
 export function transport(arrow: Arrow): Step {
   const { world } = arrow.caller
+  const isExternal = arrow.caller.isForeign(arrow.reference.target)
   return {
     ask: (call) => {
       const request = requestOf(call)
       request.abort.bound(timerAt(world, call.nowMs + call.attemptMs, request.abort))
-      return world.network.send(call.origin, request)
+      return isExternal
+        ? sendFollowingRedirects(arrow, call)
+        : world.network.send(call.origin, request)
     },
     heard: (call, response: WireResponse) => {
       requestOf(call).abort.release()
@@ -121,6 +147,7 @@ export class Posted implements OutgoingRequest, Reason {
   readonly method: string
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
+  readonly withheldHeaders: OutgoingRequest['withheldHeaders']
   readonly body: Uint8Array | undefined
   readonly answerBytesMax: number = ANSWER_BYTES_MAX
   readonly transport: Transport
@@ -134,6 +161,7 @@ export class Posted implements OutgoingRequest, Reason {
     this.method = written.method
     this.path = written.path
     this.headers = written.headers
+    this.withheldHeaders = written.withheldHeaders
     this.body = written.body
     this.transport = written.transport ?? 'http'
     this.#call = call
@@ -160,13 +188,14 @@ function tooLate({ attempt, attemptMs }: Outgoing): string {
 
 function unanswered(arrow: Arrow, call: Outgoing, error: unknown, abort: TimedSignal): Ending {
   const known = isHoldfastError(error) ? error : undefined
+  // After a redirect, the network's error describes only the last request.
+  const effect = call.redirects?.mayHaveActed === true ? 'unknown' : (known?.effect ?? 'unknown')
   if (abort.isLate) {
-    const effect = known?.effect ?? 'unknown'
     return timedOut(arrow, call, { detail: tooLate(call), effect, cause: error })
   }
   // Whoever aborts an attempt does not want it: that is nobody's fault, and no reason to try again.
   const more = abort.aborted ? ({ class: 'cancelled' } as const) : {}
-  if (known !== undefined) return failedBy(arrow, call, known, more)
+  if (known?.effect === effect) return failedBy(arrow, call, known, more)
   return failed(arrow, call, 'HF_CALL_LOST', {
     detail: 'the network failed',
     cause: error,

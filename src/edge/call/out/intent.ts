@@ -15,7 +15,6 @@ import {
   Outgoing,
   type Step,
 } from './arrow.ts'
-import { unroutable } from './address.ts'
 import { lower, rankOf } from '../wire/criticality.ts'
 import { chosenKey, derivedKey } from '../wire/key.ts'
 import { type Judgement, publicIssues, validate } from '../wire/validate.ts'
@@ -99,21 +98,12 @@ export function declared(arrow: Arrow): Step | undefined {
 /** Refuses an input that breaks the contract. */
 export function input(arrow: Arrow): Step {
   const { operation } = arrow.reference
-  const fieldElsewhere = unroutable(arrow)
   const check = (call: Outgoing, verdict: Judgement<unknown>): Ending | undefined => {
     if (verdict.issues !== undefined) {
       return failed(arrow, call, 'HF_INPUT_INVALID', {
         detail: describeIssues(verdict.issues),
         particulars: publicIssues(verdict.issues),
         cause: verdict.cause,
-      })
-    }
-    const field = fieldElsewhere(verdict.value)
-    if (field !== undefined) {
-      const message = `stands in the path, where nothing, '.' and '..' lead to another resource`
-      return failed(arrow, call, 'HF_INPUT_INVALID', {
-        detail: `'${field}' ${message}`,
-        particulars: publicIssues([{ message, path: [field] }]),
       })
     }
     call.validated = verdict.value

@@ -13,6 +13,7 @@ import type { OutcomeClass } from '#policy'
 const known: Readonly<Partial<Record<Code, OutcomeClass>>> = {
   HF_ANSWER_INVALID: 'invalid',
   HF_CALL_DENIED: 'client',
+  HF_CALL_REDIRECTED: 'client',
   HF_KEY_CANCELLED: 'client',
   HF_DEADLINE_EXHAUSTED: 'shed',
   HF_DRAINING: 'shed',

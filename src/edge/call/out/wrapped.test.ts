@@ -56,7 +56,7 @@ test('F1: the stages around a function are those of a call, in their order, but 
   )
   assert.deepEqual(
     outgoing.filter((stage) => !shared.includes(stage)).map(({ name }) => name),
-    ['endpoint', 'headers', 'transport', 'answer'],
+    ['external request', 'endpoint', 'headers', 'transport', 'answer'],
   )
   assert.equal(around.at(-1)?.name, 'function')
 })

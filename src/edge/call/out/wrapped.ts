@@ -88,7 +88,13 @@ export interface WrapOptions {
 }
 
 /** What only the wire needs: the function brings its own way to the callee. */
-const OF_THE_WIRE: readonly string[] = ['endpoint', 'headers', 'transport', 'answer']
+const OF_THE_WIRE: readonly string[] = [
+  'external request',
+  'endpoint',
+  'headers',
+  'transport',
+  'answer',
+]
 
 /** The stages of a call of a function. */
 export function stagesAround(performed: Performed): readonly Stage[] {

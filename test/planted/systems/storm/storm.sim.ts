@@ -12,12 +12,15 @@ let asked = { first: 0, again: 0 }
 /** Fails every second time, and counts. */
 const sick: ForeignProgram = (machine) => {
   asked = machine.kept('asked', () => ({ first: 0, again: 0 }))
+  const seen = machine.kept('seen', () => new Set<string>())
   return {
     fetch: async (request) => {
-      const isFirst = !request.headers.has('holdfast-attempt')
-      asked[isFirst ? 'first' : 'again'] += 1
+      const input = await numberIn(request)
+      const question = JSON.stringify(input)
+      asked[seen.has(question) ? 'again' : 'first'] += 1
+      seen.add(question)
       const isWell = (asked.first + asked.again) % 2 === 0
-      return isWell ? Response.json(await numberIn(request)) : refused()
+      return isWell ? Response.json(input) : refused()
     },
   }
 }
