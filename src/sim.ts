@@ -16,6 +16,8 @@ import type { System } from '#model'
 import { openPgliteMemory } from '#adapters'
 
 export type {
+  Allow,
+  AllowedError,
   Check,
   Checks,
   FaultKind,
@@ -23,6 +25,7 @@ export type {
   ForeignProgram,
   Load,
   Look,
+  Outcomes,
   PlainService,
   Scenario,
   SimulateOptions,
@@ -34,6 +37,9 @@ export type {
 
 /**
  * Simulates the system with every seed. A seed that fails is run again, exactly, by `seeds: [seed]`.
+ *
+ * Assert that `violations` is empty. Besides the scenario's own checks, it lists handler failures that no
+ * injected fault explains, and operations of the workload that produced no result in any seed.
  *
  * @example
  * const { violations } = await simulate(market, {
@@ -57,13 +63,15 @@ export interface Explained extends Pick<Shrunk, 'seed' | 'faults' | 'clients' | 
 
 /**
  * Shrinks a violation that `simulate` found with the same options: to the faults and the clients that it
- * needs, in at most 80 runs. `undefined` if it does not come again.
+ * needs, in at most 80 runs. `undefined` if it does not come again, and for a `no-result` violation, which
+ * concerns all seeds and cannot be shrunk.
  */
 export async function explain(
   system: System,
   options: SimulateOptions,
   violation: Violation,
 ): Promise<Explained | undefined> {
+  if (violation.kind === 'no-result') return undefined
   const shrunk = await shrinkWith(system, { ...options, postgres: openPgliteMemory }, violation)
   if (shrunk === undefined) return undefined
   const { seed, faults, clients, runs, token } = shrunk

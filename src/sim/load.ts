@@ -20,10 +20,11 @@ import {
   Refused,
 } from '#model'
 import type { Observe } from '#observe'
-import { randomInteger, sleep, withDeadline, type World } from '#world'
+import { type Network, randomInteger, sleep, withDeadline, type World } from '#world'
 import { lowerCased } from './network/arrival.ts'
 import { described, describedWithPlace } from './process/process.ts'
 import type { Turnstile } from './shrink/turnstile.ts'
+import { outcomeOfError } from './verdict/workload-recorder.ts'
 
 /** One operation, as a client calls it. */
 export interface Caller<Op> {
@@ -136,6 +137,10 @@ const ANSWER_BYTES_MAX = 16 * 1024 * 1024
 /** The load's view of `world`. */
 export function loadIn(options: {
   readonly world: World
+  /** The network for typed calls. The network of `world` would record each of their attempts as a raw request. */
+  readonly typedNetwork: Network
+  /** Receives the outcome of each typed call. */
+  readonly record: (operation: string, outcome: string) => void
   readonly resolve: (target: string) => string | readonly string[]
   readonly observe: Observe
   /** The indices that `many` runs; all if absent. */
@@ -147,9 +152,10 @@ export function loadIn(options: {
 }): Load {
   const { world, resolve, observe, turnstile, errands, asked } = options
   const only = options.only && new Set(options.only)
+  const caller = { world: { ...world, network: options.typedNetwork }, resolve, observe }
   // Each client is somebody else: its breakers and budgets are its own, and gone when it is.
   const newcomer = (): Call =>
-    counted(standaloneCaller({ world, resolve, observe, name: 'client' }), turnstile)
+    counted(standaloneCaller({ ...caller, name: 'client' }), turnstile, options.record)
   const operationsTo = declaredOnce()
   return {
     client: (contract, { deadline = DEADLINE_DEFAULT } = {}) =>
@@ -157,10 +163,7 @@ export function loadIn(options: {
     request: async (service, request) => {
       // By the name alone, as a browser would: it leads to any of the instances.
       const origin = `http://${typeof service === 'string' ? service : service.name}`
-      return turnstile.pass(
-        () => rawRequest(world, origin, request),
-        ({ status }) => String(status),
-      )
+      return turnstile.pass(() => rawRequest(world, origin, request))
     },
     many: async (count, work) => {
       asked(count)
@@ -177,14 +180,37 @@ export function loadIn(options: {
   }
 }
 
-/** The same calls, each through the turnstile. */
-function counted(call: Call, turnstile: Turnstile): Call {
+/** The same calls, limited by `turnstile` and with each outcome recorded. */
+function counted(
+  call: Call,
+  turnstile: Turnstile,
+  record: (operation: string, outcome: string) => void,
+): Call {
+  const pass = <Op, T>(
+    { target, operation }: EdgeOperation<Op>,
+    send: () => Promise<T>,
+    outcomeOf: (value: T) => string,
+  ): Promise<T> =>
+    turnstile.pass(() => {
+      const name = `${target}.${operation.name}`
+      const sent = send()
+      sent.then(
+        (value) => record(name, outcomeOf(value)),
+        (error: unknown) => record(name, outcomeOfError(error)),
+      )
+      return sent
+    })
   const through = <Op>(...asked: Parameters<typeof call<Op>>): Promise<AnswerOf<Op>> =>
-    turnstile.pass(() => call(...asked))
+    pass(
+      asked[0],
+      () => call(...asked),
+      () => 'done',
+    )
   const outcome = <Op>(...asked: Parameters<typeof call.outcome<Op>>): Promise<Outcome<Op>> =>
-    turnstile.pass(
+    pass(
+      asked[0],
       () => call.outcome(...asked),
-      ({ kind }) => (kind === 'done' || kind === 'refused' ? kind : 'failed'),
+      (ended) => ('error' in ended ? ended.error.code : ended.kind),
     )
   return Object.assign(through, { outcome })
 }

@@ -16,6 +16,8 @@ import type { ReplicaOf } from './database/replica.ts'
 import type { Instances } from './process/instances.ts'
 import type { Cost } from './process/processor.ts'
 import type { Step } from './trace.ts'
+import type { Allow } from './verdict/allow.ts'
+import type { Outcomes } from './verdict/outcomes.ts'
 
 /** What to simulate, how often, and what must be true. */
 export interface SimulateOptions {
@@ -110,6 +112,8 @@ export interface SimulateOptions {
   readonly eventually?: Checks
   /** Should be true at some moment of some seed; what never was is listed in `unreached`. */
   readonly sometimes?: Checks
+  /** Handler failures and operations without a result that are intended. @defaultValue none */
+  readonly allow?: Allow
   /** Hears every fact that a service or the load states, in the order of simulated time. */
   readonly observe?: Observe
   /** Keeps the trace of each violating seed, and of the last one. @defaultValue false */
@@ -138,7 +142,9 @@ export interface SimulateWith extends SimulateOptions {
  * Why a seed failed. `always`, `eventually`, `settled`: a check; `unsettled`: something is stuck; `uncaught`: an
  * error that nobody caught; `escape`: code reached for the real world; `load`: the load itself threw;
  * `start`: a service did not start in a world without faults; `ledger`: a rule of every arrow, such as one
- * effect for each key.
+ * effect for each key; `handler`: a handler failed and no injected fault explains it, or it used the network
+ * inside its transaction; `no-result`: in all seeds together, an operation of the workload never returned a
+ * success or a business error, or the workload sent nothing.
  */
 export type ViolationKind =
   | 'always'
@@ -150,6 +156,8 @@ export type ViolationKind =
   | 'load'
   | 'start'
   | 'ledger'
+  | 'handler'
+  | 'no-result'
 
 /** One thing that is wrong. `seeds: [seed]` with the same options shows it again. */
 export interface Violation {
@@ -192,8 +200,8 @@ export interface SeedResult {
   readonly operationsStruck: readonly string[]
   /** Operations that the clients began. */
   readonly operations: number
-  /** How they ended, and how often: `201`, 'done', 'refused' or 'failed'. */
-  readonly heard: Readonly<Record<string, number>>
+  /** How the requests of the workload ended, by operation. */
+  readonly outcomes: Outcomes
   /** The most clients that one `many` was asked for; 0 where the load has none. */
   readonly clients: number
 }
@@ -209,8 +217,8 @@ export interface SimulationResult {
   readonly traceHash: string
   /** How often each kind of fault fired. */
   readonly faultsFired: Readonly<Record<string, number>>
-  /** What the clients heard, and how often: a status, 'done', 'refused' or 'failed'. */
-  readonly heard: Readonly<Record<string, number>>
+  /** How the requests of the workload ended, by operation. */
+  readonly outcomes: Outcomes
   /** How often each place was struck by each kind, zeros included. */
   readonly coverage: readonly Struck[]
   /** The sentences of `sometimes` that were true in no seed. */

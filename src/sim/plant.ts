@@ -37,6 +37,7 @@ import type { Rollout, Version } from './process/rollout.ts'
 import type { Schedule } from './time/schedule.ts'
 import { type Primary, type Replica, replicasOf } from './database/replica.ts'
 import { DatabaseServer } from './database/server.ts'
+import { withStatementStacks } from './verdict/source-line.ts'
 
 /** A database with those who use it, and what it takes to run them. */
 export interface Prepared extends Preparation {
@@ -48,11 +49,11 @@ export interface Ground {
   readonly seed: number
   readonly system: System
   readonly prepared: readonly Prepared[]
-  readonly foreign: SimulateOptions['foreign']
-  readonly instances: SimulateOptions['instances']
-  readonly cpu: SimulateOptions['cpu']
-  readonly modules: SimulateOptions['modules']
-  readonly replicas: SimulateOptions['replicas']
+  readonly foreign?: SimulateOptions['foreign']
+  readonly instances?: SimulateOptions['instances']
+  readonly cpu?: SimulateOptions['cpu']
+  readonly modules?: SimulateOptions['modules']
+  readonly replicas?: SimulateOptions['replicas']
   readonly observe: SimulateOptions['observe']
   /** Says which version of a service runs. */
   readonly rollout: Rollout
@@ -268,7 +269,7 @@ function serviceProgram(
     const topology = new Topology(world, directory.lookupsOf(incarnation))
     await topology.start()
     const host = hostService({
-      service: handlerUs === 0 ? service : costly(service, occupy),
+      service: withStatementStacks(handlerUs === 0 ? service : costly(service, occupy)),
       system,
       world,
       connections: connectionsOf(server, incarnation, { areLentOn: false }),

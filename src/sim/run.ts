@@ -13,10 +13,11 @@
 import { durationMs } from '#clock'
 import type { System } from '#model'
 import type { Fact } from '#observe'
+import type { Network } from '#world'
 import { SimulatedBroker } from './network/broker.ts'
 import type { Broken } from './checks/checks.ts'
 import { chance } from './chance.ts'
-import type { Places } from './faults/coverage.ts'
+import { faultPlaces } from './faults/places.ts'
 import { DatabaseActor } from './database/actor.ts'
 import { type Standby, standbysOf } from './database/standby.ts'
 import { Faults } from './faults/fault.ts'
@@ -30,13 +31,15 @@ import { unleash } from './faults/nemesis.ts'
 import { SimulatedNetwork } from './network/network.ts'
 import type { SeedResult, SimulateOptions, Violation, ViolationKind } from './options.ts'
 import { buildPlant, type Plant, type Prepared } from './plant.ts'
-import { operationIn, operationsOf } from './shrink/operations.ts'
+import { CLIENT, type Incarnation } from './process/process.ts'
 import { allowedIn, misunderstanding, Rollout } from './process/rollout.ts'
 import { BOOT_MS_MAX, DEFAULT, leftAloneMs, STOP_MS_MAX, stormsOnMs } from './time/phases.ts'
 import { Schedule } from './time/schedule.ts'
 import { type Unfinished, unfinished } from './checks/stuck.ts'
 import { Trace } from './trace.ts'
 import { Turnstile } from './shrink/turnstile.ts'
+import { HandlerFailures } from './verdict/handler-failures.ts'
+import { WorkloadRecorder } from './verdict/workload-recorder.ts'
 
 /** Events after the last fault: whoever asks again and again without a pause is busy for ever. */
 const CALM_EVENTS_MAX = 200_000
@@ -63,6 +66,8 @@ export class Run {
   readonly #standbys: readonly Standby[]
   readonly #violations: Violation[] = []
   readonly #turnstile: Turnstile
+  readonly #failures: HandlerFailures
+  readonly #recorder: WorkloadRecorder
   readonly #errands = new Errands()
   readonly #endUs: number
   /** When it began to storm. */
@@ -105,16 +110,15 @@ export class Run {
     this.#network = network
     this.#broker =
       honesty && new SimulatedBroker({ seed, schedule, faults, ledger: this.#ledger, honesty })
+    const violate = (check: string, detail: string): void => this.#violate('handler', check, detail)
+    this.#failures = new HandlerFailures({ system, options, faults, violate })
+    this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#plant.services)
     const observer = new DatabaseActor('observer', seed, schedule)
     this.#plant = buildPlant({
+      ...options,
       seed,
       system,
       prepared,
-      foreign: options.foreign,
-      instances: options.instances,
-      cpu: options.cpu,
-      modules: options.modules,
-      replicas: options.replicas,
       observe: (fact) => this.#heard(fact),
       rollout: this.#rollout,
       broker: this.#broker,
@@ -125,7 +129,7 @@ export class Run {
       surroundings: {
         seed,
         schedule,
-        networkOf: (incarnation) => network.of(incarnation),
+        networkOf: (incarnation) => this.#networkOf(incarnation),
         died: (incarnation) => {
           network.died(incarnation)
           this.#broker?.died(incarnation)
@@ -157,17 +161,22 @@ export class Run {
       hash: this.#trace.hash,
       faultsFired: this.#faults.fired,
       faultsWithheld: [...this.#faults.withheld],
-      places: this.#places(),
+      ...faultPlaces(this.#system, this.#plant, this.#network, this.#broker !== undefined),
       reached: this.#sentences.hopes.reached,
       whyNot: this.#sentences.hopes.whyNot,
       trace: this.#trace.lines,
       steps: this.#trace.steps,
       occasions: this.#faults.occasions,
-      operationsStruck: this.#operationsStruck(),
       operations: this.#turnstile.count,
-      heard: this.#turnstile.heard,
+      outcomes: this.#recorder.outcomes,
       clients: this.#clients,
     }
+  }
+
+  #networkOf(incarnation: Incarnation): Network {
+    const network = this.#network.of(incarnation)
+    const isWorkload = incarnation.process.name === CLIENT
+    return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
   }
 
   #promoted(database: string): void {
@@ -186,29 +195,7 @@ export class Run {
     const detail = this.#options.older && misunderstanding(fact)
     if (detail !== undefined) {
       this.#violate('always', 'the two versions understand each other', detail)
-    }
-  }
-
-  #places(): Places {
-    return {
-      edges: this.#network.edges,
-      processes: this.#plant.everybody.map(({ name }) => name),
-      databases: [...this.#plant.servers.keys()],
-      brokered: this.#broker === undefined ? [] : this.#system.eventEdges.map(({ name }) => name),
-      operations: operationsOf(this.#system),
-      serviceOf: Object.fromEntries(
-        this.#plant.everybody
-          .filter(({ name, service }) => name !== service)
-          .map(({ name, service }) => [name, service]),
-      ),
-    }
-  }
-
-  #operationsStruck(): readonly string[] {
-    return this.#network.messagesStruck.flatMap(({ kind, target, request }) => {
-      const operation = operationIn(this.#system, target, request)
-      return operation === undefined ? [] : [`${kind} ${operation}`]
-    })
+    } else if (this.#violations.length === 0) this.#failures.observe(fact)
   }
 
   async #boot(): Promise<boolean> {
@@ -226,13 +213,16 @@ export class Run {
     this.#beganUs = this.#schedule.nowUs
     this.#faults.begin()
     this.#rollout.begin(services)
-    const client = this.#plant.client(async ({ world }) => {
+    const client = this.#plant.client(async (incarnation) => {
+      const { world } = incarnation
       const { resolve } = this.#plant
       const observe = this.#plant.observeAs('client')
       try {
         const end = this.#options.load(
           loadIn({
             world,
+            typedNetwork: this.#network.of(incarnation),
+            record: (operation, outcome) => this.#recorder.record(operation, outcome),
             resolve,
             observe,
             only: this.#options.onlyClients,

@@ -19,6 +19,8 @@ import { stopwatchMs } from './reality.ts'
 import { rehearsed } from './database/rehearsal.ts'
 import { Run } from './run.ts'
 import { isEnough, summarized } from './summary.ts'
+import { validateAllow } from './verdict/allow.ts'
+import { withResultCheck } from './verdict/outcomes.ts'
 import { refuseMisspelt } from './vocabulary.ts'
 
 const SEEDS_DEFAULT = 100
@@ -36,7 +38,9 @@ export async function simulate(system: System, options: SimulateWith): Promise<S
   refuseMisspelt(options)
   const startedMs = stopwatchMs()
   const results = await simulateEach(system, options)
-  return summarized(results, options, stopwatchMs() - startedMs)
+  const result = summarized(results, options, stopwatchMs() - startedMs)
+  const [firstSeed = 1] = seedsOf(options.seeds ?? SEEDS_DEFAULT)
+  return withResultCheck(result, options, firstSeed)
 }
 
 /** The same, seed by seed, for whoever puts results of several processes together with `summarized`. */
@@ -51,6 +55,7 @@ export async function simulateEach(
 
 async function simulateNow(system: System, options: SimulateWith): Promise<readonly SeedResult[]> {
   const seeds = seedsOf(options.seeds ?? SEEDS_DEFAULT)
+  validateAllow(system, options)
   const fleet = fleets.get(options.postgres) ?? new Fleet(options.postgres)
   fleets.set(options.postgres, fleet)
   const preparations = await preparationsOf(system, options)

@@ -21,7 +21,7 @@ function result(seed: number): SeedResult {
       serviceOf: {},
     },
     operationsStruck: ['loss b.pay'],
-    heard: { 201: 2, failed: 1 },
+    outcomes: { 'b.pay': { done: 2, HF_CALL_LOST: 1 } },
     reached: seed === 2 ? ['it rains'] : [],
     whyNot: seed === 2 ? {} : { 'it rains': 'dry', 'it snows': `${seed} degrees` },
     trace: undefined,

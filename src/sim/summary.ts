@@ -8,6 +8,7 @@ import { hash32 } from './chance.ts'
 import { coverageOf, kindOf, type Struck } from './faults/coverage.ts'
 import type { SeedResult, SimulateOptions, SimulationResult } from './options.ts'
 import { allowedIn } from './process/rollout.ts'
+import { sumOutcomes } from './verdict/outcomes.ts'
 
 /** Violations after which no further seed is tried: by then there is enough to look at. */
 const VIOLATIONS_MAX = 100
@@ -56,7 +57,7 @@ export function summarized(
     events: sum((result) => result.events),
     traceHash: together(results.map((result) => result.hash)),
     faultsFired,
-    heard: results.map(({ heard }) => heard).reduce(added, {}),
+    outcomes: sumOutcomes(results.map(({ outcomes }) => outcomes)),
     coverage: coverageOf({
       fired: results.flatMap((result) => result.faultsFired),
       edges: places((result) => result.places.edges),
@@ -88,7 +89,7 @@ export function merged(one: SimulationResult, other: SimulationResult): Simulati
     events: one.events + other.events,
     traceHash: together([one.traceHash, other.traceHash]),
     faultsFired: added(one.faultsFired, other.faultsFired),
-    heard: added(one.heard, other.heard),
+    outcomes: sumOutcomes([one.outcomes, other.outcomes]),
     coverage: addedUp([...one.coverage, ...other.coverage]),
     unreached,
     whyNot: reasons(unreached, one.whyNot, other.whyNot),

@@ -15,6 +15,7 @@ const OPTIONS: Readonly<Record<keyof SimulateWith, true>> = {
   settled: true,
   eventually: true,
   sometimes: true,
+  allow: true,
   faults: true,
   duration: true,
   calm: true,

@@ -35,4 +35,4 @@ export { parseMigrations, type Migration, type MigrationFile } from './migration
 export { openDatabase } from './open.ts'
 export { forgetQuotas, takeQuota, type QuotaQuestion } from './quota.ts'
 export { databaseError, failureBehind, isOutdated } from './sqlstate.ts'
-export { assertOutsideTransaction, carrying } from './within.ts'
+export { assertOutsideTransaction, carrying, currentTransaction } from './within.ts'

@@ -21,6 +21,12 @@ export async function insideTransaction<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
+/** An object that identifies the open transaction around the caller; `undefined` if there is none. */
+export function currentTransaction(): object | undefined {
+  const scope = within.getStore()
+  return scope?.isOpen === true ? scope : undefined
+}
+
 /**
  * Refuses `what` inside a transaction.
  *

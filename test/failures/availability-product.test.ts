@@ -68,6 +68,12 @@ async function measured(asked: System): Promise<number> {
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
+    allow: {
+      errors: asked.services.map(({ name }) => ({
+        operation: `${name}.ask`,
+        error: /this service is down/,
+      })),
+    },
     load: async (world) => {
       for (let down = 0; down < 2 ** SERVICES; down += 1) {
         // oxlint-disable-next-line no-await-in-loop -- each meets the same, idle system.

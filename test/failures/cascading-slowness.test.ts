@@ -34,6 +34,7 @@ async function visited(
   const { violations } = await simulate(system, {
     seeds: 1,
     faults: [],
+    allow: { noResult: ['site.count'] },
     foreign: { ...foreign, stock: slow.program },
     load: async (world) =>
       world.many(VISITS, async (n) => {

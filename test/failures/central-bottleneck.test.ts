@@ -113,6 +113,7 @@ async function sales(shop: (name: string) => Service): Promise<readonly [number,
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
+    allow: { errors: [{ operation: 'list.price', error: /the list has stopped/ }] },
     load: async (world) => {
       await world.client(list).set({ sku: 'plum', cents: 30 })
       await world.sleep('5s')

@@ -20,6 +20,7 @@ async function seenWhileHanging(page: 'joined' | 'kept'): Promise<ReadonlySet<st
   const { violations } = await simulate(bookshop, {
     seeds: 1,
     faults: [],
+    allow: { noResult: ['orders.joined'] },
     load: async (world) => {
       const show = world.client(orders)[page]
       for (let n = 0; n < BOOKS; n += 1) {

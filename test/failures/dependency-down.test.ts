@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast/sim'
-import { type Asking, layers, page, telling } from './support/layers.ts'
+import { type Asking, layers, page, telling, whileStockIsDown } from './support/layers.ts'
 import { stockThat } from './support/stocks.ts'
 
 const VISITORS = 60
@@ -24,7 +24,9 @@ async function visits(asking: Asking): Promise<Visits> {
   const tooksMs: number[] = []
   let shown = 0
   const hanging = stockThat(() => new Promise(() => {}))
-  const { violations } = await simulate(layers(1, asking), {
+  const system = layers(1, asking)
+  const { violations } = await simulate(system, {
+    allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],
     foreign: { stock: hanging.program },

@@ -16,6 +16,12 @@ const LINES = 30
 async function askedOnce(system: System, seeds: number): Promise<SimulationResult> {
   return simulate(system, {
     seeds,
+    // The simulator would report the dual write itself. The test is about the damage that it does.
+    allow: {
+      errors: [
+        { operation: 'orders.add', error: /inside a transaction|the warehouse cannot be told/ },
+      ],
+    },
     faults: ['crash', 'connection-lost'],
     load: async (world) =>
       world.many(LINES, async (n) => {

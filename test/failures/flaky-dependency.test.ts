@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast/sim'
-import { type Asking, layers } from './support/layers.ts'
+import { type Asking, layers, whileStockIsDown } from './support/layers.ts'
 import { type Stock, stockThat } from './support/stocks.ts'
 
 const VISITORS = 100
@@ -18,7 +18,9 @@ async function visited(
   refusing: Stock,
 ): Promise<{ readonly shown: number; readonly requests: number }> {
   let shown = 0
-  const { violations } = await simulate(layers(1, asking), {
+  const system = layers(1, asking)
+  const { violations } = await simulate(system, {
+    allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],
     foreign: { stock: refusing.program },

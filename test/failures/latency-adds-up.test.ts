@@ -64,6 +64,7 @@ async function visit(
   const { violations } = await simulate(shown, {
     seeds: 1,
     faults: [],
+    allow: { noResult: ['page.show'] },
     foreign: { stock: slow.program },
     load: async (world) => {
       const beganMs = performance.now()

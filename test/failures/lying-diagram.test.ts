@@ -11,7 +11,7 @@ import { test } from 'node:test'
 import { openPgliteMemory } from '#adapters'
 import { mapOf, type SystemMap } from '#map'
 import { observed } from '#sim'
-import { layers, type Asking, TRIES } from './support/layers.ts'
+import { layers, type Asking, TRIES, whileStockIsDown } from './support/layers.ts'
 import { stockThat } from './support/stocks.ts'
 
 /** What is on every wiki: boxes and arrows. */
@@ -27,6 +27,7 @@ async function afterOneCustomer(
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
+    allow: whileStockIsDown(system),
     foreign: { stock: down.program },
     load: async (world) => {
       await world.request('page', { method: 'POST', path: '/page/count', body: { sku: 's1' } })

@@ -80,6 +80,7 @@ test('an answer that is too large is not read to its end, and the caller goes on
     {
       seeds: 1,
       faults: [],
+      allow: { noResult: ['album.picture'] },
       foreign: {
         album: () => ({ fetch: () => Response.json({ bytes: 'x'.repeat(9_000 * KIB) }) }),
       },

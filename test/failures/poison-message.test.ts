@@ -40,7 +40,12 @@ async function poisoned(
   }
   // The faults end after five seconds, so that the look at the parcels meets none of them.
   const duration = '5s'
-  return { result: await simulate(system, { ...given, duration, load, settled: promises }), before }
+  const operation = system.eventEdges.length > 0 ? 'warehouse<orders.added' : 'warehouse.pack'
+  const allow = { errors: [{ operation, error: /it cannot be packed/ }] }
+  return {
+    result: await simulate(system, { ...given, allow, duration, load, settled: promises }),
+    before,
+  }
 }
 
 async function parcels(world: Load): Promise<Parcels> {

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast/sim'
-import { type Asking, layers, TRIES } from './support/layers.ts'
+import { type Asking, layers, TRIES, whileStockIsDown } from './support/layers.ts'
 import { type Answering, stockThat } from './support/stocks.ts'
 
 const refusing: Answering = () => 503
@@ -21,7 +21,9 @@ async function requestsAt(
   answering: Answering = refusing,
 ): Promise<number> {
   const down = stockThat(answering)
-  const { violations } = await simulate(layers(3, asking), {
+  const system = layers(3, asking)
+  const { violations } = await simulate(system, {
+    allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],
     foreign: { stock: down.program },

@@ -108,6 +108,10 @@ const apart = system('shop', { services: [accountsService, billingService('billi
 test('with a database each, the rows of another are out of reach, and its rule holds for all', async () => {
   const ended: unknown[] = []
   const { violations } = await simulate(apart, {
+    allow: {
+      errors: [{ operation: 'billing.reachOver', error: /does not exist/ }],
+      noResult: ['billing.reachOver'],
+    },
     seeds: 1,
     faults: [],
     load: async (world) => {

@@ -228,6 +228,12 @@ test('the availability on the map is that of every combination of services that 
     await run(drawn, {
       seeds: [seed],
       faults: [],
+      allow: {
+        errors: drawn.services.map(({ name }) => ({
+          operation: `${name}.ask`,
+          error: /this service is down/,
+        })),
+      },
       load: async (w) => {
         for (let down = 0; down < 2 ** up.size; down += 1) {
           // One after the other, so that no request meets the load of another.

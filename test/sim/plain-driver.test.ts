@@ -117,7 +117,12 @@ test('a statement that fails has the line of whoever sent it', async () => {
 test('an exported fetch that throws answers 500, and the program goes on', async () => {
   const { status, violations } = await asked('/', { entry: 'handler.ts' })
 
-  assert.deepEqual([status, violations], [500, []])
+  assert.equal(status, 500)
+  // The response is reported, but not as an uncaught error that ended the process.
+  assert.deepEqual(
+    violations.map(({ kind }) => kind),
+    ['handler'],
+  )
 })
 
 test('a result says what the server did: a commit that undid all is a rollback', async () => {

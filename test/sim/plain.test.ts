@@ -4,7 +4,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { type Load, type PlainService, simulate, type SimulationResult } from 'holdfast/sim'
+import {
+  type Allow,
+  type Load,
+  type PlainService,
+  simulate,
+  type SimulationResult,
+} from 'holdfast/sim'
 
 const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)
 const SERVER = { entry: here('server.ts'), schema: here('notes.sql') }
@@ -13,12 +19,13 @@ const SERVER = { entry: here('server.ts'), schema: here('notes.sql') }
 async function inWorld(
   services: Readonly<Record<string, PlainService>>,
   load: (w: Load) => Promise<unknown>,
-  seed = 1,
+  { seed = 1, allow = {} }: { readonly seed?: number; readonly allow?: Allow } = {},
 ): Promise<SimulationResult> {
   const result = await simulate(system('plain', { services: [] }), {
     services,
     seeds: [seed],
     faults: [],
+    allow,
     load,
   })
   assert.deepEqual(result.violations, [])
@@ -32,7 +39,7 @@ async function ask(w: Load, service: string, path: string): Promise<unknown> {
 /** What one service draws by chance in the world of this seed. */
 async function drawn(seed: number): Promise<unknown> {
   let chance: unknown
-  await inWorld({ one: SERVER }, async (w) => (chance = await ask(w, 'one', '/chance')), seed)
+  await inWorld({ one: SERVER }, async (w) => (chance = await ask(w, 'one', '/chance')), { seed })
   return chance
 }
 
@@ -54,14 +61,21 @@ test('P1: processes share no module, whatever file they are made of', async () =
 test('O2: a program that ends itself, however it does, ends no other, and its memory is gone', async () => {
   const seen: unknown[] = []
 
-  await inWorld({ one: SERVER }, async (w) => {
-    for (const path of ['/exit', '/kill', '/abort']) {
+  const fatal = ['/exit', '/kill', '/abort']
+  const allow = { noResult: fatal.map((path) => `one GET ${path}`) }
+
+  await inWorld(
+    { one: SERVER },
+    async (w) => {
+      for (const path of fatal) {
+        seen.push(await ask(w, 'one', '/'))
+        await assert.rejects(w.request('one', { path, deadline: '1s' }))
+        await w.sleep('3s')
+      }
       seen.push(await ask(w, 'one', '/'))
-      await assert.rejects(w.request('one', { path, deadline: '1s' }))
-      await w.sleep('3s')
-    }
-    seen.push(await ask(w, 'one', '/'))
-  })
+    },
+    { allow },
+  )
 
   assert.deepEqual(
     seen.map((each) => (each as { readonly count: number }).count),
@@ -79,7 +93,9 @@ test('the name of the load is not free for a service', async () => {
 test('who always has a request under way is not stuck', async () => {
   const polling = { entry: here('polling.ts') }
 
-  await inWorld({ server: SERVER, polling }, async (w) => w.sleep('1s'))
+  await inWorld({ server: SERVER, polling }, async (w) => w.sleep('1s'), {
+    allow: { emptyWorkload: true },
+  })
 })
 
 test('time, timers and ticks are virtual, and as exact as the seed', async () => {

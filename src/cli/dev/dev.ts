@@ -17,6 +17,7 @@ import { factLine } from './fact-line.ts'
 import { ghostWatch } from './ghost-watch.ts'
 import { loadSystem } from '../system/load-system.ts'
 import { logFiles } from './log-files.ts'
+import { type NetworkAccess, watchNetworkAccess } from './network-watch.ts'
 import { paint, print, printJson } from '../output.ts'
 import { startStandIns } from './stand-ins.ts'
 import { factRecord } from '../thrown.ts'
@@ -25,6 +26,8 @@ import { onWish } from '../wish.ts'
 /** Runs until SIGINT or SIGTERM. */
 export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
+  // Before the system is loaded, because a module may keep a reference to `fetch`.
+  const stopWatching = watchNetworkAccess((access) => reportNetwork(access, options.json === true))
   const system = await loadSystem(folder)
   const declared = readConfig(process.env, system)
   const logs = logFiles(declared.directory)
@@ -48,6 +51,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     await stopRequested()
     await running.drain()
   } finally {
+    stopWatching()
     standIns.stop()
     logs.close()
   }
@@ -68,6 +72,16 @@ function reportGhost({ name, count }: Ghost, asJson: boolean): void {
   if (asJson) return printJson({ ghost: name, count })
   const mark = paint('red', '✗ ghost', process.stderr)
   print(`${mark}  ${name} was taken and is declared nowhere: list it in \`uses\``, process.stderr)
+}
+
+function reportNetwork(access: NetworkAccess, asJson: boolean): void {
+  if (asJson) return printJson({ networkInTransaction: access })
+  const { operation, api, line } = access
+  const mark = paint('red', '✗ network access inside a transaction', process.stderr)
+  const where = line === undefined ? '' : ` (${line})`
+  const fix =
+    'A rollback cannot undo it and a retry repeats it. Move it to `ask`, or emit an event.'
+  print(`${mark}  ${operation} used ${api}${where}. ${fix}`, process.stderr)
 }
 
 function announce(

@@ -12,6 +12,9 @@ const LISTED_MAX = 6
 /** Places that a fault never struck, listed. */
 const UNTRIED_MAX = 6
 
+/** Operations whose outcomes are listed. */
+const OPERATIONS_MAX = 40
+
 /** What was hunted, as the user named it. */
 interface Named {
   readonly folder: string
@@ -42,12 +45,15 @@ export function printVerdict(
   const failed = new Set(violations.map(({ seed }) => seed)).size
   if (seeds === 0)
     print(paint('yellow', 'no seed was finished, which says nothing: take more time'))
+  else if (violations.some(({ kind }) => kind === 'no-result'))
+    print(paint('red', 'failed: the workload is missing results'))
   else if (failed === 0) print(paint('green', 'no violation'))
   else print(paint('red', `${plural(failed, 'seed')} failed`))
 }
 
 /** One sentence that was not true, in which seeds, and what was seen in the first. */
 function brokenText(check: string, all: readonly Violation[]): string {
+  if (all[0]?.kind === 'no-result') return `${paint('red', '✗')} ${check}  ${all[0].detail}`
   const seeds = [...new Set(all.map(({ seed }) => String(seed)))]
   const where = paint(
     'dim',
@@ -75,15 +81,9 @@ function printCoverage({
   unreached,
   whyNot,
   faultsFired,
-  heard,
+  outcomes,
 }: SimulationResult): void {
-  const ends = Object.entries(heard)
-  if (ends.length > 0) print(`${paint('dim', 'heard')}   ${timesText(ends)}`)
-  // All is well in a world in which nobody gets anything: most likely the load asks for the wrong thing.
-  if (ends.length > 0 && !ends.some(([end]) => isGood(end)))
-    print(
-      `${paint('yellow', 'never')}   was a client given what it asked for: what does the load ask?`,
-    )
+  printOutcomes(outcomes)
   print(`${paint('dim', 'faults')}  ${timesText(Object.entries(faultsFired)) || 'none fired'}`)
   const untried = coverage.flatMap(untriedOf)
   for (const line of untried.slice(0, UNTRIED_MAX)) print(`${paint('dim', 'untried')} ${line}`)
@@ -98,8 +98,16 @@ function timesText(counts: readonly (readonly [name: string, times: number])[]):
   return counts.map(([name, times]) => `${name} ${times}×`).join('  ')
 }
 
-function isGood(end: string): boolean {
-  return end === 'done' || end === 'refused' || Number(end) < 400
+function printOutcomes(outcomes: SimulationResult['outcomes']): void {
+  const rows = Object.entries(outcomes).slice(0, OPERATIONS_MAX)
+  const width = Math.max(...rows.map(([operation]) => operation.length))
+  for (const [operation, counts] of rows) {
+    const sorted = Object.entries(counts).toSorted(([, a], [, b]) => b - a)
+    print(`${paint('dim', 'outcome')} ${operation.padEnd(width)}  ${timesText(sorted)}`)
+  }
+  const left = Object.keys(outcomes).length - rows.length
+  if (left > 0)
+    print(`${paint('dim', 'outcome')} and ${plural(left, 'more operation')} (--json has all)`)
 }
 
 /** `payments.charge: lost-answer`: the kinds of fault that never struck a place. */

@@ -18,6 +18,7 @@ import {
   simulateEach,
   type SimulationResult,
   summarized,
+  withResultCheck,
 } from '#sim'
 import { HoldfastError } from '#errors'
 import { nodeClock } from '#world'
@@ -109,9 +110,10 @@ async function simulated(path: string, options: SimOptions, olderPath?: string):
     const runs = wholeNumber('--repeat', options.repeat, 1_000_000)
     return repeat({ ...hunt, seed: first, count: runs })
   }
-  const { result, failure } = await resultOf({ ...hunt, first: named }, options)
+  const { result: ofSeeds, failure } = await resultOf({ ...hunt, first: named }, options)
+  const result = withResultCheck(ofSeeds, hunt.scenario, first)
   if (!hunt.asJson) printHunt(result)
-  const told = await toldOf(hunt, result.violations)
+  const told = await toldOf(hunt, ofSeeds.violations)
   const ghosts = ghostsOf({ system: hunt.system, older: hunt.scenario.older }, result)
   if (hunt.asJson) {
     const error = failure === undefined ? {} : failureOf(failure)

@@ -57,6 +57,11 @@ export function errorsInsteadOf(text: string): readonly Injected[] {
   return WRITES.test(text) ? INJECTED : INJECTED.filter(({ forReaders }) => forReaders)
 }
 
+/** True if the simulation raised this error. PostgreSQL words its own 25006 differently. */
+export function isInjected(error: unknown): boolean {
+  return error instanceof Error && INJECTED.some(({ message }) => message === error.message)
+}
+
 /** The statement that fails so. */
 export function raising({ code, message }: Injected): string {
   return `do $$ begin raise exception '${message}' using errcode = '${code}'; end $$`

@@ -6,6 +6,7 @@
 import { isHoldfastError } from '#errors'
 import { withDeadline } from '#world'
 import { type Actor, currentActor, never } from '../actor.ts'
+import { checkNetworkAccess } from '../verdict/handler-failures.ts'
 import type { Patch } from './install.ts'
 
 const realFetch = globalThis.fetch
@@ -40,6 +41,7 @@ async function simulatedFetch(
   if (actor === undefined) return realFetch(input, init)
   if (actor.isDead) return never()
   let request = new Request(input, init)
+  checkNetworkAccess(actor, request.url)
   for (let redirects = 0; ; redirects += 1) {
     // oxlint-disable-next-line no-await-in-loop -- each answer says where to ask next.
     const body = await bodyOf(request)

@@ -81,7 +81,13 @@ const CALM_OF_PATIENCE = '150s' as const
 const CALM_IN_FULL = '600s' as const
 
 /** What is seen when it happens, so that nothing after it matters. */
-const SEEN_AT_ONCE: ReadonlySet<ViolationKind> = new Set(['always', 'ledger', 'uncaught', 'escape'])
+const SEEN_AT_ONCE: ReadonlySet<ViolationKind> = new Set([
+  'always',
+  'ledger',
+  'uncaught',
+  'escape',
+  'handler',
+])
 const SOON_AFTER = 1.5
 
 /** Whoever only waits does less in `CALM_OF_PATIENCE`. To wait to the end costs little then. */

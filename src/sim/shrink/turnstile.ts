@@ -9,7 +9,6 @@
  *   T1. At most `operationsMax` operations begin.
  *   T2. `isClosed` is true only if somebody was stopped and no operation is under way.
  */
-import { Refused } from '#model'
 import { never } from '../actor.ts'
 
 /** Counts operations, and stops whoever wants to begin one too many. */
@@ -18,8 +17,6 @@ export class Turnstile {
   #count = 0
   #underWay = 0
   #hasStopped = false
-  /** How the operations ended, and how often: `201`, 'done', 'refused' or 'failed'. */
-  readonly heard: Record<string, number> = {}
 
   constructor(operationsMax: number) {
     this.#max = operationsMax
@@ -35,11 +32,8 @@ export class Turnstile {
     return this.#hasStopped && this.#underWay === 0
   }
 
-  /** Runs one operation, and writes down how it ended; whoever is stopped waits for ever. */
-  async pass<T>(
-    operation: () => Promise<T>,
-    endOf: (answer: T) => string = () => 'done',
-  ): Promise<T> {
+  /** Runs one operation. Beyond the limit, it does not start and the promise never settles. */
+  async pass<T>(operation: () => Promise<T>): Promise<T> {
     if (this.#count >= this.#max) {
       this.#hasStopped = true
       return never()
@@ -47,18 +41,9 @@ export class Turnstile {
     this.#count += 1
     this.#underWay += 1
     try {
-      const answer = await operation()
-      this.#hear(endOf(answer))
-      return answer
-    } catch (error) {
-      this.#hear(error instanceof Refused ? 'refused' : 'failed')
-      throw error
+      return await operation()
     } finally {
       this.#underWay -= 1
     }
-  }
-
-  #hear(end: string): void {
-    this.heard[end] = (this.heard[end] ?? 0) + 1
   }
 }

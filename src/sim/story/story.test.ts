@@ -50,7 +50,7 @@ function resultWith(steps: readonly Step[]): SeedResult {
     occasions: [],
     operationsStruck: [],
     operations: 0,
-    heard: {},
+    outcomes: {},
     clients: 2,
   }
 }

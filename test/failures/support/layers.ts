@@ -17,6 +17,7 @@ import {
   system,
   type System,
 } from 'holdfast'
+import type { Allow } from 'holdfast/sim'
 import { z } from 'zod'
 
 const Sku = z.object({ sku: z.string() })
@@ -45,6 +46,15 @@ export function layers(count: 1 | 2 | 3, asking: Asking): System {
     layer(each, contracts[index + 1] ?? stock, asking),
   )
   return system('asking', { services, foreign: [foreign(stock)] })
+}
+
+/** What is intended when the stock behind these layers is down: every layer fails, and no page is shown. */
+export function whileStockIsDown({ services }: System): Allow {
+  const error = /answered 5\d\d|^TimeoutError/
+  return {
+    errors: services.map(({ name }) => ({ operation: `${name}.count`, error })),
+    noResult: ['page.count'],
+  }
 }
 
 function layer(own: Counting, next: Counting, asking: Asking): Service {

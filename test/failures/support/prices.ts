@@ -90,6 +90,7 @@ export async function learned(
   const { violations } = await simulate(learning, {
     seeds: 1,
     faults: [],
+    allow: { errors: [{ operation: 'prices.learnByHand', error: /^SyntaxError/ }] },
     foreign: { list: () => ({ fetch: async (request) => answerTo(request, answers) }) },
     load: async (world) => {
       await world.many(answers.length, async (n) => {

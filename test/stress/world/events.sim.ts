@@ -16,6 +16,14 @@ export const scenario: Scenario = {
   // Two relays want the same partitions, and each may be killed or stand still while it has them.
   instances: { writers: 2, readers: 2 },
 
+  // The subscribers fail at random on purpose, to exercise redelivery.
+  allow: {
+    errors: ['kept', 'loose', 'later'].map((event) => ({
+      operation: `readers<writers.${event}`,
+      error: /a reader has a bad moment/,
+    })),
+  },
+
   load: async (w) => w.many(WRITES, (n) => write(w, `w${n}`)),
 
   always: {

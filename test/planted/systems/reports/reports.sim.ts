@@ -11,6 +11,7 @@ export const scenario: Scenario = {
     },
   },
   instances: { reports: 3 },
+  allow: { emptyWorkload: true },
   load: (w) => w.sleep('40s'),
   always: {
     'no number is given to two reports': async ({ sql }) => {

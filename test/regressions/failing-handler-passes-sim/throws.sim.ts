@@ -1,0 +1,7 @@
+import type { Scenario } from 'holdfast/sim'
+import { reports } from './system.ts'
+
+export const scenario: Scenario = {
+  faults: [],
+  load: (w) => w.many(10, (n) => w.client(reports)[n % 2 === 0 ? 'throws' : 'works']({ n })),
+}

@@ -1,0 +1,81 @@
+/**
+ * `holdfast dev` reports network access inside a transaction, and nothing else. The test uses a real
+ * PostgreSQL server so that the driver's own traffic goes over sockets too.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempDisposableSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { test } from 'node:test'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { freePorts } from '../support/free-ports.ts'
+import { markedLine } from './failing-handler-passes-sim/lines.ts'
+
+const IN_TRANSACTION = [
+  'fetches',
+  'fetchesWithoutAwait',
+  'usesHttp',
+  'opensSocket',
+  'writesToSocket',
+]
+
+interface Line {
+  readonly ready?: true
+  readonly fact?: string
+  readonly networkInTransaction?: { readonly operation: string; readonly line: string }
+}
+
+test('holdfast dev reports each use of the network in a transaction once, with its line', async (t) => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'holdfast-network-'))
+  const first = await freePorts(4)
+  const port = first + 3
+  const remote = createServer((_, response) => response.end()).listen(port, '127.0.0.1')
+  t.after(() => remote.close().closeAllConnections())
+  const env = {
+    ...process.env,
+    PORT: String(first),
+    HOLDFAST_DIR: directory.path,
+    DATABASE_URL: await freshPostgresUrl(),
+  }
+  const args = ['src/cli/main.ts', 'dev', 'test/regressions/failing-handler-passes-sim', '--json']
+  const dev = spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
+    env,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  t.after(() => dev.kill('SIGKILL'))
+  const closed = once(dev, 'close')
+  const ready = Promise.withResolvers<void>()
+  const consumed = Promise.withResolvers<void>()
+  const reports: string[] = []
+  createInterface(dev.stdout).on('line', (text) => {
+    const { ready: isReady, fact, networkInTransaction: access } = JSON.parse(text) as Line
+    if (isReady === true) ready.resolve()
+    if (fact === 'consumed') consumed.resolve()
+    if (access !== undefined) reports.push(`${access.operation} ${access.line}`)
+  })
+  await Promise.race([ready.promise, closed])
+
+  // `insert` sends SQL and an event, and `reactsToFailure` calls another service.
+  const others = ['insert', 'reactsToFailure', 'fetchesInAsk']
+  for (const operation of [...others, ...IN_TRANSACTION, ...IN_TRANSACTION]) {
+    // oxlint-disable-next-line no-await-in-loop -- the reports are compared in order.
+    const response = await fetch(`http://127.0.0.1:${first + 2}/reports/${operation}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ n: 1, port }),
+    })
+    assert.equal(response.status, 200, operation)
+  }
+  await Promise.race([consumed.promise, closed])
+  dev.kill('SIGTERM')
+  await closed
+
+  assert.deepEqual(
+    reports,
+    IN_TRANSACTION.map((name) => `reports.${name} ${markedLine(name)}`),
+  )
+})
