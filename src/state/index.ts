@@ -32,4 +32,4 @@ export { parseMigrations, type Migration, type MigrationFile } from './migration
 export { openDatabase } from './open.ts'
 export { forgetQuotas, takeQuota, type QuotaQuestion } from './quota.ts'
 export { databaseError, failureBehind, isOutdated } from './sqlstate.ts'
-export { assertOutsideTransaction } from './within.ts'
+export { assertOutsideTransaction, currentTransaction } from './within.ts'
