@@ -7,24 +7,30 @@
  */
 import { userInfo } from 'node:os'
 import {
+  type ActiveSubscription,
   deadCauses,
   deadDecisions,
   type DeadFilter,
   type DeadLetterWhole,
   type Decision,
+  declaredRoutes,
   failingCauses,
   type FailureCause,
   listDead,
+  readSubscriptions,
   redrive,
+  retireSubscriptions,
   showDead,
   skip,
   skipStranded,
   type Stranded,
   strandedIn,
+  without,
 } from '#edge'
 import { HoldfastError } from '#errors'
 import { durationText, plural } from '#map'
 import type { System } from '#model'
+import { nodeClock, nodeTimers } from '#world'
 import { withEachDatabase } from './system/databases.ts'
 import { loadSystem } from './system/load-system.ts'
 import { paint, print, printJson } from './output.ts'
@@ -60,16 +66,19 @@ export async function deadList(folder: string, options: FilterOptions): Promise<
   const causes = await causesIn(system, filter)
   const failing = await causesIn(system, filter, failingCauses)
   const stranded = Object.keys(filter).length === 0 ? await strandedOf(system) : []
-  if (causes.length + failing.length + stranded.length > 0) process.exitCode = 1
+  const undeclared = Object.keys(filter).length === 0 ? await undeclaredOf(system) : []
+  const abandoned = undeclared.filter(({ isAbandoned }) => isAbandoned)
+  if ([causes, failing, stranded, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
   if (options.json) {
     const found = await withEachDatabase(system, async (_service, database) =>
       listDead(database, filter),
     )
-    return printJson({ causes, failing, stranded, dead: found.flat() })
+    return printJson({ causes, failing, stranded, abandoned, dead: found.flat() })
   }
   for (const each of causes) printCause(each)
   for (const each of failing) printFailing(each)
   for (const each of stranded) printStranded(each)
+  for (const each of abandoned) printAbandoned(each)
   print(
     causes.length === 0
       ? 'no dead letters'
@@ -133,32 +142,70 @@ export async function deadSkip(id: string, folder: string, options: SkipOptions)
   print(isMeant ? `${skipped} skipped` : 'nothing was changed; --yes skips it for good')
 }
 
-/** Gives up what waits for a subscriber that the system does not have; without `yes`, only says how much. */
+/**
+ * Retires the subscriptions on an edge that the system no longer declares, and discards their waiting events.
+ * Without `yes` it only says what it would do.
+ */
 export async function deadSkipEdge(
   edge: string,
   folder: string,
   options: Omit<SkipOptions, 'edge'>,
 ): Promise<void> {
   const system = await loadSystem(folder)
-  if (system.eventEdges.some(({ name }) => name === edge)) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `'${edge}' has a subscriber, who gets what waits; holdfast dead skip <id> gives up a dead letter`,
-    })
-  }
+  const retired = (await undeclaredOf(system)).filter((each) => each.edge === edge)
+  const kept = declaredRoutes(system).flatMap((each) => (each.edge === edge ? [each.event] : []))
+  assertRetirable(edge, retired, kept)
   const isMeant = options.yes === true
   const stranded = (await strandedOf(system)).filter((each) => each.edge === edge)
   const counts = isMeant
-    ? await withEachDatabase(system, async (_service, database) =>
-        skipStranded(database, edge, decisionOf(options)),
-      )
+    ? await withEachDatabase(system, async ({ name }, database) => {
+        const own = retired.filter(({ event }) => event.startsWith(`${name}.`))
+        await retireSubscriptions(database, { clock: nodeClock, timers: nodeTimers }, own)
+        return skipStranded(database, edge, decisionOf(options), kept)
+      })
     : []
   const skipped = counts.reduce((sum, each) => sum + each, 0)
-  if (stranded.length === 0) process.exitCode = 1
-  if (options.json) return printJson({ dryRun: !isMeant, stranded, skipped })
-  if (stranded.length === 0) return print(`nothing waits for ${edge}`)
+  const isNothing = stranded.length + retired.length + skipped === 0
+  if (isNothing) process.exitCode = 1
+  if (options.json) return printJson({ dryRun: !isMeant, stranded, retired, skipped })
+  if (isNothing) return print(`nothing waits for ${edge}`)
+  for (const { event } of retired)
+    print(`${isMeant ? 'retired' : 'would retire'} the subscription to ${event} on ${edge}`)
   if (isMeant) return print(`${skipped} skipped`)
   for (const each of stranded) printStranded(each)
   print('nothing was changed; --yes skips them for good')
+}
+
+function assertRetirable(
+  edge: string,
+  undeclared: readonly ActiveSubscription[],
+  declared: readonly string[],
+): void {
+  if (undeclared.length === 0 && declared.length > 0) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: `'${edge}' has a subscriber for all of its events; holdfast dead skip <id> gives up a dead letter`,
+    })
+  }
+  const inUse = undeclared.find(({ isAbandoned }) => !isAbandoned)
+  if (inUse === undefined) return
+  throw new HoldfastError('HF_USAGE', {
+    detail: `an instance that declares the subscription to ${inUse.event} on ${edge} was running in the last 30 s`,
+    fix: 'Finish the deploy that removes the subscription, wait 30 seconds, and run this again.',
+  })
+}
+
+/** The active subscriptions that the system does not declare. */
+async function undeclaredOf(system: System): Promise<readonly ActiveSubscription[]> {
+  const found = await withEachDatabase(system, async (_service, database) =>
+    readSubscriptions(database),
+  )
+  return without(found.flat(), declaredRoutes(system))
+}
+
+function printAbandoned({ edge, event }: ActiveSubscription): void {
+  print(`${paint('cyan', edge)}  ${event}  is active, but no running instance declares it`)
+  print('    deploy a release that declares it, or retire it:')
+  print(paint('dim', `    holdfast dead skip-edge '${edge}' --reason '…'`))
 }
 
 /** Prints what was decided about dead letters, by whom and why. */

@@ -125,7 +125,7 @@ function deadLetters(dead: Command): void {
   dead
     .command('skip-edge')
     .description(
-      'give up all that waits for a subscriber that the system does not have; without --yes, only say how much',
+      'retire the subscriptions on an edge that the system no longer declares, and discard their waiting events; without --yes, change nothing',
     )
     .argument('<edge>', "as `dead list` names it, such as 'orders>inventory'")
     .argument(...FOLDER)

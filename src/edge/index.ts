@@ -57,6 +57,15 @@ export { EVENTS_PATH, httpPush } from './event/broker/push.ts'
 export type { Partition } from './event/outbox/queue.ts'
 export { queuedBroker } from './event/broker/queued-broker.ts'
 export type { Parcel, Queues, Taken } from './event/broker/queues.ts'
+export {
+  activateSubscriptions,
+  type ActiveSubscription,
+  declaredRoutes,
+  readSubscriptions,
+  retireSubscriptions,
+  without,
+} from './event/outbox/subscriptions.ts'
+export type { RelayHealth } from './event/relay/progress.ts'
 export { relay, type Relay } from './event/relay/relay.ts'
 export {
   cancelIn,

@@ -263,7 +263,7 @@ export const catalogue: Readonly<Record<Code, Entry>> = {
     effect: 'none',
     status: 404,
     title: 'nobody here subscribes to this event',
-    fix: 'Deploy the consumer that subscribes, then redrive the dead letter.',
+    fix: 'Deploy the consumer that subscribes; the event waits. If the subscription was removed, retire it with `holdfast dead skip-edge`.',
   },
   HF_EVENT_UNDELIVERED: {
     effect: 'unknown',

@@ -4,11 +4,14 @@
  * `/livez` says that the event loop answers; it never asks the database, or an outage of the database
  * would restart every process that waits for it. `/readyz` writes a row, because a database that
  * fell back to read-only still answers `select 1` (F4 of the pitfalls); it says which half is down.
+ * It also fails while the relay is stalled, because the service would accept commands whose events go nowhere.
+ * A consumer or broker that is down is reported but does not make the producer unready.
  *
  * Invariants:
  *   L1. At most one probe runs at a time and its result is kept for a second, so that probing cannot
  *       become load.
  */
+import type { RelayHealth } from '#edge'
 import { isHoldfastError } from '#errors'
 import type { Database } from '#state'
 import type { IncomingRequest, WireResponse, World } from '#world'
@@ -24,6 +27,8 @@ export interface Readiness {
   readonly writes: 'up' | 'down'
   /** Code of the failure, where there is one. */
   readonly code?: string
+  /** Present while the relay has problems. */
+  readonly relay?: RelayHealth
 }
 
 /** The health of one service. */
@@ -31,6 +36,8 @@ export interface Health {
   readiness(): Promise<Readiness>
   /** Answers `/livez`, `/readyz`, and everything before the service is ready; `undefined` otherwise. */
   answer(request: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined>
+  /** Like `/readyz`, but ignores the relay: a service can consume events while it cannot send its own. */
+  consumerReadiness(): Promise<WireResponse>
 }
 
 const PROBE_TIMEOUT_MS = 1_000
@@ -43,7 +50,12 @@ interface Probe {
 }
 
 /** The health of a service in `phase()`. */
-export function health(database: Database, world: World, phase: () => Phase): Health {
+export function health(
+  database: Database,
+  world: World,
+  phase: () => Phase,
+  relayHealth: () => RelayHealth | undefined = () => undefined,
+): Health {
   let kept: Probe | undefined
   const probed = (): Probe => {
     const fresh: Probe = { endedMs: undefined, result: probe(database) }
@@ -52,23 +64,31 @@ export function health(database: Database, world: World, phase: () => Phase): He
     })
     return fresh
   }
-  const readiness = async (): Promise<Readiness> => {
+  const databaseReadiness = async (): Promise<Readiness> => {
     const now = world.clock.monotonicMs()
     if (phase() !== 'ready') return { ready: false, phase: phase(), reads: 'down', writes: 'down' }
     if (kept === undefined || now - (kept.endedMs ?? now) > PROBE_KEPT_MS) kept = probed()
     return { ...(await kept.result), phase: phase() }
   }
+  const readiness = async (): Promise<Readiness> => {
+    const result = await databaseReadiness()
+    const relay = result.phase === 'ready' ? relayHealth() : undefined
+    if (relay === undefined) return result
+    return { ...result, ready: result.ready && relay.status !== 'stalled', relay }
+  }
   const answer = async ({
     path,
   }: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined> => {
     if (path === '/livez') return json(200, { alive: true, phase: phase() })
-    if (path === '/readyz') {
-      const result = await readiness()
-      return json(result.ready ? 200 : 503, result)
-    }
+    if (path === '/readyz') return responseOf(await readiness())
     return phase() === 'starting' || phase() === 'stopped' ? notReady(phase()) : undefined
   }
-  return { readiness, answer }
+  const consumerReadiness = async (): Promise<WireResponse> => responseOf(await databaseReadiness())
+  return { readiness, answer, consumerReadiness }
+}
+
+function responseOf(readiness: Readiness): WireResponse {
+  return json(readiness.ready ? 200 : 503, readiness)
 }
 
 async function probe(database: Database): Promise<Omit<Readiness, 'phase'>> {

@@ -5,11 +5,20 @@
  * is simulated is what runs.
  *
  * Invariants:
- *   H1. Nothing is served before the migrations are applied.
+ *   H1. Nothing is served before the migrations are applied and the declared subscriptions are active.
  *   H2. Drain is ordered: new work is refused, running work ends, the relay puts its leases back, and
  *       only then the broker is left and the database is closed. An answer that was promised is not cut off.
  */
-import { type BrokerOf, EVENTS_PATH, httpPush, type Permits, relay, server, type Site } from '#edge'
+import {
+  activateSubscriptions,
+  type BrokerOf,
+  EVENTS_PATH,
+  httpPush,
+  type Permits,
+  relay,
+  server,
+  type Site,
+} from '#edge'
 import { vacate } from '#lease'
 import { edgeOperations, type Service, type System } from '#model'
 import type { Observe } from '#observe'
@@ -81,7 +90,12 @@ export function hostService(options: HostOptions): ServiceHost {
   const calls = server(site)
   const broker = brokerOf(site)
   const events = relay(site, broker)
-  const vital = health(database, world, () => phase)
+  const vital = health(
+    database,
+    world,
+    () => phase,
+    () => events.health(),
+  )
   const drain = async (): Promise<void> => {
     enter('draining', `requests in flight: ${calls.inFlight()}`)
     // While the gate is open: what the broker handed over would be refused otherwise, and come again.
@@ -97,7 +111,7 @@ export function hostService(options: HostOptions): ServiceHost {
     health: vital,
     ledger: () => ({ inFlight: calls.inFlight(), permits: calls.permits() }),
     handle: async (request) =>
-      (await vital.answer(isAskedForSign(request) ? { path: '/readyz' } : request)) ??
+      (await (isAskedForSign(request) ? vital.consumerReadiness() : vital.answer(request))) ??
       (await calls.handle(request)),
     handleStranger: async (request) =>
       (await vital.answer(request)) ?? (await calls.handleStranger(request)),
@@ -106,6 +120,7 @@ export function hostService(options: HostOptions): ServiceHost {
       const migrated = await migrate(database, migrations)
       // Nobody else can have this database open, so whoever held its leases is dead.
       if (database.exclusive) await vacate(database)
+      await activateSubscriptions(site)
       // The deadline of the first call is as short as any.
       if (callsOverHttp(options)) await world.network.prepare?.()
       await broker.intake?.start(calls.handle)

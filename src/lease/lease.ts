@@ -15,6 +15,8 @@
  *   L4. Rows are never deleted, or the next token would start again from below.
  *   L5. A token carries the timeline of the write-ahead log in its high bits: after a fail-over that
  *       lost the last grants, the new primary cannot grant a number that the old one gave away.
+ *       Where the WAL functions are unavailable, a new token is the previous one plus 1. L3 still holds,
+ *       in any mix of holders with and without the functions, but L5 does not.
  *   L6. A renewal touches no key column, so that it never waits for a transaction that holds the row
  *       `for key share`, as a fence does; a takeover changes `(name, token)`, which is unique, and waits.
  *
@@ -27,7 +29,7 @@
  * the store; expiry by the clock of a process.
  */
 import { Deadline } from '#clock'
-import { assert } from '#errors'
+import { assert, isHoldfastError } from '#errors'
 import type { Database } from '#state'
 import type { Clock } from '#world'
 
@@ -69,19 +71,39 @@ const MARGIN_SHARE = 0.1
 /** Names that one statement may ask for. */
 const NAMES_MAX = 10_000
 
+/** How long the WAL functions are left alone after they failed. Each failure is a line in the server's log. */
+const WAL_RETRY_MS = 600_000
+
+interface Granted {
+  readonly name: string
+  readonly token: string
+  readonly isInherited: boolean
+}
+
 /** Leases in a service's own database. */
 export function databaseLeases(options: LeaseStoreOptions): LeaseStore {
   const { database, clock, holder, ttlMs } = options
+  let walRetry = Deadline.in(clock, 0)
+  const grant = async (params: readonly unknown[]): Promise<readonly Granted[]> => {
+    const run = async (text: string): Promise<readonly Granted[]> =>
+      (await database.query<Granted>(text, params, { timeoutMs: ttlMs })).rows
+    if (!walRetry.hasPassed()) return run(ACQUIRE_WITHOUT_WAL)
+    try {
+      return await run(ACQUIRE)
+    } catch (error) {
+      // Hosts refuse the functions with different SQLSTATEs. If the statement works without them, they were the cause.
+      if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED')) throw error
+      const granted = await run(ACQUIRE_WITHOUT_WAL)
+      walRetry = Deadline.in(clock, WAL_RETRY_MS)
+      return granted
+    }
+  }
   return {
     async acquire(names) {
       assert(names.length <= NAMES_MAX, `at most ${NAMES_MAX} leases are asked for at once`)
       if (names.length === 0) return []
       const deadline = Deadline.in(clock, ttlMs * (1 - MARGIN_SHARE))
-      const { rows } = await database.query<{ name: string; token: string; isInherited: boolean }>(
-        ACQUIRE,
-        [names.toSorted(), holder, ttlMs],
-        { timeoutMs: ttlMs },
-      )
+      const rows = await grant([names.toSorted(), holder, ttlMs])
       return rows.map((row) => ({ ...row, token: BigInt(row.token), deadline }))
     },
     async release(leases) {
@@ -105,9 +127,8 @@ export async function vacate(database: Database): Promise<number> {
 }
 
 // Rows are locked in the order of their names, so that two processes cannot lock each other out.
-const ACQUIRE = `
-  with timeline as (
-    select ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint << 32 as base),
+const acquiring = (tokenBase: string): string => `
+  with timeline as (select ${tokenBase} as base),
   mine as (
     select name from hf.lease
     where name = any($1::text[]) and holder = $2 and expires_at >= clock_timestamp()
@@ -136,6 +157,12 @@ const ACQUIRE = `
     returning name, token)
   select name, token::text, false as "isInherited" from renewed
   union all select name, token::text, is_inherited from taken join vacant using (name)`
+
+const ACQUIRE = acquiring(
+  `coalesce(('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint << 32, 0)`,
+)
+
+const ACQUIRE_WITHOUT_WAL = acquiring('0::bigint')
 
 const RELEASE = `
   update hf.lease set expires_at = '-infinity'

@@ -34,7 +34,7 @@ import { operationIn, operationsOf } from './shrink/operations.ts'
 import { allowedIn, misunderstanding, Rollout } from './process/rollout.ts'
 import { BOOT_MS_MAX, DEFAULT, leftAloneMs, STOP_MS_MAX, stormsOnMs } from './time/phases.ts'
 import { Schedule } from './time/schedule.ts'
-import { type Unfinished, unfinished } from './checks/stuck.ts'
+import { type Unfinished, removedSubscriptions, unfinished } from './checks/stuck.ts'
 import { Trace } from './trace.ts'
 import { Turnstile } from './shrink/turnstile.ts'
 
@@ -326,7 +326,8 @@ export class Run {
       ...(this.#broker?.kept ?? []),
       ...this.#network.underWay(beforeUs),
     ]
-    return unfinished(this.#plant, underWay, this.#isLoadOver)
+    const removed = removedSubscriptions(this.#system, this.#options.older)
+    return unfinished(this.#plant, underWay, this.#isLoadOver, removed)
   }
 
   #reportStuck(): void {

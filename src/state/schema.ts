@@ -150,4 +150,39 @@ create index outbox_dated on hf.outbox (edge, part, due_at, seq) where due_at is
 drop index hf.outbox_due;
 `,
   },
+  {
+    number: 7,
+    name: 'subscription',
+    sql: `
+create table hf.subscription (
+  edge         text not null,
+  event        text not null,
+  activated_at timestamptz not null default clock_timestamp(),
+  declared_at  timestamptz not null default clock_timestamp(),
+  primary key (edge, event)
+);
+comment on table  hf.subscription             is 'Active subscriptions: every release writes outbox rows for them';
+comment on column hf.subscription.edge        is 'producer>consumer';
+comment on column hf.subscription.event       is 'producer.event';
+comment on column hf.subscription.declared_at is 'Last heartbeat of an instance whose release declares it';
+
+create view hf.active_subscription (edge, event) as select null::text, null::text where false;
+comment on view hf.active_subscription is 'hf.subscription as constants, so that transactions with an old snapshot see it too';
+
+-- Security definer: the role that runs the service need not own the view.
+create function hf.publish_subscriptions() returns trigger
+language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+begin
+  -- Lock before reading, so that the view includes what a concurrent change has committed.
+  lock table hf.active_subscription in access exclusive mode;
+  execute 'create or replace view hf.active_subscription (edge, event) as ' || coalesce(
+    (select 'values ' || string_agg(format('(%L::text, %L::text)', edge, event), ', ' order by edge, event)
+      from hf.subscription),
+    'select null::text, null::text where false');
+  return null;
+end $$;
+create trigger publish after insert or delete or truncate or update of edge, event on hf.subscription
+  for each statement execute function hf.publish_subscriptions();
+`,
+  },
 ]

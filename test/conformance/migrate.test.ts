@@ -22,6 +22,7 @@ const HF = [
   { scope: 'hf', fileName: '0004_inbox_by_place.sql' },
   { scope: 'hf', fileName: '0005_outbox_due_in_order.sql' },
   { scope: 'hf', fileName: '0006_outbox_due.sql' },
+  { scope: 'hf', fileName: '0007_subscription.sql' },
 ]
 
 const failsWith = (code: string, words: RegExp) => (error: unknown) => {
@@ -55,11 +56,13 @@ onEach("the framework's tables come first, each file is applied once", async (da
   assert.deepEqual(applied, [...HF, { scope: 'service', fileName: '0001_orders.sql' }])
   assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
   assert.deepEqual(await tables(database), [
+    'hf.active_subscription',
     'hf.inbox',
     'hf.lease',
     'hf.migration',
     'hf.outbox',
     'hf.quota',
+    'hf.subscription',
     'public.orders',
   ])
 })
@@ -194,7 +197,8 @@ onEach(
   async (database) => {
     const settings = async (): Promise<unknown[]> => {
       const { rows } = await database.query(
-        `select name, setting from pg_settings union all select 'user', current_user order by 1`,
+        `select name, setting from pg_settings where name not like 'plpgsql.%'
+         union all select 'user', current_user order by 1`,
       )
       return rows
     }

@@ -121,7 +121,7 @@ function nameless(): never {
 
 describe('holdfast dead', () => {
   beforeEach(async () => {
-    await orders().query('truncate hf.outbox, hf.inbox')
+    await orders().query('truncate hf.outbox, hf.inbox, hf.subscription')
     await orders().query(DIED, [EDGE])
   })
 
@@ -174,6 +174,30 @@ describe('holdfast dead', () => {
     assert.deepEqual([skipped.out, await left()], ['5 skipped\n', []])
     assert.match((await holdfast('decisions')).out, /skip .+ orders>stock .+\n.+counted by hand/)
     assert.match(known.errors, /has a subscriber/)
+  })
+
+  test('skip-edge retires a removed subscription once no instance declares it', async () => {
+    const subscribed = async (): Promise<number> =>
+      (await orders().query('select from hf.active_subscription')).rowCount
+    await orders().query(
+      `insert into hf.subscription values ($1, 'orders.gone', now(), 'infinity')`,
+      [EDGE],
+    )
+    await orders().query(`update hf.outbox set head = '{"event":"orders.gone"}' where id = 'id-4'`)
+    const retiring = ['skip-edge', EDGE, '--reason', 'removed']
+
+    const early = await holdfast(...retiring, '--yes')
+    await orders().query(`update hf.subscription set declared_at = now() - interval '1 minute'`)
+    const listed = await holdfast('list')
+    const asked = await holdfast(...retiring)
+    const before = await subscribed()
+    const retired = await holdfast(...retiring, '--yes')
+
+    assert.match(early.errors, /was running in the last 30 s/)
+    assert.match(listed.out, /orders\.gone {2}is active, but no running instance declares it/)
+    assert.match(asked.out, /^would retire the subscription to orders\.gone/)
+    assert.match(retired.out, /^retired the subscription to orders\.gone .*\n1 skipped\n$/)
+    assert.deepEqual([before, await subscribed(), (await left()).length], [1, 0, 4])
   })
 
   test('D1: redrive and skip only say what they would do, until --yes', async () => {

@@ -218,7 +218,9 @@ test('I3: while the consumer cannot write, its queue waits and nothing is parked
   await running({ acknowledged: 'broker' }, async (all) => {
     await all.consumer.query('set default_transaction_read_only = on')
     await all.emit([{ key: 'a', n: 1 }])
-    await until(all.world, () => all.facts.some(({ fact }) => fact === 'failed'))
+    await until(all.world, () =>
+      all.facts.some((each) => each.fact === 'failed' && each.work === 'intake'),
+    )
     assert.equal(all.broker.kept, 1)
 
     await all.consumer.query('set default_transaction_read_only = off')

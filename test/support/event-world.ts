@@ -273,7 +273,7 @@ export async function emitSteps(
 
 /** Empties everything between two tests. */
 export async function clear(database: Database): Promise<void> {
-  await database.query('truncate hf.outbox, hf.inbox, hf.lease, seen')
+  await database.query('truncate hf.outbox, hf.inbox, hf.lease, hf.subscription, seen')
 }
 
 /** How many rows the outbox has. */

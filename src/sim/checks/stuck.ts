@@ -4,13 +4,28 @@
  * Safety is checked by the user's sentences; that everything promised also comes to pass is checked
  * here, for every system alike, once nothing stands in its way any more.
  */
+import { declaredRoutes, without } from '#edge'
+import type { System } from '#model'
 import type { Plant } from '../plant.ts'
 
-/** The outbox by edge. A row without end in sight is a dead letter. */
-const OUTBOX = `
+/**
+ * The outbox by edge. A row without end in sight is a dead letter. Events of `removed` subscriptions (`edge event`)
+ * do not count: they accumulate by design until an operator retires the subscription.
+ */
+const outboxWithout = (removed: readonly string[]): string => `
   select edge, due_at is not distinct from 'infinity' as dead, count(*)::int as messages,
     max(attempts) as attempts, max(error) as error
-  from hf.outbox group by 1, 2 order by 1, 2`
+  from hf.outbox
+  where concat(edge, ' ', head ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')
+  group by 1, 2 order by 1, 2`
+
+/** The subscriptions of an older release that the current one no longer declares, as `edge event`. */
+export function removedSubscriptions(system: System, older: System | undefined): readonly string[] {
+  if (older === undefined) return []
+  return without(declaredRoutes(older), declaredRoutes(system)).map(
+    ({ edge, event }) => `${edge} ${event}`,
+  )
+}
 
 /** What stands in the way of rest, in words. */
 export interface Unfinished {
@@ -25,11 +40,12 @@ export function unfinished(
   plant: Plant,
   underWay: readonly string[],
   isLoadDone: boolean,
+  removed: readonly string[],
 ): Unfinished | undefined {
   const servers = [...plant.servers.values()]
   if (!servers.every((server) => server.isAtRest && !server.isWrittenTo)) return undefined
   const visible = isLoadDone ? plant.down() : ['the load still runs', ...plant.down()]
-  const outboxes = servers.flatMap((server) => server.peekCommitted(OUTBOX))
+  const outboxes = servers.flatMap((server) => server.peekCommitted(outboxWithout(removed)))
   return {
     pending: [
       ...visible,

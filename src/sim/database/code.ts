@@ -24,7 +24,7 @@ const READS = String.raw`\m(?:select|update|delete|merge|perform|execute|call|fr
 const OWN = `select oid, proname::text as name, provolatile = 'v' as may_write, prosrc as source,
     prosqlbody is not null or regexp_replace(prosrc, $$'[^']*'$$, '', 'g') ~* '${READS}' as reads
   from pg_proc where oid >= ${OID_OF_USER} and prolang not in (12, 13)
-    and pronamespace <> 'pg_catalog'::regnamespace`
+    and pronamespace::regnamespace::text not in ('pg_catalog', 'hf')`
 
 const RULE = `select ev_class from pg_rewrite where oid >= ${OID_OF_USER} and ev_type <> '1'`
 

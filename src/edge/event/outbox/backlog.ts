@@ -27,6 +27,7 @@ import type { Clock } from '#world'
 import { byIndex } from './by-index.ts'
 import { PARTITIONS } from './partition.ts'
 import { fromTheFront, holdingUp, isNoneOf, type Marks } from './queue.ts'
+import { declaredRoutes, type Route, without } from './subscriptions.ts'
 
 /** What waits for one subscriber. */
 export interface Backlog {
@@ -35,6 +36,8 @@ export interface Backlog {
   readonly events: number
   /** For how long the oldest could have been delivered, in ms. */
   readonly oldestMs: number
+  /** The events with an active subscription on this edge, for example `orders.placed`. */
+  readonly subscribed: readonly string[]
 }
 
 /** Between two measurements, in ms, if they are fast. */
@@ -46,7 +49,7 @@ const PAUSES = 20
 /** The longest measurement, in ms: a slow server counts some million events in that time. */
 const MEASURE_MS_MAX = 30_000
 
-/** Measures the backlogs of a service's edges. */
+/** Measures the backlogs of a service's edges, including those that only another release declares. */
 export class Gauge {
   readonly #database: object
   readonly #clock: Clock
@@ -54,6 +57,8 @@ export class Gauge {
   /** Whose dead letters hold up nobody: `orders>inventory orders.placed`. */
   readonly #skips: readonly string[]
   readonly #countMax: number
+  readonly #producer: string | undefined
+  readonly #declared: readonly Route[]
   #pause: Deadline
 
   constructor(
@@ -68,6 +73,8 @@ export class Gauge {
       skips.map((event) => `${name} ${source}.${event}`),
     )
     this.#countMax = Math.max(0, ...eventsOf(contract).map(({ backlog }) => backlog.eventsMax))
+    this.#producer = eventsOf(contract).length === 0 ? undefined : contract['~contract'].name
+    this.#declared = declaredRoutes({ eventEdges: edges })
     this.#pause = Deadline.in(clock, 0)
   }
 
@@ -88,7 +95,8 @@ export class Gauge {
     markOf: Marks,
     ask: (statement: Statement) => Promise<Rows<unknown> | undefined>,
   ): Promise<void> {
-    if (this.#edges.length === 0 || !this.#pause.hasPassed()) return
+    if (this.#edges.length === 0 && this.#producer === undefined) return
+    if (!this.#pause.hasPassed()) return
     const startedMs = this.#clock.monotonicMs()
     this.#pause = Deadline.in(this.#clock, MEASURE_MS_MAX)
     const partitions = this.#edges.flatMap((edge) =>
@@ -100,12 +108,17 @@ export class Gauge {
       partitions.map(markOf),
       this.#countMax,
       this.#skips,
+      this.#producer ?? '',
     ]
     try {
       const answer = await ask({ text: MEASURE, params, isPlannedOnce: true })
       // The statement decides what its rows are.
       const rows = (answer?.rows ?? []) as readonly Backlog[]
       measured.set(this.#database, new Map(rows.map((row) => [row.edge, row])))
+      const active = rows.flatMap(({ edge, subscribed }) =>
+        subscribed.map((event) => ({ edge, event })),
+      )
+      undeclared.set(this.#database, without(active, this.#declared))
     } finally {
       // One that failed took its time, too.
       const tookMs = this.#clock.monotonicMs() - startedMs
@@ -127,6 +140,14 @@ export function backlogOf(database: object, edge: string): Backlog | undefined {
   return measured.get(database)?.get(edge)
 }
 
+/** The edges with an active subscription to `event` that this release does not declare, as last measured. */
+export function undeclaredEdgesOf(database: object | undefined, event: string): readonly string[] {
+  const routes = (database && undeclared.get(database)) ?? []
+  return routes.filter((route) => route.event === event).map(({ edge }) => edge)
+}
+
+const undeclared = new WeakMap<object, readonly Route[]>()
+
 // The emitters and the relay of a process share its database, and so what was measured in it.
 const measured = new WeakMap<object, Map<string, Backlog>>()
 
@@ -143,9 +164,15 @@ const FAILED = holdingUp({
 // From the low-water mark, like a reading: below it stands nothing without a date, only what was delivered. What has
 // no condition but on the index is counted in the index, and never more than the bound, whose partitions share it.
 const MEASURE = `
-  select held.edge, events, age as "oldestMs"
+  select held.edge, events, age as "oldestMs",
+    array(select event from hf.subscription where edge = held.edge) as subscribed
   from (select edge, array_agg(part) as parts, array_agg(mark) as marks
-      from unnest($1::text[], $2::smallint[], $3::bigint[]) as one(edge, part, mark)
+      from (
+        select * from unnest($1::text[], $2::smallint[], $3::bigint[])
+        union all
+        select distinct edge, part::smallint, 0::bigint
+        from hf.subscription, generate_series(0, ${PARTITIONS - 1}) as part
+        where split_part(edge, '>', 1) = $6 and edge <> all($1::text[])) as one(edge, part, mark)
       group by edge) as held
     cross join lateral (select count(*)::int as events from (
       select 1 from unnest(held.parts, held.marks) as one(part, mark) cross join lateral (

@@ -11,6 +11,8 @@
  *       before `seq` is drawn, and held until the transaction has ended.
  *   X3. Locks are taken last and in one order, so they are short and cannot deadlock one another.
  *   X4. `committed` states and wakes, and is called after the commit only.
+ *   X5. The statement writes a row for every active subscription, including those that this release does
+ *       not declare (`subscriptions.ts`). It therefore runs even if the release knows no subscriber.
  *
  * Rejected: NOTIFY within the transaction, which makes all commits of a cluster queue (ADR 0018).
  */
@@ -20,11 +22,12 @@ import { currentContext, formatTraceparent, newTrace, type Trace } from '#observ
 import type { Statement, Transaction } from '#state'
 import { isoMoment } from '#world'
 import type { Site } from '../../site.ts'
-import { backlogOf, countOn } from './backlog.ts'
+import { backlogOf, countOn, undeclaredEdgesOf } from './backlog.ts'
 import { flawOf } from '../../call/wire/json.ts'
 import type { Emission } from './emission.ts'
 import { KEY_LENGTH_MAX } from '../message/envelope.ts'
 import { partitionOf, type Slot, slotOf } from './partition.ts'
+import { undeclaredFix } from './subscriptions.ts'
 
 /** What stands in the outbox beside the payload; the relay reads it back. */
 export interface Head {
@@ -75,7 +78,12 @@ interface Outgoing {
   /** Its payload, as JSON. */
   readonly body: string
   readonly trace: Trace
+  /** The edges that are expected to get a row, for the `emitted` fact. */
   readonly edges: readonly string[]
+  /** The edges that get a row whether or not they are active: this release declares them. */
+  readonly declared: readonly string[]
+  /** The edges that get no row because their backlog is full. */
+  readonly full: readonly string[]
 }
 
 /** Writes one row for each message and each edge that carries it, in one round trip. */
@@ -95,18 +103,16 @@ export function prepare(site: Emitting, emissions: readonly Emission[]): Flushed
   const trace = currentContext()?.trace ?? newTrace(site.world.random)
   const shed: HoldfastError[] = []
   const taken = new Map<string, number>()
-  const outgoing = emissions.flatMap((emission) =>
-    addressed(site, emission, { trace, shed, taken }),
-  )
+  const outgoing = emissions.map((emission) => addressed(site, emission, { trace, shed, taken }))
   return {
-    statement: outgoing.length > 0 ? inserting(outgoing, headOf(site)) : undefined,
+    statement: outgoing.length > 0 ? inserting(site, outgoing) : undefined,
     shed: shed.flatMap(({ edge }) => edge ?? []),
     committed: () => {
-      for (const each of outgoing) state(site, each)
+      for (const each of outgoing) if (each.edges.length > 0) state(site, each)
       for (const each of shed) stateShed(site, each)
       if (site.database !== undefined)
         for (const [edge, events] of taken) countOn(site.database, edge, events)
-      if (outgoing.length > 0) site.wake([...taken.keys()])
+      if (taken.size > 0) site.wake([...taken.keys()])
     },
   }
 }
@@ -119,17 +125,19 @@ interface Emitted {
   readonly taken: Map<string, number>
 }
 
-/** The message with its edges; none where nobody subscribes. */
-function addressed(site: Emitting, emission: Emission, emitted: Emitted): Outgoing[] {
-  const edges = carriersOf(site, emission.event).filter((edge) =>
-    mayTake(site, edge, emission, emitted),
-  )
-  if (edges.length === 0) return []
+/** The message with the edges that this process knows of. */
+function addressed(site: Emitting, emission: Emission, emitted: Emitted): Outgoing {
+  const own = carriersOf(site, emission.event)
+  const others = undeclaredEdgesOf(site.database, `${site.service.name}.${emission.event}`)
+  const known = [...own, ...others]
+  const edges = known.filter((edge) => mayTake(site, edge, emission, emitted))
+  const full = known.filter((edge) => !edges.includes(edge))
+  const declared = own.filter((edge) => edges.includes(edge))
   const body = bodyOf(site, emission)
   const stamp = hybridOf(site.world.clock).tick()
   const id = stampedUuid(stamp, site.world.random)
   const trace = emission.trace ?? emitted.trace
-  return [{ id, stamp: writeStamp(stamp), emission, body, trace, edges }]
+  return { id, stamp: writeStamp(stamp), emission, body, trace, edges, declared, full }
 }
 
 /** Systems are frozen, so who carries an event is looked for once, and not among all edges each time. */
@@ -178,11 +186,12 @@ function bodyOf({ service }: Emitting, { event, key, payload }: Emission): strin
 
 /** True if the edge takes the event. What is shed is added to `shed`. @throws HF_OUTBOX_FULL */
 function mayTake(
-  { database, service }: Emitting,
+  site: Emitting,
   edge: string,
   { event: name }: Emission,
   { shed, taken }: Emitted,
 ): boolean {
+  const { database, service } = site
   const event = service.contract['~contract'].operations[name]
   const waiting = database && backlogOf(database, edge)
   const own = taken.get(edge) ?? 0
@@ -197,6 +206,7 @@ function mayTake(
     edge,
     detail: `${waiting.events + own} events wait, the oldest for ${Math.round(waiting.oldestMs)} ms; the limit of ${service.name}.${name} is ${limit}`,
     retryAfterMs: 1_000,
+    ...(carriersOf(site, name).includes(edge) ? {} : { fix: undeclaredFix(edge) }),
   })
   if (full === 'refuse') throw error
   shed.push(error)
@@ -204,11 +214,9 @@ function mayTake(
 }
 
 /** The lock slots of all keys that are emitted. */
-function slotsOf(outgoing: readonly Outgoing[]): readonly Slot[] {
+function slotsOf({ service }: Emitting, outgoing: readonly Outgoing[]): readonly Slot[] {
   const keyed = outgoing.filter(({ emission }) => emission.key !== '')
-  return inOrder(
-    keyed.flatMap(({ edges, emission }) => edges.map((edge) => slotOf(edge, emission.key))),
-  )
+  return inOrder(keyed.map(({ emission }) => slotOf(service.name, emission.key)))
 }
 
 /** Each slot once, in the one order that all transactions keep. */
@@ -246,9 +254,12 @@ function dueMs({ event, due }: Emission, wallMs: number): number {
   })
 }
 
-/** One row, as its columns. */
+/** One message, as the parameters of the insert. Lists of edges are separated by commas. */
 interface Row {
-  readonly edge: string
+  readonly declared: string
+  /** The edges that the insert must not take from the active subscriptions. */
+  readonly decided: string
+  readonly event: string
   readonly part: number
   readonly id: string
   readonly key: string
@@ -258,25 +269,40 @@ interface Row {
   readonly atMs: number | null
 }
 
-function inserting(outgoing: readonly Outgoing[], head: (outgoing: Outgoing) => Head): Statement {
-  const rows = outgoing.flatMap((each) => rowsOf(each, JSON.stringify(head(each))))
-  const slots = slotsOf(outgoing)
+/** The order of the parameters $1 to $8 in all inserts. */
+const FIELDS = ['declared', 'decided', 'event', 'part', 'id', 'key', 'body', 'head'] as const
+
+function inserting(site: Emitting, outgoing: readonly Outgoing[]): Statement {
+  const head = headOf(site)
+  const rows = outgoing.map((each) => rowOf(each, head(each)))
+  const slots = slotsOf(site, outgoing)
   const [first] = rows
-  return first !== undefined && rows.length === 1 && first.afterMs === null && first.atMs === null
-    ? insertingOne(first, slots[0])
-    : insertingAll(rows, slots)
+  const statement =
+    first !== undefined && rows.length === 1 && first.afterMs === null && first.atMs === null
+      ? insertingOne(first, slots[0])
+      : insertingAll(rows, slots)
+  // The view holds constants, so no plan depends on the size of a table.
+  return { ...statement, isPlannedOnce: true }
 }
 
-function rowsOf({ id, emission: { key, due }, body, edges }: Outgoing, head: string): Row[] {
-  const part = partitionOf({ key, id })
-  const afterMs = due && 'afterMs' in due ? due.afterMs : null
-  const atMs = due && 'atMs' in due ? due.atMs : null
-  return edges.map((edge) => ({ edge, part, id, key, body, head, afterMs, atMs }))
+function rowOf({ id, emission: { key, due }, body, declared, full }: Outgoing, head: Head): Row {
+  return {
+    declared: declared.join(','),
+    decided: [...declared, ...full].join(','),
+    event: head.event,
+    part: partitionOf({ key, id }),
+    id,
+    key,
+    body,
+    head: JSON.stringify(head),
+    afterMs: due && 'afterMs' in due ? due.afterMs : null,
+    atMs: due && 'atMs' in due ? due.atMs : null,
+  }
 }
 
-/** One message for one subscriber, due at once: what nearly every handler emits. */
-function insertingOne({ edge, part, id, key, body, head }: Row, slot: Slot | undefined): Statement {
-  const params = [edge, part, id, key, body, head]
+/** One message that is due at once, which is what nearly every handler emits. */
+function insertingOne(row: Row, slot: Slot | undefined): Statement {
+  const params = FIELDS.map((field) => row[field])
   return slot === undefined
     ? { text: INSERT_ONE, params }
     : { text: INSERT_ONE_LOCKED, params: [...params, slot.space, slot.slot] }
@@ -284,12 +310,7 @@ function insertingOne({ edge, part, id, key, body, head }: Row, slot: Slot | und
 
 function insertingAll(rows: readonly Row[], slots: readonly Slot[]): Statement {
   const params = [
-    rows.map((row) => row.edge),
-    rows.map((row) => row.part),
-    rows.map((row) => row.id),
-    rows.map((row) => row.key),
-    rows.map((row) => row.body),
-    rows.map((row) => row.head),
+    ...FIELDS.map((field) => rows.map((row) => row[field])),
     rows.map((row) => row.afterMs),
     rows.map((row) => row.atMs),
     ...(slots.length === 0
@@ -299,11 +320,20 @@ function insertingAll(rows: readonly Row[], slots: readonly Slot[]): Statement {
   return { text: slots.length === 0 ? INSERT : INSERT_LOCKED, params }
 }
 
+/** The edges of one message, as SQL: the declared ones, and all others with an active subscription. */
+const targets = (declared: string, decided: string, event: string): string => `(
+    select unnest(string_to_array(${declared}, ','))
+    union all
+    select active.edge from hf.active_subscription as active
+    where active.event = ${event} and active.edge <> all(string_to_array(${decided}, ','))
+  ) as target(edge)`
+
 // `order by` makes `seq` follow the order in which the handler emitted.
 const ROWS = `
-  unnest($1::text[], $2::int[], $3::text[], $4::text[], $5::text[], $6::text[], $7::float8[],
-      $8::float8[])
-    with ordinality as row(edge, part, id, key, body, head, after_ms, at_ms, place)
+  unnest($1::text[], $2::text[], $3::text[], $4::int[], $5::text[], $6::text[], $7::text[],
+      $8::text[], $9::float8[], $10::float8[])
+    with ordinality as message(declared, decided, event, part, id, key, body, head, after_ms, at_ms, place)
+  cross join lateral ${targets('message.declared', 'message.decided', 'message.event')}
   order by place`
 
 const COLUMNS = `
@@ -318,16 +348,17 @@ const INSERT = `${INSERT_INTO} ${COLUMNS} from ${ROWS}`
 // `seq` is drawn for the rows that come out of the join, and none does before all locks are counted.
 const INSERT_LOCKED = `${INSERT_INTO} ${COLUMNS}
   from (select count(pg_advisory_xact_lock(space, slot))
-    from unnest($9::int[], $10::int[]) as wanted(space, slot)) as held, ${ROWS}`
+    from unnest($11::int[], $12::int[]) as wanted(space, slot)) as held, ${ROWS}`
 
-// Without arrays and sorting, one row costs the server half as much.
+// Without array parameters and sorting, one message costs the server much less.
 const INSERT_ONE = `
   insert into hf.outbox (edge, part, id, key, body, head)
-  select $1::text, $2::int, $3::text, $4::text, $5::text::jsonb, $6::text::jsonb`
+  select edge, $4::int, $5::text, $6::text, $7::text::jsonb, $8::text::jsonb
+  from ${targets('$1::text', '$2::text', '$3::text')}`
 
-// As above: the row comes out of the subquery, and so after the lock.
-const INSERT_ONE_LOCKED = `${INSERT_ONE}
-  from (select count(pg_advisory_xact_lock($7::int, $8::int))) as held`
+// As above: the row comes out of the join, and so after the lock.
+const INSERT_ONE_LOCKED = `${INSERT_ONE},
+    (select count(pg_advisory_xact_lock($9::int, $10::int))) as held`
 
 function stateShed(site: Emitting, error: HoldfastError): void {
   site.observe({

@@ -6,7 +6,7 @@
  * key that changes its partition while messages wait would be sent by two relays.
  *
  * Invariants:
- *   P1. One key of one edge has one partition and one slot, on every machine and in every version.
+ *   P1. One key of one producer has one partition and one slot, on every machine and in every version.
  *
  * Source: Fowler, Noll, Vo: FNV-1a, 32 bits, over UTF-8.
  */
@@ -14,7 +14,7 @@
 /** Partitions of each edge. Fixed: another number would move keys while messages wait. */
 export const PARTITIONS = 4
 
-/** Lock slots of each edge: bounds the lock table of the server, at the price of rare shared slots. */
+/** Lock slots of each producer: bounds the lock table of the server, at the price of rare shared slots. */
 const SLOTS = 1_024
 
 const OFFSET_BASIS = 0x811c9dc5
@@ -32,14 +32,14 @@ export function partitionOf({ key, id }: { readonly key: string; readonly id: st
   return hash(key === '' ? id : key) % PARTITIONS
 }
 
-/** The pair of 32-bit integers under which PostgreSQL locks a key of an edge. */
+/** The pair of 32-bit integers under which PostgreSQL locks a key. */
 export interface Slot {
   readonly space: number
   readonly slot: number
 }
 
-/** The lock slot of a key. */
-export function slotOf(edge: string, key: string): Slot {
+/** The lock slot of a key. It is the same on all edges, because a release may not know every edge. */
+export function slotOf(producer: string, key: string): Slot {
   // Advisory locks take signed integers.
-  return { space: hash(edge) | 0, slot: hash(key) % SLOTS }
+  return { space: hash(producer) | 0, slot: hash(key) % SLOTS }
 }

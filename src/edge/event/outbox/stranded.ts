@@ -52,20 +52,25 @@ const STRANDED = `
 /** Events that one statement gives up. */
 const SKIPPED_MAX = 10_000
 
-/** Takes what is stranded on one edge out for good, and counts it. It is on record like a dead letter. */
+/**
+ * Discards the waiting events of one edge, except the types in `kept` (such as `orders.placed`), and counts them.
+ * Each is recorded like a skipped dead letter.
+ */
 export async function skipStranded(
   database: Database,
   edge: string,
   { by, reason }: Decision,
+  kept: readonly string[] = [],
 ): Promise<number> {
-  const { rowCount } = await database.query(SKIP, [edge, 'skip', by, reason])
+  const { rowCount } = await database.query(SKIP, [edge, 'skip', by, reason, kept])
   if (rowCount < SKIPPED_MAX) return rowCount
-  return rowCount + (await skipStranded(database, edge, { by, reason }))
+  return rowCount + (await skipStranded(database, edge, { by, reason }, kept))
 }
 
 const SKIP = `
   with letter as (
     delete from hf.outbox where ctid = any(array(
-      select ctid from hf.outbox where edge = $1 limit ${SKIPPED_MAX}))
+      select ctid from hf.outbox where edge = $1 and coalesce(head ->> 'event', '') <> all($5::text[])
+      limit ${SKIPPED_MAX}))
     returning edge, id, key, head, body)
   ${recording('letter', ['$2', '$3', '$4'])}`

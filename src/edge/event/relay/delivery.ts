@@ -32,7 +32,8 @@ import {
   type Queued,
   remove,
 } from '../outbox/queue.ts'
-import { describe, isAway, judge, type Verdict } from './retry.ts'
+import { FailureStreaks, type RelayProblem } from './progress.ts'
+import { describe, type Fault, isAway, isUnhandled, judge, type Verdict } from './retry.ts'
 import { LEASE_MS } from './tenure.ts'
 
 /**
@@ -79,13 +80,18 @@ export class Delivery {
   readonly #portions = new Map<number | 'all', Portion>()
   readonly #isTogether: boolean
   readonly #isMany: boolean
+  readonly #unreachable: FailureStreaks
+  /** The event types on this edge whose subscription is abandoned (`subscription-monitor.ts`). */
+  readonly #abandoned: () => readonly string[]
   #apart: Deadline
 
-  constructor(site: Site, broker: Broker, edge: EventEdge) {
+  constructor(site: Site, broker: Broker, edge: EventEdge, abandoned: () => readonly string[]) {
     const { clock, random } = site.world
     this.#site = site
     this.#broker = broker
     this.#edge = edge
+    this.#abandoned = abandoned
+    this.#unreachable = new FailureStreaks(clock)
     // As the outbox names them.
     this.#skips = edge.skips.map((name) => `${edge.source}.${name}`)
     this.#outage = new Outage(clock, random)
@@ -111,6 +117,11 @@ export class Delivery {
     return this.#outage.pauseMs > LEASE_MS
   }
 
+  /** Reports the consumer or broker if it has been unreachable for some time. */
+  problems(): readonly RelayProblem[] {
+    return this.#unreachable.problems()
+  }
+
   /** Those of the partitions that are due, in groups that are delivered independently. */
   groupsOf(parts: readonly number[]): readonly (readonly number[])[] {
     return this.#isTogether && this.#apart.hasPassed() ? [parts] : parts.map((each) => [each])
@@ -130,10 +141,11 @@ export class Delivery {
     while (goesOn()) {
       course.reading()
       const { resting } = this.#epidemic
+      const skips = [...this.#skips, ...this.#abandoned()]
       const { messages, isAll } = await exchange(
         database,
         { edge, parts },
-        { limit: BATCH_MAX, skips: this.#skips, resting, delivered, markOf },
+        { limit: BATCH_MAX, skips, resting, delivered, markOf },
       )
       const sent = await this.#send(messages, parts, { mayGoOn: goesOn, isWary: course.isWary })
       delivered = sent.delivered
@@ -234,6 +246,7 @@ export class Delivery {
     try {
       await send()
       this.#outage.end()
+      this.#unreachable.succeeded(this.#edge.name)
       for (const event of new Set(messages.map(({ head }) => head.event)))
         this.#epidemic.delivered(event)
     } catch (error) {
@@ -242,7 +255,10 @@ export class Delivery {
         this.#blame(messages, error)
       }
       // At once and not with the batch: the other keys in the air must not try as well.
-      if (isAway(error)) this.#outage.extend(error)
+      if (isAway(error)) {
+        this.#outage.extend(error)
+        this.#unreachable.failed(this.#edge.name, error)
+      }
       throw error
     }
   }
@@ -252,7 +268,13 @@ export class Delivery {
     // What is too old dies at once and makes room: it is no reason to go slower.
     if (message === undefined || others.length > 0 || isHoldfastError(error, 'HF_EVENT_EXPIRED'))
       return
+    if (this.#faultOf(message, error) === 'of the subscription') return
     this.#epidemic.failed({ id: message.id, event: message.head.event }, error)
+  }
+
+  #faultOf({ head: { event } }: Queued, failure: unknown): Fault {
+    if (isUnhandled(failure) && this.#abandoned().includes(event)) return 'of the subscription'
+    return this.#epidemic.isAmong(event) ? 'of the consumer' : 'of the message'
   }
 
   /** Writes down the failures that count for a message, states all, and counts the former. */
@@ -263,7 +285,7 @@ export class Delivery {
         failure,
         message.attempts,
         this.#site.world.random,
-        this.#epidemic.isAmong(message.head.event) ? 'of the consumer' : 'of the message',
+        this.#faultOf(message, failure),
       ),
     }))
     const failures = judged.flatMap(({ message, verdict }) => failureOf(message, verdict))

@@ -16,12 +16,12 @@
  *   Y5. One edge cannot hold up another. A partition is in one walk at a time, alone or with others of
  *       its edge (`delivery.ts`).
  *   Y6. No error ends the relay. Those of the database make it wait, longer each time.
+ *   Y7. A relay whose own work keeps failing says so in `health` (`progress.ts`).
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Deadline } from '#clock'
 import { assert, isHoldfastError } from '#errors'
 import type { EventEdge } from '#model'
-import { sleep } from '#world'
 import type { Site } from '../../site.ts'
 import { Alarm } from './alarm.ts'
 import { Gauge } from '../outbox/backlog.ts'
@@ -31,8 +31,11 @@ import { Herald } from './herald.ts'
 import { LowWater } from '../outbox/low-water.ts'
 import { PARTITIONS } from '../outbox/partition.ts'
 import { duePartitions, type Marks, type Partition } from '../outbox/queue.ts'
+import { FailureStreaks, type RelayHealth } from './progress.ts'
 import { backoffMs } from './retry.ts'
 import { SnapshotWatch } from '../outbox/snapshot-watch.ts'
+import { SubscriptionMonitor } from './subscription-monitor.ts'
+import { isProducer } from '../outbox/subscriptions.ts'
 import { Tenure } from './tenure.ts'
 import { Upkeep } from '../outbox/upkeep.ts'
 
@@ -45,6 +48,8 @@ export interface Relay {
    * of calls before the next look count as one.
    */
   wake(edges?: readonly string[]): void
+  /** Its persistent problems, or `undefined` if it has none. A stalled relay retries at once when it is asked. */
+  health(): RelayHealth | undefined
   /** Ends: what is in the air is finished and written down, the leases are given back. */
   stop(): Promise<void>
 }
@@ -66,6 +71,10 @@ class EventRelay implements Relay {
   readonly #deliveries: Map<string, Delivery>
   readonly #tenure: Tenure
   readonly #alarm = new Alarm()
+  /** Ends the pause after a failure. */
+  readonly #retry = new Alarm()
+  readonly #failures: FailureStreaks
+  readonly #subscriptions: SubscriptionMonitor
   readonly #end = new AbortController()
   readonly #walks = new Map<string, Promise<void>>()
   readonly #upkeep: Upkeep
@@ -82,6 +91,7 @@ class EventRelay implements Relay {
   readonly #news = new Map<string, number>()
   #running: Promise<void> | undefined
   #surveying: Promise<void> | undefined
+  #heartbeat: Promise<void> | undefined
 
   constructor(site: Site, broker: Broker) {
     const { clock } = site.world
@@ -89,7 +99,9 @@ class EventRelay implements Relay {
     this.#site = site
     this.#broker = broker
     this.#next = Deadline.in(clock, 0)
-    this.#deliveries = new Map(edges.map((each) => [each.name, new Delivery(site, broker, each)]))
+    this.#deliveries = new Map(edges.map((each) => [each.name, this.#newDelivery(each)]))
+    this.#failures = new FailureStreaks(clock)
+    this.#subscriptions = new SubscriptionMonitor(site)
     this.#tenure = new Tenure(
       site,
       edges.flatMap(({ name }) => partitionsOf(name)),
@@ -107,7 +119,7 @@ class EventRelay implements Relay {
   start(): void {
     assert(this.#running === undefined, 'a relay is started once')
     this.#upkeep.start()
-    this.#running = this.#deliveries.size === 0 ? Promise.resolve() : this.#run()
+    this.#running = this.#hasWork() ? this.#run() : Promise.resolve()
   }
 
   wake(edges?: readonly string[]): void {
@@ -120,13 +132,27 @@ class EventRelay implements Relay {
       this.#herald.tell()
   }
 
+  health(): RelayHealth | undefined {
+    const own = this.#failures.problems()
+    // The pause can be 30 s, and the instance must not stay out of rotation that long after a repair.
+    if (own.length > 0) this.#retry.set()
+    const problems = [
+      ...own,
+      ...[...this.#deliveries.values()].flatMap((each) => each.problems()),
+      ...this.#subscriptions.problems(),
+    ]
+    if (problems.length === 0) return undefined
+    return { status: own.length > 0 ? 'stalled' : 'degraded', problems }
+  }
+
   async stop(): Promise<void> {
     this.#end.abort()
+    this.#retry.set()
     this.#alarm.set()
     this.#herald.stop()
     await this.#upkeep.stop()
     await this.#running
-    await Promise.all([this.#surveying, ...this.#walks.values()])
+    await Promise.all([this.#surveying, this.#heartbeat, ...this.#walks.values()])
     await this.#tenure.release().catch((error: unknown) => this.#fail(error))
   }
 
@@ -136,10 +162,20 @@ class EventRelay implements Relay {
    */
   #carry(edge: EventEdge): void {
     if (this.#deliveries.has(edge.name) || this.#end.signal.aborted) return
-    const hadNone = this.#deliveries.size === 0
-    this.#deliveries.set(edge.name, new Delivery(this.#site, this.#broker, edge))
+    const isRunning = this.#hasWork()
+    this.#deliveries.set(edge.name, this.#newDelivery(edge))
     this.#tenure.add(partitionsOf(edge.name))
-    if (hadNone) this.#running = this.#run()
+    if (!isRunning) this.#running = this.#run()
+  }
+
+  /** A producer without edges still measures the backlogs of subscriptions that other releases declare. */
+  #hasWork(): boolean {
+    return this.#deliveries.size > 0 || isProducer(this.#site)
+  }
+
+  #newDelivery(edge: EventEdge): Delivery {
+    const abandoned = (): readonly string[] => this.#subscriptions.abandonedOn(edge.name)
+    return new Delivery(this.#site, this.#broker, edge, abandoned)
   }
 
   #stir(): void {
@@ -162,7 +198,7 @@ class EventRelay implements Relay {
         // Wakes do not shorten this wait: they come from traffic, which a sick database has enough of.
         const delayMs = POLL_MS_MIN + backoffMs(failures, random)
         failures += 1
-        await sleep(timers, delayMs, this.#end.signal).catch(() => {})
+        await this.#retry.wait(timers, delayMs)
       }
     }
   }
@@ -171,9 +207,11 @@ class EventRelay implements Relay {
   async #look(): Promise<void> {
     const { timeline } = this.#tenure
     this.#next = Deadline.in(this.#site.world.clock, BUSY_POLL_MS)
-    await this.#tenure.renew(
-      (each) => this.#walks.has(walkOf(each)) || !this.#deliveryOf(each).isForOthers,
-    )
+    if (this.#tenure.isRenewalDue) {
+      const isWanted = (each: Partition): boolean =>
+        this.#walks.has(walkOf(each)) || !this.#deliveryOf(each).isForOthers
+      await this.#failures.track(['leases'], this.#tenure.renew(isWanted))
+    }
     // Another server has taken over, and nobody may have noticed more than that it was slow.
     if (timeline !== this.#tenure.timeline) this.#lowWater.forget()
     const held = this.#tenure.held()
@@ -188,13 +226,24 @@ class EventRelay implements Relay {
       this.#surveying ??= this.#survey(held).finally(() => {
         this.#surveying = undefined
       })
+      this.#heartbeat ??= this.#subscriptions
+        .refresh()
+        .catch((error: unknown) => this.#fail(error))
+        .finally(() => {
+          this.#heartbeat = undefined
+        })
     }
   }
 
   async #setOutOnDue(held: readonly Partition[]): Promise<void> {
     const isIdle = (each: Partition): boolean =>
       !this.#walks.has(walkOf(each)) && !this.#deliveryOf(each).isPaused
-    const found = await duePartitions(this.#site.database, held.filter(isIdle), this.#markOf)
+    const idle = held.filter(isIdle)
+    if (idle.length === 0) return
+    const found = await this.#failures.track(
+      ['outbox'],
+      duePartitions(this.#site.database, idle, this.#markOf),
+    )
     // Meanwhile somebody may have set out on them.
     const due = found.filter(isIdle)
     for (const [edge, delivery] of this.#deliveries) {
@@ -248,13 +297,14 @@ class EventRelay implements Relay {
   async #walk(edge: string, partitions: readonly Partition[]): Promise<void> {
     let news = this.#newsOf(edge)
     try {
-      const isUnfinished = await this.#deliver(partitions, {
+      const delivering = this.#deliver(partitions, {
         reading: () => {
           news = this.#newsOf(edge)
           if (this.#lowWater.isRiseDue && this.#next.hasPassed()) this.#alarm.set()
         },
         isNews: () => news !== this.#newsOf(edge),
       })
+      const isUnfinished = await this.#failures.track(partitions.map(walkOf), delivering)
       if (isUnfinished) this.#alarm.set()
     } catch (error) {
       news = this.#newsOf(edge)

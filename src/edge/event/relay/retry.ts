@@ -17,7 +17,9 @@
  *
  * Invariants:
  *   J1. A message dies at its `ATTEMPTS_MAX`th counted failure, and not before; unless its consumer
- *       said that it is too old, which no later try can change.
+ *       said that it is too old, which no later try can change, or its subscription is abandoned and
+ *       the consumer has no handler for it. Otherwise a missing handler never ends a message: during
+ *       a deploy the consumer may simply be older than the producer.
  *   J2. A delay is at least what the consumer asked for by `Retry-After`, up to RETRY_AFTER_MS_MAX,
  *       and otherwise random between 0 and a bound that doubles up to DELAY_MS_MAX (full jitter).
  *   J3. The error that is kept names a code and a detail, at most ERROR_LENGTH_MAX characters: never
@@ -52,7 +54,7 @@ export type Verdict =
   | { readonly verdict: 'dead'; readonly error: string; readonly attempts: number }
 
 /** Whose fault a failure is, as far as others of its kind can tell. */
-export type Fault = 'of the message' | 'of the consumer'
+export type Fault = 'of the message' | 'of the consumer' | 'of the subscription'
 
 /** Judges the failure of a message that failed `attempts` times before. */
 export function judge(
@@ -64,10 +66,10 @@ export function judge(
   const error = describe(failure)
   if (isAway(failure)) return { verdict: 'away', error }
   // Another try would be refused for the same reason, only later.
-  if (isHoldfastError(failure, 'HF_EVENT_EXPIRED'))
+  if (isHoldfastError(failure, 'HF_EVENT_EXPIRED') || fault === 'of the subscription')
     return { verdict: 'dead', error, attempts: attempts + 1 }
   const counted =
-    isUnwell(failure) || isHindered(failure) || fault === 'of the consumer'
+    isUnwell(failure) || isHindered(failure) || isUnhandled(failure) || fault === 'of the consumer'
       ? Math.max(attempts, Math.min(attempts + 1, UNWELL_ATTEMPTS_MAX))
       : attempts + 1
   if (counted >= ATTEMPTS_MAX) return { verdict: 'dead', error, attempts: counted }
@@ -77,6 +79,11 @@ export function judge(
 /** True if the consumer answered that it cannot work now. */
 export function isUnwell(failure: unknown): boolean {
   return isHoldfastError(failure) && catalogue[failure.code].status === 503
+}
+
+/** True if the consumer's release has no handler for the event. */
+export function isUnhandled(failure: unknown): boolean {
+  return isHoldfastError(failure, 'HF_EVENT_UNKNOWN')
 }
 
 /** True if another transaction was in the way: it ends some day, and then the message can be used. */

@@ -53,9 +53,13 @@ export class Tenure {
     this.#partitions = [...this.#partitions, ...partitions]
   }
 
-  /** If a third of the lease's time has passed: gives back what is not wanted, renews and takes what can be had. */
+  /** True once a third of the lease time has passed since the last attempt to renew. */
+  get isRenewalDue(): boolean {
+    return this.#renewal.hasPassed()
+  }
+
+  /** Releases the partitions that are not wanted, renews the others and takes the free ones. */
   async renew(isWanted: (partition: Partition) => boolean): Promise<void> {
-    if (!this.#renewal.hasPassed()) return
     this.#renewal = Deadline.in(this.#site.world.clock, RENEW_MS)
     const wanted = new Set(this.#partitions.filter(isWanted).map(nameOf))
     await this.#giveBack([...this.#held.values()].filter(({ name }) => !wanted.has(name)))

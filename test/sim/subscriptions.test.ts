@@ -1,0 +1,106 @@
+/**
+ * Rolling deploys that add or remove a subscription, with several instances and injected faults.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  command,
+  contract,
+  event,
+  service,
+  sql,
+  type SqlExecutor,
+  system,
+  type System,
+  when,
+} from 'holdfast'
+import { simulate, type SimulateOptions } from 'holdfast/sim'
+import { z } from 'zod'
+
+const Tick = z.object({ n: z.int() })
+
+const bank = contract('bank', {
+  tick: command({ input: z.object({ id: z.string() }), key: ({ id }) => id }),
+  ticked: event({ payload: Tick, key: () => 'meter' }),
+  noted: event({ payload: Tick, key: () => 'meter' }),
+})
+
+const migrations = (name: string) =>
+  sql({ migrations: new URL(`./${name}/migrations/`, import.meta.url) })
+
+/** Each tick takes the next number, and records it if the subscription to `ticked` is already active. */
+function release(...events: readonly ('ticked' | 'noted')[]): System {
+  const producer = service(bank, migrations('bank'), {
+    handle: {
+      tick: async ({ tx, input, emit }) => {
+        const { rows } = await tx.query<{ n: number }>(
+          'update meter set ticks = ticks + 1 returning ticks::int as n',
+        )
+        const n = rows[0]?.n ?? 0
+        const active = await tx.query(`select from hf.subscription where event = 'bank.ticked'`)
+        if (active.rows.length > 0)
+          await tx.query('insert into deposit (id, cents) values ($1, $2)', [input.id, n])
+        emit.ticked({ n })
+        emit.noted({ n })
+      },
+    },
+  })
+  const consumer = service(contract('audit', {}), migrations('audit'), {
+    handle: {},
+    when: events.map((name) =>
+      when(bank[name], async ({ tx, event: { n } }: { tx: SqlExecutor; event: { n: number } }) => {
+        const { rows } = await tx.query('select from seen')
+        const id = `${name} ${String(rows.length).padStart(3, '0')}`
+        await tx.query('insert into seen (id, cents) values ($1, $2)', [id, n])
+      }),
+    ),
+  })
+  return system('small', { services: [producer, consumer] })
+}
+
+const rollingDeploy = {
+  seeds: 4,
+  instances: { bank: 3, audit: 2 },
+  load: (world) =>
+    world.many(24, async (index) => {
+      await world.sleep(`${index * 400}ms`)
+      await world.client(bank).tick.outcome({ id: `t${index}` })
+    }),
+} satisfies SimulateOptions
+
+const addition = {
+  ...rollingDeploy,
+  settled: {
+    'every tick since the activation arrived, in order': async ({ sql: of }) => {
+      const owed = await of('bank')`select cents from deposit order by cents`
+      const seen = await of('audit')`select cents from seen where id like 'ticked%' order by id`
+      const numbers = seen.map(({ cents }) => Number(cents))
+      const hasNoGap = numbers.every((n, index) => n === (numbers[0] ?? 0) + index)
+      return hasNoGap && owed.every(({ cents }) => numbers.includes(Number(cents)))
+    },
+  },
+} satisfies SimulateOptions
+
+const DEPLOYS: Readonly<Record<string, readonly [System, SimulateOptions]>> = {
+  'a first subscriber': [release('ticked'), { ...addition, older: release() }],
+  'a new event type on an edge': [
+    release('noted', 'ticked'),
+    { ...addition, older: release('noted') },
+  ],
+  'a new event type over a broker': [
+    release('noted', 'ticked'),
+    { ...addition, older: release('noted'), broker: 'honest' },
+  ],
+  'the removal of an event type': [
+    release('ticked'),
+    { ...addition, older: release('noted', 'ticked') },
+  ],
+}
+
+for (const [name, [current, options]] of Object.entries(DEPLOYS)) {
+  test(`no event is missed during the deploy of ${name}`, async () => {
+    const { violations } = await simulate(current, options)
+
+    assert.deepEqual(violations, [])
+  })
+}

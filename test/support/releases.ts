@@ -1,0 +1,160 @@
+/**
+ * Releases of a small system that differ only in their subscriptions, and hosts that run them side by side on
+ * PostgreSQL. Requests between the hosts are function calls.
+ */
+import assert from 'node:assert/strict'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { z } from 'zod'
+import { HoldfastError } from '#errors'
+import { hostService, type ServiceHost } from '#host'
+import { contract, event, service, sql, type SqlExecutor, type System, system, when } from '#model'
+import { type Database, openDatabase } from '#state'
+import { type Network, nodeClock, nodeRandom, nodeTimers, type World } from '#world'
+import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
+import { outboxOf } from '../../src/edge/event/outbox/in-transaction.ts'
+import { freshPostgresUrl } from './databases.ts'
+import { incoming } from './event-world.ts'
+
+const Step = z.object({ key: z.string(), n: z.int() })
+
+/** The producer's contract. */
+export const orders = contract('orders', {
+  placed: event({ payload: Step, key: ({ key }) => key }),
+  cancelled: event({ payload: Step, key: ({ key }) => key }),
+  limited: event({ payload: Step, backlog: { events: 2 } }),
+  optional: event({ payload: Step, backlog: { events: 2, full: 'shed' } }),
+})
+
+/** The name of an event of `orders`. */
+export type EventName = 'placed' | 'cancelled' | 'limited' | 'optional'
+
+const db = sql({ migrations: new URL('file:///nowhere/') })
+const SEEN = { number: 1, name: 'seen', sql: 'create table seen (place serial, key text, n int)' }
+
+interface Delivered {
+  readonly tx: SqlExecutor
+  readonly event: z.infer<typeof Step>
+}
+
+/** A release in which `ledger` subscribes to these events. */
+export function release(...events: readonly EventName[]): System {
+  const subscriptions = events.map((name) =>
+    when(orders[name], async ({ tx, event: { key, n } }: Delivered) => {
+      await tx.query('insert into seen (key, n) values ($1, $2)', [key, n])
+    }),
+  )
+  return system('shop', {
+    services: [
+      service(orders, db, { handle: {} }),
+      service(contract('ledger', {}), db, { handle: {}, when: subscriptions }),
+    ],
+  })
+}
+
+/** Polls until the condition holds. The limit only ends a test that would otherwise hang. */
+export async function eventually(isTrue: () => boolean | Promise<boolean>): Promise<void> {
+  const endMs = nodeClock.monotonicMs() + 90_000
+  while (!(await isTrue())) {
+    assert.ok(nodeClock.monotonicMs() < endMs, `never became true: ${isTrue.toString()}`)
+    await sleep(20)
+  }
+}
+
+type Name = 'orders' | 'ledger'
+
+/** The databases of both services, and the hosts that run on them. */
+export class Deployment implements AsyncDisposable {
+  readonly orders: Database
+  readonly ledger: Database
+  readonly urls: Readonly<Record<Name, string>>
+  readonly #hosts: ServiceHost[] = []
+  readonly #world: World
+  #consumer: ServiceHost | undefined
+
+  constructor(urls: Readonly<Record<Name, string>>) {
+    const send: Network['send'] = async (_origin, { method, headers, body }) => {
+      if (this.#consumer === undefined)
+        throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'the consumer is down' })
+      return this.#consumer.handle({ ...incoming(body ?? '', headers), method })
+    }
+    this.#world = {
+      clock: nodeClock,
+      timers: nodeTimers,
+      random: nodeRandom,
+      network: { send, listen: () => Promise.reject(new Error('these hosts have no ports')) },
+    }
+    const timing = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+    this.urls = urls
+    this.orders = openDatabase(connectPostgres({ url: urls.orders }), timing)
+    this.ledger = openDatabase(connectPostgres({ url: urls.ledger }), timing)
+  }
+
+  /** Two empty databases. */
+  static async create(): Promise<Deployment> {
+    return new Deployment({ orders: await freshPostgresUrl(), ledger: await freshPostgresUrl() })
+  }
+
+  /** Starts one instance. Events go to the instance of `ledger` that was started last. */
+  async start(name: Name, version: System, url = this.urls[name]): Promise<ServiceHost> {
+    const declared = version.services.find((each) => each.name === name)
+    assert.ok(declared)
+    const host = hostService({
+      service: declared,
+      system: version,
+      world: this.#world,
+      connections: connectPostgres({ url }),
+      migrations: [SEEN],
+      resolve: (target) => `http://${target}`,
+      observe: () => {},
+    })
+    this.#hosts.push(host)
+    await host.start()
+    if (name === 'ledger') this.#consumer = host
+    return host
+  }
+
+  /** The outbox of a release, for transactions of the test. */
+  outbox(version: System): ReturnType<typeof outboxOf<typeof orders>> {
+    return outboxOf(orders, { system: version, world: this.#world })
+  }
+
+  /** Commits one event as a release would. */
+  async emit(version: System, name: EventName, n: number, key = 'k'): Promise<readonly string[]> {
+    const { shed } = await this.orders.transaction({ timeoutMs: 60_000 }, (tx) =>
+      this.outbox(version)[name](tx, { key, n }),
+    )
+    return shed
+  }
+
+  /** The numbers that `ledger` has consumed for a key, in order. */
+  async seen(key = 'k'): Promise<readonly number[]> {
+    const text = 'select n from seen where key = $1 order by place'
+    return (await this.ledger.query<{ n: number }>(text, [key])).rows.map(({ n }) => n)
+  }
+
+  /** The number of outbox rows that match a condition. */
+  async waiting(condition = 'true'): Promise<number> {
+    return (await this.orders.query(`select from hf.outbox where ${condition}`)).rowCount
+  }
+
+  /** Waits until the outbox is empty. */
+  async drained(): Promise<void> {
+    await eventually(async () => (await this.waiting()) === 0)
+  }
+
+  /** Creates a role with the documented privileges on the migrated `orders` database, and returns its URL. */
+  async restrictedRole(role: string): Promise<string> {
+    await this.orders.transaction({ timeoutMs: 60_000 }, (tx) =>
+      tx.script(`create role ${role} login password 'test';
+        grant usage on schema hf to ${role};
+        grant select, insert, update, delete on all tables in schema hf to ${role};
+        grant usage, select on all sequences in schema hf to ${role}`),
+    )
+    return this.urls.orders.replace('//postgres:', `//${role}:`)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#hosts.map((host) => host.drain()))
+    await Promise.all([this.orders.close(), this.ledger.close()])
+  }
+}
