@@ -30,9 +30,9 @@ export const mutants: readonly Mutant[] = [
       },
       {
         file: `${EVENT}/outbox/queue.ts`,
-        right: '  if (rows[0]?.dated === true) {',
+        right: '  if (dated) {',
         wrong: `  for (const { part, seq } of rows) if (seq !== null) cursors.set(edge + part, BigInt(seq))
-  if (rows[0]?.dated === true) {`,
+  if (dated) {`,
       },
       {
         file: `${EVENT}/outbox/queue.ts`,
@@ -153,8 +153,8 @@ export const mutants: readonly Mutant[] = [
     changes: [
       {
         file: `${EVENT}/receive.ts`,
-        right: 'duplicates += await consumed(reception, group)',
-        wrong: 'void consumed(reception, group).catch(() => 0)',
+        right: 'const count = await consumed(reception, group)',
+        wrong: 'const count = 0; void consumed(reception, group).catch(() => 0)',
       },
     ],
     killedBy: {
