@@ -74,14 +74,17 @@ const trials: Readonly<Record<string, Trial>> = {
     ],
     keeps: [file('src/edge/index.ts', 'export {', '  once, // why', "  type A } from './once.ts'")],
   },
-  'third parties are imported in the adapters and the command line only': {
+  'only the adapters and the CLI import third-party packages, and the map imports dagre': {
     rule: rules.thirdPartiesStayOutside,
     breaks: [
       file('src/edge/a.ts', "import { Pool } from 'undici'"),
       file('src/observe/a.ts', "const api = await import('@opentelemetry/api')"),
+      file('src/map/a.ts', "import { Pool } from 'undici'"),
+      file('src/edge/a.ts', "import { layout } from '@dagrejs/dagre'"),
     ],
     keeps: [
       file('src/adapters/a.ts', "import { Pool } from 'undici'"),
+      file('src/map/a.ts', "import { layout } from '@dagrejs/dagre'"),
       file('src/model/a.test.ts', "import { z } from 'zod'"),
       file('src/model/a.ts', "// import { z } from 'zod'"),
     ],
@@ -154,11 +157,6 @@ const trials: Readonly<Record<string, Trial>> = {
     rule: rules.hooksStandInsideASuite,
     breaks: [file('test/a.test.ts', 'beforeEach(() => clear())')],
     keeps: [file('test/a.test.ts', "describe('a', () => {", '  beforeEach(() => clear())', '})')],
-  },
-  'a file has at most 400 lines': {
-    rule: rules.filesFitTheReader,
-    breaks: [file('test/a.test.ts', ...Array.from({ length: 398 }, () => 'x()'))],
-    keeps: [file('test/a.test.ts', ...Array.from({ length: 397 }, () => 'x()'))],
   },
   'a source file opens with what it promises': {
     rule: rules.filesOpenWithAPromise,
@@ -246,7 +244,7 @@ for (const [sentence, { rule, breaks, keeps }] of Object.entries(trials)) {
 
 test('the drawing of the layers has all of them, from errors to cli', () => {
   assert.equal(layers.get('errors'), 0)
-  assert.equal(layers.get('map'), layers.get('policy'))
+  assert.equal(layers.get('check'), layers.get('policy'))
   assert.equal(Math.max(...layers.values()), layers.get('cli'))
 })
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jsonOf, mapOf, textOf } from '#map'
+import { jsonOf, mapOf, svgOf, textOf } from '#map'
 import { type Plan, planned } from '../support/map-systems.ts'
 
 const SERVICES = 1_000
@@ -14,7 +14,7 @@ function name(index: number): string {
   return `s${index}`
 }
 
-function large(): Plan {
+function large({ teams }: { readonly teams?: number } = {}): Plan {
   const services = Array.from({ length: SERVICES }, (_, index) => {
     const targets = Array.from(
       { length: CALLS },
@@ -24,7 +24,11 @@ function large(): Plan {
       .filter((each) => each < SERVICES)
       .map((each) => [name(each), { retry: 2 }])
     const hears = index === 0 ? [] : [name(index - 1)]
-    return [name(index), { calls: Object.fromEntries(calls), hears, route: `GET /s${index}` }]
+    const team = teams === undefined ? {} : { team: `t${Math.floor((index * teams) / SERVICES)}` }
+    return [
+      name(index),
+      { calls: Object.fromEntries(calls), hears, route: `GET /s${index}`, ...team },
+    ]
   })
   return Object.fromEntries(services)
 }
@@ -49,3 +53,39 @@ test('a thousand services and five thousand calls are worked out and printed in 
   // Ten times what it takes, since whoever runs this may have better things to do.
   assert.ok(tookMs < 20_000, `${tookMs} ms`)
 })
+
+test('a thousand services are rendered as teams, and no nodes or labels overlap', () => {
+  const svg = svgOf(mapOf(planned(large({ teams: 24 }))))
+
+  assert.equal(svg.match(/<rect class="card"/g)?.length, 24)
+  assertNothingOverlaps(svg)
+})
+
+test('a service that subscribes to its own event is rendered without the self-loop', () => {
+  const svg = svgOf(mapOf(planned({ a: { hears: ['a', 'b'] }, b: { hears: ['a'] } })))
+
+  assert.equal(svg.match(/<path class="ray"/g)?.length, 2)
+  assertNothingOverlaps(svg)
+})
+
+/** Checks the nodes and the lines of edge labels, which are set in an 11 px monospaced font. */
+function assertNothingOverlaps(svg: string): void {
+  const nodes = [
+    ...svg.matchAll(/<rect class="card" x="(.+?)" y="(.+?)" width="(.+?)" height="(.+?)"/g),
+  ].map((match) => match.slice(1).map(Number))
+  const edges = svg.match(/<g class="(?:call|event) .*/g)?.join('') ?? ''
+  const labels = [...edges.matchAll(/<text [^>]*x="(.+?)" y="(.+?)">(.*?)</g)].map(
+    ([, x, baseline, text = '']) => [Number(x), Number(baseline) - 11, text.length * 6.6, 14],
+  )
+  const areas = [...nodes, ...labels].map(([x = 0, y = 0, width = 0, height = 0]) => ({
+    left: x,
+    top: y,
+    right: x + width,
+    bottom: y + height,
+  }))
+
+  assert.ok(nodes.length > 0 && labels.length > 0)
+  for (const [index, a] of areas.entries())
+    for (const b of areas.slice(index + 1))
+      assert.ok(a.right <= b.left || b.right <= a.left || a.bottom <= b.top || b.bottom <= a.top)
+}

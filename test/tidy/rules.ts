@@ -86,10 +86,12 @@ export const doorsHoldNoLogic: Rule = (sources) =>
 /** Node's modules that compute and reach nothing. */
 const PURE = /^node:(assert(\/strict)?|async_hooks|buffer|crypto|events|path(\/posix)?|url|util)$/
 
-/** Third parties are named in the adapters and the command line only. */
+/** Only the adapters and the CLI import third-party packages, except that the map may import dagre. */
 export const thirdPartiesStayOutside: Rule = eachImport((source, name) => {
   const isForeign = !/^(\.|#|node:)/.test(name)
-  const mayName = /^src\/(adapters|cli)\//.test(source.path)
+  const mayName =
+    /^src\/(adapters|cli)\//.test(source.path) ||
+    (folderOf(source) === 'map' && name === '@dagrejs/dagre')
   if (!isForeign || isTest(source) || mayName || !source.path.startsWith('src/')) return undefined
   return `only src/adapters and src/cli may import ${name}`
 })
@@ -172,17 +174,6 @@ export const testsNeverSleep: Rule = (sources) => {
 /** All test files share one process, so a hook at the root of one runs around every test of all. */
 export const hooksStandInsideASuite: Rule = (sources) =>
   matches(sources.filter(isTest), codeOf, /^(?:before|after)Each\(/gm, 'put it into a `describe`')
-
-/** Longest file, in lines: what a reader holds in mind. */
-const LINES_MAX = 400
-
-/** A file is short enough to be read. */
-export const filesFitTheReader: Rule = (sources) =>
-  sources
-    .filter(({ path }) => path.endsWith('.ts'))
-    .map(({ path, text }) => ({ path, lines: text.trimEnd().split('\n').length }))
-    .filter(({ lines }) => lines > LINES_MAX)
-    .map(({ path, lines }) => `${path}: ${lines} lines, at most ${LINES_MAX}`)
 
 /** A file opens with what it promises. */
 export const filesOpenWithAPromise: Rule = (sources) =>

@@ -5,8 +5,14 @@
  * gets the same from `<title>` and `<desc>`, which say every arrow in a sentence.
  */
 import { at } from '../at.ts'
-import { layered } from './layout/layered.ts'
-import type { Box, Drawing, Line, Point } from './layout/shape.ts'
+import {
+  type Layout,
+  type LayoutEdge,
+  type LayoutNode,
+  layOut,
+  type Point,
+  type Route,
+} from './layout.ts'
 import type { Card, Picture, Ray, TextLine } from './picture.ts'
 import { style } from './svg-style.ts'
 
@@ -38,7 +44,7 @@ const PORT = 16
 /** The page of a picture. */
 export function pageOf(picture: Picture, caption: Caption): string {
   const boxes = picture.cards.map((card) => boxOf(card, picture.rays))
-  const drawing = layered(boxes, picture.rays.map(arrowOf))
+  const drawing = layOut(boxes, picture.rays.map(arrowOf))
   const [header, footer] = [caption.header.join(DOT), caption.footer.join(DOT)]
   const texts = [header, footer].map((each) => textWidth(each, SMALL, SANS))
   const width = Math.ceil(Math.max(drawing.width, ...texts, 480) + 2 * MARGIN)
@@ -52,7 +58,7 @@ export function pageOf(picture: Picture, caption: Caption): string {
     `<text class="title" x="${MARGIN}" y="${MARGIN + 14}">${escaped(caption.name)}</text>`,
     `<text class="small" x="${MARGIN}" y="${MARGIN + 36}">${escaped(header)}</text>`,
     `<g transform="translate(${round((width - drawing.width) / 2)} ${MARGIN + HEADER})">`,
-    ...picture.rays.map((ray, index) => rayOf(ray, at(drawing.lines, index))),
+    ...picture.rays.map((ray, index) => rayOf(ray, at(drawing.routes, index))),
     ...picture.cards.map((card, index) => cardAt(card, at(boxes, index), drawing, index)),
     '</g>',
     `<text class="small" x="${MARGIN}" y="${height - MARGIN}">${escaped(footer)}</text>`,
@@ -64,7 +70,7 @@ export function pageOf(picture: Picture, caption: Caption): string {
 /** Between two facts of a line. */
 const DOT = '  ·  '
 
-function boxOf({ name, lines }: Card, rays: readonly Ray[]): Box {
+function boxOf({ name, lines }: Card, rays: readonly Ray[]): LayoutNode {
   const ports = Math.max(
     rays.filter(({ source }) => source === name).length,
     rays.filter(({ target }) => target === name).length,
@@ -77,16 +83,12 @@ function boxOf({ name, lines }: Card, rays: readonly Ray[]): Box {
   }
 }
 
-function arrowOf({ source, target, lines }: Ray): {
-  readonly source: string
-  readonly target: string
-  readonly label: { readonly width: number; readonly height: number }
-} {
+function arrowOf({ source, target, lines }: Ray): LayoutEdge {
   const width = Math.max(...lines.map(({ text }) => monoWidth(text)))
   return { source, target, label: { width, height: lines.length * LINE_HEIGHT + 8 } }
 }
 
-function rayOf(ray: Ray, line: Line): string {
+function rayOf(ray: Ray, line: Route): string {
   const { kind, standing, source, target, lines } = ray
   const said = `${source} to ${target}, ${kind}: ${lines.map(({ text }) => text).join(', ')}`
   return [
@@ -122,8 +124,8 @@ function headOf(points: readonly Point[]): string {
   return `M${spot(tip)}L${upper}L${lower}Z`
 }
 
-function cardAt(card: Card, { width, height }: Box, drawing: Drawing, index: number): string {
-  const { x, y } = at(drawing.boxes, index)
+function cardAt(card: Card, { width, height }: LayoutNode, drawing: Layout, index: number): string {
+  const { x, y } = at(drawing.nodes, index)
   const top = y + (height - NAME_HEIGHT - card.lines.length * LINE_HEIGHT) / 2
   return [
     `<g class="${card.kind}">`,
