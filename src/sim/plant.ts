@@ -18,7 +18,6 @@ import { killAtCommit } from './faults/nemesis.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { SimulateOptions } from './options.ts'
 import { plainProgram } from './plain/plain.ts'
-import { connectionsOf } from './database/connections.ts'
 import type { Postgres } from './database/postgres.ts'
 import type { Preparation, Tenant } from './plain/prepare.ts'
 import { chance } from './chance.ts'
@@ -36,7 +35,7 @@ import { costly, priceOf } from './process/processor.ts'
 import type { Rollout, Version } from './process/rollout.ts'
 import type { Schedule } from './time/schedule.ts'
 import { type Primary, type Replica, replicasOf } from './database/replica.ts'
-import { DatabaseServer } from './database/server.ts'
+import { connectionsOf, DatabaseServer } from './database/server.ts'
 
 /** A database with those who use it, and what it takes to run them. */
 export interface Prepared extends Preparation {

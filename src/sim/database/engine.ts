@@ -29,20 +29,16 @@
  *   E5. What E2 keeps apart until COMMIT meets there: a transaction holds its locks, and shows nothing, until
  *       its COMMIT is on the disk. Two that each write unless the other did both write.
  */
-import { doAgain } from './again.ts'
-import { attemptAlone, BEGIN } from './alone.ts'
 import { Code } from './code.ts'
 import { Desk } from './desk.ts'
-import { holdsLocks } from './held.ts'
-import { RACE, Races } from './race.ts'
 import { Kept } from './kept.ts'
 import { type Executed, execute, executeUnlessItWaits, type Run, withoutWait } from './run-on.ts'
 import { Rules } from './rules.ts'
-import { placesOf } from './sequences.ts'
+import { placesOf, withPlaces } from './sequences.ts'
 import { Snapshots } from './snapshots.ts'
 import { CONFLICT, DEADLOCK, type Injected, raising } from './sql-error.ts'
 import { traitsOf } from './traits.ts'
-import { type Answer, type Done, type Turn, type Work } from './turn.ts'
+import { type Answer, type Deed, type Done, printOf, type Turn, type Work } from './turn.ts'
 
 /**
  * What came of a statement: `busy` means that it was not executed, `lost` that the session is over, `yet` that it
@@ -56,7 +52,13 @@ export type Outcome =
 /** Longer than an answer's way and that of the next statement, in µs: whoever is silent for so long is idle. */
 export const IDLE_US = 20_000
 
+/** The trace entry for a read-write race. */
+export const RACE = 'a transaction writes, though others have written since it read'
+
 const NOTHING: Answer = { rows: [], rowCount: 0 }
+const BEGIN: Work = { text: 'begin', params: undefined }
+const COMMIT: Work = { text: 'commit', params: undefined }
+const ROLLBACK: Work = { text: 'rollback', params: undefined }
 
 /** Gives the engine to whoever can have it. */
 export class Engine {
@@ -382,5 +384,83 @@ export class Engine {
 
   #script(text: string): void {
     this.#run({ text, params: undefined })
+  }
+}
+
+/**
+ * Runs an autocommit statement as BEGIN, the statement and COMMIT, so that other transactions can run
+ * during its commit (E5). If a step has to wait, the next call resumes at that step.
+ */
+function attemptAlone(turn: Turn, work: Work, attempt: (work: Work) => Outcome): Outcome {
+  const { alone = {} } = turn
+  if (turn.state === 'none') attempt(BEGIN)
+  if (alone.answer === undefined) {
+    const outcome = attempt(work)
+    if ('error' in outcome) attempt(ROLLBACK)
+    if (!('answer' in outcome)) return outcome
+    alone.answer = outcome.answer
+  }
+  const end = attempt(COMMIT)
+  return 'answer' in end ? { answer: alone.answer } : end
+}
+
+/**
+ * Replays a suspended transaction with its original clock, randomness, sequence values and snapshot.
+ * If any result differs from the original, rolls back and returns false.
+ */
+function doAgain(run: Run, turn: Turn, snapshots: Snapshots): boolean {
+  return withPlaces(run, turn.places, () => {
+    if (turn.snapshot !== undefined) snapshots.write(turn.snapshot)
+    return turn.deeds.every((deed) => {
+      const isSame = comesToTheSame(run, deed)
+      if (!isSame) run({ text: 'rollback', params: undefined })
+      else if (turn.snapshot !== undefined && traitsOf(deed.work.text).keepsSnapshot)
+        snapshots.read()
+      return isSame
+    })
+  })
+}
+
+function comesToTheSame(run: Run, { work, moment, print, fails = false }: Deed): boolean {
+  const outcome = execute(run, work, moment)
+  if ('error' in outcome) return fails
+  return !fails && (print === undefined || printOf(outcome.answer) === print)
+}
+
+const HOLDS = `
+  select 1 from pg_locks l
+  left join pg_class c on c.oid = l.relation
+  left join pg_namespace n on n.oid = c.relnamespace
+  where l.pid = pg_backend_pid() and (l.locktype = 'advisory'
+     or l.locktype = 'relation' and l.mode <> 'AccessShareLock'
+        and not coalesce(n.nspname = 'hf' and c.relname like 'inbox%', false))
+  limit 1`
+
+/** True if it holds more than read locks and claims. Asking costs as much as ten other statements. */
+function holdsLocks(run: Run): boolean {
+  return run({ text: HOLDS, params: [] }).rows.length > 0
+}
+
+/** Detects read-write races: a transaction reads, another one writes, and then the first one writes. */
+class Races {
+  /** Statements so far that wrote anything. */
+  #writes = 0
+
+  /** The transaction makes room. */
+  left(turn: Turn): void {
+    if (turn.hasRead) turn.writesBefore ??= this.#writes
+  }
+
+  /** A statement was executed. True if it was the end of a race. */
+  isWonBy(turn: Turn, { writes }: { readonly writes: boolean }): boolean {
+    if (!writes) {
+      turn.hasRead = true
+      return false
+    }
+    const { writesBefore } = turn
+    const isWon = writesBefore !== undefined && writesBefore !== this.#writes
+    turn.writesBefore = undefined
+    this.#writes += 1
+    return isWon
   }
 }

@@ -12,11 +12,12 @@
  *   D3. A lost connection is noticed by the client alone: lost before the statement, nothing happened;
  *       lost after it, it took effect (HF_DB_COMMIT_UNKNOWN, for a commit).
  */
-import { runAs } from '../actor.ts'
+import { HoldfastError } from '#errors'
+import { sleep } from '#world'
+import { never, runAs } from '../actor.ts'
 import { chance } from '../chance.ts'
 import { commitUs, connectionsMax, halfTripUs, isPipelined, makesRoom } from './capacity.ts'
 import { DatabaseActor } from './actor.ts'
-import { unreachable } from './connections.ts'
 import { cannotGoOn, WaitingStatements } from './waiting.ts'
 import { Engine, type Outcome } from './engine.ts'
 import { asleepUs } from '../faults/asleep.ts'
@@ -27,7 +28,7 @@ import type { ClockError, Incarnation } from '../process/process.ts'
 import type { Schedule } from '../time/schedule.ts'
 import { Lobby } from './lobby.ts'
 import { failingInstead, weightOfLoss, weightOfPause } from './mishaps.ts'
-import { Session, type TextConnection } from './session.ts'
+import { Session, type TextConnection, type TextConnections } from './session.ts'
 import { type Blocked, ConnectionLost, messageOf, type Statement, type Trip } from './statement.ts'
 import { traitsOf } from './traits.ts'
 import { type Run, runOn } from './run-on.ts'
@@ -38,6 +39,9 @@ const WAITING_MAX = 1_000
 
 /** Time to open a connection, in µs. */
 const CONNECT_US = 100
+
+/** Between two looks whether the connections of somebody who stops are free, in ms. */
+const CLOSING_MS = 10
 
 /** The database server of one service. */
 export class DatabaseServer {
@@ -394,4 +398,32 @@ export class DatabaseServer {
   #note(text: string, outcome: string): void {
     this.#schedule.note(this.#actor.name, 'sql', `${traitsOf(text).words} -> ${outcome}`)
   }
+}
+
+/** A server's connections, for one process. What is open is a failure where they are lent on, as by `pg`. */
+export function connectionsOf(
+  server: DatabaseServer,
+  client: Incarnation,
+  { areLentOn }: { readonly areLentOn: boolean },
+): TextConnections {
+  let isClosed = false
+  return {
+    exclusive: false,
+    acquire: async (waitMsMax) => {
+      if (client.isDead) return never()
+      if (isClosed) throw unreachable(server.name, 'its connections were closed')
+      return server.acquire(client, waitMsMax, areLentOn)
+    },
+    close: async () => {
+      isClosed = true
+      // As on PostgreSQL: what is still in use, such as a late rollback, is waited for.
+      // oxlint-disable-next-line no-await-in-loop -- one look after another.
+      while (server.heldBy(client) > 0) await sleep(client.world.timers, CLOSING_MS)
+    },
+  }
+}
+
+/** Why a process has no connection to the server with this name. */
+function unreachable(name: string, why: string): HoldfastError {
+  return new HoldfastError('HF_DB_UNREACHABLE', { detail: `database of '${name}': ${why}` })
 }

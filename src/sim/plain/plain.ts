@@ -20,9 +20,8 @@ import { type Household, settle } from './household.ts'
 import { listenerHandler, type NodeListener } from '../patch/listener.ts'
 import { importFresh } from '../patch/modules.ts'
 import { describedWithPlace, type Incarnation, type Program } from '../process/process.ts'
-import { connectionsOf } from '../database/connections.ts'
 import type { Replica } from '../database/replica.ts'
-import type { DatabaseServer } from '../database/server.ts'
+import { connectionsOf, type DatabaseServer } from '../database/server.ts'
 
 /** A program of the user's that becomes a process of the simulation. */
 export interface PlainService {

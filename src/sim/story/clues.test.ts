@@ -13,7 +13,7 @@ import {
   swallowedIn,
   wasUnheard,
 } from './clues.ts'
-import { RACE } from '../database/race.ts'
+import { RACE } from '../database/engine.ts'
 import type { Step } from '../trace.ts'
 
 /** `shop>psp#0 send POST /pay 2 B 0`: one line for each step, a millisecond after one another. */

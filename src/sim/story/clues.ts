@@ -8,7 +8,7 @@
  * Invariants:
  *   L1. A clue is a fact of the trace. What needs a comparison is compared with the nearest run that passes.
  */
-import { RACE } from '../database/race.ts'
+import { RACE } from '../database/engine.ts'
 import type { Step } from '../trace.ts'
 
 /** A request that was served more than once, with one and the same body. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RACE } from '../database/race.ts'
+import { RACE } from '../database/engine.ts'
 import type { SeedResult } from '../options.ts'
 import type { Step } from '../trace.ts'
 import { storyOf } from './story.ts'
