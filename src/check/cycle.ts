@@ -12,6 +12,7 @@
  *
  * Source: Tarjan, Depth-First Search and Linear Graph Algorithms (1972).
  */
+import { stronglyConnectedComponents } from './components.ts'
 import type { Dependency, DependencyKind, Graph } from './dependency.ts'
 
 /** Which cycles are looked for. */
@@ -33,69 +34,10 @@ export function components(
   graph: Graph,
   kinds: ReadonlySet<DependencyKind>,
 ): readonly (readonly number[])[] {
-  return new Tarjan(graph, kinds).components()
-}
-
-/** One walk of Tarjan's algorithm with a stack of its own. */
-class Tarjan {
-  readonly #graph: Graph
-  readonly #kinds: ReadonlySet<DependencyKind>
-  readonly #order: Int32Array
-  readonly #low: Int32Array
-  readonly #isOpen: Uint8Array
-  readonly #open: number[] = []
-  readonly #found: number[][] = []
-  #count = 0
-
-  constructor(graph: Graph, kinds: ReadonlySet<DependencyKind>) {
-    this.#graph = graph
-    this.#kinds = kinds
-    this.#order = new Int32Array(graph.length)
-    this.#low = new Int32Array(graph.length)
-    this.#isOpen = new Uint8Array(graph.length)
-  }
-
-  components(): readonly (readonly number[])[] {
-    for (let root = 0; root < this.#graph.length; root++)
-      if (this.#order[root] === 0) this.#walk(root)
-    return this.#found
-  }
-
-  #walk(root: number): void {
-    const path = [this.#enter(root)]
-    for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
-      const arrow = top.arrows[top.next++]
-      if (arrow === undefined) {
-        path.pop()
-        const parent = path.at(-1)
-        if (parent !== undefined) this.#lower(parent.node, this.#low[top.node] ?? 0)
-        this.#leave(top.node)
-      } else if (this.#kinds.has(arrow.kind)) {
-        const order = this.#order[arrow.to] ?? 0
-        if (order === 0) path.push(this.#enter(arrow.to))
-        else if (this.#isOpen[arrow.to] === 1) this.#lower(top.node, order)
-      }
-    }
-  }
-
-  #enter(node: number): { readonly node: number; readonly arrows: Cycle; next: number } {
-    this.#order[node] = this.#low[node] = ++this.#count
-    this.#open.push(node)
-    this.#isOpen[node] = 1
-    return { node, arrows: this.#graph[node] ?? [], next: 0 }
-  }
-
-  #lower(node: number, order: number): void {
-    this.#low[node] = Math.min(this.#low[node] ?? 0, order)
-  }
-
-  /** A node that reaches nothing before itself is the root of a component: all that is open above it. */
-  #leave(node: number): void {
-    if (this.#low[node] !== this.#order[node]) return
-    const component = this.#open.splice(this.#open.lastIndexOf(node))
-    for (const each of component) this.#isOpen[each] = 0
-    if (component.length > 1) this.#found.push(component)
-  }
+  const targets = graph.map((edges) =>
+    edges.filter(({ kind }) => kinds.has(kind)).map(({ to }) => to),
+  )
+  return stronglyConnectedComponents(targets).filter((component) => component.length > 1)
 }
 
 /**

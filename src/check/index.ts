@@ -9,6 +9,7 @@
 export type { Anomaly, AnomalyKind, IsolationLevel } from './anomaly.ts'
 export { checkListAppend, type Isolation } from './append.ts'
 export type { Limits } from './budget.ts'
+export { stronglyConnectedComponents } from './components.ts'
 export { describeCounterexample, type Counterexample, type Line } from './counterexample.ts'
 export { checkEvents, type EventEntry, type EventRule } from './events.ts'
 export { checkFencing, type FencingEntry, type FencingRule } from './fencing.ts'

@@ -10,6 +10,7 @@
  *   T2. The table is at most half full, so a probe ends after two steps on average.
  *   T3. Memory is reserved from the budget before it grows; without it nothing is added.
  */
+import { FNV_OFFSET_BASIS, fnv1aStep } from '#world'
 import type { Budget } from './budget.ts'
 
 const CAPACITY_FIRST = 64
@@ -93,8 +94,8 @@ export class TupleSet {
 
 /** FNV-1a over whole numbers, with a final mix: neighbouring tuples must not fall side by side. */
 function hash(source: Int32Array, offset: number, width: number): number {
-  let h = 0x811c9dc5
-  for (let i = 0; i < width; i++) h = Math.imul(h ^ (source[offset + i] ?? 0), 0x01000193)
+  let h = FNV_OFFSET_BASIS
+  for (let i = 0; i < width; i++) h = fnv1aStep(h, source[offset + i] ?? 0)
   h = Math.imul(h ^ (h >>> 15), 0x2c1b3c6d)
   return (h ^ (h >>> 13)) >>> 0
 }

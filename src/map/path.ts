@@ -5,6 +5,7 @@
  * What a path emits is not on it: the answer does not wait for whoever hears it. That is listed as
  * `behind` the outbox, and each subscription there is a path of its own.
  */
+import { DELIVERIES_MAX, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from '#model'
 import { heaviestWay, type Load, loadsFrom } from './numbers/amplification.ts'
 import { at, get } from './at.ts'
 import { availabilityIn, type Availability, type PathAvailability } from './numbers/availability.ts'
@@ -12,7 +13,6 @@ import type { Calling, Step } from './numbers/calling.ts'
 import { depthsOf } from './numbers/depth.ts'
 import type { Graph, HandlerNode } from './graph.ts'
 import { type Latency, stepLatency, waitsOf, type WorkMs } from './numbers/latency.ts'
-import { DELIVERIES_MAX, DELIVERY_MS_MAX, ENTRY_MS_MAX } from './policy.ts'
 import { tailShare } from './numbers/tail.ts'
 
 /** One way in, with its numbers. Ways are names of handlers, from the way in to where it is worst. */
@@ -97,7 +97,7 @@ function pathFrom(survey: Survey, root: number): Path {
     isEvent,
     waits: {
       // Whoever asks, or delivers, has stopped waiting by then.
-      enforcedMs: Math.min(isEvent ? DELIVERY_MS_MAX : ENTRY_MS_MAX, enforcedMs),
+      enforcedMs: Math.min(isEvent ? DELIVERY_MS_MAX : DEADLINE_MS_MAX, enforcedMs),
       unenforcedMs,
       way: named(descent(calling, root, callMs)),
     },

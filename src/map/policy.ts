@@ -1,8 +1,5 @@
 /**
- * What the arithmetic must know of an arrow, and the numbers by which the call edge enforces it.
- *
- * The numbers are written again here because the map stands below the edge and may not ask it;
- * `policy.test.ts` lets real calls run against them, so that they cannot drift apart.
+ * The parts of a call edge's policy that the map's analysis needs.
  */
 import type { ResolvedPolicy } from '#model'
 
@@ -30,29 +27,3 @@ export function policyOf({ deadlineMs, attemptsMax, fallback, edge }: ResolvedPo
     isStamped: true,
   }
 }
-
-/** The share of a call's time that the first of several attempts gets. */
-export const FIRST_SHARE = 0.6
-
-/** The longest wait before retry number `retry` (1 is the first), in ms: full jitter draws below it. */
-export function backoffMsMax(retry: number): number {
-  return Math.min(1_000, 100 * 2 ** (retry - 1))
-}
-
-/** The time that an incoming call gets if its caller names none, in ms. */
-export const ENTRY_MS_DEFAULT = 5_000
-
-/** The longest time that an incoming call may ask for, in ms. */
-export const ENTRY_MS_MAX = 60_000
-
-/** The longest time that one delivery of an event may take, in ms. */
-export const DELIVERY_MS_MAX = 10_000
-
-/** Counted failures after which an event is a dead letter. */
-export const DELIVERIES_MAX = 12
-
-/** Requests that one process of a service has inside at once, at most. */
-export const INSIDE_MAX = 256
-
-/** How far back the breaker of an operation looks, in ms. */
-export const BREAKER_WINDOW_MS = 10_000

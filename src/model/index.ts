@@ -61,6 +61,18 @@ export type {
   ResolvedPolicy,
 } from './policy.ts'
 export { type Preset } from './preset.ts'
+export {
+  BACKOFF_BASE_MS,
+  BACKOFF_CAP_MS,
+  backoffMsMax,
+  BREAKER_WINDOW_MS,
+  DEADLINE_MS_DEFAULT,
+  DEADLINE_MS_MAX,
+  DELIVERIES_MAX,
+  DELIVERY_MS_MAX,
+  FIRST_SHARE,
+  INSIDE_MAX,
+} from './limits.ts'
 export { deepFreeze } from './freeze.ts'
 export {
   sql,

@@ -26,7 +26,8 @@
  * hops between. Success is the same, work at the inner hops is not.
  */
 import { assert } from '#errors'
-import { BASE_MS, backoffMs, CAP_MS, pacedMs } from './backoff.ts'
+import { BACKOFF_BASE_MS, BACKOFF_CAP_MS, FIRST_SHARE } from '#model'
+import { backoffMs, pacedMs } from './backoff.ts'
 import type { RetryBudget } from './budget.ts'
 import type { Draw } from './draw.ts'
 import type { Hedge } from './hedge.ts'
@@ -94,11 +95,6 @@ export type Step =
     }
 
 const NOTHING: Step = { step: 'nothing' }
-/**
- * The first of several attempts leaves time for another one, and has more than half: who takes longer than that is
- * asked twice in vain, and that should befall as few as possible.
- */
-const FIRST_SHARE = 0.6
 /** Full jitter over a second where the callee has too much to do. */
 const THROTTLED_MS = 1_000
 /** Attempts that may have acted, of one call. */
@@ -108,8 +104,8 @@ const AMBIGUOUS_MAX = 2
 export const attemptNumbers: Readonly<Record<string, number>> = {
   firstShare: FIRST_SHARE,
   maybeActedMax: AMBIGUOUS_MAX,
-  pauseMs: BASE_MS,
-  pauseMsMax: CAP_MS,
+  pauseMs: BACKOFF_BASE_MS,
+  pauseMsMax: BACKOFF_CAP_MS,
   pauseMsIfShed: THROTTLED_MS,
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { BACKOFF_BASE_MS, BACKOFF_CAP_MS } from '#model'
 import { backoffMs, pacedMs } from '#policy'
-import { BASE_MS, CAP_MS } from './backoff.ts'
 
 const roll = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
@@ -12,7 +12,9 @@ test('J1: a delay is never negative and stays below a limit that doubles up to a
       const delayMs = backoffMs({ retry, roll: drawn })
 
       assert.ok(delayMs >= 0)
-      assert.ok(delayMs < Math.min(CAP_MS, BASE_MS * 2 ** (retry - 1)) || delayMs === 0)
+      assert.ok(
+        delayMs < Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** (retry - 1)) || delayMs === 0,
+      )
     }),
   )
 })

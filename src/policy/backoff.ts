@@ -9,15 +9,7 @@
  *
  * Source: AWS Architecture Blog, "Exponential backoff and jitter" (2015), "full jitter".
  */
-
-/**
- * The base delay, in ms. With it, 1,000 callers who were refused in one moment come back to the busiest 10 ms as 130 and
- * not as 1,000; half of it would make them 230.
- */
-export const BASE_MS = 100
-
-/** The longest delay, in ms: past it a caller would rather know. */
-export const CAP_MS = 1_000
+import { backoffMsMax } from '#model'
 
 /** The delay in ms before retry number `retry` (1 is the first), for a `roll` in [0, 1). */
 export function backoffMs({
@@ -27,7 +19,7 @@ export function backoffMs({
   readonly retry: number
   readonly roll: number
 }): number {
-  return roll * Math.min(CAP_MS, BASE_MS * 2 ** (retry - 1))
+  return roll * backoffMsMax(retry)
 }
 
 /**

@@ -25,6 +25,7 @@
  * count without a minimum (opossum opens on the first failure); queueing behind the trial.
  */
 import { assert } from '#errors'
+import { BREAKER_WINDOW_MS } from '#model'
 import { type Draw, spread } from './draw.ts'
 import { SlidingCounts } from './sliding-counts.ts'
 
@@ -71,12 +72,12 @@ const BAD = 2
 const JITTER = 0.2
 const TRIAL_FIRST = 1
 const TRIAL_LAST = 5
-const WINDOW = { slices: 10, sliceMs: 1_000 }
+const WINDOW = { slices: 10, sliceMs: BREAKER_WINDOW_MS / 10 }
 const CLOSED: State = { name: 'closed' }
 
 /** The numbers of this file that nobody can choose, for whoever explains a circuit. */
 export const breakerNumbers: Readonly<Record<string, number>> = {
-  windowMs: WINDOW.slices * WINDOW.sliceMs,
+  windowMs: BREAKER_WINDOW_MS,
   firstTrialCalls: TRIAL_FIRST,
   lastTrialCalls: TRIAL_LAST,
   openSpreadShare: JITTER,

@@ -5,12 +5,11 @@
  *
  * Source: FNV-1a, with the last step of MurmurHash3, without which texts that differ in their last letter are neighbours.
  */
+import { fnv1aString } from '#world'
 
 /** A whole number of 32 bits; another `seed` gives other numbers. */
 export function hash32(text: string, seed = 0): number {
-  let hash = 0x811c9dc5 ^ seed
-  for (let at = 0; at < text.length; at += 1)
-    hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
+  let hash = fnv1aString(text, seed)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

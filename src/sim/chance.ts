@@ -13,32 +13,14 @@
  * Source: counter-based random numbers (Salmon et al., SC 2011); the mixer is murmur3's finalizer,
  *   the stream is sfc32 of PractRand.
  */
-import type { Random } from '#world'
+import { fnv1aString, type Random } from '#world'
 
 /** How many numbers 32 bits have. */
 export const TWO_TO_32 = 4_294_967_296
 
-/** FNV-1a of a text, as 32 bits. */
-export function hash32(text: string): number {
-  let hash = 0x811c9dc5
-  for (let index = 0; index < text.length; index += 1) {
-    hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193)
-  }
-  return hash >>> 0
-}
-
-/** The same of bytes: that of the text that has them for its letters. */
-export function hashOf(bytes: Uint8Array): number {
-  let hash = 0x811c9dc5
-  for (let index = 0; index < bytes.length; index += 1) {
-    hash = Math.imul(hash ^ (bytes[index] ?? 0), 0x01000193)
-  }
-  return hash >>> 0
-}
-
 /** A number in [0, 1) that depends on nothing but the seed, the name and the ordinal. */
 export function chance(seed: number, name: string, ordinal = 0): number {
-  const keyed = mix(mix(seed) ^ hash32(name))
+  const keyed = mix(mix(seed) ^ fnv1aString(name))
   return mix(keyed + Math.imul(ordinal + 1, 0x9e3779b1)) / TWO_TO_32
 }
 
@@ -58,7 +40,7 @@ export class Stream implements Random {
   #counter = 1
 
   constructor(seed: number, name: string) {
-    this.#a = mix(mix(seed) ^ hash32(name))
+    this.#a = mix(mix(seed) ^ fnv1aString(name))
     this.#b = mix(this.#a + 1)
     this.#c = mix(this.#b + 2)
     // Twelve rounds are what sfc32's author asks for, until every bit of the seed is everywhere.

@@ -4,7 +4,7 @@
  * Invariants:
  *   Y1. The summary is a function of the results in order: how many processes ran them does not show.
  */
-import { hash32 } from './chance.ts'
+import { fnv1aString } from '#world'
 import { coverageOf, kindOf, type Struck } from './faults/coverage.ts'
 import type { SeedResult, SimulateOptions, SimulationResult } from './options.ts'
 import { allowedIn } from './process/rollout.ts'
@@ -125,5 +125,5 @@ function together(hashes: readonly string[]): string {
   const [first = ''] = hashes
   if (hashes.length === 1) return first
   const text = hashes.join()
-  return [text, `${text} `].map((each) => hash32(each).toString(16).padStart(8, '0')).join('')
+  return [text, `${text} `].map((each) => fnv1aString(each).toString(16).padStart(8, '0')).join('')
 }

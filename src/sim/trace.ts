@@ -8,7 +8,8 @@
  *   L2. Of more than `LINES_MAX` lines the first half is kept, and at least a quarter as the latest; between
  *       them the faults, and a line that says so.
  */
-import { hash32, mix, TWO_TO_32 } from './chance.ts'
+import { fnv1aStep, fnv1aString, FNV_OFFSET_BASIS } from '#world'
+import { mix, TWO_TO_32 } from './chance.ts'
 
 /** Lines that one run keeps at most; a run of a few seconds writes some thousand. */
 const LINES_MAX = 200_000
@@ -28,7 +29,7 @@ export interface Step {
 /** One line for each thing that happened. */
 export class Trace {
   readonly #kept: Step[] | undefined
-  #low = 0x811c9dc5
+  #low = FNV_OFFSET_BASIS
   #high = 0x9747b28c
   #count = 0
 
@@ -43,9 +44,9 @@ export class Trace {
     this.#absorb(atUs)
     this.#absorb(atUs / TWO_TO_32)
     this.#absorb((atUs % 1) * TWO_TO_32)
-    this.#absorb(hash32(who))
-    this.#absorb(hash32(kind))
-    this.#absorb(hash32(detail))
+    this.#absorb(fnv1aString(who))
+    this.#absorb(fnv1aString(kind))
+    this.#absorb(fnv1aString(detail))
     if (this.#kept === undefined) return
     if (this.#kept.length === LINES_MAX) thinOut(this.#kept)
     this.#kept.push({ atUs, who, kind, detail })
@@ -68,7 +69,7 @@ export class Trace {
 
   /** Takes in the 32 lowest bits of the whole part. */
   #absorb(word: number): void {
-    this.#low = Math.imul(this.#low ^ word, 0x01000193)
+    this.#low = fnv1aStep(this.#low, word)
     const high = Math.imul(this.#high ^ word, 0x5bd1e995)
     this.#high = high ^ (high >>> 15)
   }

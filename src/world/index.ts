@@ -29,3 +29,4 @@ export {
 export { sleep, timerAt, TimedSignal, withDeadline, type Reason } from './wait.ts'
 export { randomHex, randomInteger, uuid } from './random.ts'
 export { isoMoment, momentOf, momentOfHttp } from './moment.ts'
+export { FNV_OFFSET_BASIS, fnv1aBytes, fnv1aStep, fnv1aString } from './fnv.ts'

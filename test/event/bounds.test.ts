@@ -7,11 +7,12 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '#errors'
+import { DELIVERIES_MAX } from '#model'
 import type { Database } from '#state'
 import { listDead } from '../../src/edge/event/dead-letter.ts'
 import { httpPush } from '../../src/edge/event/broker/push.ts'
 import { receive } from '../../src/edge/event/receive.ts'
-import { ATTEMPTS_MAX, UNWELL_ATTEMPTS_MAX } from '../../src/edge/event/relay/retry.ts'
+import { UNWELL_ATTEMPTS_MAX } from '../../src/edge/event/relay/retry.ts'
 import { engines } from '../support/databases.ts'
 import { counted, Relays } from '../support/event-relays.ts'
 import {
@@ -30,7 +31,7 @@ import {
 const HOUR_MS = 3_600_000
 
 /** Tries that are refused before the cause goes away: more than a message has that is at fault itself. */
-const REFUSALS = ATTEMPTS_MAX + 2
+const REFUSALS = DELIVERIES_MAX + 2
 
 /** A step with a note of so many letters. */
 const noted = (letters: number) => ({ key: 'é', n: 1, note: 'x'.repeat(letters) })
@@ -170,9 +171,9 @@ for (const engine of engines) {
       const [dead] = await listDead(database)
 
       assert.deepEqual(await seen(), [2])
-      assert.equal(dead?.attempts, ATTEMPTS_MAX)
+      assert.equal(dead?.attempts, DELIVERIES_MAX)
       assert.equal(dead?.error, 'HF_EVENT_INVALID: orders.placed: n: not an order')
-      assert.ok(refused(edge) >= ATTEMPTS_MAX)
+      assert.ok(refused(edge) >= DELIVERIES_MAX)
     })
 
     test('a consumer whose disk is full loses nothing, and nothing becomes a dead letter', async () => {

@@ -3,19 +3,16 @@
  * the map says of an arrow is compared with a real call over it, in a world that the test moves.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { standaloneCaller } from '#edge'
 import { HoldfastError } from '#errors'
 import { callLatency } from '#map'
-import { edge } from '#model'
+import { BREAKER_WINDOW_MS, edge, FIRST_SHARE } from '#model'
 import type { Fact } from '#observe'
-import { backoffMs, Breaker } from '#policy'
+import { Breaker } from '#policy'
 import type { WireHandler, WireResponse } from '#world'
 import { attemptsThatFit } from '../../src/map/numbers/attempts.ts'
 import * as enforced from '../../src/map/policy.ts'
-import { ATTEMPTS_MAX } from '../../src/edge/event/relay/retry.ts'
-import { DEADLINE_MS_MAX, readDeadlineMs } from '../../src/edge/call/wire/headers.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 
@@ -26,13 +23,6 @@ const notSent: WireHandler = () => {
 const silent: WireHandler = () => new Promise<WireResponse>(() => {})
 
 const middling = (): number => 0.5
-
-/** A number that a source keeps to itself. */
-function written(file: string, name: string): number {
-  const text = readFileSync(file, 'utf8')
-  const [, digits = ''] = new RegExp(`const ${name} = ([\\d_]+)`).exec(text) ?? []
-  return Number(digits.replaceAll('_', ''))
-}
 
 /** True if two failures that far apart open a circuit that two failures open. */
 function openAfter(gapMs: number): boolean {
@@ -100,7 +90,7 @@ test('a provider that never answers is waited for as often and as long as the ma
     assert.equal(requests, attemptsThatFit(policy).slow)
     assert.ok(tookMs <= callLatency(policy, unbounded).enforcedMs)
     assert.ok(tookMs > 0.99 * callLatency(policy, unbounded).enforcedMs)
-    assert.equal(deadlinesMs[0], retry === 1 ? 2_000 : 2_000 * enforced.FIRST_SHARE)
+    assert.equal(deadlinesMs[0], retry === 1 ? 2_000 : 2_000 * FIRST_SHARE)
   }
 })
 
@@ -110,20 +100,7 @@ test('where there is no time for another attempt, none is made', async () => {
   assert.ok(requests >= attemptsThatFit(policyOf(100, 5)).fast)
 })
 
-test('the longest waits are those of the backoff', () => {
-  for (let retry = 1; retry <= 5; retry += 1)
-    assert.equal(enforced.backoffMsMax(retry), backoffMs({ retry, roll: 1 }))
-})
-
 test('a breaker has forgotten a failure when the window that the map names has passed', () => {
-  assert.equal(openAfter(enforced.BREAKER_WINDOW_MS / 2), true)
-  assert.equal(openAfter(enforced.BREAKER_WINDOW_MS + 1_000), false)
-})
-
-test('the bounds of entries and deliveries are those of the edges', () => {
-  assert.equal(enforced.ENTRY_MS_MAX, DEADLINE_MS_MAX)
-  assert.equal(enforced.ENTRY_MS_DEFAULT, readDeadlineMs({}))
-  assert.equal(enforced.DELIVERIES_MAX, ATTEMPTS_MAX)
-  assert.equal(enforced.DELIVERY_MS_MAX, written('src/edge/event/relay/delivery.ts', 'SEND_MS_MAX'))
-  assert.equal(enforced.INSIDE_MAX, written('src/edge/call/in/overload.ts', 'INSIDE_MAX'))
+  assert.equal(openAfter(BREAKER_WINDOW_MS / 2), true)
+  assert.equal(openAfter(BREAKER_WINDOW_MS + 1_000), false)
 })

@@ -99,9 +99,9 @@ export const bugsOfHoldfast: readonly Bug[] = [
     },
   ),
   holdfast('dead-at-the-first-failure', 'A message is given up when it fails for the first time.', {
-    file: 'src/edge/event/relay/retry.ts',
-    right: 'export const ATTEMPTS_MAX = 12',
-    wrong: 'export const ATTEMPTS_MAX = 1',
+    file: 'src/model/limits.ts',
+    right: 'export const DELIVERIES_MAX = 12',
+    wrong: 'export const DELIVERIES_MAX = 1',
   }),
   holdfast(
     'commit-unknown-is-success',

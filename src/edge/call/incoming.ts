@@ -12,11 +12,12 @@
  *   N2. A failure is one problem document, with nothing in it that is not for the caller.
  *   N3. Whatever passes the last hop but one may have an effect; nothing before it has.
  */
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, INSIDE_MAX } from '#model'
 import { admissionNumbers } from '#policy'
 import { BODY_BYTES_MAX } from './in/body.ts'
 import { execution, turn } from './in/execute.ts'
 import type { Entrance, Hop, Way } from './in/hop.ts'
-import { admission, INSIDE_MAX, limit, place, SENDING_MAX } from './in/overload.ts'
+import { admission, limit, place, SENDING_MAX } from './in/overload.ts'
 import { passThrough } from './in/passage.ts'
 import { quota, SHARED_MS_MAX, sharedQuota } from './in/quota.ts'
 import {
@@ -35,7 +36,6 @@ import {
 } from './in/reception.ts'
 import { spread, SPREAD_SHARE, telling } from './in/telling.ts'
 import { TURN_MS } from './in/turns.ts'
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from './wire/headers.ts'
 
 /** Outermost first. */
 export const incoming: readonly Hop[] = [

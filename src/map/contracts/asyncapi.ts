@@ -9,10 +9,15 @@
  * @see https://www.asyncapi.com/docs/reference/specification/v3.0.0
  * @see CloudEvents 1.0.2, JSON event format
  */
-import type { ContentMode, Operation, System } from '#model'
+import {
+  type ContentMode,
+  DELIVERIES_MAX,
+  DELIVERY_MS_MAX,
+  type Operation,
+  type System,
+} from '#model'
 import { embeddedShape, type JsonObject } from './json-schema.ts'
 import { keyName } from '../drawing/key-name.ts'
-import { DELIVERIES_MAX, DELIVERY_MS_MAX } from '../policy.ts'
 
 type Told = Extract<Operation, { readonly kind: 'event' }>
 

@@ -10,7 +10,7 @@
  *
  * @see https://spec.openapis.org/oas/v3.1.1
  */
-import type { Operation, System } from '#model'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type Operation, type System } from '#model'
 import { type CallArrow, graphOf } from '../graph.ts'
 import {
   DIALECT,
@@ -22,7 +22,6 @@ import {
 } from './json-schema.ts'
 import { keyName } from '../drawing/key-name.ts'
 import { failureShape, refusalShape } from './problem-shape.ts'
-import { ENTRY_MS_DEFAULT, ENTRY_MS_MAX } from '../policy.ts'
 
 /** An operation that can be asked for. */
 export type Asked = Extract<Operation, { readonly kind: 'command' | 'query' }>
@@ -85,7 +84,7 @@ const deadline = {
   name: 'holdfast-deadline-ms',
   in: 'header',
   description: 'How long the caller waits. Nobody works on the request any longer than this.',
-  schema: { type: 'integer', minimum: 1, maximum: ENTRY_MS_MAX, default: ENTRY_MS_DEFAULT },
+  schema: { type: 'integer', minimum: 1, maximum: DEADLINE_MS_MAX, default: DEADLINE_MS_DEFAULT },
 }
 
 const key = {
@@ -254,7 +253,7 @@ function behaviourOf(asked: Asked, callers: readonly CallArrow[]): JsonObject {
     'x-holdfast-key': keyRuleOf(asked),
     'x-holdfast-repeatable': asked.kind === 'query' || asked.keyed,
     ...(asked.kind === 'query' ? { 'x-holdfast-freshness': asked.freshness } : {}),
-    'x-holdfast-deadline': { defaultMs: ENTRY_MS_DEFAULT, maxMs: ENTRY_MS_MAX },
+    'x-holdfast-deadline': { defaultMs: DEADLINE_MS_DEFAULT, maxMs: DEADLINE_MS_MAX },
     'x-holdfast-refusals': Object.keys(asked.refuses),
     'x-holdfast-callers': callers.map(({ source, policy }) => ({
       service: source,

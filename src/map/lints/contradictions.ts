@@ -5,11 +5,11 @@
  * broken, and then either the declaration lies or the code that enforces it does. Where two edges have
  * arrows of one name, what was seen is held against the looser one.
  */
+import { FIRST_SHARE } from '#model'
 import type { Finding } from './finding.ts'
 import { type CallArrow, type EventArrow, type Graph, loosestByName } from '../graph.ts'
 import { ghostsIn } from '../seen/ghosts.ts'
 import { isTaken, type Observation, type SeenCalls } from '../seen/observation.ts'
-import { FIRST_SHARE } from '../policy.ts'
 import type { Numbers } from '../system-map.ts'
 import { durationText, plural } from '../units.ts'
 

@@ -4,13 +4,12 @@
  * Each lint is one function from the numbers to findings, and none knows of the others. They judge
  * what is declared; `contradictions.ts` judges what was seen.
  */
-import { routeShape } from '#model'
+import { DEADLINE_MS_DEFAULT, DELIVERY_MS_MAX, routeShape } from '#model'
 import { at } from '../at.ts'
 import type { Calling } from '../numbers/calling.ts'
 import type { Finding } from './finding.ts'
 import { type CallArrow, type HandlerNode, loosestByName } from '../graph.ts'
 import type { Path } from '../path.ts'
-import { DELIVERY_MS_MAX, ENTRY_MS_DEFAULT } from '../policy.ts'
 import type { CallNumbers, Numbers } from '../system-map.ts'
 import { countText, durationText, plural } from '../units.ts'
 
@@ -169,7 +168,8 @@ function givenMs(
 ): Given | undefined {
   const all = incoming.map(({ arrow }) => ({ ms: arrow.policy.deadlineMs, by: arrow.name }))
   if (kind === 'subscription') all.push({ ms: DELIVERY_MS_MAX, by: 'the delivery of an event' })
-  if (route !== undefined) all.push({ ms: ENTRY_MS_DEFAULT, by: 'a caller that names no deadline' })
+  if (route !== undefined)
+    all.push({ ms: DEADLINE_MS_DEFAULT, by: 'a caller that names no deadline' })
   return all.toSorted((a, b) => a.ms - b.ms)[0]
 }
 

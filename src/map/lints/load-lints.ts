@@ -6,9 +6,9 @@
  * Source: Little's law for what is in the air; Bronson et al., "Metastable Failures in Distributed
  * Systems" (2021), for the load that keeps a service down after its cause is gone.
  */
+import { INSIDE_MAX } from '#model'
 import type { Finding } from './finding.ts'
 import type { CallArrow } from '../graph.ts'
-import { INSIDE_MAX } from '../policy.ts'
 import type { Demand } from '../numbers/demand.ts'
 import type { CallNumbers, Numbers } from '../system-map.ts'
 import { countText, plural } from '../units.ts'

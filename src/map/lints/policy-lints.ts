@@ -7,10 +7,10 @@
  * Source: the start-up checks of .NET's standard resilience handler (a window of at least two
  * attempts, hedges within the deadline); DAGOR for the importance that must not rise on the way.
  */
+import { BREAKER_WINDOW_MS, FIRST_SHARE } from '#model'
 import type { Finding } from './finding.ts'
 import type { CallArrow, HandlerNode } from '../graph.ts'
 import type { WorkMs } from '../numbers/latency.ts'
-import { BREAKER_WINDOW_MS, FIRST_SHARE } from '../policy.ts'
 import type { CallNumbers, Numbers } from '../system-map.ts'
 import { durationText } from '../units.ts'
 

@@ -10,7 +10,8 @@
  *   F2. `fast` attempts begin within the deadline even if every wait is its longest.
  *   F3. `slow` never exceeds 2: the second attempt may use up the deadline.
  */
-import { type ArrowPolicy, backoffMsMax, FIRST_SHARE } from '../policy.ts'
+import { backoffMsMax, FIRST_SHARE } from '#model'
+import type { ArrowPolicy } from '../policy.ts'
 
 /** How many attempts there is time for. */
 export interface AttemptsThatFit {

@@ -9,8 +9,8 @@
  *   N2. A handler is in `loopOf` exactly if it can, by calls alone, come back to itself; the members
  *       of a loop stand together.
  */
+import { stronglyConnectedComponents } from '#check'
 import { at, get } from '../at.ts'
-import { components } from './components.ts'
 import type { Graph, HandlerNode, Use } from '../graph.ts'
 
 /** One call of one handler. */
@@ -35,7 +35,7 @@ export interface Calling {
 /** The handlers of a graph, callers first. */
 export function callingOf(graph: Graph): Calling {
   const targets = targetsOf(graph.handlers)
-  const groups = components(targets).toReversed()
+  const groups = stronglyConnectedComponents(targets).toReversed()
   const order = groups.flat()
   const placeOf = new Map(order.map((index, place) => [index, place]))
   const handlers = order.map((index) => at(graph.handlers, index))

@@ -18,9 +18,10 @@
  *   L2. Both grow with D, with A and with W.
  *   L3. A handler waits for the sum of its calls: ten in a row cost the sum of ten.
  */
+import { backoffMsMax, FIRST_SHARE } from '#model'
 import { at } from '../at.ts'
 import type { Calling, Step } from './calling.ts'
-import { type ArrowPolicy, backoffMsMax, FIRST_SHARE } from '../policy.ts'
+import type { ArrowPolicy } from '../policy.ts'
 
 /** Two answers to "how long at worst?", in ms. */
 export interface Latency {

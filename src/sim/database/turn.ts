@@ -8,7 +8,7 @@
  *       what it was told afterwards is asked again, too.
  */
 import type { Rows } from '#model'
-import { hash32 } from '../chance.ts'
+import { fnv1aString } from '#world'
 import { Belongings } from './desk.ts'
 import type { Postgres, Shape } from './postgres.ts'
 import type { Places } from './sequences.ts'
@@ -213,5 +213,5 @@ export function printOf({ rows, rowCount }: Answer): string {
 /** Rows in a few letters; two that differ have different ones, but for chance. */
 export function digest(rows: readonly unknown[]): string {
   if (rows.length === 0) return ''
-  return hash32(JSON.stringify(rows)).toString(16).padStart(8, '0')
+  return fnv1aString(JSON.stringify(rows)).toString(16).padStart(8, '0')
 }

@@ -12,7 +12,8 @@
  *
  * Source: Groce et al., Swarm Testing, ISSTA 2012; the two phases are TigerBeetle's.
  */
-import { chance, hash32 } from '../chance.ts'
+import { fnv1aString } from '#world'
+import { chance } from '../chance.ts'
 
 /** Every kind of fault that the simulation knows. */
 export const FAULT_KINDS = [
@@ -223,7 +224,7 @@ function readHalved(text: string): readonly [name: string, times: number] {
 
 /** A fault's name in eight letters that every shell takes as they are. */
 export function printOf(name: string): string {
-  return hash32(name).toString(16).padStart(8, '0')
+  return fnv1aString(name).toString(16).padStart(8, '0')
 }
 
 /** A seed that may have one kind of fault has it; one that may have several has a part of them. */

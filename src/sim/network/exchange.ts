@@ -16,8 +16,16 @@
  */
 import { header } from '#edge'
 import { type Code, HoldfastError } from '#errors'
-import type { Abort, AbortListener, OutgoingRequest, WireHandler, WireResponse } from '#world'
-import { chance, hash32, hashOf } from '../chance.ts'
+import {
+  type Abort,
+  type AbortListener,
+  fnv1aBytes,
+  fnv1aString,
+  type OutgoingRequest,
+  type WireHandler,
+  type WireResponse,
+} from '#world'
+import { chance } from '../chance.ts'
 import { Arrival, lowerCased } from './arrival.ts'
 import { corrupted } from './corruption.ts'
 import { asleepUs } from '../faults/asleep.ts'
@@ -181,7 +189,7 @@ export class Exchange implements AbortListener {
     if (this.#abort.aborted) return this.#fail('HF_CALL_NOT_SENT', 'was aborted before it left')
     this.#abort.addEventListener('abort', this, { once: true })
     const key = request.headers[header.key]
-    const keyed = key === undefined ? '' : ` key ${hash32(key).toString(16)}`
+    const keyed = key === undefined ? '' : ` key ${fnv1aString(key).toString(16)}`
     this.#note('send', `${request.method} ${request.path} ${digest(this.#body)}${keyed}`)
     this.#wire.ledger.sent?.(this.#parties)
     if (this.#isStruckBy('duplicate')) {
@@ -391,5 +399,5 @@ export class Exchange implements AbortListener {
 }
 
 function digest(body: Uint8Array): string {
-  return `${body.length} B ${hashOf(body).toString(16).padStart(8, '0')}`
+  return `${body.length} B ${fnv1aBytes(body).toString(16).padStart(8, '0')}`
 }

@@ -4,7 +4,7 @@
 import { Deadline } from '#clock'
 import { assert } from '#errors'
 import { childTrace, luggageIn, parseTraceparent, type Trace } from '#observe'
-import type { Criticality } from '#model'
+import { type Criticality, DEADLINE_MS_MAX } from '#model'
 import { criticalities } from '#policy'
 import type { IncomingRequest, TimedSignal } from '#world'
 import type { Site } from '../../site.ts'
@@ -15,7 +15,7 @@ import type { Gate } from './gate.ts'
 import type { Newcomer, Pressure, Stay } from './pressure.ts'
 import type { Reply } from '../wire/problem.ts'
 import type { Asked, Route, Router } from './route.ts'
-import { ANONYMOUS, DEADLINE_MS_MAX, header } from '../wire/headers.ts'
+import { ANONYMOUS, header } from '../wire/headers.ts'
 
 /** What the hops share: the site, and the few things that outlive one request. */
 export interface Entrance {

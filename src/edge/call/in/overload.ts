@@ -4,14 +4,12 @@
  * microseconds and promises that nothing was done.
  */
 import { HoldfastError } from '#errors'
+import { INSIDE_MAX } from '#model'
 import { levelIn } from '../wire/criticality.ts'
 import { type Entrance, newcomerOf, type Step } from './hop.ts'
 import { refusalOf } from '../wire/refusal.ts'
 
-/** Requests inside one process, whatever they wait for: the bound of its memory, not of its work. */
-export const INSIDE_MAX = 256
-
-/** Of them, those whose bodies are still on their way: who never ends his leaves places to the others. */
+/** The most in-flight requests whose bodies are still arriving, so that slow uploads cannot use every slot. */
 export const SENDING_MAX = 192
 
 /** Under overload lets in the share that can be served, the important first. */

@@ -6,11 +6,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { isHoldfastError } from '#errors'
+import { DEADLINE_MS_MAX } from '#model'
 import { parseTraceparent } from '#observe'
 import { readCriticality } from './criticality.ts'
 import { readKey } from './key.ts'
 import {
-  DEADLINE_MS_MAX,
   isJson,
   readAdvice,
   readCaller,

@@ -6,6 +6,7 @@
  *   H2. What a stranger wrote is bounded or refused before anybody computes with it.
  */
 import { HoldfastError, type RetryAdvice } from '#errors'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '#model'
 import { momentOfHttp } from '#world'
 
 /** Header names of Holdfast and of the standards that it follows, lower case. */
@@ -29,12 +30,6 @@ export const header = {
 } as const
 
 type Headers = Readonly<Record<string, string | undefined>>
-
-/** What a service gives to a caller that named no deadline, in ms. */
-export const DEADLINE_MS_DEFAULT = 5_000
-
-/** The longest deadline that a service accepts, in ms; what is over it is cut. */
-export const DEADLINE_MS_MAX = 60_000
 
 const GRPC_TIMEOUT = /^(\d{1,8})([HMSmun])$/
 /** Its units, in ms. */

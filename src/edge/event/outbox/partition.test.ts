@@ -26,3 +26,10 @@ test('messages with and without keys are spread over all partitions', () => {
   assert.equal(keyed.size, PARTITIONS)
   assert.equal(unkeyed.size, PARTITIONS)
 })
+
+test('P1: a key outside ASCII keeps the partition and slot that are stored for it', () => {
+  const key = 'größe-€😀'
+
+  assert.equal(partitionOf({ key, id: '1' }), 2)
+  assert.deepEqual(slotOf('orders>mail', key), { space: -1_710_536_411, slot: 642 })
+})

@@ -10,6 +10,7 @@
  *
  * Source: Fowler, Noll, Vo: FNV-1a, 32 bits, over UTF-8.
  */
+import { fnv1aBytes } from '#world'
 
 /** Partitions of each edge. Fixed: another number would move keys while messages wait. */
 export const PARTITIONS = 4
@@ -17,14 +18,9 @@ export const PARTITIONS = 4
 /** Lock slots of each edge: bounds the lock table of the server, at the price of rare shared slots. */
 const SLOTS = 1_024
 
-const OFFSET_BASIS = 0x811c9dc5
-const PRIME = 0x01000193
-
 /** The 32-bit FNV-1a hash of a text, in [0, 2^32). */
 export function hash(text: string): number {
-  let state = OFFSET_BASIS
-  for (const byte of new TextEncoder().encode(text)) state = Math.imul(state ^ byte, PRIME)
-  return state >>> 0
+  return fnv1aBytes(new TextEncoder().encode(text))
 }
 
 /** The partition of a message. Messages without a key have no order, and are spread by their id. */

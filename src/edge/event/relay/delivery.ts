@@ -15,7 +15,7 @@
  */
 import { Deadline } from '#clock'
 import { HoldfastError, isHoldfastError } from '#errors'
-import type { EventEdge, System } from '#model'
+import { DELIVERY_MS_MAX, type EventEdge, type System } from '#model'
 import type { Site } from '../../site.ts'
 import { countOn } from '../outbox/backlog.ts'
 import { sendBatch, type Sent, type Undelivered, type Ways } from './batch.ts'
@@ -40,9 +40,6 @@ import { LEASE_MS } from './tenure.ts'
  * server could not clear away yet, so few and large ones keep an old snapshot from slowing it down.
  */
 const BATCH_MAX = 500
-
-/** The longest wait for one acknowledgement, in ms. */
-const SEND_MS_MAX = 10_000
 
 /** For so long the partitions of an edge go apart after a failure, in ms. */
 const APART_MS = 30_000
@@ -200,14 +197,14 @@ export class Delivery {
     const send = (messages: readonly Queued[], sending: () => Promise<void>): Promise<void> =>
       this.#heeding(messages, isWary() ? () => this.#survive(messages, sending) : sending)
     const one = (message: Queued): Promise<void> =>
-      send([message], () => this.#broker.deliver(target, messageOf(name, message), SEND_MS_MAX))
+      send([message], () => this.#broker.deliver(target, messageOf(name, message), DELIVERY_MS_MAX))
     const many = async (messages: readonly Queued[]): Promise<void> => {
       const [first] = messages
       if (first !== undefined && messages.length === 1) return one(first)
       const startedMs = clock.monotonicMs()
       const all = messages.map((each) => messageOf(name, each))
       try {
-        await send(messages, async () => this.#broker.deliverAll?.(target, all, SEND_MS_MAX))
+        await send(messages, async () => this.#broker.deliverAll?.(target, all, DELIVERY_MS_MAX))
         portion.succeeded(clock.monotonicMs() - startedMs)
       } catch (error) {
         portion.failed()

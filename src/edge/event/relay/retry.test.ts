@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HoldfastError } from '#errors'
+import { DELIVERIES_MAX } from '#model'
 import type { Random } from '#world'
-import { ATTEMPTS_MAX, backoffMs, judge } from './retry.ts'
+import { backoffMs, judge } from './retry.ts'
 
 const jitter = (float: number): Random => ({
   float: () => float,
@@ -15,7 +16,7 @@ const asked = (retryAfterMs: number) =>
 test('J1: a message dies at its twelfth counted failure, and not before', () => {
   const failure = new Error('no')
 
-  const verdicts = Array.from({ length: ATTEMPTS_MAX }, (_, n) => judge(failure, n, jitter(0.5)))
+  const verdicts = Array.from({ length: DELIVERIES_MAX }, (_, n) => judge(failure, n, jitter(0.5)))
 
   assert.deepEqual(
     verdicts.map((each) => each.verdict),
@@ -39,13 +40,13 @@ test('J1: a consumer that is unwell for ever kills no message, and leaves it fou
     attempts = verdict.verdict === 'again' ? verdict.attempts : attempts
   }
 
-  assert.equal(ATTEMPTS_MAX - attempts, 4)
-  assert.equal(judge(new Error('poison'), ATTEMPTS_MAX - 1, jitter(0.5)).verdict, 'dead')
+  assert.equal(DELIVERIES_MAX - attempts, 4)
+  assert.equal(judge(new Error('poison'), DELIVERIES_MAX - 1, jitter(0.5)).verdict, 'dead')
 })
 
 for (const code of ['HF_DB_LOCK_TIMEOUT', 'HF_DB_CONFLICT', 'HF_KEY_BUSY'] as const) {
   test(`J1: ${code}, which is somebody else's doing, kills no message`, () => {
-    const verdict = judge(new HoldfastError(code, { detail: '' }), ATTEMPTS_MAX - 1, jitter(0.5))
+    const verdict = judge(new HoldfastError(code, { detail: '' }), DELIVERIES_MAX - 1, jitter(0.5))
 
     assert.equal(verdict.verdict, 'again')
   })

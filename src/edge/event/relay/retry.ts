@@ -16,7 +16,7 @@
  * (`push.ts`, H3).
  *
  * Invariants:
- *   J1. A message dies at its `ATTEMPTS_MAX`th counted failure, and not before; unless its consumer
+ *   J1. A message dies at its `DELIVERIES_MAX`th counted failure, and not before; unless its consumer
  *       said that it is too old, which no later try can change.
  *   J2. A delay is at least what the consumer asked for by `Retry-After`, up to RETRY_AFTER_MS_MAX,
  *       and otherwise random between 0 and a bound that doubles up to DELAY_MS_MAX (full jitter).
@@ -26,10 +26,8 @@
  * Source: Brooker, "Exponential Backoff and Jitter" (AWS Architecture Blog, 2015).
  */
 import { catalogue, type Code, isHoldfastError } from '#errors'
+import { DELIVERIES_MAX } from '#model'
 import type { Random } from '#world'
-
-/** Counted failures of one message before it is dead: about two minutes of trying. */
-export const ATTEMPTS_MAX = 12
 
 /** What an outage may count for: enough for the longest delay, and four tries are left after it. */
 export const UNWELL_ATTEMPTS_MAX = 8
@@ -70,7 +68,7 @@ export function judge(
     isUnwell(failure) || isHindered(failure) || fault === 'of the consumer'
       ? Math.max(attempts, Math.min(attempts + 1, UNWELL_ATTEMPTS_MAX))
       : attempts + 1
-  if (counted >= ATTEMPTS_MAX) return { verdict: 'dead', error, attempts: counted }
+  if (counted >= DELIVERIES_MAX) return { verdict: 'dead', error, attempts: counted }
   return { verdict: 'again', error, attempts: counted, delayMs: delayMs(failure, attempts, random) }
 }
 

@@ -15,7 +15,7 @@ interface Frame {
 }
 
 /** The components of a graph whose node `n` leads to the nodes `targets[n]`. */
-export function components(targets: readonly (readonly number[])[]): number[][] {
+export function stronglyConnectedComponents(targets: readonly (readonly number[])[]): number[][] {
   const search = new Search(targets)
   for (const node of targets.keys()) search.visit(node)
   return search.found

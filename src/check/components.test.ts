@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { components } from './components.ts'
+import { stronglyConnectedComponents } from './components.ts'
 
 const graphs = fc.integer({ min: 1, max: 12 }).chain((count) =>
   fc.array(fc.array(fc.integer({ min: 0, max: count - 1 }), { maxLength: 4 }), {
@@ -19,7 +19,7 @@ function reach(targets: readonly (readonly number[])[], from: number): Set<numbe
 test('K1: two nodes share a component exactly if they reach each other', () => {
   fc.assert(
     fc.property(graphs, (targets) => {
-      const found = components(targets)
+      const found = stronglyConnectedComponents(targets)
 
       assert.deepEqual(
         found.flat().toSorted((a, b) => a - b),
@@ -38,7 +38,7 @@ test('K1: two nodes share a component exactly if they reach each other', () => {
 test('K2: a component comes before all that reach it', () => {
   fc.assert(
     fc.property(graphs, (targets) => {
-      const found = components(targets)
+      const found = stronglyConnectedComponents(targets)
       const rank = new Map(found.flatMap((each, index) => each.map((node) => [node, index])))
 
       for (const [node, next] of targets.entries())
@@ -51,5 +51,5 @@ test('a chain of 100,000 nodes does not exhaust the stack', () => {
   const count = 100_000
   const targets = Array.from({ length: count }, (_, node) => (node + 1 < count ? [node + 1] : []))
 
-  assert.equal(components(targets).length, count)
+  assert.equal(stronglyConnectedComponents(targets).length, count)
 })
