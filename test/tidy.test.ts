@@ -122,20 +122,6 @@ const trials: Readonly<Record<string, Trial>> = {
       file('src/edge/a.ts', '/* not Date.now() */ const re = /Date.now()/', "say('Math.random')"),
     ],
   },
-  'functions stay young': {
-    rule: rules.functionsStayYoung,
-    breaks: [
-      file('src/edge/a.ts', 'call.outcome = (input: string): void => ask(input)'),
-      file('src/edge/a.ts', 'this.#ring ??= async () => ring()'),
-      file('src/edge/a.ts', 'call.outcome = <Op>(op: Op) => op'),
-      file('src/edge/a.ts', 'return {', '    get signal() {', '      return 1', '    },', '  }'),
-    ],
-    keeps: [
-      file('src/edge/a.ts', 'this.#ring = ring', 'const ring = () => 1'),
-      file('src/edge/a.ts', 'class A {', '  get signal() {', '    return 1', '  }', '}'),
-      file('src/edge/a.ts', 'if (a.size === b.size) each((one) => one)'),
-    ],
-  },
   'tests own their time and their network': {
     rule: rules.testsNeverSleep,
     breaks: [

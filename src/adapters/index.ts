@@ -13,6 +13,7 @@ export {
   type PrismaLike,
 } from './lent/executors.ts'
 export { guarded } from './lent/guarded.ts'
+export { guardPools } from './lent/pools.ts'
 export { httpNetwork, networkNumbers } from './http/network.ts'
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { natsPromises } from './nats/promises.ts'

@@ -24,6 +24,14 @@ export interface ServeOptions {
    * without a broker
    */
   readonly broker?: BrokerOf
+  /**
+   * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is used inside a
+   * Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process exits. `holdfast dev` and
+   * `holdfast sim` always enable it. To protect a single pool without patching, use `guarded(pool)`.
+   *
+   * @defaultValue false
+   */
+  readonly guardPgPools?: boolean
 }
 
 /**
@@ -37,7 +45,7 @@ export interface ServeOptions {
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, observe = () => undefined } = options
   const config = readConfig(environment, system)
-  guardPools()
+  if (options.guardPgPools === true) guardPools()
   const network = httpNetwork()
   const world = nodeWorld(network)
   const known = directories(config, world)

@@ -63,7 +63,7 @@ function withSockets(hop: ExplainedStage): ExplainedStage {
 /** The numbers of what carries the calls of this edge. */
 function withConnection(stage: ExplainedStage): ExplainedStage {
   const carrier = stage.numbers.find(({ name }) => name === 'edge.transport')?.value
-  if (carrier !== 'http' && carrier !== 'session') return stage
+  if (carrier !== 'http' && carrier !== 'mux') return stage
   return { ...stage, numbers: [...stage.numbers, ...fixed(networkNumbers[carrier])] }
 }
 

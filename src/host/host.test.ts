@@ -74,7 +74,7 @@ test('who calls over HTTP is ready for it when it has started, and nobody else p
   const bank = contract('bank', { pay: command({ input: z.object({}) }) })
   const database = sql({ migrations: new URL('file:///nowhere/') })
   const bankService = serviceOf(bank, database, { handle: { pay: () => {} } })
-  const prepared = async (transport: 'http' | 'session', isForeign: boolean): Promise<number> => {
+  const prepared = async (transport: 'http' | 'mux', isForeign: boolean): Promise<number> => {
     await using connections = await pglite.fresh()
     const shop = serviceOf(contract('shop', {}), database, {
       uses: [edge(bank, { deadline: '1s', transport })],
@@ -103,11 +103,7 @@ test('who calls over HTTP is ready for it when it has started, and nobody else p
   }
 
   assert.deepEqual(
-    [
-      await prepared('session', true),
-      await prepared('http', false),
-      await prepared('session', false),
-    ],
+    [await prepared('mux', true), await prepared('http', false), await prepared('mux', false)],
     [1, 1, 0],
   )
 })

@@ -129,7 +129,7 @@ function isAskedForSign({ method, path }: IncomingRequest): boolean {
   return path === EVENTS_PATH && method === 'GET'
 }
 
-/** Whoever is not ours is called over HTTP, and who is, over sessions, unless an edge says otherwise. */
+/** True unless every edge of the service uses the multiplexed transport. External services always use HTTP. */
 function callsOverHttp({ service, system }: HostOptions): boolean {
   const strangers = new Set(system.foreign.map(({ name }) => name))
   return service.uses.some(

@@ -170,14 +170,15 @@ export interface EdgeWishes<C extends Contract> {
    */
   readonly criticality?: Criticality
   /**
-   * What carries the calls. A session is one connection for many calls at once; where the callee does
-   * not agree to one, and to foreign services, it is HTTP all the same.
+   * The transport of this edge's calls. `'mux'` multiplexes them over one connection per instance, which uses
+   * less CPU but hides individual calls from proxies. It falls back to HTTP if the upstream refuses the upgrade.
+   * External services are always called over HTTP.
    *
-   * @defaultValue 'session'
+   * @defaultValue 'http'
    * @example
-   * edge(payments, { deadline: '3s', transport: 'http' })
+   * edge(payments, { deadline: '3s', transport: 'mux' })
    * // orders ==authorize==> payments 3 s over 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId; over HTTP
+   * //   may be UNKNOWN; repeated under the same orderId; over a multiplexed connection
    */
   readonly transport?: Transport
   /** What single operations want otherwise, by their names. @defaultValue the same for all */

@@ -105,7 +105,7 @@ test('G3: what cannot be enforced is refused by name, and not ignored', () => {
     [{ ops: { note: { retry: 2 } } }, /note.*retry is 2, which repeats the effect/],
     [{ concurrency: 0 }, /concurrency is 0, not a whole number from 1 to 10000/],
     [{ criticality: 'vital' }, /'vital'/],
-    [{ transport: 'udp' }, /'udp' is neither session nor http/],
+    [{ transport: 'udp' }, /'udp' is not supported; use 'http' or 'mux'/],
     [{ ops: { balance: { breaker: { failures: 50 } } } }, /breaker\.failures is 50/],
     [{ ops: { balance: { cache: { fresh: '1s', entries: 0 } } } }, /cache\.entries is 0/],
   ] as const)
@@ -117,7 +117,7 @@ test('every number of an edge is resolved, and it is known which were declared a
     deadline: '2s',
     concurrency: 8,
     criticality: 'sheddable',
-    transport: 'http',
+    transport: 'mux',
     ops: {
       balance: {
         deadline: '1s',

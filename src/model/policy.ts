@@ -207,11 +207,11 @@ export function edgePolicy(target: string, declaration: EdgeDeclaration): Shared
   bounded(target, 'concurrency.queue', queue, { min: 0, max: IN_FLIGHT_MAX })
   if (criticality !== undefined && !criticalities.includes(criticality))
     refuse(target, `the criticality '${criticality}' is none of ${criticalities.join(', ')}`)
-  if (transport !== undefined && transport !== 'session' && transport !== 'http')
-    refuse(target, `the transport '${String(transport)}' is neither session nor http`)
+  if (transport !== undefined && transport !== 'mux' && transport !== 'http')
+    refuse(target, `the transport '${String(transport)}' is not supported; use 'http' or 'mux'`)
   const edge: EdgePolicy = {
     criticality,
-    transport: transport ?? 'session',
+    transport: transport ?? 'http',
     budget: { retriesMax: 10, callsPerRetry: 10, trickleMs: 10_000 },
     bulkhead: {
       inFlightMax: inFlight,

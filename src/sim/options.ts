@@ -54,9 +54,12 @@ export interface SimulateOptions {
    * The module that declares the system. Each process evaluates it anew, with all that it imports, so that
    * none shares a variable with another, or with its own past.
    *
-   * @defaultValue none; `holdfast sim` gives it where a module keeps anything in variables
+   * `'shared'` turns this isolation off. Seeds run faster, but all simulated processes then share module-level
+   * variables, and those variables survive crashes, which can hide bugs.
+   *
+   * @defaultValue the system's module in `holdfast sim` and `holdfast replay`; `'shared'` in `simulate`
    */
-  readonly modules?: URL
+  readonly modules?: URL | 'shared'
   /**
    * How many processes a service has, by name: all on its one database, each mortal by itself. Two numbers are
    * bounds, and each seed draws its own: `{ orders: [1, 2] }`.

@@ -242,7 +242,7 @@ function programOf(
     const present = { service: tenant.service, system }
     const versionOf = async (process: string): Promise<Version> => {
       const version = rollout.versionOf(process, present)
-      const isOwn = version === present && modules !== undefined
+      const isOwn = version === present && modules instanceof URL
       return isOwn ? withOwnModules(modules, present) : version
     }
     return serviceProgram({ versionOf, broker, ...room })

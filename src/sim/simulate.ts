@@ -56,6 +56,7 @@ export async function simulateEach(
 async function simulateNow(system: System, options: SimulateWith): Promise<readonly SeedResult[]> {
   const seeds = seedsOf(options.seeds ?? SEEDS_DEFAULT)
   validateAllow(system, options)
+  validateModules(options.modules)
   const fleet = fleets.get(options.postgres) ?? new Fleet(options.postgres)
   fleets.set(options.postgres, fleet)
   const preparations = await preparationsOf(system, options)
@@ -64,7 +65,7 @@ async function simulateNow(system: System, options: SimulateWith): Promise<reado
   const moveBack = moveToUtc()
   const restore = installGlobals()
   const unwatch = watchEscapes()
-  const isApart = options.services !== undefined || options.modules !== undefined
+  const isApart = options.services !== undefined || options.modules instanceof URL
   const unhook = isApart ? installModules(options.isolated ?? []) : () => {}
   try {
     if (!fleet.isLearned) fleet.learn(await rehearsed(fleet))
@@ -86,6 +87,14 @@ async function simulateNow(system: System, options: SimulateWith): Promise<reado
     moveBack()
   }
   return results
+}
+
+function validateModules(modules: unknown): void {
+  if (modules === undefined || modules === 'shared' || modules instanceof URL) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `modules must be a URL or 'shared'; got ${JSON.stringify(modules)}`,
+    fix: "Pass the URL of the module that exports the system, or 'shared' to turn module isolation off.",
+  })
 }
 
 function seedsOf(seeds: number | readonly number[]): readonly number[] {

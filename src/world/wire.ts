@@ -46,8 +46,8 @@ export interface AbortListener {
   handleEvent(): void
 }
 
-/** A session is one connection to a callee for many requests at once. Both mean the same to callers. */
-export type Transport = 'http' | 'session'
+/** `'mux'` multiplexes many requests over one connection. Both transports have the same semantics. */
+export type Transport = 'http' | 'mux'
 
 /** One request as the callee receives it. The body is read on demand, so that refusing is cheap. */
 export interface IncomingRequest {

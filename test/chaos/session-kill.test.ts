@@ -24,7 +24,7 @@ test('a callee that is killed loses the calls under way, with unknown effect, an
   try {
     const [{ origin }] = await once(callee, 'message')
     const send = (path: string) =>
-      network.send(String(origin), sessionRequest({ path, transport: 'session' }))
+      network.send(String(origin), sessionRequest({ path, transport: 'mux' }))
     assert.equal((await send('/quick')).status, 200)
     const waiting = Promise.allSettled(Array.from({ length: CALLS }, () => send('/slow')))
     let began = 0

@@ -138,9 +138,9 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
 
   test('over a session each is told what he did in time, and an honest caller does not notice', async () => {
     const earlier = exhausted()
-    const aloneMs = median(await honest('session', 1_000))
+    const aloneMs = median(await honest('mux', 1_000))
     const upgrade =
-      'GET /holdfast/session HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-session/1\r\n\r\n'
+      'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n'
     const head = headed(`POST\n/payments/authorize\nAapplication/json\nB${DEADLINE_MS}`)
     const bodies = many(() =>
       drips([upgrade, settingsFrame, frameOf(2, 1, head)], () => frameOf(4, 1, 'a')),
@@ -151,7 +151,7 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
       return drips([upgrade, settingsFrame], () => rest.subarray(sent++ % 8, (sent % 8) + 1))
     })
 
-    const besideMs = median(await honest('session', 4_000))
+    const besideMs = median(await honest('mux', 4_000))
     await nobodyInside()
 
     assert.ok(besideMs < 3 * aloneMs + 20, `${besideMs} ms, and ${aloneMs} ms without them`)

@@ -15,7 +15,7 @@ after(() => http.close())
 
 const answered: WireResponse = { status: 200, headers: {}, body: new Uint8Array() }
 
-for (const transport of ['http', 'session'] as const) {
+for (const transport of ['http', 'mux'] as const) {
   test(`${transport}: who brings an abort of its own is not asked for a signal, and is heard`, async () => {
     const away = new AbortController()
     const silent = Promise.withResolvers<WireResponse>()

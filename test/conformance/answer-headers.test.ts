@@ -24,7 +24,7 @@ after(async () => {
 /** The answers to so many charges of one caller, each with its own order. */
 async function asked(
   declared: Partial<Service>,
-  transport: 'http' | 'session',
+  transport: 'http' | 'mux',
   times: number,
 ): Promise<WireResponse[]> {
   const service = { ...paymentsService(), ...declared }
@@ -46,7 +46,7 @@ async function asked(
 /** One more in a hundred seconds, so that no time of this test is worth one. */
 const quota = { perSecond: 0.01, burst: 2, isShared: false }
 
-for (const transport of ['http', 'session'] as const) {
+for (const transport of ['http', 'mux'] as const) {
   test(`${transport}: a caller hears what is left of his quota, also when he is refused`, async () => {
     const answers = await asked({ quota }, transport, 3)
 

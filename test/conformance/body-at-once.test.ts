@@ -10,7 +10,7 @@ import { sessionRequest } from '../support/session-pair.ts'
 const http = httpNetwork()
 after(() => http.close())
 
-for (const transport of ['http', 'session'] as const) {
+for (const transport of ['http', 'mux'] as const) {
   test(`${transport}: a small body is there when its handler begins`, async () => {
     const given: unknown[] = []
     const place = await http.listen({ host: HOST, port: 0 }, async ({ readBody }) => {

@@ -28,7 +28,7 @@ const asked: OutgoingRequest = {
   answerBytesMax: 1_000,
 }
 
-for (const transport of ['http', 'session'] as const) {
+for (const transport of ['http', 'mux'] as const) {
   test(`${transport}: who outlives three hundred instances of his callee reaches the next`, async () => {
     const own = httpNetwork()
     const statuses: number[] = []

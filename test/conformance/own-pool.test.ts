@@ -2,7 +2,9 @@
  * Goal: a handler that reaches for a pool of its own is told so, and nothing stays of it.
  */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
 import pg from 'pg'
 import { isHoldfastError } from '#errors'
 import { openDatabase } from '#state'
@@ -28,4 +30,26 @@ test('a plain pool of pg refuses inside a transaction of Holdfast, and nowhere e
 
   assert.deepEqual(rows, [])
   await Promise.all([pool.end(), database.close()])
+})
+
+test('serve patches pg.Pool only with guardPgPools', async () => {
+  // The patch lasts until the process exits, so this needs a new process.
+  const program = `
+    import pg from 'pg'
+    import { system } from 'holdfast'
+    import { serve } from 'holdfast/node'
+    const original = pg.Pool.prototype.connect
+    for (const options of [{}, { guardPgPools: true }]) {
+      const running = await serve(system('empty', { services: [] }), { environment: {}, ...options })
+      await running.drain()
+      console.log(pg.Pool.prototype.connect === original ? 'original' : 'patched')
+    }`
+
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ['--conditions=holdfast-src', '--input-type=module', '--eval', program],
+    { cwd: import.meta.dirname },
+  )
+
+  assert.equal(stdout, 'original\npatched\n')
 })

@@ -20,7 +20,7 @@ const asked: OutgoingRequest = {
   body: undefined,
   signal: new AbortController().signal,
   answerBytesMax: 1_000,
-  transport: 'session',
+  transport: 'mux',
 }
 
 /** Answers when everybody has arrived. */

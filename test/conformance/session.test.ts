@@ -23,7 +23,7 @@ const network = httpNetwork()
 after(() => network.close())
 
 const AGREED =
-  'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: holdfast-session/1\r\n\r\n'
+  'HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n'
 
 const echo: WireHandler = async ({ readBody }) => answer(await readBody(1_000_000))
 
@@ -32,7 +32,7 @@ function answer(body: Uint8Array): WireResponse {
 }
 
 function send(origin: string, over: Partial<OutgoingRequest> = {}): Promise<WireResponse> {
-  return network.send(origin, sessionRequest({ transport: 'session', ...over }))
+  return network.send(origin, sessionRequest({ transport: 'mux', ...over }))
 }
 
 async function listening(
@@ -83,7 +83,7 @@ test('who refuses the upgrade is asked over HTTP, and not asked again for a whil
   const handle = nodeListener(echo)
   const server = createHttpServer((request, response) => {
     asked.push(`${request.method} ${request.url}`)
-    if (request.url === '/holdfast/session') response.writeHead(404).end()
+    if (request.url === '/holdfast/mux') response.writeHead(404).end()
     else handle(request, response)
   })
   await new Promise<void>((resolve) => server.listen(0, HOST, resolve))
@@ -95,7 +95,7 @@ test('who refuses the upgrade is asked over HTTP, and not asked again for a whil
 
   assert.equal(second.status, 200)
   assert.deepEqual(asked, [
-    'GET /holdfast/session',
+    'GET /holdfast/mux',
     'POST /payments/authorize',
     'POST /payments/authorize',
   ])
@@ -122,7 +122,7 @@ for (const [name, bytes] of [
     )
 
     assert.equal((await send(place.origin)).status, 200)
-    assert.deepEqual(asked, ['GET /holdfast/session', 'POST /payments/authorize'])
+    assert.deepEqual(asked, ['GET /holdfast/mux', 'POST /payments/authorize'])
   })
 }
 
@@ -217,7 +217,7 @@ test('the last answer of a callee that stops arrives, though its caller says som
     return answer(Buffer.alloc(380_000))
   })
   const caller = connect(Number(new URL(place.origin).port), HOST)
-  const upgrade = AGREED.replace(/^.*/, 'GET /holdfast/session HTTP/1.1\r\nhost: a')
+  const upgrade = AGREED.replace(/^.*/, 'GET /holdfast/mux HTTP/1.1\r\nhost: a')
   caller.write(upgrade)
   caller.write(frameOf(1, 0, numbers(1, 1_048_576, 1_048_576)))
   caller.write(frameOf(0x82, 1, headed('GET\n/')))
@@ -246,12 +246,12 @@ test('who asks a callee that stops for a session, and is gone before the answer,
     return answer(Buffer.alloc(0))
   })
   const late = connect(Number(new URL(place.origin).port), HOST)
-  late.write('GET /holdfast/session HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\n')
+  late.write('GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\n')
   const begun = send(place.origin)
   await isOpen
 
   const closing = place.close()
-  late.write('upgrade: holdfast-session/1\r\n\r\n')
+  late.write('upgrade: holdfast-mux/1\r\n\r\n')
   const [refusal] = await once(late, 'data')
   late.resetAndDestroy()
   end()
@@ -309,7 +309,7 @@ test('a refusal is remembered for a minute and no longer', async () => {
   let asked = 0
   const handle = nodeListener(echo)
   const server = createHttpServer((request, response) => {
-    if (request.url !== '/holdfast/session') return handle(request, response)
+    if (request.url !== '/holdfast/mux') return handle(request, response)
     asked += 1
     response.writeHead(404).end()
   })
@@ -349,7 +349,7 @@ test('a stranger on a session is told his fault, and the connection ends', async
 
   const received = await exchange(
     place.origin,
-    'GET /holdfast/session HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-session/1\r\n\r\n',
+    'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n',
     'GET / HTTP/1.1\r\n\r\n',
   )
 
@@ -362,7 +362,7 @@ test('L3: where strangers connect nobody gets a session, and requests are answer
 
   const received = await exchange(
     place.origin,
-    'GET /holdfast/session HTTP/1.1\r\nhost: a\r\nconnection: upgrade, close\r\nupgrade: holdfast-session/1\r\n\r\n',
+    'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade, close\r\nupgrade: holdfast-mux/1\r\n\r\n',
   )
 
   assert.match(received, /^HTTP\/1\.1 200 /)

@@ -19,13 +19,13 @@ const http = httpNetwork()
 after(() => http.close())
 
 const overSession: Network = {
-  send: (origin, asked) => http.send(origin, { ...asked, transport: 'session' }),
+  send: (origin, asked) => http.send(origin, { ...asked, transport: 'mux' }),
   listen: (address, handler) => http.listen(address, handler),
 }
 
 const networks: readonly (readonly [string, Network])[] = [
   ['http', http],
-  ['session', overSession],
+  ['mux', overSession],
   ['memory', new ManualNetwork()],
 ]
 

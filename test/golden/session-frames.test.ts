@@ -1,5 +1,5 @@
 /**
- * Sessions in writing: every byte of five short conversations, as `docs/reference/session-frames.md`
+ * Sessions in writing: every byte of five short conversations, as `docs/reference/mux-protocol.md`
  * explains them. A change of the format changes `session-frames.txt`, and is seen in review.
  */
 import assert from 'node:assert/strict'
@@ -9,9 +9,15 @@ import type { WireHandler } from '#world'
 import { framesIn } from '../support/session-bytes.ts'
 import { type MemoryWire, SessionPair, sessionRequest } from '../support/session-pair.ts'
 
-const NAMES = 'padding settings request answer body cancel window ping pong leave'.split(' ')
+const NAMES =
+  'PADDING SETTINGS REQUEST RESPONSE DATA RST_STREAM WINDOW_UPDATE PING PONG GOAWAY'.split(' ')
 /** Bytes of numbers before the text of a payload; all of it where nothing is said. */
-const NUMBER_BYTES: Readonly<Record<string, number>> = { request: 2, answer: 2, body: 0, leave: 5 }
+const NUMBER_BYTES: Readonly<Record<string, number>> = {
+  REQUEST: 2,
+  RESPONSE: 2,
+  DATA: 0,
+  GOAWAY: 5,
+}
 /** Of a long payload only the beginning is written. */
 const SHOWN_BYTES_MAX = 96
 
@@ -92,6 +98,6 @@ function lines(who: string, wire: MemoryWire): readonly string[] {
     const numbers = payload.toString('hex', 0, numbersEnd)
     const text = payload.toString('latin1', numbersEnd, numbersEnd + SHOWN_BYTES_MAX)
     const more = payload.length > SHOWN_BYTES_MAX ? ` … ${payload.length} bytes` : ''
-    return `${who} ${name.padEnd(11)} ${stream}  ${numbers} ${text === '' ? '' : JSON.stringify(text)}${more}`.trimEnd()
+    return `${who} ${name.padEnd(13)} ${stream}  ${numbers} ${text === '' ? '' : JSON.stringify(text)}${more}`.trimEnd()
   })
 }

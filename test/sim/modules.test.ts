@@ -2,12 +2,18 @@
  * What services keep in the variables of their modules.
  */
 import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { system } from 'holdfast'
 import { simulate } from 'holdfast/sim'
+import { loadSubject } from '../../src/cli/sim/load-subject.ts'
 import { counter, counting } from './counter/system.ts'
 
-async function countsOf(options: { readonly modules?: URL }): Promise<readonly number[]> {
+async function countsOf(options: {
+  readonly modules?: URL | 'shared'
+}): Promise<readonly number[]> {
   const counts: number[] = []
   await simulate(counting, {
     ...options,
@@ -36,6 +42,30 @@ test('with modules of its own, each process begins anew and counts for itself', 
 
 test('without, all share what the module keeps, and a seed remembers the one before it', async () => {
   assert.deepEqual(await countsOf({}), [1, 2, 3, 4, 5, 6, 7, 8])
+})
+
+test('the CLI isolates modules, even if they appear to hold no state, unless the scenario opts out', async (t) => {
+  const folder = await mkdtemp(join(tmpdir(), 'holdfast-modules-'))
+  t.after(async () => rm(folder, { recursive: true }))
+  const source = new URL('counter/system.ts', import.meta.url)
+  await writeFile(join(folder, 'system.mjs'), `export * from '${source.href}'`)
+  const countsWith = async (name: string, options: string): Promise<readonly number[]> => {
+    const file = join(folder, `${name}.sim.mjs`)
+    await writeFile(file, `export const scenario = { load: async () => {}, ${options} }`)
+    const { scenario } = await loadSubject(file)
+    return countsOf(scenario.modules === undefined ? {} : { modules: scenario.modules })
+  }
+
+  const isolated = await countsWith('isolated', '')
+  const shared = await countsWith('shared', "modules: 'shared'")
+
+  assert.equal(isolated.filter((count) => count === 1).length, 4)
+  assert.equal(new Set(shared).size, 8)
+})
+
+test('an unsupported value of modules is rejected', async () => {
+  // @ts-expect-error -- JavaScript scenarios are not type-checked.
+  await assert.rejects(countsOf({ modules: false }), /modules must be a URL or 'shared'; got false/)
 })
 
 test('P1: modules of CommonJS and isolated packages belong to one process, also those loaded late', async () => {

@@ -74,7 +74,7 @@ export class SessionPair {
     this.#pieceBytes = pieceBytes
     const later = (run: () => void): void => void this.#turns.push(run)
     const { clock, timers } = this.world
-    const surroundings = { clock, timers, atEndOfTurn: later, afterPromises: later, processors: 1 }
+    const surroundings = { clock, timers, atEndOfTurn: later, afterPromises: later }
     const events = { ready: (): void => {}, closing: (): void => {} }
     this.calling = new Calling('callee', events, this.toCallee, surroundings)
     this.answering = new Answering({ handle, onEnded: () => {} }, this.toCaller, surroundings)

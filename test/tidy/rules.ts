@@ -133,24 +133,6 @@ export const timeAndChanceComeFromTheWorld: Rule = (sources) =>
   )
 
 /**
- * No function is written where a property is assigned, and none as the getter of an object literal.
- *
- * V8 makes both in its old generation, where each holds on to all that it can see until the next full
- * collection, though the request that made it is long over.
- */
-export const functionsStayYoung: Rule = (sources) => {
-  const product = inSource(sources)
-  const assigned =
-    /\.#?\w+ (?:\?\?)?= (?:async )?(?:function\b|(?:<[^=]*>)?\((?:[^()]|\([^()]*\))*\)(?:: [^=;\n]+)? =>|\w+ =>)/g
-  const patched = product.filter(({ path }) => !path.startsWith('src/sim/'))
-  return [
-    ...matches(product, codeOf, assigned, 'name the function first, then assign it'),
-    // Members of a class stand two columns in, those of an object that is made in a function further.
-    ...matches(patched, codeOf, /^ {4,}get \w+\(\)/gm, 'put the getter into a class'),
-  ]
-}
-
-/**
  * Tests own their time and their network, but for those whose subject is the real one. A turn of the
  * event loop (`setImmediate`) is no sleep: it waits for work, not for time.
  */

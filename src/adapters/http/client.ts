@@ -58,7 +58,7 @@ const lookup = sharedLookup()
 
 /** Sends requests and reads answers. */
 export class HttpClient {
-  /** Not before somebody asks: undici takes a tenth of a second to load, and Holdfast speaks over sessions with itself. */
+  /** Created on first use, because undici takes about 100 ms to load and some services send no requests. */
   #channels: Origins<Channel> | undefined
   #closes = 0
 

@@ -13,7 +13,7 @@ import { SessionClient } from '../session/client.ts'
 /** The numbers of connections, for whoever explains a call: of those that go out, and of those that come in. */
 export const networkNumbers: Readonly<
   Record<Transport | 'sockets', Readonly<Record<string, number>>>
-> = { http: httpNumbers, session: sessionNumbers, sockets: socketNumbers }
+> = { http: httpNumbers, mux: sessionNumbers, sockets: socketNumbers }
 
 /** Node's network. `close` ends the outgoing connections; listeners are closed by whoever opened them. */
 export function httpNetwork(): Network & { close(): Promise<void> } {
@@ -21,7 +21,7 @@ export function httpNetwork(): Network & { close(): Promise<void> } {
   const sessions = new SessionClient((origin, request) => http.send(origin, request))
   return {
     send: (origin, request) => {
-      const client = request.transport === 'session' ? sessions : http
+      const client = request.transport === 'mux' ? sessions : http
       return client.send(origin, request)
     },
     listen,

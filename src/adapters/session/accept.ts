@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream'
 import type { WireHandler } from '#world'
 import { Answering } from './answering.ts'
 import { hangUp } from './farewell.ts'
-import { PROTOCOL, SESSION_PATH } from './frame.ts'
+import { PROTOCOL, MUX_PATH } from './frame.ts'
 import { join, LINGER_MS_MAX, surroundings, wireOver } from './socket-wire.ts'
 
 /** Longer than the callers' own: whoever closes first loses the race with the next call. */
@@ -26,7 +26,7 @@ export interface Sessions {
 
 /** True if this request asks for a session, and is not for HTTP. */
 export function asksForSession({ url, method, headers }: IncomingMessage): boolean {
-  return method === 'GET' && url === SESSION_PATH && headers.upgrade === PROTOCOL
+  return method === 'GET' && url === MUX_PATH && headers.upgrade === PROTOCOL
 }
 
 /** Accepts sessions on a server whose `shouldUpgradeCallback` is `asksForSession`. */

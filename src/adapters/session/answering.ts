@@ -53,8 +53,6 @@ export class Answering implements End {
   readonly #onEnded: () => void
   #running = 0
   #lastStream = 0
-  /** The last one that had begun when something was sent before. */
-  #flushedStream = 0
   #heldBytes = 0
   #isLeaving = false
   #isPaused = false
@@ -75,16 +73,12 @@ export class Answering implements End {
     if (this.#isLeaving || this.link.isOver) return
     this.#isLeaving = true
     const lastStream = this.#lastStream
-    this.link.leave({ lastStream, code: leaveReason.done, reason: 'it stops' })
+    this.link.leave({ lastStream, code: leaveReason.noError, reason: 'it stops' })
     this.#endIfDone()
   }
 
   isBusy(): boolean {
     return this.#streams.size > 0 || this.link.bodies.size > 0
-  }
-
-  isAlone(): boolean {
-    return this.#streams.size === 0 && this.#lastStream - this.#flushedStream <= 1
   }
 
   settled(): void {}
@@ -93,7 +87,6 @@ export class Answering implements End {
   left(): void {}
 
   flushed(): void {
-    this.#flushedStream = this.#lastStream
     if (this.#isPaused && this.link.writer.waitingBytes < WAITING_BYTES_MAX) {
       this.#isPaused = false
       this.#wire.resume()
@@ -115,10 +108,10 @@ export class Answering implements End {
     switch (type & ~frame.end) {
       case frame.request:
         return this.#request(found, isEnd)
-      case frame.body:
+      case frame.data:
         return this.#body(found, isEnd)
-      case frame.cancel:
-        if (to - from !== 1) refuse('a cancel frame has not one byte')
+      case frame.rstStream:
+        if (to - from !== 1) refuse('an RST_STREAM frame has not one byte')
         this.link.bodies.stop(stream)
         return this.#remove(this.#streams.get(stream), 'the caller gave the call up')
       default:
@@ -142,7 +135,7 @@ export class Answering implements End {
     this.#lastStream = stream
     if (this.#isFull) {
       this.link.intake.wanted(bodyBytes)
-      return this.link.cancel(stream, cancelReason.refused)
+      return this.link.cancel(stream, cancelReason.refusedStream)
     }
     const head = decodeRequestHead(bytes.toString('latin1', from + 2, bodyAt))
     const opened = new Stream(stream, head, this)
@@ -188,7 +181,7 @@ export class Answering implements End {
     if (this.#streams.get(opened.stream) === opened) {
       const head = answer === undefined ? undefined : encodeAnswerHead(answer)
       if (answer === undefined || head === undefined || head.length > HEAD_BYTES_MAX)
-        this.link.cancel(opened.stream, cancelReason.broken)
+        this.link.cancel(opened.stream, cancelReason.internalError)
       else this.#write(opened.stream, head, answer.body)
       opened.answered()
       this.#remove(opened, undefined)
@@ -203,9 +196,9 @@ export class Answering implements End {
     const isWhole = bytes === body.length
     if (!isWhole && bodies.heldBytes > UNTAKEN_BYTES_MAX) {
       bodies.retract(bytes)
-      return this.link.cancel(stream, cancelReason.broken)
+      return this.link.cancel(stream, cancelReason.internalError)
     }
-    const type = isWhole ? frame.answer | frame.end : frame.answer
+    const type = isWhole ? frame.response | frame.end : frame.response
     const { place } = writer
     const at = writer.begin(type, stream, 2 + head.length + bytes)
     const { slab } = writer

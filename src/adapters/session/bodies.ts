@@ -111,7 +111,7 @@ export class Bodies {
     const { stream, body, sentBytes, credit } = sending
     const bytes = Math.min(body.length - sentBytes, CHUNK_BYTES_MAX, credit, this.#credit)
     const isLast = sentBytes + bytes === body.length
-    const at = this.#writer.begin(isLast ? frame.body | frame.end : frame.body, stream, bytes)
+    const at = this.#writer.begin(isLast ? frame.data | frame.end : frame.data, stream, bytes)
     this.#writer.slab.set(body.subarray(sentBytes, sentBytes + bytes), at)
     sending.sentBytes += bytes
     sending.credit -= bytes

@@ -92,10 +92,6 @@ export class Calling implements End {
     return this.#calls.size > 0
   }
 
-  isAlone(): boolean {
-    return this.#calls.size === 1
-  }
-
   settled({ streamsMax }: Settings): void {
     this.#streamsMax = streamsMax
     this.#events.ready()
@@ -126,14 +122,14 @@ export class Calling implements End {
     if (stream === 0 || stream > this.#lastStream) refuse(`stream ${stream} was never opened`)
     const call = this.#calls.get(stream)
     switch (type & ~frame.end) {
-      case frame.answer:
+      case frame.response:
         return this.#answer(found, call, isEnd)
-      case frame.body:
+      case frame.data:
         this.link.intake.received(to - from)
         this.link.intake.wanted(to - from)
         if (call !== undefined) this.#more(call, found, from, isEnd)
         return
-      case frame.cancel:
+      case frame.rstStream:
         if (call !== undefined) this.#cancelled(call, found.bytes[from])
         return
       default:
@@ -152,7 +148,7 @@ export class Calling implements End {
       this.#fail(call, 'HF_CALL_NOT_SENT', reason, cause)
       return
     }
-    this.link.cancel(call.stream, cancelReason.unwanted)
+    this.link.cancel(call.stream, cancelReason.cancel)
     // Who has said nothing at all since this was sent may be gone: the others should not wait as long.
     if (call.receipts === this.link.receipts) this.link.ping()
     this.#fail(call, 'HF_CALL_LOST', reason, cause)
@@ -231,14 +227,14 @@ export class Calling implements End {
   }
 
   #cancelled(call: Call, reason: number | undefined): void {
-    if (reason === cancelReason.refused) {
+    if (reason === cancelReason.refusedStream) {
       return this.#fail(call, 'HF_CALL_NOT_SENT', 'it refused the call, and has not executed it')
     }
     this.#fail(call, 'HF_CALL_LOST', 'it broke the answer off')
   }
 
   #drop(call: Call, reason: string): void {
-    this.link.cancel(call.stream, cancelReason.unwanted)
+    this.link.cancel(call.stream, cancelReason.cancel)
     this.#fail(call, 'HF_CALL_LOST', reason)
   }
 

@@ -10,7 +10,7 @@ import https from 'node:https'
 import { Socket } from 'node:net'
 import { endOfTurn, nodeTimers } from '#world'
 import { http } from '../http/node-http.ts'
-import { PROTOCOL, SESSION_PATH } from './frame.ts'
+import { PROTOCOL, MUX_PATH } from './frame.ts'
 
 /** What came of it. */
 export type Dialled =
@@ -25,7 +25,7 @@ export const STEP_MS_MAX = 1_000
 /** Asks. Never rejects. */
 export function dial(origin: string): Promise<Dialled> {
   const { promise, resolve } = Promise.withResolvers<Dialled>()
-  const url = URL.parse(SESSION_PATH, origin)
+  const url = URL.parse(MUX_PATH, origin)
   if (url === null || !/^https?:$/.test(url.protocol)) {
     return Promise.resolve({
       kind: 'unreachable',

@@ -35,7 +35,7 @@ function alone(): {
   const turns: (() => void)[] = []
   const { clock, timers } = world
   const later = (run: () => void): void => void turns.push(run)
-  const surroundings = { clock, timers, atEndOfTurn: later, afterPromises: later, processors: 1 }
+  const surroundings = { clock, timers, atEndOfTurn: later, afterPromises: later }
   const flush = (): void => {
     for (const run of turns.splice(0)) run()
   }

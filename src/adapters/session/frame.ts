@@ -9,14 +9,14 @@
  *
  * Source: HTTP/2 (RFC 9113) for streams, windows and GOAWAY, without its header compression, whose
  * state outlives a frame and is where its implementations were attacked. The format is written down in
- * `docs/reference/session-frames.md`.
+ * `docs/reference/mux-protocol.md`.
  */
 
 /** The protocol of the `Upgrade`, with its version. */
-export const PROTOCOL = 'holdfast-session/1'
+export const PROTOCOL = 'holdfast-mux/1'
 
 /** Where an upgrade is asked for. */
-export const SESSION_PATH = '/holdfast/session'
+export const MUX_PATH = '/holdfast/mux'
 
 /** Length, type and stream. */
 export const FRAME_HEADER_BYTES = 8
@@ -38,21 +38,21 @@ export const frame = {
   padding: 0,
   settings: 1,
   request: 2,
-  answer: 3,
-  body: 4,
-  cancel: 5,
-  window: 6,
+  response: 3,
+  data: 4,
+  rstStream: 5,
+  windowUpdate: 6,
   ping: 7,
   pong: 8,
-  leave: 9,
+  goaway: 9,
   end: 0x80,
 } as const
 
-/** Why one end gives up a stream. Only `refused` promises that nothing was executed. */
-export const cancelReason = { unwanted: 0, refused: 1, broken: 2 } as const
+/** The error code of RST_STREAM. Only `refusedStream` guarantees that nothing was executed. */
+export const cancelReason = { cancel: 0, refusedStream: 1, internalError: 2 } as const
 
-/** Why one end leaves the session. */
-export const leaveReason = { done: 0, fault: 1 } as const
+/** The error code of GOAWAY. */
+export const leaveReason = { noError: 0, protocolError: 1 } as const
 
 /** What each end tells the other first: how much it takes. */
 export interface Settings {

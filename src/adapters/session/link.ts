@@ -20,7 +20,6 @@ import { frame, leaveReason, refuse, SessionFault, type Settings, SETTINGS_BYTES
 import { type Frame, FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
 import { Intake } from './intake.ts'
-import { Lookout } from './lookout.ts'
 
 /** What a session needs of a connection. */
 export interface Wire {
@@ -44,8 +43,6 @@ export interface Surroundings {
   readonly atEndOfTurn: (run: () => void) => void
   /** Runs something when all that is settled now was followed, if need be in this turn. */
   readonly afterPromises: (run: () => void) => void
-  /** How many there are for this process. */
-  readonly processors: number
 }
 
 /** One end of a session, above its link. */
@@ -58,8 +55,6 @@ export interface End {
   left(lastStream: number, reason: string): void
   /** True while something is awaited. */
   isBusy(): boolean
-  /** True if one call is made at a time, so that nothing else is to be done until it is answered. */
-  isAlone(): boolean
   /** What waited was given to the connection, as far as it takes it. */
   flushed(): void
   /** The connection is gone. `reason` says why, for people. */
@@ -94,7 +89,6 @@ export class Link {
   readonly #wire: Wire
   readonly #end: End
   readonly #at: Surroundings
-  readonly #lookout: Lookout
   readonly #reader = new FrameReader((each) => this.#take(each))
   #isSettled = false
   #isOver = false
@@ -112,7 +106,6 @@ export class Link {
     this.#wire = wire
     this.#end = end
     this.#at = surroundings
-    this.#lookout = new Lookout(surroundings)
     this.#heardMs = surroundings.clock.monotonicMs()
     const atEndOfTurn = (run: () => void): void =>
       surroundings.atEndOfTurn(() => {
@@ -120,7 +113,7 @@ export class Link {
         this.bodies.pump()
         if (!this.#isOver) this.#end.flushed()
       })
-    this.writer = new FrameWriter((bytes) => this.#write(bytes), atEndOfTurn)
+    this.writer = new FrameWriter((bytes) => wire.write(bytes), atEndOfTurn)
     this.bodies = new Bodies(this.writer, WAITING_BYTES_MAX)
     this.intake = new Intake(own.sessionWindow, (bytes) => this.grant(0, bytes))
     const at = this.writer.begin(frame.settings, 0, SETTINGS_BYTES)
@@ -143,17 +136,11 @@ export class Link {
   receive(chunk: Buffer): void {
     if (this.#isOver) return
     this.#receipts += 1
-    this.#lookout.heard()
     this.#heardMs = this.#at.clock.monotonicMs()
     this.#pingedMs = undefined
     this.#readUnread(Infinity)
     this.#unread = chunk
     this.#readUnread(FRAMES_AT_ONCE)
-  }
-
-  #write(bytes: Buffer): boolean {
-    if (this.#end.isAlone()) this.#lookout.sent()
-    return this.#wire.write(bytes)
   }
 
   /** Reads on in what came; what then remains is read when this was followed. */
@@ -202,7 +189,7 @@ export class Link {
   fail(reason: string): void {
     if (this.#isOver) return
     this.#finish(reason)
-    this.leave({ lastStream: 0, code: leaveReason.fault, reason })
+    this.leave({ lastStream: 0, code: leaveReason.protocolError, reason })
     this.writer.flush()
     this.#wire.end()
   }
@@ -229,7 +216,7 @@ export class Link {
     readonly reason: string
   }): void {
     const text = Buffer.from(what.reason.slice(0, 200), 'utf8')
-    const at = this.writer.begin(frame.leave, 0, 5 + text.length)
+    const at = this.writer.begin(frame.goaway, 0, 5 + text.length)
     this.writer.slab.writeUInt32BE(what.lastStream, at)
     this.writer.slab[at + 4] = what.code
     this.writer.slab.set(text, at + 5)
@@ -237,12 +224,12 @@ export class Link {
 
   /** Gives up a stream. */
   cancel(stream: number, reason: number): void {
-    this.writer.slab[this.writer.begin(frame.cancel, stream, 1)] = reason
+    this.writer.slab[this.writer.begin(frame.rstStream, stream, 1)] = reason
   }
 
   /** Grants the other end more of a stream, or of the session (stream 0). */
   grant(stream: number, bytes: number): void {
-    const at = this.writer.begin(frame.window, stream, 4)
+    const at = this.writer.begin(frame.windowUpdate, stream, 4)
     this.writer.slab.writeUInt32BE(bytes, at)
   }
 
@@ -294,15 +281,15 @@ export class Link {
         return
       case frame.settings:
         return this.#settle(found)
-      case frame.window:
-        if (to - from !== 4) refuse(`a window frame has ${to - from} bytes, not 4`)
+      case frame.windowUpdate:
+        if (to - from !== 4) refuse(`a WINDOW_UPDATE frame has ${to - from} bytes, not 4`)
         return this.bodies.granted(stream, bytes.readUInt32BE(from))
       case frame.ping:
         this.writer.begin(frame.pong, 0, 0)
         if (this.writer.waitingBytes > UNREAD_BYTES_MAX) refuse('nothing that was sent is read')
         return
-      case frame.leave:
-        if (to - from < 5) refuse(`a leave frame has ${to - from} bytes, not 5 or more`)
+      case frame.goaway:
+        if (to - from < 5) refuse(`a GOAWAY frame has ${to - from} bytes, not 5 or more`)
         return this.#end.left(bytes.readUInt32BE(from), bytes.toString('utf8', from + 5, to))
       default:
         this.#end.take(found)

@@ -6,7 +6,6 @@
  *   K2. A connection that was ended is gone within `LINGER_MS_MAX`, whether the other end reads or not.
  */
 import type { Socket } from 'node:net'
-import { availableParallelism } from 'node:os'
 import { afterIfAlive, afterPromises, endOfTurn, nodeClock, nodeTimers } from '#world'
 import type { Link, Surroundings, Wire } from './link.ts'
 
@@ -19,7 +18,6 @@ export const surroundings: Surroundings = {
   timers: nodeTimers,
   atEndOfTurn: endOfTurn,
   afterPromises,
-  processors: availableParallelism(),
 }
 
 /** The wire over a socket. */

@@ -42,7 +42,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
   const standIns = await startStandIns(system, declared, observe)
   try {
     const environment = { ...process.env, ...standIns.variables }
-    const running = await serve(system, { environment, observe })
+    const running = await serve(system, { environment, observe, guardPgPools: true })
     announce(system, running, {
       tookMs: nodeClock.monotonicMs() - startedMs,
       logs: logs.folder,

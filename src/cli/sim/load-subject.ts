@@ -4,12 +4,12 @@
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { guardPools } from '#adapters'
 import { HoldfastError } from '#errors'
 import { system, type System } from '#model'
 import type { Scenario } from '#sim'
 import { firstPlainScenario, firstScenario } from './first-scenario.ts'
 import { loadSystem, scenarioFile, scenarioIn, systemFile } from '../system/load-system.ts'
-import { keepsState } from './module-state.ts'
 
 /** What is simulated, and what is asked of it. */
 export interface Subject {
@@ -29,6 +29,7 @@ export interface Subject {
  *   none) if a folder has several.
  */
 export async function loadSubject(path: string, olderPath?: string): Promise<Subject> {
+  guardPools()
   const subject = await subjectAt(path)
   if (olderPath === undefined) return subject
   return { ...subject, scenario: { ...subject.scenario, older: await loadSystem(olderPath) } }
@@ -58,8 +59,7 @@ async function subjectOf(file: string, name: string): Promise<Subject> {
     return { folder, scenario, system: system(name, { services: [] }) }
   const declared = await loadSystem(folder)
   const modules = pathToFileURL(await systemFile(folder))
-  const isApart = await keepsState(modules)
-  return { system: declared, scenario: isApart ? { ...scenario, modules } : scenario, folder }
+  return { system: declared, scenario: { modules, ...scenario }, folder }
 }
 
 async function subjectOfFile(file: string): Promise<Subject> {

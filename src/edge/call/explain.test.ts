@@ -63,15 +63,16 @@ test('a number says whether the edge, the operation or nobody chose it', () => {
 })
 
 test('what carries a call is explained, and for a foreign callee it is HTTP', () => {
+  const multiplexed = edge(payments, { deadline: '1s', transport: 'mux' })
   const carriers = [false, true].map((isForeign) =>
-    explain(pay.balance, { isForeign })
+    explain(multiplexed.balance, { isForeign })
       .find(({ name }) => name === 'transport')
       ?.numbers.find(({ name }) => name === 'edge.transport'),
   )
 
   assert.deepEqual(
     carriers.map((each) => each?.value),
-    ['session', 'http'],
+    ['mux', 'http'],
   )
 })
 

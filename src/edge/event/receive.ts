@@ -35,7 +35,7 @@ import {
   readEnvelope,
   readEnvelopes,
 } from './message/envelope.ts'
-import { Questioner } from '../call/in/questioner.ts'
+import { askContext } from '../call/in/questioner.ts'
 import { heed } from './message/age.ts'
 import { isBinaryMode } from './message/binary-mode.ts'
 import { EVENTS_PATH } from './broker/push.ts'
@@ -257,7 +257,7 @@ async function askFirst(
   try {
     // The handler was declared for this event's payload.
     const call = neighbours.within(timed, undefined, claim)
-    const asked = ask(new Questioner(event, call, timed) as never)
+    const asked = ask(askContext(event, call, timed) as never)
     return await inTime(reception, asked, `its neighbours were asked about ${envelope.event}`)
   } catch (cause) {
     throw isNeighbourDown(cause) ? neighbourDown(cause) : handlerFailed(cause)

@@ -28,7 +28,7 @@ export function callPromise(numbers: CallNumbers, key: string | undefined): stri
   ].join('; ')
 }
 
-const transportWords = { http: 'HTTP', session: 'a session' } as const
+const transportWords = { http: 'HTTP', mux: 'a multiplexed connection' } as const
 
 /** What was declared beyond time and attempts, in the order of the pipeline. */
 function chosenTexts(policy: ResolvedPolicy): string[] {

@@ -14,7 +14,7 @@ import type { Handler } from '#model'
 import type { Claim } from '#state'
 import { type Degradation, worse } from '../wire/degraded.ts'
 import type { Entrance, Incoming } from './hop.ts'
-import { Questioner } from './questioner.ts'
+import { askContext } from './questioner.ts'
 
 /** What `ask` found out; `undefined` if the handler asks nothing. `claim`: under what the work happens once. */
 export async function ask(
@@ -37,7 +37,7 @@ export async function ask(
   const call = neighbours.within(timed, listener, claim)
   try {
     // The handler was declared for this operation's input, which passed its schema.
-    return await handler.ask(new Questioner(input, call, timed) as never)
+    return await handler.ask(askContext(input, call, timed) as never)
   } catch (error) {
     throw failureOf(error)
   }

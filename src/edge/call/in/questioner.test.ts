@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AskContext, Call } from '#model'
 import { TimedSignal } from '#world'
-import { Questioner } from './questioner.ts'
+import { askContext } from './questioner.ts'
 
 const reason = (): Error => new Error('too late')
 
 test('the signal aborts with the request, and a copy of the context has it, too', () => {
   const timed = new TimedSignal({ reason }, undefined)
   const call = (() => {}) as unknown as Call // nobody calls
-  const questioner: AskContext<{ sku: string }> = new Questioner({ sku: 'a' }, call, timed)
+  const questioner: AskContext<{ sku: string }> = askContext({ sku: 'a' }, call, timed)
   const copy = { ...questioner, more: 1 }
 
   timed.onTime()

@@ -9,10 +9,10 @@ import { payments } from '../../../../test/support/payments.ts'
 import { standaloneCaller } from './caller.ts'
 
 for (const [said, foreign, carrier] of [
-  [undefined, [], 'session'],
-  ['session', [], 'session'],
+  [undefined, [], 'http'],
+  ['mux', [], 'mux'],
   ['http', [], 'http'],
-  ['session', ['payments'], 'http'],
+  ['mux', ['payments'], 'http'],
 ] as const) {
   const who = foreign.length === 0 ? 'a service of ours' : 'a foreign service'
   test(`an edge to ${who} that says ${said ?? 'nothing'} goes over ${carrier}`, async () => {

@@ -63,7 +63,7 @@ function foreignDeadlineMs(headers: Headers): number | undefined {
 export function readDeadlineMs(headers: Headers): number {
   const text = headers[header.deadline]
   if (text === undefined) return foreignDeadlineMs(headers) ?? DEADLINE_MS_DEFAULT
-  const ms = wholeNumber(text)
+  const ms = /^\d{1,15}$/.test(text) ? Number(text) : 0
   if (ms > 0) return Math.min(ms, DEADLINE_MS_MAX)
   throw new HoldfastError('HF_REQUEST_MALFORMED', {
     detail: `${header.deadline} is '${text.slice(0, 40)}', not a positive whole number of milliseconds`,
@@ -71,33 +71,12 @@ export function readDeadlineMs(headers: Headers): number {
   })
 }
 
-/** The longest number that is read: it is exact. */
-const DIGITS_MAX = 15
-
-/** A number of 1 to 15 digits; 0 for whatever else it is. */
-function wholeNumber(text: string): number {
-  if (text.length > DIGITS_MAX) return 0
-  let value = 0
-  for (let at = 0; at < text.length; at += 1) {
-    const digit = text.charCodeAt(at) - 0x30
-    if (digit < 0 || digit > 9) return 0
-    value = 10 * value + digit
-  }
-  return value
-}
-
 /** How those are called who do not say who they are. */
 export const ANONYMOUS = 'anonymous'
 
-/** Who called last: most requests come from the same few, and a name is looked through once. */
-let known: string = ANONYMOUS
-
 /** Who says that he calls, or `ANONYMOUS`. */
 export function readCaller(text: string | undefined): string {
-  if (text === undefined) return ANONYMOUS
-  if (text !== known && !/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text)) return ANONYMOUS
-  known = text
-  return text
+  return text !== undefined && /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text) ? text : ANONYMOUS
 }
 
 /** The longest pause that a caller is told of, in ms; who asks for a year is told to wait a day. */
@@ -132,7 +111,5 @@ export function writeRetryAfter(ms: number): string {
 
 /** True for `application/json` and `application/problem+json`, with whatever parameters. */
 export function isJson(contentType: string | undefined): boolean {
-  // What our own services say, without a search.
-  if (contentType === 'application/json') return true
   return /^application\/(?:[a-z0-9.-]+\+)?json *(?:;|$)/i.test(contentType ?? '')
 }

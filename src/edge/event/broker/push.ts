@@ -56,8 +56,6 @@ interface Posting {
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
   readonly timeoutMs: number
-  /** @defaultValue HTTP, which everybody speaks */
-  readonly transport?: 'session'
 }
 
 /** Delivers by HTTP: one message a request, or several. */
@@ -86,11 +84,10 @@ export function httpPush(site: Site): Broker {
   }
 }
 
-type Envelope = Pick<Posting, 'headers' | 'body' | 'transport'>
+type Envelope = Pick<Posting, 'headers' | 'body'>
 
-/** Whoever wants this mode is a service of the same system, and so takes sessions. */
 function structured(type: string, body: Uint8Array): Envelope {
-  return { headers: { [header.contentType]: type }, body, transport: 'session' }
+  return { headers: { [header.contentType]: type }, body }
 }
 
 /**
@@ -169,7 +166,7 @@ function oneOf(origins: string | readonly string[], random: Random): string {
 
 function requestOf(
   caller: string,
-  { message, headers, body, timeoutMs, transport }: Posting,
+  { message, headers, body, timeoutMs }: Posting,
   signal: AbortSignal,
 ): OutgoingRequest {
   return {
@@ -185,7 +182,6 @@ function requestOf(
     body,
     signal,
     answerBytesMax: ANSWER_BYTES_MAX,
-    ...(transport === undefined ? {} : { transport }),
   }
 }
 
