@@ -169,13 +169,6 @@ function breaking(cli: Command): void {
       (await import('./sim/replay.ts')).replay(seed, folder, options),
     )
   cli
-    .command('prove')
-    .description('print every failure that Holdfast defeats, and the tests behind each claim')
-    .argument('[failure]', 'only this one, by id or name')
-    .option('--run', 'run the tests')
-    .option(...WITH_JSON)
-    .action(async (failure, options) => (await import('./prove.ts')).prove(failure, options))
-  cli
     .command('check')
     .description('judge the history of a run')
     .command('linearizable')

@@ -19,7 +19,7 @@ import type { Acknowledgement } from '#model'
 import { nats } from '../../src/adapters/nats/nats.ts'
 import { byKey, Rig, soon } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { NatsCluster, natsVersion, needsNats } from '../support/nats-server.ts'
+import { NatsCluster, natsVersion } from '../support/nats-server.ts'
 import { held, nothingLeftSince } from './left-behind.ts'
 
 const KILLS = Math.min(20, Number(process.env['HOLDFAST_KILLS'] ?? 2))
@@ -31,39 +31,33 @@ const REST_MS = 40
 /** What a busy machine needs until every leader is elected and every wait has ended. */
 const SETTLE_MS_MAX = 300_000
 
-const needed = needsNats()
-
 for (const acknowledged of ['broker', 'end-to-end'] as const) {
   const title = `acknowledged by ${acknowledged === 'broker' ? 'the broker' : 'the consumer'}`
-  test(
-    `${KILLS} kills of the leader and three pauses lose nothing, ${title}`,
-    needed,
-    async (t) => {
-      // The server of the databases outlives this test, and so is there before it.
-      await freshPostgresUrl()
-      const then = held()
-      const cluster = await NatsCluster.start(3)
+  test(`${KILLS} kills of the leader and three pauses lose nothing, ${title}`, async (t) => {
+    // The server of the databases outlives this test, and so is there before it.
+    await freshPostgresUrl()
+    const then = held()
+    const cluster = await NatsCluster.start(3)
+    try {
+      const rig = await startRig(cluster, acknowledged)
       try {
-        const rig = await startRig(cluster, acknowledged)
-        try {
-          const load = new Load(rig)
-          load.start()
-          await harm(cluster, `${acknowledged}-orders-inventory`)
-          await load.stop()
-          const found = await load.compare().catch(async (error: unknown) => {
-            t.diagnostic(await toldBy(cluster, `${acknowledged}-orders-inventory`).catch(String))
-            throw error
-          })
-          t.diagnostic(`${found} (${natsVersion()})`)
-        } finally {
-          await rig.stop()
-        }
+        const load = new Load(rig)
+        load.start()
+        await harm(cluster, `${acknowledged}-orders-inventory`)
+        await load.stop()
+        const found = await load.compare().catch(async (error: unknown) => {
+          t.diagnostic(await toldBy(cluster, `${acknowledged}-orders-inventory`).catch(String))
+          throw error
+        })
+        t.diagnostic(`${found} (${natsVersion()})`)
       } finally {
-        await cluster.stop()
+        await rig.stop()
       }
-      await nothingLeftSince(then)
-    },
-  )
+    } finally {
+      await cluster.stop()
+    }
+    await nothingLeftSince(then)
+  })
 }
 
 async function startRig({ urls }: NatsCluster, acknowledged: Acknowledgement): Promise<Rig> {

@@ -7,15 +7,14 @@ import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 import { nats } from '../../src/adapters/nats/nats.ts'
 import type { Carrier } from '../support/broker-rig.ts'
-import { NatsCluster, needsNats } from '../support/nats-server.ts'
+import { NatsCluster } from '../support/nats-server.ts'
 import { brokerSuite, KEPT_MAX } from './broker-suite.ts'
 
-const needed = needsNats()
 let cluster: NatsCluster | undefined
 let rigs = 0
 
 before(async () => {
-  if (needed.skip === undefined) cluster = await NatsCluster.start(1)
+  cluster = await NatsCluster.start(1)
 })
 
 after(async () => cluster?.stop())
@@ -48,6 +47,5 @@ for (const acknowledged of ['broker', 'end-to-end'] as const) {
     name: `NATS, ${acknowledged}`,
     wants: { acknowledged },
     carrierOf: carrier,
-    ...needed,
   })
 }

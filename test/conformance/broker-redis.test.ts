@@ -13,10 +13,9 @@ import { RedisQueues } from '../../src/adapters/redis/queues.ts'
 import { redis } from '../../src/adapters/redis/redis.ts'
 import { type Carrier, EDGE, failureOfStart } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { needsRedis, RedisServer } from '../support/redis-server.ts'
+import { RedisServer } from '../support/redis-server.ts'
 import { brokerSuite, KEPT_MAX } from './broker-suite.ts'
 
-const needed = needsRedis()
 const PARTITIONS = [0, 1, 2, 3]
 const nowhere = {
   send: () => Promise.reject(new Error('there is no network')),
@@ -26,7 +25,7 @@ let server: RedisServer | undefined
 let rigs = 0
 
 before(async () => {
-  if (needed.skip === undefined) server = await RedisServer.start()
+  server = await RedisServer.start()
 })
 
 after(async () => server?.stop())
@@ -55,45 +54,38 @@ for (const acknowledged of ['broker', 'end-to-end'] as const) {
     name: `Redis, ${acknowledged}`,
     wants: { acknowledged },
     carrierOf: carrier,
-    ...needed,
   })
 }
 
-test(
-  'M2, M3: a parcel is in one pair of hands, and comes again before the next',
-  needed,
-  async () => {
-    const bounds = { prefix: 'hands', messagesMax: 10, bytesMax: 1_000 }
-    const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: nowhere }
-    const [one, other] = [1, 2].map(
-      () => new RedisQueues(world, new URL(server?.url ?? ''), bounds),
-    )
-    assert.ok(one && other)
-    const queue = { edge: EDGE, part: 0 }
-    const { signal } = new AbortController()
-    try {
-      for (const id of ['first', 'second']) {
-        // oxlint-disable-next-line no-await-in-loop -- in this order.
-        await one.put(queue, { id, type: 'text/plain', body: Buffer.from(id) })
-      }
-
-      const taken = await one.take(queue, 500, signal)
-      const meanwhile = await other.take(queue, 100, signal)
-      taken?.again(0)
-      const again = await other.take(queue, 5_000, signal)
-      await again?.done()
-      const next = await one.take(queue, 5_000, signal)
-
-      assert.equal(meanwhile, undefined)
-      assert.deepEqual([taken, again, next].map(bodyOf), ['first', 'first', 'second'])
-      assert.deepEqual([taken?.returns, again?.returns], [0, 1])
-    } finally {
-      await Promise.all([one.close(), other.close()])
+test('M2, M3: a parcel is in one pair of hands, and comes again before the next', async () => {
+  const bounds = { prefix: 'hands', messagesMax: 10, bytesMax: 1_000 }
+  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: nowhere }
+  const [one, other] = [1, 2].map(() => new RedisQueues(world, new URL(server?.url ?? ''), bounds))
+  assert.ok(one && other)
+  const queue = { edge: EDGE, part: 0 }
+  const { signal } = new AbortController()
+  try {
+    for (const id of ['first', 'second']) {
+      // oxlint-disable-next-line no-await-in-loop -- in this order.
+      await one.put(queue, { id, type: 'text/plain', body: Buffer.from(id) })
     }
-  },
-)
 
-test('S2: a server that forgets what it acknowledged is refused by name', needed, async () => {
+    const taken = await one.take(queue, 500, signal)
+    const meanwhile = await other.take(queue, 100, signal)
+    taken?.again(0)
+    const again = await other.take(queue, 5_000, signal)
+    await again?.done()
+    const next = await one.take(queue, 5_000, signal)
+
+    assert.equal(meanwhile, undefined)
+    assert.deepEqual([taken, again, next].map(bodyOf), ['first', 'first', 'second'])
+    assert.deepEqual([taken?.returns, again?.returns], [0, 1])
+  } finally {
+    await Promise.all([one.close(), other.close()])
+  }
+})
+
+test('S2: a server that forgets what it acknowledged is refused by name', async () => {
   const forgetful = [
     [['--appendonly', 'no'], /forgets at a restart/],
     [['--maxmemory', '50mb', '--maxmemory-policy', 'allkeys-lru'], /throws away what it keeps/],
@@ -128,7 +120,7 @@ function bodyOf(taken: Taken | undefined): string {
   return String(Buffer.from(taken?.body ?? []))
 }
 
-test('R2: a server that became a replica is left, and asked for anew', needed, async () => {
+test('R2: a server that became a replica is left, and asked for anew', async () => {
   const replica = await RedisServer.start()
   const connection = new RedisConnection(new URL(replica.url))
   const write = async (): Promise<Answer> => connection.command('SET', 'k', 'v')
@@ -148,37 +140,33 @@ test('R2: a server that became a replica is left, and asked for anew', needed, a
   }
 })
 
-test(
-  'R2: a server that falls silent is left, though commands go on being written to it',
-  needed,
-  async () => {
-    const port = Number(new URL(server?.url ?? '').port)
-    const open = new Set<Socket>()
-    const silenced = new Set<Socket>()
-    const proxy = createServer((incoming) => {
-      const outgoing = connect(port, '127.0.0.1')
-      for (const each of [incoming, outgoing]) each.on('error', () => {})
-      incoming.on('data', (chunk) => silenced.has(incoming) || outgoing.write(chunk))
-      outgoing.on('data', (chunk) => silenced.has(incoming) || incoming.write(chunk))
-      incoming.on('close', () => outgoing.destroy())
-      open.add(incoming)
-    })
-    proxy.listen(0, '127.0.0.1')
-    await once(proxy, 'listening')
-    const { port: through } = proxy.address() as AddressInfo
-    const connection = new RedisConnection(new URL(`redis://127.0.0.1:${through}`))
-    try {
-      await connection.command('PING')
-      for (const each of open) silenced.add(each)
+test('R2: a server that falls silent is left, though commands go on being written to it', async () => {
+  const port = Number(new URL(server?.url ?? '').port)
+  const open = new Set<Socket>()
+  const silenced = new Set<Socket>()
+  const proxy = createServer((incoming) => {
+    const outgoing = connect(port, '127.0.0.1')
+    for (const each of [incoming, outgoing]) each.on('error', () => {})
+    incoming.on('data', (chunk) => silenced.has(incoming) || outgoing.write(chunk))
+    outgoing.on('data', (chunk) => silenced.has(incoming) || incoming.write(chunk))
+    incoming.on('close', () => outgoing.destroy())
+    open.add(incoming)
+  })
+  proxy.listen(0, '127.0.0.1')
+  await once(proxy, 'listening')
+  const { port: through } = proxy.address() as AddressInfo
+  const connection = new RedisConnection(new URL(`redis://127.0.0.1:${through}`))
+  try {
+    await connection.command('PING')
+    for (const each of open) silenced.add(each)
 
-      const writing = setInterval(() => void connection.command('PING').catch(() => {}), 500)
-      const answered = connection.command('PING').catch(() => connection.command('PING'))
-      const answer = await answered.finally(() => clearInterval(writing))
+    const writing = setInterval(() => void connection.command('PING').catch(() => {}), 500)
+    const answered = connection.command('PING').catch(() => connection.command('PING'))
+    const answer = await answered.finally(() => clearInterval(writing))
 
-      assert.equal(textOf(answer), 'PONG')
-    } finally {
-      connection.close()
-      proxy.close()
-    }
-  },
-)
+    assert.equal(textOf(answer), 'PONG')
+  } finally {
+    connection.close()
+    proxy.close()
+  }
+})

@@ -25,7 +25,6 @@ export interface Candidate {
   readonly wants: SubscriptionOptions
   /** A broker between the two services of the rig, empty. */
   readonly carrierOf: (rig: Rig) => Carrier
-  readonly skip?: string
 }
 
 const KEYS = ['a', 'b', 'c']
@@ -42,8 +41,7 @@ const WAITING = `select 1 from pg_locks join pg_database on pg_database.oid = da
   where not granted and datname = current_database()`
 
 /** Runs the suite. */
-export function brokerSuite({ name, wants, carrierOf, skip }: Candidate): void {
-  const options = skip === undefined ? {} : { skip }
+export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
   const within = async (
     more: Pick<RigOptions, 'consume'>,
     work: (rig: Rig) => Promise<void>,
@@ -56,7 +54,7 @@ export function brokerSuite({ name, wants, carrierOf, skip }: Candidate): void {
     }
   }
 
-  describe(`a broker: ${name}`, options, () => {
+  describe(`a broker: ${name}`, () => {
     test('every event has its effect once, per key in order, and leaves the outbox', async () => {
       await within({}, async (rig) => {
         await rig.emit('placed', stepsOf(40))

@@ -115,28 +115,33 @@ onEach(
   },
 )
 
-test('M5: a host that is older than its tables says so when it is ready', async () => {
-  await using fresh = await postgres.fresh()
-  await migrate(openDatabase(fresh, world), [first, second])
-  const service = paymentsService()
-  const facts: Fact[] = []
-  const host = hostService({
-    service,
-    system: paymentsSystem(service),
-    world: { ...world, network: new ManualNetwork() },
-    connections: fresh,
-    migrations: [first],
-    resolve: (target) => `http://${target}:1`,
-    observe: (fact) => facts.push(fact),
+if (engines.includes(postgres)) {
+  test('M5: a host that is older than its tables says so when it is ready', async () => {
+    await using fresh = await postgres.fresh()
+    await migrate(openDatabase(fresh, world), [first, second])
+    const service = paymentsService()
+    const facts: Fact[] = []
+    const host = hostService({
+      service,
+      system: paymentsSystem(service),
+      world: { ...world, network: new ManualNetwork() },
+      connections: fresh,
+      migrations: [first],
+      resolve: (target) => `http://${target}:1`,
+      observe: (fact) => facts.push(fact),
+    })
+
+    await host.start()
+    await host.drain()
+
+    const ready = facts.find((each) => each.fact === 'lifecycle' && each.phase === 'ready')
+    assert.ok(ready?.fact === 'lifecycle')
+    assert.equal(
+      ready.detail,
+      'migrations applied: none; by a newer release: service/0002_cents.sql',
+    )
   })
-
-  await host.start()
-  await host.drain()
-
-  const ready = facts.find((each) => each.fact === 'lifecycle' && each.phase === 'ready')
-  assert.ok(ready?.fact === 'lifecycle')
-  assert.equal(ready.detail, 'migrations applied: none; by a newer release: service/0002_cents.sql')
-})
+}
 
 onEach(
   'M2: an applied file that is missing, and one that comes too late, are refused',
@@ -213,14 +218,16 @@ onEach(
   },
 )
 
-test('postgres: M1: eight processes at once apply each file once', async () => {
-  await using fresh = await postgres.fresh()
-  const database = openDatabase(fresh, world)
+if (engines.includes(postgres)) {
+  test('postgres: M1: eight processes at once apply each file once', async () => {
+    await using fresh = await postgres.fresh()
+    const database = openDatabase(fresh, world)
 
-  const applied = await Promise.all(
-    Array.from({ length: 8 }, () => migrate(database, [first, second])),
-  )
+    const applied = await Promise.all(
+      Array.from({ length: 8 }, () => migrate(database, [first, second])),
+    )
 
-  assert.equal(applied.flatMap((each) => each.applied).length, HF.length + 2)
-  assert.equal((await migrationStatus(database, [first, second])).pending.length, 0)
-})
+    assert.equal(applied.flatMap((each) => each.applied).length, HF.length + 2)
+    assert.equal((await migrationStatus(database, [first, second])).pending.length, 0)
+  })
+}

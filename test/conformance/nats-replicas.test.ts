@@ -15,9 +15,8 @@ import { nodeClock, nodeRandom, nodeTimers } from '#world'
 import { NatsQueues } from '../../src/adapters/nats/queues.ts'
 import { EDGE, soon } from '../support/broker-rig.ts'
 import { eventSystem } from '../support/event-world.ts'
-import { NatsCluster, needsNats } from '../support/nats-server.ts'
+import { NatsCluster } from '../support/nats-server.ts'
 
-const needed = needsNats()
 const nowhere = {
   send: () => Promise.reject(new Error('there is no network')),
   listen: () => Promise.reject(new Error('there is no network')),
@@ -95,7 +94,7 @@ async function nextOf(queues: NatsQueues, part: number): Promise<string> {
   return String(Buffer.from(taken?.body ?? []))
 }
 
-describe('replicas of a stream', needed, () => {
+describe('replicas of a stream', () => {
   before(async () => {
     cluster = await NatsCluster.start(3)
   })

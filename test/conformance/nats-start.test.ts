@@ -13,7 +13,7 @@ import { nats, type NatsOptions } from '../../src/adapters/nats/nats.ts'
 import { NatsQueues } from '../../src/adapters/nats/queues.ts'
 import { byKey, failureOfStart, Rig, soon } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { NatsCluster, needsNats } from '../support/nats-server.ts'
+import { NatsCluster } from '../support/nats-server.ts'
 
 const clusters: NatsCluster[] = []
 const nowhere = {
@@ -44,7 +44,7 @@ async function openedByNobody(connection: NatsConnection, stream: string): Promi
   }
 }
 
-describe('NATS before the first event', needsNats(), () => {
+describe('NATS before the first event', () => {
   after(async () => {
     await Promise.all(clusters.map((each) => each.stop()))
   })

@@ -34,16 +34,18 @@ for (const engine of engines) {
   })
 }
 
-test('R1: a hundred requests that meet at several instances are one burst, whoever is asked', async () => {
-  await using fresh = await postgres.fresh()
-  const database = openDatabase(fresh, world)
-  await migrate(database, [])
-  const asked = { caller: 'crawler', perSecond: 0.01, burst: 10 }
+if (engines.includes(postgres)) {
+  test('R1: a hundred requests that meet at several instances are one burst, whoever is asked', async () => {
+    await using fresh = await postgres.fresh()
+    const database = openDatabase(fresh, world)
+    await migrate(database, [])
+    const asked = { caller: 'crawler', perSecond: 0.01, burst: 10 }
 
-  const waits = await Promise.all(
-    Array.from({ length: 100 }, async () => takeQuota(database, asked, 20_000)),
-  )
+    const waits = await Promise.all(
+      Array.from({ length: 100 }, async () => takeQuota(database, asked, 20_000)),
+    )
 
-  assert.equal(waits.filter((waitMs) => waitMs === 0).length, 10)
-  assert.ok(waits.every((waitMs) => waitMs >= 0))
-})
+    assert.equal(waits.filter((waitMs) => waitMs === 0).length, 10)
+    assert.ok(waits.every((waitMs) => waitMs >= 0))
+  })
+}

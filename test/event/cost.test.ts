@@ -9,7 +9,7 @@ import type { Connections } from '#state'
 import { httpPush } from '../../src/edge/event/broker/push.ts'
 import { receive } from '../../src/edge/event/receive.ts'
 import { relay } from '../../src/edge/event/relay/relay.ts'
-import { pglite, postgres } from '../support/databases.ts'
+import { engines, pglite, postgres } from '../support/databases.ts'
 import {
   emitSteps,
   eventDatabase,
@@ -110,23 +110,25 @@ test('an event that comes alone is nine statements', async () => {
   ])
 })
 
-test('consuming an event takes three round trips: BEGIN with the claim, the handler, and COMMIT', async () => {
-  const database = await eventDatabase(written(await postgres.fresh()))
-  const { running, emit } = joined(database)
-  await emit()
-  sent.length = 0
+if (engines.includes(postgres)) {
+  test('consuming an event takes three round trips: BEGIN with the claim, the handler, and COMMIT', async () => {
+    const database = await eventDatabase(written(await postgres.fresh()))
+    const { running, emit } = joined(database)
+    await emit()
+    sent.length = 0
 
-  await emit()
-  const effect = sent.slice(sent.findIndex((text) => text.includes(AND))).slice(0, 3)
-  await running.stop()
-  await database.close()
+    await emit()
+    const effect = sent.slice(sent.findIndex((text) => text.includes(AND))).slice(0, 3)
+    await running.stop()
+    await database.close()
 
-  assert.deepEqual(effect, [
-    ['begin isolation level', 'insert into hf.inbox'].join(AND),
-    'insert into seen',
-    'commit',
-  ])
-})
+    assert.deepEqual(effect, [
+      ['begin isolation level', 'insert into hf.inbox'].join(AND),
+      'insert into seen',
+      'commit',
+    ])
+  })
+}
 
 test('low-water marks are looked for once a hundred events were delivered, and not before', async () => {
   const { world, running, emit } = joined()

@@ -1,33 +1,15 @@
 /**
  * Real NATS servers for tests: one, or a cluster on loopback, each in a folder that is gone afterwards.
- *
- * The server is Debian's package `nats-server`. Where it is missing, a test that needs it is skipped and
- * says so; under `CI` it fails, so that nothing is skipped where everything must run.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { requireServer } from '../../tools/test/servers.ts'
 import { freePorts } from './free-ports.ts'
-
-const FOLDERS = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', '/usr/local/bin']
-
-/** Where the server is; `undefined` if it is not installed. */
-export const natsBinary: string | undefined = FOLDERS.map((each) => join(each, 'nats-server')).find(
-  (each) => existsSync(each),
-)
-
-/** Options for a test that needs the server: skipped with a reason where it is missing. */
-export function needsNats(): { readonly skip?: string } {
-  if (natsBinary !== undefined) return {}
-  const reason = 'nats-server is not installed: apt-get install nats-server'
-  assert.equal(process.env['CI'], undefined, reason)
-  return { skip: reason }
-}
 
 /** Servers of one cluster, or one alone. */
 export class NatsCluster {
@@ -92,8 +74,7 @@ class Server {
 
   /** `more`: options that it has this time only. */
   start(more: readonly string[] = []): void {
-    assert.ok(natsBinary)
-    const child = spawn(natsBinary, [...this.#args, ...more], {
+    const child = spawn(requireServer('nats-server'), [...this.#args, ...more], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
     child.stderr?.on('data', (chunk: Buffer) => {
@@ -132,6 +113,5 @@ class Server {
 
 /** The version of the server that is installed, for people. */
 export function natsVersion(): string {
-  if (natsBinary === undefined) return 'none'
-  return spawnSync(natsBinary, ['--version'], { encoding: 'utf8' }).stdout.trim()
+  return spawnSync(requireServer('nats-server'), ['--version'], { encoding: 'utf8' }).stdout.trim()
 }

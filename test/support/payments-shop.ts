@@ -1,9 +1,8 @@
 /**
  * Payments behind its `handle`, on one database for each engine that all tests of a process share.
  */
-import { after } from 'node:test'
 import type { Database } from '#state'
-import { type DatabaseEngine, pglite } from './databases.ts'
+import { afterAllFiles, type DatabaseEngine, pglite } from './databases.ts'
 import {
   type Behaviour,
   paymentsEmptied,
@@ -38,4 +37,4 @@ export async function paymentsShop(
   return served(database, { service, system: paymentsSystem(service) })
 }
 
-after(() => Promise.all([...databases.values()].map((database) => database.close())))
+afterAllFiles(() => Promise.all([...databases.values()].map((database) => database.close())))

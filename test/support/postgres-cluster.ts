@@ -1,12 +1,11 @@
 /** A PostgreSQL primary with one synchronous standby. Tests can stop, crash and promote either server. */
 import { execFile } from 'node:child_process'
-import { appendFile, chown, mkdtemp, rm, stat } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { appendFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { Client } from 'pg'
-import { freshPostgresUrl } from './databases.ts'
 import { freePorts } from './free-ports.ts'
+import { createPostgresDirectory } from './postgres-server.ts'
 
 /** One server of the cluster. */
 export interface ClusterMember {
@@ -34,17 +33,12 @@ export async function queryOnce<Row extends object>(url: string, text: string): 
   }
 }
 
-/** Starts the cluster with the same programs and the same system user as the test process's own server. */
+/** Starts the cluster in a temporary directory. */
 export async function startCluster(): Promise<PostgresCluster> {
-  const [{ bin, data } = { bin: '', data: '' }] = await queryOnce<{ bin: string; data: string }>(
-    await freshPostgresUrl(),
-    `select setting as bin, current_setting('data_directory') as data from pg_config where name = 'BINDIR'`,
-  )
-  const { uid, gid } = await stat(data)
-  const root = await mkdtemp(join(tmpdir(), 'holdfast-cluster-'))
-  await chown(root, uid, gid)
+  const directory = await createPostgresDirectory()
+  const { bin, options } = directory
   const run = async (program: string, ...args: string[]): Promise<void> => {
-    await promisify(execFile)(program, args, { uid, gid, cwd: root })
+    await promisify(execFile)(program, args, options)
   }
   const port = await freePorts(2)
   const member = (name: string, listenPort: number): ClusterMember => {
@@ -58,9 +52,9 @@ export async function startCluster(): Promise<PostgresCluster> {
   }
   const [primary, standby] = [member('primary', port), member('standby', port + 1)]
   const configure = (name: string, ...lines: string[]) =>
-    appendFile(join(root, name, 'postgresql.conf'), `${lines.join('\n')}\n`)
+    appendFile(join(options.cwd, name, 'postgresql.conf'), `${lines.join('\n')}\n`)
 
-  await run(join(bin, 'initdb'), '-D', 'primary', '-U', 'postgres', '-A', 'trust', '--no-sync')
+  await directory.initialize('primary', 'trust')
   await configure(
     'primary',
     'fsync = off',
@@ -83,7 +77,7 @@ export async function startCluster(): Promise<PostgresCluster> {
     async [Symbol.asyncDispose]() {
       // A test may have stopped either of them already.
       await Promise.allSettled([primary.crash(), standby.crash()])
-      await rm(root, { recursive: true, force: true })
+      await directory.remove()
     },
   }
 }

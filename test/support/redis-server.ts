@@ -1,14 +1,10 @@
-/**
- * A real Redis for tests, in a folder that is gone afterwards: Debian's package `redis-server`. Where it is
- * missing, a test that needs it is skipped and says so; under `CI` it fails.
- */
+/** A temporary Redis server for tests. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import {
   type Answer,
@@ -16,19 +12,8 @@ import {
   textOf,
   type Word,
 } from '../../src/adapters/redis/connection.ts'
+import { requireServer } from '../../tools/test/servers.ts'
 import { freePorts } from './free-ports.ts'
-
-const binary = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/bin']
-  .map((each) => join(each, 'redis-server'))
-  .find((each) => existsSync(each))
-
-/** Options for a test that needs the server: skipped with a reason where it is missing. */
-export function needsRedis(): { readonly skip?: string } {
-  if (binary !== undefined) return {}
-  const reason = 'redis-server is not installed: apt-get install redis-server'
-  assert.equal(process.env['CI'], undefined, reason)
-  return { skip: reason }
-}
 
 /** One server, whose log is flushed before it answers. */
 export class RedisServer {
@@ -59,7 +44,9 @@ export class RedisServer {
   async run(): Promise<void> {
     const place = ['--port', String(this.#port), '--bind', '127.0.0.1', '--dir', this.#directory]
     const kept = ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always']
-    this.#process = spawn(binary ?? '', [...place, ...kept, ...this.#more], { stdio: 'ignore' })
+    this.#process = spawn(requireServer('redis-server'), [...place, ...kept, ...this.#more], {
+      stdio: 'ignore',
+    })
     for (let tries = 0; tries < 200; tries += 1) {
       // oxlint-disable no-await-in-loop -- until it answers.
       const answer = await this.ask('PING').catch(() => undefined)

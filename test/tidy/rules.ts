@@ -212,9 +212,14 @@ const EXPORT = new RegExp(
 export const nothingIsUnfinished: Rule = (sources) =>
   matches(sources, commentsOf, /\bFIXME\b|\bTODO\b(?! ?\(?#\d)/g, 'finish it or name the issue')
 
-/** Names of exports are the same everywhere: none is called `default`. */
+/** Names of exports are the same everywhere: none is called `default`, unless Node requires it. */
 export const exportsHaveNames: Rule = (sources) =>
-  matches(sources, codeOf, /\bexport default\b|\bas default\b/g, 'export it by its name')
+  matches(
+    sources.filter(({ path }) => path !== 'tools/test/reporter.ts'),
+    codeOf,
+    /\bexport default\b|\bas default\b/g,
+    'export it by its name',
+  )
 
 /** A file is named after its one idea, not after having had none. A shared database is one: S5. */
 export const filesAreNamedAfterAnIdea: Rule = (sources) =>

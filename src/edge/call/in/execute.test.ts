@@ -107,86 +107,88 @@ test('what runs when somebody waits for it is waited for, though it is no promis
   assert.deepEqual([answer.status, answer.json], [200, { cents: 7 }])
 })
 
-test('postgres: of fifty concurrent duplicates one is executed, and 49 get the same bytes', async () => {
-  const shop = await paymentsShop(postgres)
+if (engines.includes(postgres)) {
+  test('postgres: of fifty concurrent duplicates one is executed, and 49 get the same bytes', async () => {
+    const shop = await paymentsShop(postgres)
 
-  const answers = await Promise.all(Array.from({ length: 50 }, () => shop.send(authorize)))
+    const answers = await Promise.all(Array.from({ length: 50 }, () => shop.send(authorize)))
 
-  assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([201]))
-  assert.equal(new Set(answers.map(({ text }) => text)).size, 1)
-  assert.equal(
-    answers.filter(({ headers }) => headers['idempotency-replayed'] === 'true').length,
-    49,
-  )
-  assert.equal(await shop.number('select count(*) from charge'), 1)
-})
+    assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([201]))
+    assert.equal(new Set(answers.map(({ text }) => text)).size, 1)
+    assert.equal(
+      answers.filter(({ headers }) => headers['idempotency-replayed'] === 'true').length,
+      49,
+    )
+    assert.equal(await shop.number('select count(*) from charge'), 1)
+  })
 
-test('postgres: a duplicate that comes while the first works waits for it, and gets its bytes', async () => {
-  const { promise: isWritten, resolve: written } = Promise.withResolvers<void>()
-  const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
-  let runs = 0
-  const authorized = async (): Promise<void> => {
-    runs += 1
-    written()
-    await mayEnd
-  }
-  const shop = await paymentsShop(postgres, { authorized })
-  const waiting = `select count(*) from pg_stat_activity
+  test('postgres: a duplicate that comes while the first works waits for it, and gets its bytes', async () => {
+    const { promise: isWritten, resolve: written } = Promise.withResolvers<void>()
+    const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
+    let runs = 0
+    const authorized = async (): Promise<void> => {
+      runs += 1
+      written()
+      await mayEnd
+    }
+    const shop = await paymentsShop(postgres, { authorized })
+    const waiting = `select count(*) from pg_stat_activity
     where datname = current_database() and wait_event_type = 'Lock'`
 
-  const first = shop.send(authorize)
-  await isWritten
-  const second = shop.send(authorize)
-  // oxlint-disable-next-line no-await-in-loop -- until the second stands at the row of the first.
-  while ((await shop.number(waiting)) === 0) continue
-  end()
-  const answers = await Promise.all([first, second])
+    const first = shop.send(authorize)
+    await isWritten
+    const second = shop.send(authorize)
+    // oxlint-disable-next-line no-await-in-loop -- until the second stands at the row of the first.
+    while ((await shop.number(waiting)) === 0) continue
+    end()
+    const answers = await Promise.all([first, second])
 
-  assert.deepEqual(
-    answers.map(({ status, text, headers }) => [status, text, headers['idempotency-replayed']]),
-    [
-      [201, answers[0].text, undefined],
-      [201, answers[0].text, 'true'],
-    ],
-  )
-  assert.equal(runs, 1)
-})
+    assert.deepEqual(
+      answers.map(({ status, text, headers }) => [status, text, headers['idempotency-replayed']]),
+      [
+        [201, answers[0].text, undefined],
+        [201, answers[0].text, 'true'],
+      ],
+    )
+    assert.equal(runs, 1)
+  })
 
-test('postgres: a duplicate that waits for the first executes when the first is rolled back', async () => {
-  let runs = 0
-  const authorized = async (): Promise<void> => {
-    runs += 1
-    if (runs === 1) throw new Error('the first one breaks')
-  }
-  const shop = await paymentsShop(postgres, { authorized })
+  test('postgres: a duplicate that waits for the first executes when the first is rolled back', async () => {
+    let runs = 0
+    const authorized = async (): Promise<void> => {
+      runs += 1
+      if (runs === 1) throw new Error('the first one breaks')
+    }
+    const shop = await paymentsShop(postgres, { authorized })
 
-  const answers = await Promise.all(Array.from({ length: 5 }, () => shop.send(authorize)))
+    const answers = await Promise.all(Array.from({ length: 5 }, () => shop.send(authorize)))
 
-  assert.deepEqual(
-    answers.map(({ status }) => status).toSorted((left, right) => left - right),
-    [201, 201, 201, 201, 500],
-  )
-  assert.equal(await shop.number('select count(*) from charge'), 1)
-})
+    assert.deepEqual(
+      answers.map(({ status }) => status).toSorted((left, right) => left - right),
+      [201, 201, 201, 201, 500],
+    )
+    assert.equal(await shop.number('select count(*) from charge'), 1)
+  })
 
-test('postgres: a duplicate that cannot wait any longer is told that the key is busy', async () => {
-  const { promise: isWritten, resolve: written } = Promise.withResolvers<void>()
-  const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
-  const authorized = async (): Promise<void> => {
-    written()
-    await mayEnd
-  }
-  const shop = await paymentsShop(postgres, { authorized })
-  const first = shop.send(authorize)
-  await isWritten
+  test('postgres: a duplicate that cannot wait any longer is told that the key is busy', async () => {
+    const { promise: isWritten, resolve: written } = Promise.withResolvers<void>()
+    const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
+    const authorized = async (): Promise<void> => {
+      written()
+      await mayEnd
+    }
+    const shop = await paymentsShop(postgres, { authorized })
+    const first = shop.send(authorize)
+    await isWritten
 
-  const second = await shop.send({ ...authorize, headers: { 'holdfast-deadline-ms': '300' } })
-  end()
+    const second = await shop.send({ ...authorize, headers: { 'holdfast-deadline-ms': '300' } })
+    end()
 
-  assert.deepEqual([second.status, second.json['code']], [409, 'HF_KEY_BUSY'])
-  assert.match(second.headers['retry-after'] ?? '', /^[12]$/)
-  assert.equal((await first).status, 201)
-})
+    assert.deepEqual([second.status, second.json['code']], [409, 'HF_KEY_BUSY'])
+    assert.match(second.headers['retry-after'] ?? '', /^[12]$/)
+    assert.equal((await first).status, 201)
+  })
+}
 
 test('a command without a key runs each time', async () => {
   const shop = await paymentsShop()

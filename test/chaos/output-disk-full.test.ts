@@ -3,16 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { closeSync, existsSync, openSync } from 'node:fs'
+import { closeSync, openSync } from 'node:fs'
 import { test } from 'node:test'
 
 const FULL = '/dev/full'
-/** macOS has no such disk. Where `CI` is set nothing is skipped. */
-const skip = process.env['CI'] === undefined && !existsSync(FULL)
 
 const flags = ['--conditions=holdfast-src', 'src/cli/main.ts', 'export', 'openapi']
 
-test('output that a full disk cut off is no success', { skip }, () => {
+test('output that a full disk cut off is no success', () => {
   const disk = openSync(FULL, 'w')
 
   const { status, stderr } = spawnSync(process.execPath, [...flags, 'examples/bank'], {
@@ -25,7 +23,7 @@ test('output that a full disk cut off is no success', { skip }, () => {
   assert.match(stderr, /^what was printed is not complete: ENOSPC.*\n$/)
 })
 
-test('nor is it an accident where nobody can be told of it', { skip }, () => {
+test('nor is it an accident where nobody can be told of it', () => {
   const disk = openSync(FULL, 'w')
 
   const { status } = spawnSync(process.execPath, [...flags, 'examples/bank'], {

@@ -1,0 +1,76 @@
+/** `npm run test:servers`: installs the servers that integration tests need and that are missing. */
+import { spawnSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { findServer, INSTALL_DIRECTORY, postgresServers, type Server } from './servers.ts'
+
+/** Installs each missing server from Debian or conda-forge. Throws if neither can provide it. */
+export function installServers(servers: readonly Server[]): void {
+  for (const server of servers) {
+    if (findServer(server) !== undefined) continue
+    console.log(`Installing ${server}`)
+    // NATS is not on conda-forge, but its Debian package works without being installed.
+    const isInstalled =
+      installWithApt(server) ||
+      (server === 'nats-server' ? unpackDebianPackage(server) : installFromCondaForge(server))
+    if (!isInstalled || findServer(server) === undefined) {
+      const alternative = server === 'nats-server' ? '' : ', or micromamba on PATH'
+      throw new Error(
+        `Could not install ${server}. That takes root or passwordless sudo on a Debian release that has the ` +
+          `package${alternative}. You can also install it yourself and add its directory to PATH.`,
+      )
+    }
+  }
+}
+
+function installWithApt(server: Server): boolean {
+  const sudo = process.getuid?.() === 0 ? [] : ['sudo', '--non-interactive']
+  const apt = [...sudo, 'env', 'DEBIAN_FRONTEND=noninteractive', 'apt-get', '-qq']
+  return (
+    run([...apt, 'update']) && run([...apt, 'install', '--yes', '--no-install-recommends', server])
+  )
+}
+
+function installFromCondaForge(server: Server): boolean {
+  const spec = server.replace('postgresql-', 'postgresql=')
+  const channel = ['--override-channels', '--channel', 'conda-forge']
+  return installInto(server, (directory) =>
+    run(['micromamba', 'create', '--quiet', '--yes', '--prefix', directory, ...channel, spec]),
+  )
+}
+
+function unpackDebianPackage(server: Server): boolean {
+  return installInto(server, (directory) => {
+    mkdirSync(directory)
+    return (
+      run(['apt-get', '-qq', 'download', server], directory) &&
+      run(['dpkg-deb', '--extract', ...readdirSync(directory), '.'], directory)
+    )
+  })
+}
+
+/** Installs into a new directory and then links to it, so that no other run finds a partial installation. */
+function installInto(server: Server, install: (directory: string) => boolean): boolean {
+  mkdirSync(INSTALL_DIRECTORY, { recursive: true })
+  const directory = join(INSTALL_DIRECTORY, `${server}-${randomUUID().slice(0, 8)}`)
+  if (!install(directory)) {
+    rmSync(directory, { recursive: true, force: true })
+    return false
+  }
+  symlinkSync(directory, `${directory}.link`)
+  renameSync(`${directory}.link`, join(INSTALL_DIRECTORY, server))
+  return true
+}
+
+function run([program = '', ...args]: readonly string[], cwd?: string): boolean {
+  const { status, error } = spawnSync(program, args, { cwd, stdio: 'inherit' })
+  if (error !== undefined) console.error(`Could not run ${program}: ${error.message}`)
+  return status === 0
+}
+
+if (import.meta.main) {
+  const servers = [...postgresServers(), 'nats-server', 'redis-server'] as const
+  installServers(servers)
+  for (const server of servers) console.log(`${server.padEnd(14)} ${findServer(server)}`)
+}

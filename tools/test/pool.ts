@@ -1,0 +1,101 @@
+/**
+ * Runs test files in a pool of processes.
+ *
+ * A process takes the next file when it has finished one. That balances the load without a table of timings, and
+ * starts PGlite and PostgreSQL once per process. `node --test` offers only a process per file or one for all files.
+ */
+import { fork } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
+
+/** One run of one file. */
+export interface Job {
+  readonly file: string
+  readonly label: string
+  /** Only jobs with equal variables share a process. */
+  readonly env: Readonly<Record<string, string>>
+  /** True if the file needs a process of its own. */
+  readonly isIsolated: boolean
+}
+
+/** The outcome of a job, or of a process that failed between jobs. It passed if it has no failures. */
+export interface Result {
+  readonly label: string
+  readonly passed: number
+  readonly failures: readonly string[]
+  readonly durationMs: number
+}
+
+/** What a process sends when it has finished a file. */
+export type FileReport = Pick<Result, 'passed' | 'failures'>
+
+const FILE_TIMEOUT_MS = 20 * 60_000
+const EXIT_TIMEOUT_MS = 60_000
+
+/** Runs all jobs, at most `concurrency` at once, and calls `report` as each one ends. */
+export async function runJobs(
+  jobs: readonly Job[],
+  concurrency: number,
+  report: (result: Result) => void,
+): Promise<void> {
+  const queue = [...jobs]
+  const drain = async (): Promise<void> => {
+    for (let job = queue.shift(); job !== undefined; job = queue.shift()) {
+      // oxlint-disable-next-line no-await-in-loop -- one process at a time for each core.
+      await runProcess(job, queue, report)
+    }
+  }
+  await Promise.all(Array.from({ length: concurrency }, drain))
+}
+
+/** Runs `first` in a new process, followed by every job in the queue that can share that process. */
+function runProcess(first: Job, queue: Job[], report: (result: Result) => void): Promise<void> {
+  const reporter = new URL('./reporter.ts', import.meta.url)
+  const child = fork(fileURLToPath(new URL('./worker.ts', import.meta.url)), [first.file], {
+    execArgv: ['--conditions=holdfast-src', `--test-reporter=${reporter.href}`],
+    // With NODE_TEST_CONTEXT inherited from `node --test`, Node would ignore the reporter.
+    env: { ...process.env, ...first.env, NODE_TEST_CONTEXT: undefined },
+  })
+  let current: Job | undefined = first
+  let startedMs = performance.now()
+  let hasFailures = false
+  let isTimedOut = false
+  const killAfter = (timeoutMs: number) =>
+    setTimeout(() => {
+      isTimedOut = true
+      child.kill('SIGKILL')
+    }, timeoutMs)
+  let timer = killAfter(FILE_TIMEOUT_MS)
+  const finish = (outcome: FileReport): void => {
+    const label = current?.label ?? `the process that started with ${first.label}`
+    report({ ...outcome, label, durationMs: performance.now() - startedMs })
+  }
+
+  child.on('message', (outcome: FileReport) => {
+    finish(outcome)
+    hasFailures ||= outcome.failures.length > 0
+    const index = queue.findIndex(
+      (job) => !first.isIsolated && !job.isIsolated && isDeepStrictEqual(job.env, first.env),
+    )
+    current = index === -1 ? undefined : queue.splice(index, 1)[0]
+    startedMs = performance.now()
+    clearTimeout(timer)
+    timer = killAfter(current === undefined ? EXIT_TIMEOUT_MS : FILE_TIMEOUT_MS)
+    // If the process has died, the handler below reports it.
+    child.send({ file: current?.file }, () => {})
+  })
+  return new Promise((resolve, reject) => {
+    child.once('error', reject)
+    child.once('close', (code, signal) => {
+      clearTimeout(timer)
+      const isExpected = current === undefined && (code === 0 || (code === 1 && hasFailures))
+      const cause = isTimedOut ? 'timed out' : `exited with ${signal ?? `code ${code}`}`
+      const when =
+        current === undefined
+          ? 'after its last file. Look for an open handle, or for an error in the output above'
+          : 'before the file finished'
+      if (!isExpected) finish({ passed: 0, failures: [`The test process ${cause} ${when}.`] })
+      resolve()
+    })
+  })
+}

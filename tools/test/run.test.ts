@@ -1,0 +1,133 @@
+/** Tests the runner by running it on small generated files. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import { failureModeFiles, failureModes } from './failure-modes.ts'
+import { type Result, runJobs } from './pool.ts'
+import { allTestFiles, jobsFor } from './suites.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
+after(() => rmSync(directory, { recursive: true }))
+
+function writeTestFile(name: string, source: string): string {
+  const file = join(directory, `${name}.mjs`)
+  writeFileSync(file, `import { after, describe, test } from 'node:test'\n${source}`)
+  return file
+}
+
+/** Runs the sources in order, in one process for as long as it lives. */
+async function run(sources: Readonly<Record<string, string>>): Promise<readonly Result[]> {
+  const jobs = Object.entries(sources).map(([label, source]) => ({
+    label,
+    file: writeTestFile(label, source),
+    env: { TEST_SUITE: 'unit' },
+    isIsolated: false,
+  }))
+  const results: Result[] = []
+  await runJobs(jobs, 1, (result) => results.push(result))
+  return results
+}
+
+const exitCodeOf = (source: string) =>
+  spawnSync(process.execPath, ['tools/test/run.ts', 'unit', writeTestFile('main', source)]).status
+
+const runsOf = (file: string) =>
+  (['unit', 'integration'] as const).flatMap((suite) =>
+    jobsFor(file, suite).map(({ servers }) => [suite, ...servers].join(' ').replace(/-\d+/, '')),
+  )
+
+const kindsOf = (file: string) => [...new Set(runsOf(file))]
+
+test("files share a process, and a file's hooks run before the next file", async () => {
+  const results = await run({
+    first: `await 0; after(() => { globalThis.isClosed = true }); test('a', () => {}); test('b', () => {})`,
+    second: `test('c', () => { if (!globalThis.isClosed) throw new Error('not closed') })`,
+  })
+
+  assert.deepEqual(
+    results.map(({ label, passed, failures }) => [label, passed, failures]),
+    [
+      ['first', 2, []],
+      ['second', 1, []],
+    ],
+  )
+})
+
+test('each way in which a file can fail is reported, and the remaining files still run', async () => {
+  const databases = new URL('../../test/support/databases.ts', import.meta.url)
+  const cases: Readonly<Record<string, readonly [source: string, failure: RegExp]>> = {
+    failed: [
+      `describe('a', () => { test('b', () => { throw new Error('no') }) })`,
+      /^a > b\nError: no/,
+    ],
+    skipped: [`test('a', () => {}); test('b', (t) => t.skip())`, /^b\nSkipped/],
+    skippedSuite: [`test('a', () => {}); describe.skip('b', () => {})`, /^b\nSkipped/],
+    todo: [`test.todo('a')`, /^a\nSkipped/],
+    empty: [`describe('a', () => {})`, /has no tests/],
+    import: [`throw new Error('cannot load')`, /cannot load/],
+    hook: [`test('a', () => {}); after(() => { throw new Error('cleanup') })`, /cleanup/],
+    exit: [`test('a', () => process.exit(0))`, /exited with code 0 before the file finished/],
+    server: [
+      `import { postgres } from '${databases.href}'; test('a', () => postgres.fresh())`,
+      /`npm test` runs without servers/,
+    ],
+  }
+
+  const results = await run(
+    Object.fromEntries(Object.entries(cases).map(([label, [source]]) => [label, source])),
+  )
+
+  assert.deepEqual(
+    results.map(({ label }) => label),
+    Object.keys(cases),
+  )
+  for (const [index, [, failure]] of Object.values(cases).entries()) {
+    assert.match(results[index]?.failures.join('\n') ?? '', failure)
+  }
+})
+
+test('the exit code says whether everything passed, including after the last test', () => {
+  assert.equal(exitCodeOf(`test('a', () => {})`), 0)
+  assert.equal(exitCodeOf(`test('a', () => void setTimeout(() => { throw new Error() }, 50))`), 1)
+})
+
+test('a file is assigned to the suites by its folder and its imports', () => {
+  assert.deepEqual(kindsOf('test/docs.test.ts'), ['unit'])
+  assert.deepEqual(kindsOf('test/conformance/inbox.test.ts'), ['unit', 'integration postgresql'])
+  assert.deepEqual(kindsOf('test/failures/read-only-database.test.ts'), ['integration postgresql'])
+  assert.deepEqual(runsOf('test/chaos/nats.test.ts'), ['integration postgresql nats-server'])
+  assert.deepEqual(runsOf('test/chaos/disk-full.test.ts'), ['integration'])
+  assert.deepEqual(
+    allTestFiles().filter((file) => runsOf(file).length === 0),
+    [],
+  )
+})
+
+test('a failure mode is selected by ID or name, and an unknown one is an error', () => {
+  const ids = failureModes().map(({ id }) => id)
+
+  assert.deepEqual(failureModeFiles(['n2', 'lost-response']), [
+    'test/failures/lost-response.test.ts',
+  ])
+  assert.throws(() => failureModeFiles(['N2', 'Z9']), /Unknown failure mode 'Z9'/)
+  assert.ok(ids.length > 50)
+  assert.equal(new Set(ids).size, ids.length)
+})
+
+test('a failure mode either is rejected for having no tests, or has at least two and names its ID', () => {
+  const built = failureModeFiles([])
+
+  assert.ok(built.length > 0)
+  for (const { id, file } of failureModes()) {
+    if (!built.includes(file)) {
+      assert.throws(() => failureModeFiles([id]), /has no tests/)
+      continue
+    }
+    const source = readFileSync(file, 'utf8')
+    assert.ok(source.startsWith(`/**\n * ${id}: `), `${file} must start with its ID`)
+    assert.ok([...source.matchAll(/^\s*test\(/gm)].length >= 2, `${file} needs two tests`)
+  }
+})

@@ -1,0 +1,74 @@
+/**
+ * Finds the server programs that integration tests run: on PATH, where Debian installs them, or where
+ * `install-servers.ts` does.
+ */
+import { spawnSync } from 'node:child_process'
+import { existsSync, realpathSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { delimiter, join } from 'node:path'
+
+/** The major versions that the integration suite covers, newest first. */
+export const POSTGRES_VERSIONS = ['18', '15'] as const
+
+/** A server, by the name of its Debian package. */
+export type Server =
+  | `postgresql-${(typeof POSTGRES_VERSIONS)[number]}`
+  | 'nats-server'
+  | 'redis-server'
+
+const SYSTEM_DIRECTORY = '/opt/holdfast-test-servers'
+
+/**
+ * Where servers are installed, shared by all checkouts. Root does not use its home directory, because PostgreSQL
+ * then runs as another user, who must be able to read the programs.
+ */
+export const INSTALL_DIRECTORY: string =
+  process.getuid?.() === 0 ? SYSTEM_DIRECTORY : join(homedir(), '.cache', 'holdfast-test-servers')
+
+/** The PostgreSQL versions to test, newest first: all of them, or the one in `TEST_POSTGRES_VERSION`. */
+export function postgresServers(): readonly Server[] {
+  const wanted = process.env['TEST_POSTGRES_VERSION']
+  const versions = POSTGRES_VERSIONS.filter((version) => wanted === undefined || version === wanted)
+  if (versions.length === 0) {
+    throw new Error(`TEST_POSTGRES_VERSION is '${wanted}'. Use ${POSTGRES_VERSIONS.join(' or ')}.`)
+  }
+  return versions.map((version) => `postgresql-${version}` as const)
+}
+
+/** The path of the server's program, or `undefined` if it is not installed. */
+export function findServer(server: Server): string | undefined {
+  const version = /^postgresql-(\d+)$/.exec(server)?.[1]
+  const directories = [
+    ...[INSTALL_DIRECTORY, SYSTEM_DIRECTORY].flatMap((directory) =>
+      ['bin', 'usr/sbin'].map((each) => join(directory, server, each)),
+    ),
+    version === undefined ? '/usr/sbin' : `/usr/lib/postgresql/${version}/bin`,
+    ...(process.env['PATH'] ?? '').split(delimiter),
+  ]
+  if (version === undefined) return directories.map((each) => join(each, server)).find(existsSync)
+  const found = directories
+    .map((each) => join(each, 'postgres'))
+    .filter(existsSync)
+    .find((program) => {
+      const { status, stdout } = spawnSync(program, ['--version'], { encoding: 'utf8' })
+      return status === 0 && stdout.includes(`(PostgreSQL) ${version}.`)
+    })
+  // Callers look for initdb and pg_ctl in the same directory.
+  return found === undefined ? undefined : realpathSync(found)
+}
+
+/** The program of the first of these servers that is installed. Throws if none is, and always under `npm test`. */
+export function requireServer(...servers: readonly Server[]): string {
+  const names = servers.join(' or ')
+  if (process.env['TEST_SUITE'] === 'unit') {
+    throw new Error(
+      `This test needs ${names}, but \`npm test\` runs without servers. Move it to a file of the integration ` +
+        'suite, or put it inside `if (engines.includes(postgres))`. See "Test suites" in CONTRIBUTING.md.',
+    )
+  }
+  for (const server of servers) {
+    const program = findServer(server)
+    if (program !== undefined) return program
+  }
+  throw new Error(`${names} is not installed. Run \`npm run test:servers\` to install it.`)
+}

@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# `npm run test:soak`: the runs that take too long for CI. Stops at the first failure.
+set -euxo pipefail
+
+npm run test:servers
+HOLDFAST_KILLS=50 npm run test:integration -- test/chaos/kill.test.ts test/chaos/nats.test.ts
+for scenario in events backlog snapshot kills; do npm run stress -- "$scenario"; done
+npm run mutants

@@ -1,0 +1,86 @@
+/**
+ * Lists the test files and assigns each to a suite, by its folder and its imports. "Test suites" in CONTRIBUTING.md
+ * states the rule for contributors.
+ */
+import { globSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import type { Job } from './pool.ts'
+import { postgresServers, type Server } from './servers.ts'
+
+/** Files start in this order. Slow folders come first, so that all processes finish at about the same time. */
+const TEST_GLOBS = [
+  'test/chaos/**/*.test.ts',
+  'examples/**/*.test.ts',
+  'test/sim/**/*.test.ts',
+  'test/**/*.test.ts',
+  'bench/*.test.ts',
+  'bench/!(peers)/*.test.ts',
+  'src/**/*.test.ts',
+  'tools/**/*.test.ts',
+]
+
+/** `unit` is `npm test`, and `integration` is `npm run test:integration`. */
+export type Suite = 'unit' | 'integration'
+
+/** A job, and the servers that must be installed for it. */
+export interface SuiteJob extends Job {
+  readonly servers: readonly Server[]
+}
+
+type Need = 'engines' | 'postgres' | 'nats-server' | 'redis-server'
+
+/** What a file needs if it imports one of these names from one of these modules of `test/support`. */
+const NEEDS: readonly (readonly [module: string, names: RegExp, need: Need])[] = [
+  ['databases.ts', /\bengines\b/, 'engines'],
+  ['databases.ts', /\b(postgres|freshPostgresUrl)\b/, 'postgres'],
+  ['broker-rig.ts', /\b(Rig|failureOfStart)\b/, 'postgres'],
+  ['postgres-server.ts', /./, 'postgres'],
+  ['nats-server.ts', /./, 'nats-server'],
+  ['redis-server.ts', /./, 'redis-server'],
+]
+
+/** Every test file, relative to the repository's root. */
+export function allTestFiles(): readonly string[] {
+  const exclude = ['**/node_modules']
+  return [...new Set(TEST_GLOBS.flatMap((glob) => globSync(glob, { exclude }).toSorted()))]
+}
+
+/** The runs of a file in a suite: none, one, or one for each PostgreSQL version. */
+export function jobsFor(file: string, suite: Suite): readonly SuiteJob[] {
+  const needs = needsOf(file, new Set())
+  const isChaos = file.startsWith('test/chaos/')
+  const brokers = (['nats-server', 'redis-server'] as const).filter((each) => needs.has(each))
+  const job = { file, label: file, env: { TEST_SUITE: suite }, isIsolated: isChaos }
+  if (suite === 'unit') {
+    const isUnit = !isChaos && (needs.size === 0 || needs.has('engines'))
+    return isUnit ? [{ ...job, servers: [] }] : []
+  }
+  if (!needs.has('postgres') && !needs.has('engines')) {
+    return isChaos || brokers.length > 0 ? [{ ...job, servers: brokers }] : []
+  }
+  // A broker's tests are slow and are about the broker, so one PostgreSQL version is enough for them.
+  return postgresServers()
+    .slice(0, brokers.length > 0 ? 1 : undefined)
+    .map((server) => ({
+      file,
+      label: `${file} (${server})`,
+      env: { TEST_SUITE: suite, TEST_POSTGRES_VERSION: server.replace('postgresql-', '') },
+      isIsolated: isChaos,
+      servers: [server, ...brokers],
+    }))
+}
+
+/** Follows the file's imports through the helper modules under `test/`. */
+function needsOf(file: string, visited: Set<string>): ReadonlySet<Need> {
+  visited.add(file)
+  const imports = readFileSync(file, 'utf8').matchAll(/^import (?!type )([^']+) from '(\.[^']+)'/gm)
+  return new Set(
+    [...imports].flatMap(([, names = '', specifier = '']) => {
+      const path = join(dirname(file), specifier)
+      if (!/(^|\/)test\//.test(path) || visited.has(path)) return []
+      const rules = NEEDS.filter(([module]) => path.endsWith(join('test/support', module)))
+      if (rules.length === 0) return [...needsOf(path, visited)]
+      return rules.filter(([, pattern]) => pattern.test(names)).map(([, , need]) => need)
+    }),
+  )
+}

@@ -1,0 +1,23 @@
+/** A process of the pool. It runs each file that `pool.ts` sends as one suite, so a file's hooks apply only to it. */
+import { once } from 'node:events'
+import { describe, test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+// Imported here so that its `after` hook, which stops the shared databases, runs after the last file.
+// oxlint-disable-next-line import/no-unassigned-import
+import '../../test/support/databases.ts'
+
+// The enclosing test keeps Node from running the top-level `after` hooks between two files.
+test('files', async () => {
+  let next = process.argv[2]
+  while (next !== undefined) {
+    const file = next
+    // oxlint-disable no-await-in-loop -- one file at a time.
+    await describe(file, async () => {
+      await import(pathToFileURL(file).href)
+    })
+    // The pool replies to the reporter's message about this file.
+    const [message] = await once(process, 'message')
+    next = (message as { file?: string }).file
+    // oxlint-enable no-await-in-loop
+  }
+})
