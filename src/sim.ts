@@ -35,6 +35,12 @@ export type {
 /**
  * Simulates the system with every seed. A seed that fails is run again, exactly, by `seeds: [seed]`.
  *
+ * All seeds run in the calling process. Unlike `holdfast sim`, this function cannot confirm a violation in a fresh
+ * process, so list packages that keep state in `isolated`.
+ *
+ * @throws HF_SIM_STALLED (effect none) if a run waits for 10 seconds without advancing or using CPU. Code that
+ *   never returns to the event loop is reported on standard error, and the process exits with a non-zero status.
+ *
  * @example
  * const { violations } = await simulate(market, {
  *   seeds: 200,
@@ -50,14 +56,18 @@ export async function simulate(
 }
 
 /** The least that still fails, and what it says. */
-export interface Explained extends Pick<Shrunk, 'seed' | 'faults' | 'clients' | 'runs' | 'token'> {
+export interface Explained extends Pick<
+  Shrunk,
+  'seed' | 'faults' | 'clients' | 'isMinimal' | 'runs' | 'token'
+> {
   /** What is not true, what it took, and the edge to look at. */
   readonly story: readonly [string, string, string]
 }
 
 /**
  * Shrinks a violation that `simulate` found with the same options: to the faults and the clients that it
- * needs, in at most 80 runs. `undefined` if it does not come again.
+ * needs, in at most 80 runs. `isMinimal` is false if that budget ran out, and fewer faults may then be enough.
+ * Returns `undefined` if the violation does not reproduce.
  */
 export async function explain(
   system: System,
@@ -66,6 +76,6 @@ export async function explain(
 ): Promise<Explained | undefined> {
   const shrunk = await shrinkWith(system, { ...options, postgres: openPgliteMemory }, violation)
   if (shrunk === undefined) return undefined
-  const { seed, faults, clients, runs, token } = shrunk
-  return { seed, faults, clients, runs, token, story: storyOf(shrunk) }
+  const { seed, faults, clients, isMinimal, runs, token } = shrunk
+  return { seed, faults, clients, isMinimal, runs, token, story: storyOf(shrunk) }
 }

@@ -157,7 +157,11 @@ function breaking(cli: Command): void {
     .option('--hunt <duration>', 'try new seeds for so long, such as 10m; Ctrl-C ends it')
     .option('--repeat <count>', 'run the first seed so often, in several processes, and compare')
     .option(...WITH_JSON)
-    .action(async (folder, options) => (await import('./sim/sim.ts')).sim(folder, options))
+    .action(async (folder, options) =>
+      (await import('./sim/run-and-exit.ts')).runAndExit(options, async () =>
+        (await import('./sim/sim.ts')).sim(folder, options),
+      ),
+    )
   cli
     .command('replay')
     .description('run one seed again, or the token of a shrunk one, and print every step')
@@ -166,7 +170,9 @@ function breaking(cli: Command): void {
     .option('--with <version>', 'the older version that took part, such as git:main')
     .option(...WITH_JSON)
     .action(async (seed, folder, options) =>
-      (await import('./sim/replay.ts')).replay(seed, folder, options),
+      (await import('./sim/run-and-exit.ts')).runAndExit(options, async () =>
+        (await import('./sim/replay.ts')).replay(seed, folder, options),
+      ),
     )
   cli
     .command('prove')

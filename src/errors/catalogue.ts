@@ -355,6 +355,12 @@ export const catalogue: Readonly<Record<Code, Entry>> = {
     title: 'simulated code does not come back',
     fix: 'End the loop, or await something in it; `holdfast replay SEED` shows what led there.',
   },
+  HF_SIM_STATE_LEAK: {
+    effect: 'none',
+    status: 500,
+    title: 'state leaks between seeds',
+    fix: "Add each package that keeps state to the scenario's `isolated` list, and reset the scenario's own variables at the start of `load`.",
+  },
   HF_HISTORY_INVALID: {
     effect: 'none',
     status: 400,

@@ -75,6 +75,7 @@ export type Code =
   | 'HF_PORT_IN_USE'
   | 'HF_SYSTEM_NOT_FOUND'
   | 'HF_SIM_STALLED'
+  | 'HF_SIM_STATE_LEAK'
   | 'HF_HISTORY_INVALID'
   | 'HF_TRACES_INVALID'
   | 'HF_USAGE'

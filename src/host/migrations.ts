@@ -1,24 +1,29 @@
 /**
  * Reads a service's migrations from its folder. Parsing and applying them is `state`'s.
  */
-import { readdir, readFile } from 'node:fs/promises'
 import { HoldfastError } from '#errors'
 import type { Service } from '#model'
 import { type Migration, parseMigrations } from '#state'
+import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-folder.ts'
 
 /**
  * The migrations of a service, in order.
  *
- * @throws HF_MIGRATION_INVALID (effect none) if the folder cannot be read or a name is wrong.
+ * @throws HF_MIGRATION_INVALID (effect none) if the folder cannot be read, a name is wrong, or it has a
+ *   migration that would not be applied, such as one in a subfolder.
  */
 export async function readMigrations(service: Service): Promise<readonly Migration[]> {
   const folder = service.db.migrations
   try {
-    const names = (await readdir(folder)).filter((name) => name.endsWith('.sql')).toSorted()
-    const base = folder.href.endsWith('/') ? folder : new URL(`${folder.href}/`)
+    const names = await listMigrationFiles(folder)
+    rejectUnapplied(
+      folder,
+      names.filter((name) => name.includes('/') || !name.endsWith('.sql')),
+      'Put each migration directly in the folder as NNNN_name.sql, and move other SQL out of it.',
+    )
     const files = names.map(async (fileName) => ({
       fileName,
-      text: await readFile(new URL(encodeURIComponent(fileName), base), 'utf8'),
+      text: await readMigrationFile(folder, fileName),
     }))
     return parseMigrations(await Promise.all(files))
   } catch (cause) {

@@ -7,7 +7,6 @@
  * notices when that is not enough; `plain` runs programs that do not use Holdfast. What failed is made
  * small in `shrink`, told in `story.ts` and drawn in `drawing`.
  */
-export { runAsNobody } from './actor.ts'
 export { type Check, type Checks, type Look, type ReadSql } from './checks/checks.ts'
 export { type Struck } from './faults/coverage.ts'
 export { drawn, type Drawing } from './drawing/drawing.ts'
@@ -38,9 +37,11 @@ export { type Kept, type OpenPostgres, type Postgres } from './database/postgres
 export { shrinkSimplest, simplest } from './shrink/elsewhere.ts'
 export { shrink, type Shrunk } from './shrink/shrink.ts'
 export { simulate, simulateEach } from './simulate.ts'
-export { type Stalled, stalledAt } from './process/stalled.ts'
+export { exitIfKeptAlive, onFatalStall, watchWait } from './patch/watchdog.ts'
+export { sharedPackages } from './patch/modules.ts'
+export { isAlike } from './shrink/attempt.ts'
 export { pictured, storyOf } from './story/story.ts'
 export { merged, summarized } from './summary.ts'
-export { ofCode, readToken, type Repro } from './shrink/token.ts'
+export { ofCode, readToken, type Repro, writeToken } from './shrink/token.ts'
 export { type Step } from './trace.ts'
 export { refuseMisspelt } from './vocabulary.ts'

@@ -148,7 +148,7 @@ export function buildPlant(ground: Ground): Plant {
       process.start()
       return process
     },
-    down: () => mortals.flatMap((each) => absenceOf(each, { ready, nowUs: schedule.nowUs })),
+    down: () => mortals.flatMap((each) => absenceOf(each, ready, ground)),
     resolve,
     observeAs,
     running: () => services.flatMap(({ alive }) => runningIn(started, alive)),
@@ -157,11 +157,14 @@ export function buildPlant(ground: Ground): Plant {
 
 /** Why a process does not serve now. */
 function absenceOf(
-  { name, alive, lastWords, pausedUntilUs }: Process,
-  { ready, nowUs }: { readonly ready: WeakSet<Incarnation>; readonly nowUs: number },
+  { name, service, alive, lastWords, pausedUntilUs }: Process,
+  ready: WeakSet<Incarnation>,
+  { schedule, network }: Pick<Ground, 'schedule' | 'network'>,
 ): readonly string[] {
   if (alive === undefined || !ready.has(alive)) return [`${name} is down: ${lastWords}`]
-  return pausedUntilUs > nowUs ? [`${name} stands still`] : []
+  const mistake = network.neverListened(service)
+  if (mistake !== undefined) return [mistake]
+  return pausedUntilUs > schedule.nowUs ? [`${name} stands still`] : []
 }
 
 function runningIn(

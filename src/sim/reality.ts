@@ -42,6 +42,11 @@ function takeTurn(): void {
   waiting.shift()?.()
 }
 
+/** One counter that the watchdog's thread reads. It changes whenever the simulation advances. */
+export const progress: Int32Array = new Int32Array(
+  new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT),
+)
+
 /** Milliseconds of real time since an arbitrary start. */
 export function stopwatchMs(): number {
   return readStopwatch()

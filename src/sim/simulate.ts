@@ -5,7 +5,7 @@
  *   Z1. One simulation at a time in one process of Node: the databases and the globals are shared.
  *   Z2. When it is over, every global is the real one again.
  */
-import { HoldfastError } from '#errors'
+import { HoldfastError, isHoldfastError } from '#errors'
 import type { System } from '#model'
 import { watchEscapes } from './patch/escape.ts'
 import { Fleet } from './database/fleet.ts'
@@ -13,6 +13,7 @@ import type { SeedResult, SimulateWith, SimulationResult } from './options.ts'
 import { installModules } from './patch/modules.ts'
 import { installGlobals } from './patch/install.ts'
 import { moveToUtc } from './patch/time-zone.ts'
+import { watchWait } from './patch/watchdog.ts'
 import type { OpenPostgres } from './database/postgres.ts'
 import { preparationsOf } from './plain/prepare.ts'
 import { stopwatchMs } from './reality.ts'
@@ -23,6 +24,8 @@ import { refuseMisspelt } from './vocabulary.ts'
 
 const SEEDS_DEFAULT = 100
 
+const DATABASES = 'the databases to start and run their migrations'
+
 /** The databases of this process, by what opened them; booting them takes seconds. */
 const fleets = new WeakMap<OpenPostgres, Fleet>()
 let last: Promise<unknown> = Promise.resolve()
@@ -30,7 +33,8 @@ let last: Promise<unknown> = Promise.resolve()
 /**
  * Simulates the system with every seed. A seed that fails is run again, exactly, by `seeds: [seed]`.
  *
- * @throws HF_CONFIG_INVALID if the options do not fit the system, HF_MIGRATION_* as `holdfast dev`.
+ * @throws HF_CONFIG_INVALID if the options do not fit the system, HF_MIGRATION_* as `holdfast dev`,
+ *   HF_SIM_STALLED if a run stops advancing.
  */
 export async function simulate(system: System, options: SimulateWith): Promise<SimulationResult> {
   refuseMisspelt(options)
@@ -51,29 +55,42 @@ export async function simulateEach(
 
 async function simulateNow(system: System, options: SimulateWith): Promise<readonly SeedResult[]> {
   const seeds = seedsOf(options.seeds ?? SEEDS_DEFAULT)
+  const isApart = options.services !== undefined || options.modules !== undefined
+  if (!isApart && (options.isolated ?? []).length > 0) {
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: '`isolated` has no effect unless the modules are loaded separately for each process',
+      fix: 'Set `modules` to the URL of the module that exports the system.',
+    })
+  }
   const fleet = fleets.get(options.postgres) ?? new Fleet(options.postgres)
   fleets.set(options.postgres, fleet)
-  const preparations = await preparationsOf(system, options)
+  const preparations = await watchWait('the migrations to be read', async () =>
+    preparationsOf(system, options),
+  )
   const migrations = preparations.map((each) => each.migrations)
   const results: SeedResult[] = []
   const moveBack = moveToUtc()
   const restore = installGlobals()
   const unwatch = watchEscapes()
-  const isApart = options.services !== undefined || options.modules !== undefined
   const unhook = isApart ? installModules(options.isolated ?? []) : () => {}
   try {
-    if (!fleet.isLearned) fleet.learn(await rehearsed(fleet))
+    if (!fleet.isLearned) fleet.learn(await watchWait(DATABASES, async () => rehearsed(fleet)))
     for (const seed of seeds) {
       // oxlint-disable-next-line no-await-in-loop -- the worlds share databases and globals.
-      const databases = await fleet.fresh(migrations)
+      const databases = await watchWait(DATABASES, async () => fleet.fresh(migrations))
       const prepared = preparations.flatMap((each, index) => {
         const postgres = databases[index]
         return postgres === undefined ? [] : [{ ...each, postgres }]
       })
+      const run = new Run(seed, system, prepared, options)
       // oxlint-disable-next-line no-await-in-loop -- as above.
-      results.push(await new Run(seed, system, prepared, options).finish())
+      results.push(await watchWait(`seed ${seed} to finish`, async () => run.finish()))
       if (isEnough(results)) break
     }
+  } catch (error) {
+    // The abandoned run may still be using the databases.
+    if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED') fleets.delete(options.postgres)
+    throw error
   } finally {
     unhook()
     unwatch()

@@ -11,15 +11,16 @@
  *   R2. Copying memory depends on the insides of PGlite. So two restores are compared before it is used;
  *       if they differ, or it fails, `restore` opens the database anew from a dump: slower, and as exact.
  */
-import { readdir, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { PGlite, type PGliteOptions } from '@electric-sql/pglite'
+import { readSchema } from '#host'
 import { Camera, type PgliteModule, type Picture } from './snapshot.ts'
 
 /** What the database is made of. */
 export interface RestorableOptions {
-  /** A folder with `.sql` files, applied in the order of their names, or the texts themselves. */
+  /**
+   * The SQL texts, or a folder of `NAME.sql` and `NAME/migration.sql` files that are applied in the order of their
+   * names. A folder without SQL, or with other migrations, is rejected with HF_MIGRATION_INVALID.
+   */
   readonly migrations?: URL | readonly string[]
   /** For PGlite, such as its extensions. */
   readonly pglite?: PGliteOptions
@@ -41,8 +42,9 @@ type Kept = { readonly picture: Picture; readonly camera: Camera } | { readonly 
  * beforeEach(() => shop.restore())
  */
 export async function restorable(options: RestorableOptions = {}): Promise<Restorable> {
+  const texts = await textsOf(options.migrations ?? [])
   const database = await open(options.pglite, undefined)
-  for (const text of await textsOf(options.migrations ?? [])) {
+  for (const text of texts) {
     // oxlint-disable-next-line no-await-in-loop -- migrations follow one another.
     await database.exec(text)
   }
@@ -174,7 +176,5 @@ function insides(database: PGlite): PgliteModule {
 
 async function textsOf(migrations: URL | readonly string[]): Promise<readonly string[]> {
   if (!(migrations instanceof URL)) return migrations
-  const folder = fileURLToPath(migrations)
-  const names = (await readdir(folder)).filter((name) => name.endsWith('.sql')).toSorted()
-  return Promise.all(names.map(async (name) => readFile(join(folder, name), 'utf8')))
+  return (await readSchema(migrations)).map(({ sql }) => sql)
 }

@@ -6,7 +6,7 @@ import { basename, dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { HoldfastError } from '#errors'
 import { system, type System } from '#model'
-import type { Scenario } from '#sim'
+import { type Scenario, watchWait } from '#sim'
 import { firstPlainScenario, firstScenario } from './first-scenario.ts'
 import { loadSystem, scenarioFile, scenarioIn, systemFile } from '../system/load-system.ts'
 import { keepsState } from './module-state.ts'
@@ -29,9 +29,14 @@ export interface Subject {
  *   none) if a folder has several.
  */
 export async function loadSubject(path: string, olderPath?: string): Promise<Subject> {
-  const subject = await subjectAt(path)
+  const subject = await watchWait(`the top-level code of ${path} and its imports`, async () =>
+    subjectAt(path),
+  )
   if (olderPath === undefined) return subject
-  return { ...subject, scenario: { ...subject.scenario, older: await loadSystem(olderPath) } }
+  const older = await watchWait('the top-level code of the older version', async () =>
+    loadSystem(olderPath),
+  )
+  return { ...subject, scenario: { ...subject.scenario, older } }
 }
 
 async function subjectAt(path: string): Promise<Subject> {
@@ -58,7 +63,7 @@ async function subjectOf(file: string, name: string): Promise<Subject> {
     return { folder, scenario, system: system(name, { services: [] }) }
   const declared = await loadSystem(folder)
   const modules = pathToFileURL(await systemFile(folder))
-  const isApart = await keepsState(modules)
+  const isApart = (scenario.isolated ?? []).length > 0 || (await keepsState(modules))
   return { system: declared, scenario: isApart ? { ...scenario, modules } : scenario, folder }
 }
 

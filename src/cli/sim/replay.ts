@@ -2,13 +2,11 @@
  * `holdfast replay SEED`, or the token of a shrunk one: the same world again, step by step.
  */
 import { openPgliteMemory } from '#adapters'
-import type { HoldfastError } from '#errors'
-import { readToken, simulate } from '#sim'
+import { onFatalStall, readToken, simulate } from '#sim'
 import { printOfCode } from './code-print.ts'
 import { loadSubject } from './load-subject.ts'
 import { paint, print, printJson, reportFailure } from '../output.ts'
 import { withVersion } from '../system/revision.ts'
-import { watched } from './watchdog.ts'
 import { wholeNumber } from '../whole-number.ts'
 
 interface ReplayOptions {
@@ -23,6 +21,7 @@ export async function replay(
   path: string,
   options: ReplayOptions,
 ): Promise<void> {
+  onFatalStall((error) => reportFailure(error, options.json === true))
   if (options.with === undefined) return replayed(seedOrToken, path, options)
   return withVersion(path, options.with, async (older) =>
     replayed(seedOrToken, path, options, older),
@@ -37,11 +36,8 @@ async function replayed(
 ): Promise<void> {
   const { system, scenario, folder } = await loadSubject(path, olderPath)
   await sayIfOtherCode(readToken(seedOrToken)?.code, folder)
-  const report = (error: HoldfastError): void => reportFailure(error, options.json === true)
   const what = { ...scenario, ...whatToRun(seedOrToken), keepTrace: true }
-  const result = await watched(report, async () =>
-    simulate(system, { ...what, postgres: openPgliteMemory }),
-  )
+  const result = await simulate(system, { ...what, postgres: openPgliteMemory })
   if (result.violations.length > 0) process.exitCode = 1
   if (options.json) return printJson(result)
   for (const line of result.trace ?? []) print(line)
@@ -58,7 +54,8 @@ async function sayIfOtherCode(code: string | undefined, folder: string): Promise
   print(`${paint('yellow', '!', process.stderr)} ${says}`, process.stderr)
 }
 
-function whatToRun(seedOrToken: string): {
+/** The simulation options that a seed or a token stands for. */
+export function whatToRun(seedOrToken: string): {
   readonly seeds: readonly number[]
   readonly onlyFaults?: readonly string[]
   readonly plan?: readonly string[]

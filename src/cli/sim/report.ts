@@ -57,13 +57,12 @@ function brokenText(check: string, all: readonly Violation[]): string {
 }
 
 function printTold(
-  { violation, token, faults, story, file }: Told,
+  { violation, token, faults, isMinimal, story, file }: Told,
   { folder, version }: Named,
 ): void {
-  const needed =
-    faults.length === 0
-      ? 'no fault needed'
-      : `${faults.length} of ${violation.faults.length} faults needed`
+  const share = `${faults.length} of ${violation.faults.length} faults`
+  const some = isMinimal ? `${share} needed` : `reproduces with ${share}, not fully shrunk`
+  const needed = faults.length === 0 ? 'no fault needed' : some
   print(`\n${paint('red', 'FAIL')}  “${violation.check}”  seed ${violation.seed}  ${needed}`)
   for (const sentence of story) print(`  ${sentence}`)
   print(`  again    ${replayOf(token, { path: folder, version })}`)

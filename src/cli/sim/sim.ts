@@ -5,7 +5,7 @@
  * written down run first, and are no part of the trace hash.
  *
  * Invariants:
- *   Y1. People read what was found before anything else is done with it, and whatever ended the hunt.
+ *   Y1. Violations are confirmed in a fresh process, and then printed before they are shrunk, however the search ended.
  *   Y2. The exit code is 0 only if all seeds that were asked for were finished, and none failed.
  */
 import { availableParallelism } from 'node:os'
@@ -14,6 +14,7 @@ import type { System } from '#model'
 import {
   everywhere,
   type Everywhere,
+  onFatalStall,
   type Scenario,
   simulateEach,
   type SimulationResult,
@@ -33,7 +34,7 @@ import { repeat } from './repeat.ts'
 import { printHunt, printVerdict } from './report.ts'
 import { toldOf, withEngine } from './told.ts'
 import { type Finished, inWorkers, resultsOf } from './workers.ts'
-import { watched } from './watchdog.ts'
+import { confirm } from './confirm.ts'
 import { wholeNumber } from '../whole-number.ts'
 
 interface SimOptions {
@@ -74,16 +75,12 @@ const SEEDS_PER_WORKER_MIN = 10
 
 /**
  * Exits with 1 if any seed violated anything, or took an arrow that nobody declared; or else with 130 after
- * Ctrl-C, and with 3 if no seed was finished.
+ * Ctrl-C, and with 3 if no seed was finished or state leaked between seeds.
  */
 export async function sim(path: string, options: SimOptions): Promise<void> {
-  const asJson = options.json === true
-  const report = (error: HoldfastError): void => reportFailure(error, asJson)
-  await watched(report, async () =>
-    options.with === undefined
-      ? simulated(path, options)
-      : withVersion(path, options.with, async (older) => simulated(path, options, older)),
-  )
+  onFatalStall((error) => reportFailure(error, options.json === true))
+  if (options.with === undefined) return simulated(path, options)
+  return withVersion(path, options.with, async (older) => simulated(path, options, older))
 }
 
 async function simulated(path: string, options: SimOptions, olderPath?: string): Promise<void> {
@@ -109,15 +106,20 @@ async function simulated(path: string, options: SimOptions, olderPath?: string):
     const runs = wholeNumber('--repeat', options.repeat, 1_000_000)
     return repeat({ ...hunt, seed: first, count: runs })
   }
-  const { result, failure } = await resultOf({ ...hunt, first: named }, options)
+  const found = await resultOf({ ...hunt, first: named }, options)
+  const confirmation = await confirm(hunt, found.result.violations)
+  const result = { ...found.result, violations: confirmation.violations }
+  const failure = found.failure ?? confirmation.leak
   if (!hunt.asJson) printHunt(result)
-  const told = await toldOf(hunt, result.violations)
+  const told = await toldOf(hunt, confirmation)
   const ghosts = ghostsOf({ system: hunt.system, older: hunt.scenario.older }, result)
   if (hunt.asJson) {
     const error = failure === undefined ? {} : failureOf(failure)
     printJson({ ...result, ghosts, ...(told === undefined ? {} : { told }), ...error })
   } else {
-    printVerdict(result, { folder: path, version: options.with }, told)
+    // After an error, "no violation" would be misleading.
+    if (failure === undefined || told !== undefined)
+      printVerdict(result, { folder: path, version: options.with }, told)
     for (const ghost of ghosts) print(findingText(ghost))
   }
   if (failure !== undefined) reportFailure(failure, false)

@@ -17,7 +17,7 @@ import {
   type Violation,
 } from '#sim'
 import { printOfCode } from './code-print.ts'
-import { print } from '../output.ts'
+import { type Confirmation, reproduce, type ScenarioPath, unshrunkToken } from './confirm.ts'
 import { FOUND_FOLDER, keep, remember } from './regressions.ts'
 
 /** A violation after shrinking. */
@@ -25,6 +25,8 @@ export interface Told {
   readonly violation: Violation
   readonly token: string
   readonly faults: readonly string[]
+  /** True if each of the faults was shown to be needed. Otherwise fewer may be enough. */
+  readonly isMinimal: boolean
   readonly story: readonly string[]
   /** The HTML file; `undefined` if it could not be written. */
   readonly file: string | undefined
@@ -36,14 +38,11 @@ export function withEngine(scenario: Scenario, seeds: readonly number[]): Simula
 }
 
 /** What was hunted. */
-interface Hunted {
+interface Hunted extends ScenarioPath {
   readonly system: System
   readonly scenario: Scenario
   /** Where its sources lie. */
   readonly folder: string
-  readonly asJson: boolean
-  /** As the user named it. */
-  readonly path: string
   /** The version that took part, if any did. */
   readonly version: string | undefined
 }
@@ -56,10 +55,10 @@ export function replayOf(
   return `holdfast replay ${token} ${path}${version === undefined ? '' : ` --with ${version}`}`
 }
 
-/** Explains the simplest of the violations, if there are any. */
+/** Explains the simplest of the confirmed violations. The token it returns has failed in a fresh process. */
 export async function toldOf(
-  { system, scenario, folder, asJson, ...named }: Hunted,
-  violations: readonly Violation[],
+  { system, scenario, folder, ...named }: Hunted,
+  { violations, leak }: Confirmation,
 ): Promise<Told | undefined> {
   const listed = simplest(violations)
   if (listed === undefined) return undefined
@@ -68,13 +67,20 @@ export async function toldOf(
     ...withEngine(scenario, [listed.seed]),
     ...(plan === undefined ? {} : { plan }),
   }
-  const shrunk = await shrinkSimplest(system, options, listed)
-  if (shrunk === undefined) {
-    if (!asJson)
-      print(`seed ${listed.seed} did not fail again: something in it is not decided by the seed`)
-    return undefined
+  const rememberSeed = async ({ seed, check }: Violation, token: string): Promise<void> => {
+    // Without the plan or the older version, the seed would pass.
+    if (plan === undefined && scenario.older === undefined)
+      await remember({ folder, scenario: system.name, seed, token, check })
   }
-  const { faults, violation } = shrunk
+  // The shrinker runs many seeds in this process, so leaking state would mislead it.
+  const shrunk = leak === undefined ? await shrinkSimplest(system, options, listed) : undefined
+  const rerun = shrunk && (await reproduce(named, shrunk.violation, shrunk.token))
+  if (shrunk === undefined || rerun?.isReproduced !== true) {
+    const told = unshrunk(listed)
+    await keep(async () => rememberSeed(listed, told.token))
+    return told
+  }
+  const { faults, isMinimal, violation } = shrunk
   const token = ofCode(shrunk.token, await printOfCode(folder))
   const { seed, check } = violation
   const story = storyOf(shrunk)
@@ -83,9 +89,18 @@ export async function toldOf(
   const isKept = await keep(async () => {
     const again = replayOf(token, named)
     await writeFile(file, drawn({ title, story, again, ...pictured(shrunk) }))
-    // Alone, the present version would run these seeds as if nothing had been wrong.
-    if (plan === undefined && scenario.older === undefined)
-      await remember({ folder, scenario: system.name, seed, token, check })
+    await rememberSeed(violation, token)
   })
-  return { violation, token, faults, story, file: isKept ? file : undefined }
+  return { violation, token, faults, isMinimal, story, file: isKept ? file : undefined }
+}
+
+function unshrunk(violation: Violation): Told {
+  const { check, detail, faults } = violation
+  const story = [
+    `“${check}” failed, also in a fresh process: ${detail}`,
+    'The run was not shrunk, because repeated runs in one process differ from a run in a fresh process.',
+    'If a package keeps state between runs, add it to `isolated` in the scenario.',
+  ]
+  const token = unshrunkToken(violation)
+  return { violation, token, faults, isMinimal: faults.length === 0, story, file: undefined }
 }

@@ -2,18 +2,17 @@
  * One of the processes of `holdfast sim`: runs the seeds it is given, until it is told no more.
  */
 import { openPgliteMemory } from '#adapters'
-import type { HoldfastError } from '#errors'
-import { type SeedResult, simulateEach } from '#sim'
+import { type HoldfastError, isHoldfastError } from '#errors'
+import { onFatalStall, type SeedResult, sharedPackages, simulateEach } from '#sim'
 import { loadSubject } from './load-subject.ts'
-import { watched } from './watchdog.ts'
+import { whatToRun } from './replay.ts'
 
-/** What a worker is told: seeds to run, of what this path means. */
-export interface Order {
+/** A request to a worker: the scenario, and either seeds or one argument of `holdfast replay`. */
+export type Order = {
   readonly path: string
   /** Where an older version of it lies, which takes part. */
   readonly olderPath?: string | undefined
-  readonly seeds: readonly number[]
-}
+} & ({ readonly seeds: readonly number[] } | { readonly token: string })
 
 /** What it answers. */
 export type Report =
@@ -22,30 +21,32 @@ export type Report =
       readonly results: readonly SeedResult[]
       /** What its memory holds, garbage and databases included. */
       readonly heldBytes: number
+      readonly sharedPackages: readonly string[]
     }
   | { readonly is: 'failed'; readonly why: string }
-  | { readonly is: 'stalled'; readonly why: string }
+  | { readonly is: 'stalled'; readonly why: string; readonly fix: string }
 
 if (import.meta.main) {
+  onFatalStall((error) => process.send?.(stalled(error)))
   process.on('message', (order: Order) => void run(order).then((report) => process.send?.(report)))
   // Ctrl-C reaches the whole group of processes; the parent decides what becomes of its workers.
   process.on('SIGINT', () => undefined)
   process.once('disconnect', () => process.exit())
 }
 
-async function run({ path, olderPath, seeds }: Order): Promise<Report> {
+async function run(order: Order): Promise<Report> {
   try {
-    const { system, scenario } = await loadSubject(path, olderPath)
-    const options = { ...scenario, seeds, postgres: openPgliteMemory }
-    const results = await watched(stalled, async () => simulateEach(system, options))
+    const { system, scenario } = await loadSubject(order.path, order.olderPath)
+    const what = 'token' in order ? whatToRun(order.token) : { seeds: order.seeds }
+    const results = await simulateEach(system, { ...scenario, ...what, postgres: openPgliteMemory })
     const { heapUsed, external } = process.memoryUsage()
-    return { is: 'done', results, heldBytes: heapUsed + external }
+    return { is: 'done', results, heldBytes: heapUsed + external, sharedPackages: sharedPackages() }
   } catch (error) {
+    if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED') return stalled(error)
     return { is: 'failed', why: error instanceof Error ? error.message : String(error) }
   }
 }
 
-function stalled({ detail }: HoldfastError): void {
-  const report: Report = { is: 'stalled', why: detail }
-  process.send?.(report)
+function stalled({ detail, fix }: HoldfastError): Report {
+  return { is: 'stalled', why: detail, fix }
 }

@@ -9,7 +9,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { HoldfastError } from '#errors'
+import { assert, HoldfastError } from '#errors'
 import type { SeedResult } from '#sim'
 import type { Order, Report } from './worker.ts'
 
@@ -53,7 +53,7 @@ export async function inWorkers(options: {
         const part = next++
         const seeds = parts[part] ?? []
         // oxlint-disable-next-line no-await-in-loop -- a worker does one part after another.
-        const results = await worker.run({ path, olderPath, seeds }, signal)
+        const results = (await worker.run({ path, olderPath, seeds }, signal))?.results
         if (results === undefined) return
         finished[part] = results.map((result, index) => [seeds[index] ?? 0, result])
         options.onProgress(results)
@@ -66,6 +66,20 @@ export async function inWorkers(options: {
   }
   await Promise.all(Array.from({ length: options.workers }, work))
   return { each: finished.flat(), failure: broken.signal.reason }
+}
+
+type Done = Extract<Report, { readonly is: 'done' }>
+
+/** Runs one order in a process that runs nothing else. */
+export async function inFreshProcess(order: Order): Promise<Done> {
+  const worker = new Worker()
+  try {
+    const done = await worker.run(order, new AbortController().signal)
+    assert(done !== undefined, 'an order that is never aborted has a result')
+    return done
+  } finally {
+    worker.end()
+  }
 }
 
 /** The results alone. */
@@ -89,16 +103,17 @@ class Worker {
   #bytesAtFirst: number | undefined
 
   /** The results; `undefined` if the signal aborted first. */
-  async run(order: Order, signal: AbortSignal): Promise<readonly SeedResult[] | undefined> {
+  async run(order: Order, signal: AbortSignal): Promise<Done | undefined> {
     this.#process ??= fork(WORKER_FILE, { serialization: 'json', execArgv: ownFlags() })
     const report = await answerOf(this.#process, order, signal)
     if (report === undefined) return undefined
     if (report.is === 'done') {
       this.#bytesAtFirst ??= report.heldBytes
       if (report.heldBytes - this.#bytesAtFirst > GROWTH_BYTES_MAX) this.end()
-      return report.results
+      return report
     }
-    if (report.is === 'stalled') throw new HoldfastError('HF_SIM_STALLED', { detail: report.why })
+    if (report.is === 'stalled')
+      throw new HoldfastError('HF_SIM_STALLED', { detail: report.why, fix: report.fix })
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: `a simulation worker failed: ${report.why}`,
       fix: 'Run it with --workers 1 to see the whole error.',
@@ -106,7 +121,8 @@ class Worker {
   }
 
   end(): void {
-    this.#process?.kill()
+    // User code may handle SIGTERM, and a worker has nothing to clean up.
+    this.#process?.kill('SIGKILL')
     this.#process = undefined
     this.#bytesAtFirst = undefined
   }

@@ -42,6 +42,7 @@ export interface Wire {
   readonly links: Links
   readonly ledger: Monitor
   openAt(address: string): OpenPort | undefined
+  neverListened?(service: string): string | undefined
   ended(exchange: Exchange): void
   /** A fault befell a message. */
   struck(kind: FaultKind, target: string, request: OutgoingRequest): void
@@ -244,8 +245,10 @@ export class Exchange implements AbortListener {
     this.#arrivalsToCome -= 1
     const open = this.#isCut() ? undefined : this.#wire.openAt(this.#parties.address)
     if (open !== undefined && !this.#isRefused) this.#serve(open, isCopy)
-    else if (!isCopy && !this.#isCut())
-      this.#refuse(`${this.#parties.target.name} is down: refused`)
+    else if (!isCopy && !this.#isCut()) {
+      const { name, service } = this.#parties.target
+      this.#refuse(this.#wire.neverListened?.(service) ?? `${name} is down: refused`)
+    }
     this.#endIfOver()
   }
 

@@ -54,6 +54,9 @@ export class SimulatedNetwork implements Wire {
   readonly #edges = new Set<string>()
   readonly #underWay = new Set<Exchange>()
   readonly #struck: Struck[] = []
+  /** The services that were sent a request, and those that have listened on a port at some time. */
+  readonly #requested = new Set<string>()
+  readonly #listened = new Set<string>()
 
   constructor(options: {
     readonly seed: number
@@ -105,6 +108,15 @@ export class SimulatedNetwork implements Wire {
     ]
   }
 
+  /** Describes the mistake if a service was sent a request and none of its processes has ever listened. */
+  neverListened(service: string): string | undefined {
+    if (!this.#requested.has(service) || this.#listened.has(service)) return undefined
+    return (
+      `${service} was sent a request but has never listened on a port. Set its entry to the file that calls ` +
+      'listen() or exports a handler, and set in env any variable that this depends on'
+    )
+  }
+
   /** Who answers at `host:port` now. */
   openAt(address: string): OpenPort | undefined {
     const open = this.#ports.get(address)
@@ -142,6 +154,7 @@ export class SimulatedNetwork implements Wire {
     const ordinal = this.#ordinals.get(edge) ?? 0
     this.#ordinals.set(edge, ordinal + 1)
     this.#edges.add(`${from.process.service}>${meant.service}`)
+    this.#requested.add(meant.service)
     const astray = this.links.astray(from.process.name, meant.name)
     if (astray === 'unknown') return this.#nowhere(from, hostname)
     const target = astray ?? meant
@@ -188,6 +201,7 @@ export class SimulatedNetwork implements Wire {
       throw new HoldfastError('HF_PORT_IN_USE', { detail: `${key} is taken by ${owner.name}` })
     }
     if (!this.#homes.has(`${port}`)) this.#homes.set(`${port}`, owner.process.service.toLowerCase())
+    this.#listened.add(owner.process.service)
     const open = { owner, handler }
     if (!owner.isDead) this.#ports.set(key, open)
     return { origin: `http://${key}`, close: async () => this.#close(key, open) }

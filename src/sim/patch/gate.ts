@@ -10,10 +10,13 @@
  */
 import nodeCrypto from 'node:crypto'
 import nodeFs from 'node:fs'
+import { devNull } from 'node:os'
 import nodeZlib from 'node:zlib'
+import { placeOf } from '#observe'
 import { currentActor, never, runAsNobody } from '../actor.ts'
 import type { Patch } from './install.ts'
 import { Incarnation } from '../process/process.ts'
+import { watchWait } from './watchdog.ts'
 
 /** How long gated work takes, in simulated ms. */
 const GATE_MS = 1
@@ -64,8 +67,9 @@ function promised<T extends object>(target: T, key: keyof T & string): Patch {
   const value = async (...given: readonly unknown[]): Promise<unknown> => {
     const actor = gated()
     if (actor === undefined) return real(...given)
+    if (key === 'readFile') refusePipe(actor, given[0])
     if (actor.isDead) return never()
-    const settled = await later(actor, async () => settle(real(...given)))
+    const settled = await later(actor, key, async () => settle(real(...given)))
     if ('error' in settled) throw settled.error
     return settled.value
   }
@@ -81,6 +85,7 @@ function calledBack<T extends object>(target: T, key: keyof T & string): Patch {
     if (actor === undefined || typeof answered !== 'function') {
       return Reflect.apply(real, target, given)
     }
+    if (key === 'readFile') refusePipe(actor, given[0])
     if (actor.isDead) return undefined
     const work = async (): Promise<Settled> =>
       new Promise((resolve) => {
@@ -88,7 +93,7 @@ function calledBack<T extends object>(target: T, key: keyof T & string): Patch {
         Reflect.apply(real, target, [...given.slice(0, -1), done])
       })
     const told = async (): Promise<void> => {
-      const settled = await later(actor, work)
+      const settled = await later(actor, key, work)
       const answer = 'value' in settled && Array.isArray(settled.value) ? settled.value : []
       Reflect.apply(answered, undefined, answer)
     }
@@ -110,13 +115,29 @@ function gated(): Incarnation | undefined {
   return actor instanceof Incarnation ? actor : undefined
 }
 
-/** Does the work outside of the world, and gives its answer inside, at its time. */
-function later(actor: Incarnation, work: () => Promise<Settled>): Promise<Settled> {
+/** A read from a pipe or a terminal may never finish, and Node cannot cancel it or exit while it is pending. */
+function refusePipe(actor: Incarnation, file: unknown): void {
+  if (isPipe(file)) actor.escaped('read from a pipe or a terminal', new Error('a read').stack)
+}
+
+function isPipe(file: unknown): boolean {
+  try {
+    // Any other type of argument throws, and is left to the real function.
+    const stats =
+      typeof file === 'number' ? nodeFs.fstatSync(file) : nodeFs.statSync(file as string)
+    return stats.isFIFO() || stats.isSocket() || (stats.isCharacterDevice() && file !== devNull)
+  } catch {
+    return false
+  }
+}
+
+/** Starts the work outside the simulation, and delivers its result `GATE_MS` later in simulated time. */
+function later(actor: Incarnation, name: string, work: () => Promise<Settled>): Promise<Settled> {
   const real = runAsNobody(work)
+  const place = placeOf(new Error(name).stack)
+  const what = `${name}, called by ${actor.name}${place === undefined ? '' : ` at ${place}`} (seed ${actor.seed})`
   return new Promise((resolve) => {
-    // The schedule waits for a promise that an event gives: here, for the machine.
-    const due: () => unknown = async () => real.then(resolve)
-    actor.world.timers.after(GATE_MS, due)
+    actor.holdTimeAfter(GATE_MS, async () => resolve(await watchWait(what, async () => real)))
   })
 }
 

@@ -20,6 +20,7 @@ import { currentActor } from '../actor.ts'
 import { currentHousehold } from '../plain/household.ts'
 import { Incarnation } from '../process/process.ts'
 import type { Patch } from './install.ts'
+import { currentArgv, currentMainModule } from './modules.ts'
 
 const LEVELS = ['log', 'info', 'warn', 'error', 'debug', 'trace'] as const
 const LISTENING = [
@@ -33,6 +34,7 @@ const LISTENING = [
 ] as const
 
 const { pid: PID } = process
+const MAIN_MODULE: unknown = Reflect.get(process, 'mainModule')
 /** No process of Linux has as high a number: whoever gets to the real `kill` ends nobody. */
 const SIMULATED_PID = 4_194_305
 const { hostname } = nodeOs
@@ -49,7 +51,13 @@ const LINE_MAX = 500
 /** What is replaced, and by what. */
 export function processPatches(): readonly Patch[] {
   return [
-    { target: process, key: 'env', value: simulatedEnv() },
+    { target: process, key: 'env', value: perProcess(process.env, () => currentHousehold()?.env) },
+    { target: process, key: 'argv', value: perProcess(process.argv, currentArgv) },
+    {
+      target: process,
+      key: 'mainModule',
+      get: () => (currentHousehold() === undefined ? MAIN_MODULE : currentMainModule()),
+    },
     { target: process, key: 'exit', value: ending('exit', ([code = 0]) => String(code)) },
     { target: process, key: 'abort', value: ending('abort', () => '') },
     { target: process, key: 'kill', value: ending('kill', signalled) },
@@ -65,10 +73,9 @@ export function processPatches(): readonly Patch[] {
   ]
 }
 
-/** An object of which everybody sees another one, so a proxy. */
-function simulatedEnv(): NodeJS.ProcessEnv {
-  const real = process.env
-  const here = (): NodeJS.ProcessEnv => currentHousehold()?.env ?? real
+/** A proxy for the running process's own object. A getter would miss `import { env } from 'node:process'`. */
+function perProcess<T extends object>(real: T, own: () => T | undefined): T {
+  const here = (): T => own() ?? real
   return new Proxy(real, {
     get: (_, name) => Reflect.get(here(), name),
     set: (_, name, value) => Reflect.set(here(), name, value),

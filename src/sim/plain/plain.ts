@@ -18,7 +18,7 @@ import { never } from '../actor.ts'
 import { wireHandler } from '../process/foreign.ts'
 import { type Household, settle } from './household.ts'
 import { listenerHandler, type NodeListener } from '../patch/listener.ts'
-import { importFresh } from '../patch/modules.ts'
+import { importMain } from '../patch/modules.ts'
 import { describedWithPlace, type Incarnation, type Program } from '../process/process.ts'
 import { connectionsOf } from '../database/connections.ts'
 import type { Replica } from '../database/replica.ts'
@@ -26,9 +26,15 @@ import type { DatabaseServer } from '../database/server.ts'
 
 /** A program of the user's that becomes a process of the simulation. */
 export interface PlainService {
-  /** The file that `node` would run, or one that exports `fetch`, a listener or an app. */
+  /** The file that `node` would run, or one that exports `fetch`, a listener or an app. It runs as the main module. */
   readonly entry: URL
-  /** A file of SQL, or a folder of them: what the database holds before the program starts. */
+  /**
+   * The SQL that is applied before the program starts: one file, or a folder of `NAME.sql` and
+   * `NAME/migration.sql` files in the order of their names. Other migrations in the folder, rollback scripts and
+   * a schema without SQL are rejected with HF_MIGRATION_INVALID.
+   *
+   * @defaultValue an empty database
+   */
   readonly schema?: URL
   /** All that `process.env` holds. @defaultValue none */
   readonly env?: Readonly<Record<string, string>>
@@ -60,7 +66,7 @@ export function plainProgram(options: {
       listens: listening.resolve,
     })
     settle(household)
-    const exported = await importFresh(service.entry)
+    const exported = await importMain(service.entry)
     await Promise.race([listening.promise, sleep(incarnation.world.timers, SETTLE_MS)])
     const handler = household.isListening ? undefined : served(exported, household)
     if (handler !== undefined) await household.listen(PORT_DEFAULT, handler)

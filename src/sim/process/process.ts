@@ -117,6 +117,13 @@ export class Incarnation implements Actor {
     })
   }
 
+  /** After `delayMs`, stops simulated time until `wait` has finished. Only for work outside the simulation. */
+  holdTimeAfter(delayMs: number, wait: () => Promise<void>): void {
+    if (this.isDead) return
+    const afterUs = simulatedUs(delayMs, this.process.clockError)
+    this.#surroundings.schedule.at({ afterUs, actor: this, label: 'timer', run: wait })
+  }
+
   /** The seed of its world. */
   get seed(): number {
     return this.#surroundings.seed
@@ -265,17 +272,26 @@ function clockOf(schedule: Schedule, error: ClockError): Clock {
   }
 }
 
+/** How much simulated time passes while a drifting clock measures `delayMs`. */
+function simulatedUs(delayMs: number, { driftPpm }: ClockError): number {
+  return (Math.max(0, delayMs) * 1000) / (1 + driftPpm * 1e-6)
+}
+
 function timersOf(
   schedule: Schedule,
   actor: Incarnation,
-  { driftPpm }: ClockError,
+  clockError: ClockError,
   label: string,
 ): Timers {
   return {
     after: (delayMs, run) => {
       if (actor.isDead) return () => {}
-      const afterUs = (Math.max(0, delayMs) * 1000) / (1 + driftPpm * 1e-6)
-      return schedule.at({ afterUs, actor, label, run })
+      const afterUs = simulatedUs(delayMs, clockError)
+      // The callback may be async, and the schedule would wait for its promise with time stopped.
+      const runAndForget = (): void => {
+        run()
+      }
+      return schedule.at({ afterUs, actor, label, run: runAndForget })
     },
   }
 }

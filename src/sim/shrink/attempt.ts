@@ -60,6 +60,14 @@ export class Attempt {
     return part.faults.filter((name) => fired.has(name))
   }
 
+  /** True if leaving out any one of the part's faults was shown not to fail. A skipped run shows nothing. */
+  isMinimal(part: Part): boolean {
+    return part.faults.every((_, index) => {
+      const faults = part.faults.toSpliced(index, 1)
+      return this.#isKnownToPass(faults) || this.#inVain.has(JSON.stringify({ ...part, faults }))
+    })
+  }
+
   /** True if the same check fails with this part. */
   async fails(part: Part): Promise<boolean> {
     const result = await this.#failing(part)

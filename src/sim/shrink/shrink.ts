@@ -100,6 +100,8 @@ export interface Shrunk extends Part {
   readonly violation: Violation
   /** How many faults the whole seed had. */
   readonly faultsBefore: number
+  /** True if each remaining fault was shown to be needed. False if the search ran out of budget first. */
+  readonly isMinimal: boolean
   readonly runs: number
   readonly token: string
   /** The shrunk run, with its trace. */
@@ -187,6 +189,7 @@ export class Search {
     const attempt = this.#attempt
     attempt.boundEvents(EVENTS_MAX)
     const few = { ...WHOLE, faults }
+    const isMinimal = attempt.isMinimal(few)
     const fewer = { ...few, clients: await fewerClients(attempt, few) }
     const short = { ...fewer, halvings: await shorter(attempt, fewer) }
     const part = { ...short, operations: await fewerOperations(attempt, short) }
@@ -202,6 +205,7 @@ export class Search {
       passing: await attempt.passing(part),
       aside: attempt.aside,
       faultsBefore: this.violation.faults.length,
+      isMinimal,
       runs: attempt.runs,
     }
     return this.#isHasty ? this.#inFull(shrunk) : shrunk
@@ -230,6 +234,7 @@ export class Search {
       passing: found.passing,
       aside,
       faultsBefore: violation.faults.length,
+      isMinimal: true,
       runs: runs + found.runs,
     }
   }

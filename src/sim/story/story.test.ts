@@ -70,6 +70,7 @@ function toldBeside(passing: SeedResult | undefined): readonly string[] {
     result: resultWith(USUAL),
     passing,
     aside: undefined,
+    isMinimal: true,
   })
 }
 

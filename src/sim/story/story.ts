@@ -58,6 +58,8 @@ function whatItTook(shrunk: Shrunk): string {
   }
   const named = faults.slice(0, NAMED_MAX).map(inWords).join('; ')
   const more = faults.length > NAMED_MAX ? `; and ${faults.length - NAMED_MAX} more` : ''
+  if (!shrunk.isMinimal)
+    return `Reproduces with ${counted(faults.length, 'fault')} of ${faultsBefore}${who}: ${named}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
   return `It takes ${counted(faults.length, 'fault')} of ${faultsBefore}${who}: ${named}${more}.`
 }
 

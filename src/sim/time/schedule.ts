@@ -20,10 +20,13 @@ import { HoldfastError } from '#errors'
 import { type Actor, runAs } from '../actor.ts'
 import { chance } from '../chance.ts'
 import { OFF, type Ordered, Queue } from './queue.ts'
-import { turn } from '../reality.ts'
+import { progress, turn } from '../reality.ts'
 import type { Trace } from '../trace.ts'
 
-/** Something that will happen. `run` may return a promise: then time stands still until it settles. */
+/**
+ * A scheduled event. If `run` returns a promise, time stands still until it settles, so `run` must never return
+ * a promise from user code, which may itself be waiting for simulated time.
+ */
 export interface Happening {
   readonly afterUs: number
   /** Whose it is; `undefined` for the world itself, which never dies. */
@@ -203,6 +206,7 @@ export class Schedule {
 
   #begin({ actor, label, run }: Happening): void | Promise<void> {
     this.#events += 1
+    Atomics.add(progress, 0, 1)
     this.note(actor?.name ?? '*', 'event', label)
     return actor === undefined ? run() : runGuarded(actor, run)
   }
