@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { guardPools } from '#adapters'
 import { HoldfastError } from '#errors'
 import { system, type System } from '#model'
-import type { Scenario } from '#sim'
+import { type Scenario, watchWait } from '#sim'
 import { firstPlainScenario, firstScenario } from './first-scenario.ts'
 import { loadSystem, scenarioFile, scenarioIn, systemFile } from '../system/load-system.ts'
 
@@ -30,9 +30,14 @@ export interface Subject {
  */
 export async function loadSubject(path: string, olderPath?: string): Promise<Subject> {
   guardPools()
-  const subject = await subjectAt(path)
+  const subject = await watchWait(`the top-level code of ${path} and its imports`, async () =>
+    subjectAt(path),
+  )
   if (olderPath === undefined) return subject
-  return { ...subject, scenario: { ...subject.scenario, older: await loadSystem(olderPath) } }
+  const older = await watchWait('the top-level code of the older version', async () =>
+    loadSystem(olderPath),
+  )
+  return { ...subject, scenario: { ...subject.scenario, older } }
 }
 
 async function subjectAt(path: string): Promise<Subject> {
