@@ -13,6 +13,7 @@ import { type Duration, durationMs } from '#clock'
 import { HoldfastError } from '#errors'
 import { deepFreeze } from './freeze.ts'
 import { type InputOf, type OutputOf, type Schema, nothing } from './schema.ts'
+import type { Sendable } from './sendable.ts'
 
 /** The business refusals of a command, by name. */
 export type Refusals = Readonly<Record<string, Schema>>
@@ -320,7 +321,9 @@ function refuse(name: string, detail: string): never {
 }
 
 /** What an operation takes, as the caller writes it. */
-export type InputTo<Op> = Op extends { readonly input: infer I extends Schema } ? InputOf<I> : never
+export type InputTo<Op> = Op extends { readonly input: infer I extends Schema }
+  ? Sendable<InputOf<I>>
+  : never
 /** What an operation takes, as the handler reads it. */
 export type InputIn<Op> = Op extends { readonly input: infer I extends Schema }
   ? OutputOf<I>
@@ -341,7 +344,7 @@ export type RefusalOf<Op> = Op extends { readonly refuses: infer R extends Refus
   : never
 /** What an event carries, as the emitter writes it. */
 export type PayloadTo<E> = E extends { readonly payload: infer P extends Schema }
-  ? InputOf<P>
+  ? Sendable<InputOf<P>>
   : never
 /** What an event carries, as the subscriber reads it. */
 export type PayloadIn<E> = E extends { readonly payload: infer P extends Schema }

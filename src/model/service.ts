@@ -33,6 +33,7 @@ import type { Outcome } from './outcome.ts'
 import { placeOfCaller } from './place.ts'
 import { routeShape } from './route.ts'
 import type { InputOf } from './schema.ts'
+import type { Sendable } from './sendable.ts'
 
 /** A declared business no, made by `refuse`. The transaction is undone, the answer is kept. */
 export interface Refusal<Code extends string = string> {
@@ -42,7 +43,7 @@ export interface Refusal<Code extends string = string> {
 
 /** `refuse.declined({ reason })`: one function for each refusal that the contract declares. */
 export type Refuse<R extends Refusals> = {
-  readonly [K in keyof R & string]: (data: InputOf<R[K]>) => Refusal<K>
+  readonly [K in keyof R & string]: (data: Sendable<InputOf<R[K]>>) => Refusal<K>
 }
 
 /** `emit.placed(order)`: one function for each event that the contract declares. */
@@ -151,8 +152,8 @@ export type Handles<AskInput, Context, Result> =
   | Handler<AskInput, Context, Result>
 
 /** What a command or query handler may return. */
-export type ResultOf<Op> =
-  | AnswerIn<Op>
+export type ResultOf<Op, Output = Sendable<AnswerIn<Op>>> =
+  | Output
   | (Op extends { readonly refuses: infer R extends Refusals } ? Refusal<keyof R & string> : never)
 
 /** The handler that an operation needs. */

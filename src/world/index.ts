@@ -28,4 +28,4 @@ export {
 } from './node.ts'
 export { sleep, timerAt, TimedSignal, withDeadline, type Reason } from './wait.ts'
 export { randomHex, randomInteger, uuid } from './random.ts'
-export { isoMoment, momentOf, momentOfHttp } from './moment.ts'
+export { isoMoment, momentOf, momentOfHttp, parseTimestamp } from './moment.ts'

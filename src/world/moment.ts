@@ -20,3 +20,16 @@ export function momentOf(text: string): number | undefined {
   const ms = Date.parse(text)
   return Number.isNaN(ms) ? undefined : ms
 }
+
+/** RFC 3339, and the six-digit years that `toISOString` writes outside the years 0 to 9999. */
+const TIMESTAMP = /^((?:\d{4}|[+-]\d{6})-\d\d-(\d\d))T\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/
+
+/** The `Date` of a timestamp with a time zone, or `undefined` if the text is not a valid one. */
+export function parseTimestamp(text: string): Date | undefined {
+  const [, day, dayOfMonth] = TIMESTAMP.exec(text) ?? []
+  // `Date` would turn February 30 into March 2.
+  if (day === undefined || new Date(`${day}T00:00:00Z`).getUTCDate() !== Number(dayOfMonth))
+    return undefined
+  const date = new Date(text)
+  return Number.isNaN(date.getTime()) ? undefined : date
+}

@@ -207,7 +207,7 @@ test('a shape that refers to itself is a document of its own, and one unknown sa
       return z.array(Tree)
     },
   })
-  const grow = command({ input: Tree, output: z.object({ at: z.date() }) })
+  const grow = command({ input: Tree, output: z.object({ tags: z.set(z.string()) }) })
   const document = openApiOf(lone({ grow }))
   const operation = at(document, 'paths', '/lone/grow', 'post')
 
@@ -216,6 +216,26 @@ test('a shape that refers to itself is a document of its own, and one unknown sa
   assert.equal(body['$id'], 'urn:holdfast:shape:lone.grow:input')
   assert.deepEqual(at(operation, 'responses', '200', 'content', 'application/json', 'schema'), {
     description: 'zod writes no JSON Schema for it',
+  })
+})
+
+test('a response is described as parsed on a public route, and a date as a timestamp', () => {
+  const output = z.object({ at: z.date(), currency: z.string().default('EUR') })
+  const input = z.object({})
+  const document = openApiOf(
+    lone({
+      inside: command({ input, output }),
+      outside: command({ input, output, http: { route: 'POST /outside' } }),
+    }),
+  )
+  const schemaAt = (path: string): ReturnType<typeof at> =>
+    at(document, 'paths', path, 'post', 'responses', '200', 'content', 'application/json', 'schema')
+
+  assert.deepEqual(schemaAt('/lone/inside')['required'], ['at'])
+  assert.deepEqual(schemaAt('/outside')['required'], ['at', 'currency'])
+  assert.deepEqual(at(schemaAt('/outside'), 'properties', 'at'), {
+    type: 'string',
+    format: 'date-time',
   })
 })
 

@@ -187,3 +187,30 @@ export function subscriptions(): void {
     ],
   })
 }
+
+/** What JSON cannot hold. */
+export function values(): void {
+  const Tagged = z.object({ items: z.array(z.object({ tags: z.set(z.string()) })) })
+  const shop = contract('shop', {
+    total: query({ input: z.object({ bytes: z.instanceof(Uint8Array) }), output: z.bigint() }),
+    tag: command({ input: Shape, refuses: { no: z.map(z.string(), z.int()) } }),
+    tagged: event({ payload: Tagged }),
+  })
+  const api = edge(shop, { deadline: '3s' })
+  service(shop, database, {
+    handle: {
+      // @ts-expect-error an output is JSON: FieldMustBeJson
+      total: () => 1n,
+      tag: after(
+        // @ts-expect-error an input is JSON: FieldMustBeJson<"value.bytes">
+        async ({ call }) => call(api.total, { bytes: new Uint8Array() }),
+        ({ emit, refuse }) => {
+          // @ts-expect-error an event is JSON: FieldMustBeJson<"value.items[].tags">
+          emit.tagged({ items: [] })
+          // @ts-expect-error a business error is JSON: FieldMustBeJson<"value">
+          return refuse.no(new Map())
+        },
+      ),
+    },
+  })
+}

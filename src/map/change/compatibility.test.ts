@@ -157,11 +157,13 @@ test('an answer may say more, and not less', () => {
   ])
 })
 
-test('a default is required of nobody who asks, and given to everybody who is answered', () => {
+test('a new default is compatible in an input, but an old caller does not apply it to an output', () => {
   const defaulted = Order.extend({ gift: z.boolean().default(false) })
 
   assert.deepEqual(said(buy(Order), buy(defaulted)), [])
-  assert.deepEqual(said(buy(Order, Order.extend({ gift: z.boolean() })), buy(Order, defaulted)), [])
+  assert.deepEqual(said(buy(Order, Order.extend({ gift: z.boolean() })), buy(Order, defaulted)), [
+    'output-widened: `gift` of the answer is not always there any more',
+  ])
 })
 
 test('a status that no old caller knows is a break, and one that is never sent is none', () => {
@@ -278,9 +280,9 @@ test('K4: a field that events under way lack needs a new version, with an upcast
 })
 
 test('a shape that has no JSON form is reported, not passed over', () => {
-  const dated = buy(z.object({ at: z.date() }), z.object({}))
+  const tagged = buy(z.object({ tags: z.set(z.string()) }), z.object({}))
 
-  assert.deepEqual(said(dated, dated), [
+  assert.deepEqual(said(tagged, tagged), [
     'unclear: a shape of input has no JSON Schema (zod), so it was not compared',
   ])
 })

@@ -124,13 +124,13 @@ function outputChanges(old: Schema, now: Schema): readonly Change[] {
   return answerChanges([old, now], 'output-widened', 'the answer')
 }
 
-/** What the new provider writes is read by the old reader's schema, defaults and all. */
+/** The new provider sends its schema's input, and the caller parses it with the old schema. */
 function answerChanges(
   [old, now]: readonly [Schema, Schema],
   kind: BreakKind,
   what: string,
 ): readonly Change[] {
-  return shapeChanges([now, 'output'], [old, 'input'], kind, (gap) => readText(gap, what))
+  return shapeChanges([now, 'input'], [old, 'input'], kind, (gap) => readText(gap, what))
 }
 
 function readText({ at, kind, detail }: Gap, what: string): string {

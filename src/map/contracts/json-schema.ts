@@ -2,7 +2,7 @@
  * The shape of a schema as JSON Schema, where its library can say it.
  *
  * Promise: nothing is guessed. A library that does not speak Standard JSON Schema, or a schema that has
- * no JSON form (a date, a transformation), gives `undefined`, and whoever asked says so.
+ * no JSON form (a set, a transformation), gives `undefined`, and whoever asked says so.
  *
  * @see https://standardschema.dev/json-schema
  */
@@ -20,6 +20,16 @@ export const DIALECT = 'https://json-schema.org/draft/2020-12/schema'
 /** The drafts in which a library may be asked to write. */
 export type Draft = 'draft-2020-12' | 'draft-07'
 
+/** A `Date` is sent as a timestamp, which Zod does not assume. */
+const ZOD_OPTIONS = {
+  unrepresentable: ({
+    zodSchema,
+  }: {
+    readonly zodSchema: { readonly _zod: { readonly def: JsonObject } }
+  }) =>
+    zodSchema['_zod'].def['type'] === 'date' ? { type: 'string', format: 'date-time' } : 'throw',
+}
+
 /** The JSON Schema (without `$schema`) of one side of a schema, if there is one. */
 export function jsonSchemaOf(
   schema: Schema,
@@ -31,7 +41,11 @@ export function jsonSchemaOf(
   const write = 'jsonSchema' in standard ? writerOf(standard.jsonSchema, side) : undefined
   if (write === undefined) return undefined
   try {
-    const written = write({ target: draft })
+    const written = write(
+      standard.vendor === 'zod'
+        ? { target: draft, libraryOptions: ZOD_OPTIONS }
+        : { target: draft },
+    )
     if (!isObject(written)) return undefined
     const { $schema: _dialect, ...shape } = written
     return shape
@@ -73,15 +87,10 @@ export function referred(document: JsonObject, reference: string): unknown {
     .reduce<unknown>((inner, key) => (isObject(inner) ? inner[key] : undefined), document)
 }
 
-function writerOf(
-  writers: unknown,
-  side: Side,
-): ((options: { readonly target: string }) => unknown) | undefined {
+function writerOf(writers: unknown, side: Side): ((options: JsonObject) => unknown) | undefined {
   const write = isObject(writers) ? writers[side] : undefined
   // Only a call can show what it returns; that is looked at.
-  return typeof write === 'function'
-    ? (write as (options: { readonly target: string }) => unknown)
-    : undefined
+  return typeof write === 'function' ? (write as (options: JsonObject) => unknown) : undefined
 }
 
 /** True for a JSON object, false for an array. */

@@ -206,8 +206,10 @@ function requiredIn(required: unknown): readonly string[] {
 }
 
 function responsesOf(asked: Asked, name: string): JsonObject {
+  // A public route responds with the parsed result, and the internal route with the schema's input.
+  const side = asked.http === undefined ? 'input' : 'output'
   const refusals = Object.entries(asked.refuses).map(([code, shape]) =>
-    refusalShape(name, code, embeddedShape(shape, 'output', { name: `${name}:${code}` })),
+    refusalShape(name, code, embeddedShape(shape, side, { name: `${name}:${code}` })),
   )
   const isReplayable = asked.kind === 'command' && asked.keyed
   return {
@@ -216,7 +218,7 @@ function responsesOf(asked: Asked, name: string): JsonObject {
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayed } } : {}),
       content: {
         'application/json': {
-          schema: embeddedShape(asked.output, 'output', { name: `${name}:output` }),
+          schema: embeddedShape(asked.output, side, { name: `${name}:output` }),
         },
       },
     },

@@ -14,7 +14,7 @@ import { habitOf } from '../../abreast.ts'
 import { emitter } from '../../event/outbox/emission.ts'
 import { type Answer, type Effect, once, repliedBefore } from '../../once.ts'
 import type { Site } from '../../site.ts'
-import { type Answering, Refuser } from './answering.ts'
+import { type Answering, bodyFor, Refuser } from './answering.ts'
 import { ask } from './asking.ts'
 import { askedIn, type Entrance, type Incoming, type Step } from './hop.ts'
 import { fingerprint } from '../wire/fingerprint.ts'
@@ -36,8 +36,13 @@ export function execution(entrance: Entrance): Step {
   }
 }
 
-function replyTo({ degraded }: Incoming, { status, reply: text, isReplayed }: Answer): Reply {
-  const answered = reply(status, text, isReplayed)
+function isPublic({ route }: Incoming): boolean {
+  return route.kind === 'operation' && route.isPublic
+}
+
+function replyTo(incoming: Incoming, { status, reply: text, isReplayed }: Answer): Reply {
+  const { degraded } = incoming
+  const answered = reply(status, bodyFor(text, isPublic(incoming)), isReplayed)
   // What is replayed was made before, whatever was heard in vain this time.
   if (degraded !== undefined && !isReplayed) answered.headers[header.degraded] = degraded
   return answered
@@ -125,7 +130,7 @@ async function effectOf(
 ): Promise<Effect> {
   const { input, key } = incoming
   const emitted = emitter(service.contract)
-  const refuser = new Refuser(askedIn(incoming))
+  const refuser = new Refuser(askedIn(incoming), isPublic(incoming))
   const { refuse } = refuser
   const context = { tx: service.db.over(tx), input, emit: emitted.emit, refuse, key, asked: found }
   try {
@@ -159,7 +164,7 @@ async function answerOf(
   handler: Runs,
   { tx, found }: { readonly tx: Transaction; readonly found: unknown },
 ): Promise<Answering> {
-  const refuser = new Refuser(askedIn(incoming))
+  const refuser = new Refuser(askedIn(incoming), isPublic(incoming))
   const { refuse } = refuser
   const context = { db: db.over(tx), input: incoming.input, refuse, asked: found }
   try {

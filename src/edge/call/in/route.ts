@@ -18,6 +18,8 @@ export type Route =
       readonly kind: 'operation'
       readonly asked: Asked
       readonly params: Params
+      /** True for the contract's `http.route`, whose clients do not have the schema. */
+      readonly isPublic: boolean
       /** `orders.place`: its name for facts and logs. */
       readonly work: string
     }
@@ -37,6 +39,7 @@ interface Pattern {
   readonly method: string
   readonly path: string
   readonly asked: Asked
+  readonly isPublic: boolean
 }
 
 /** Of a route whose path has no fields. */
@@ -58,10 +61,10 @@ export function router(service: Service, asker: Asker = 'neighbour'): Router {
   if (asker === 'neighbour') literal.set(EVENTS_PATH, new Map([['POST', eventsRoute]]))
   for (const pattern of patterns) {
     if (parameters(pattern) > 0) continue
-    const { method, path, asked } = pattern
+    const { method, path } = pattern
     const atPath = literal.get(path) ?? new Map<string, Route>()
     literal.set(path, atPath)
-    if (!atPath.has(method)) atPath.set(method, routeTo(asked, NO_PARAMS))
+    if (!atPath.has(method)) atPath.set(method, routeTo(pattern, NO_PARAMS))
   }
   return (method, path) => {
     const known = literal.get(path)?.get(method)
@@ -75,14 +78,14 @@ export function router(service: Service, asker: Asker = 'neighbour'): Router {
       return params === undefined ? [] : [{ ...pattern, params }]
     })
     const found = matching.find((pattern) => pattern.method === method)
-    if (found !== undefined) return routeTo(found.asked, found.params)
+    if (found !== undefined) return routeTo(found, found.params)
     if (matching.length === 0) return { kind: 'unknown' }
     return { kind: 'other method', allow: matching.map((pattern) => pattern.method).join(', ') }
   }
 }
 
-function routeTo(asked: Asked, params: Params): Route {
-  return { kind: 'operation', asked, params, work: `${asked.contract}.${asked.name}` }
+function routeTo({ asked, isPublic }: Pattern, params: Params): Route {
+  return { kind: 'operation', asked, params, isPublic, work: `${asked.contract}.${asked.name}` }
 }
 
 function patternsOf(operation: Operation, asker: Asker): Pattern[] {
@@ -90,10 +93,10 @@ function patternsOf(operation: Operation, asker: Asker): Pattern[] {
   const declared = operation.http === undefined ? [] : [operation.http.route]
   const own = asker === 'stranger' ? [] : [`POST /${operation.contract}/${operation.name}`]
   const routes = [...own, ...declared]
-  return routes.map((route) => {
+  return routes.map((route, index) => {
     const methodEnd = route.indexOf(' ')
     const [method, path] = [route.slice(0, methodEnd), route.slice(methodEnd + 1)]
-    return { route, method, path, asked: operation }
+    return { route, method, path, asked: operation, isPublic: index >= own.length }
   })
 }
 

@@ -29,6 +29,8 @@ export interface Caller {
   readonly declares: (reference: EdgeOperation) => boolean
   /** True if the callee is not ours, so that only its own routes reach it. */
   readonly isForeign: (target: string) => boolean
+  /** True if the operations are functions in this process, so that values are not serialized. */
+  readonly isInProcess?: boolean
   /** Headers by which foreign services know who calls, by name. @defaultValue none */
   readonly credentials?: Credentials | undefined
 }
@@ -74,7 +76,8 @@ export interface Begun {
  * back. An attempt after the first has one of its own.
  */
 export class Outgoing implements Begun {
-  readonly input: unknown
+  /** The caller's value, until the `input` stage replaces it with a copy of what is sent. */
+  input: unknown
   readonly options: CallOptions
   readonly abort: Abort | undefined
   readonly trace: Trace

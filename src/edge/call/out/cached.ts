@@ -16,10 +16,12 @@
  * The key is the input as it is sent, for the cache belongs to one operation as one service uses it, and
  * whatever `per` says that the answer depends on beyond it: the tenant whose credentials the call carries.
  */
+import { types } from 'node:util'
 import { assert, unreachable } from '#errors'
 import { deepFreeze } from '#model'
 import { AnswerCache, type Flight } from '#policy'
 import { type Arrow, type Ending, failed, type Next, type Outgoing, type Step } from './arrow.ts'
+import { isPlainObject } from '../../serialization/shape.ts'
 import { isMistake } from './intent.ts'
 import { type Degradation, staleFor } from '../wire/degraded.ts'
 import { canonicalJson, isToldByJson } from '../wire/json.ts'
@@ -36,7 +38,10 @@ export function cache(arrow: Arrow): Step | undefined {
   if (policy === undefined) return undefined
   const around = (next: Next): Next => {
     const answers = new Answers(next, arrow, new AnswerCache(policy))
-    return async (call) => answers.ask(call)
+    return async (call) => {
+      const ending = await answers.ask(call)
+      return ending.kind === 'done' ? { ...ending, value: withOwnDates(ending.value) } : ending
+    }
   }
   return { around }
 }
@@ -176,4 +181,20 @@ class Answers {
 
 function served(value: unknown, degraded?: Degradation): Extract<Ending, { kind: 'done' }> {
   return { kind: 'done', value, degraded, attempts: 0 }
+}
+
+/** Frozen values that are known to contain no `Date`. */
+const dateless = new WeakSet<object>()
+
+/** Freezing does not protect a `Date`, so each caller gets its own copies (F3). */
+function withOwnDates(value: unknown): unknown {
+  if (types.isDate(value)) return structuredClone(value)
+  if (!(Array.isArray(value) || isPlainObject(value)) || dateless.has(value)) return value
+  // Added first, so that a cycle ends here.
+  dateless.add(value)
+  const entries = Object.entries(value).map(([key, inner]) => [key, withOwnDates(inner)] as const)
+  if (entries.every(([key, inner]) => Object.is(inner, Reflect.get(value, key)))) return value
+  dateless.delete(value)
+  const copy = Array.isArray(value) ? entries.map(([, item]) => item) : Object.fromEntries(entries)
+  return Object.freeze(copy)
 }

@@ -18,7 +18,8 @@ import {
 import { unroutable } from './address.ts'
 import { lower, rankOf } from '../wire/criticality.ts'
 import { chosenKey, derivedKey } from '../wire/key.ts'
-import { type Judgement, publicIssues, validate } from '../wire/validate.ts'
+import { publicIssues } from '../wire/validate.ts'
+import { inputPreparer, parseFallback, type PreparedInput } from './values.ts'
 
 /**
  * What a service keeps of its caller's time when it calls somebody itself. Whatever came of that, it still
@@ -96,11 +97,11 @@ export function declared(arrow: Arrow): Step | undefined {
   return { out: (call) => failed(arrow, call, 'HF_CALL_UNDECLARED', { detail }) }
 }
 
-/** Refuses an input that breaks the contract. */
+/** Captures the input, and rejects one that breaks the contract or cannot be serialized. */
 export function input(arrow: Arrow): Step {
-  const { operation } = arrow.reference
+  const prepare = inputPreparer(arrow)
   const fieldElsewhere = unroutable(arrow)
-  const check = (call: Outgoing, verdict: Judgement<unknown>): Ending | undefined => {
+  const check = (call: Outgoing, verdict: PreparedInput): Ending | undefined => {
     if (verdict.issues !== undefined) {
       return failed(arrow, call, 'HF_INPUT_INVALID', {
         detail: describeIssues(verdict.issues),
@@ -108,6 +109,7 @@ export function input(arrow: Arrow): Step {
         cause: verdict.cause,
       })
     }
+    call.input = verdict.sent
     const field = fieldElsewhere(call.input)
     if (field !== undefined) {
       const message = `stands in the path, where nothing, '.' and '..' lead to another resource`
@@ -116,12 +118,12 @@ export function input(arrow: Arrow): Step {
         particulars: publicIssues([{ message, path: [field] }]),
       })
     }
-    call.validated = verdict.value
+    call.validated = verdict.parsed
     return undefined
   }
   return {
     out: (call) => {
-      const verdict = validate(operation.input, call.input)
+      const verdict = prepare(call.input)
       if (verdict instanceof Promise) return verdict.then((later) => check(call, later))
       return check(call, verdict)
     },
@@ -153,7 +155,7 @@ async function degraded(
   ending: Failed,
   value: unknown,
 ): Promise<Ending> {
-  const verdict = await validate(arrow.reference.operation.output, value)
+  const verdict = await parseFallback(arrow, value)
   if (verdict.issues === undefined) {
     return {
       kind: 'done',

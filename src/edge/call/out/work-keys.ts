@@ -14,6 +14,7 @@
 import { createHash } from 'node:crypto'
 import type { CallOptions, EdgeOperation } from '#model'
 import type { Claim } from '#state'
+import { capture } from '../../serialization/serialize.ts'
 import { canonicalJson } from '../wire/json.ts'
 
 /** Names the keys of one run of a piece of work. */
@@ -31,7 +32,11 @@ export class WorkKeys {
   complete({ target, operation }: EdgeOperation, input: unknown, given: CallOptions): CallOptions {
     const isNameless = operation.kind === 'command' && operation.key === 'from-caller'
     if (!isNameless || given.key !== undefined) return given
-    const asked = `${target}.${operation.name} ${canonicalJson(input)}`
+    // Undeclared fields are not sent and may differ between runs, so they must not change the key.
+    const sent = capture(operation.input, input, 'external input')
+    // The `input` stage rejects this call.
+    if (sent.issues !== undefined) return given
+    const asked = `${target}.${operation.name} ${canonicalJson(sent.json)}`
     this.#times ??= new Map()
     const time = (this.#times.get(asked) ?? 0) + 1
     this.#times.set(asked, time)

@@ -11,6 +11,7 @@
  */
 import { assert, HoldfastError } from '#errors'
 import type {
+  AnswerIn,
   AnswerOf,
   Callable,
   CallOptions,
@@ -18,11 +19,12 @@ import type {
   Edge,
   EdgeOperation,
   InputIn,
-  InputTo,
+  InputOf,
   Outcome,
   Refuse,
   Refusals,
   ResultOf,
+  Schema,
 } from '#model'
 import type { Observe } from '#observe'
 import type { Network, World } from '#world'
@@ -51,19 +53,22 @@ export interface AttemptContext<Op> {
 export type FunctionFor<Op> = (
   input: InputIn<Op>,
   context: AttemptContext<Op>,
-) => Promise<ResultOf<Op>> | ResultOf<Op>
+) => Promise<ResultOf<Op, AnswerIn<Op>>> | ResultOf<Op, AnswerIn<Op>>
 
 /** Functions for the operations of a contract; those that are absent are not wrapped. */
 export type FunctionsOf<C extends Contract> = {
   readonly [K in keyof Callable<C>]?: FunctionFor<Callable<C>[K]>
 }
 
+/** The input of a function. It is not serialized, so it need not be JSON. */
+type ArgumentOf<Op> = Op extends { readonly input: infer I extends Schema } ? InputOf<I> : never
+
 /** A function with its policies around it. */
 export interface WrappedFunction<Op> {
   /** @throws HoldfastError where it failed, Refused where it was refused. */
-  (input: InputTo<Op>, options?: CallOptions): Promise<AnswerOf<Op>>
+  (input: ArgumentOf<Op>, options?: CallOptions): Promise<AnswerOf<Op>>
   /** The same, with the four outcomes as a value. */
-  outcome(input: InputTo<Op>, options?: CallOptions): Promise<Outcome<Op>>
+  outcome(input: ArgumentOf<Op>, options?: CallOptions): Promise<Outcome<Op>>
 }
 
 /** The functions by the names of their operations. */
@@ -144,6 +149,7 @@ function callerOf(name: string, world: WrapOptions['world'], observe: Observe | 
     observe,
     declares: () => true,
     isForeign: () => true,
+    isInProcess: true,
   }
 }
 

@@ -11,7 +11,7 @@
 import { HoldfastError } from '#errors'
 
 /** Deeper than any document that people design; far below what overflows a recursive validator. */
-const DEPTH_MAX = 64
+export const DEPTH_MAX = 64
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
@@ -42,7 +42,7 @@ export function checkShape(value: unknown, depth = 0): void {
 }
 
 /** Why nobody would read it; `undefined` if all do. Recursive, but never deeper than it allows. */
-export function flawOf(value: unknown, depth = 0): string | undefined {
+function flawOf(value: unknown, depth = 0): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   if (depth >= DEPTH_MAX) return `the JSON nests more than ${DEPTH_MAX} levels deep`
   if (Array.isArray(value)) {

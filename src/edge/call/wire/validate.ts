@@ -7,6 +7,8 @@
  *       no more: its message may say anything.
  */
 import type { Issue, Schema, Verdict } from '#model'
+import { restoreDates } from '../../serialization/dates.ts'
+import { shapeOf } from '../../serialization/libraries.ts'
 
 /** One issue as it stands on the wire: `{ path: 'items.0.quantity', message: 'expected a number' }`. */
 export interface PublicIssue {
@@ -20,13 +22,40 @@ const MESSAGE_CHARS_MAX = 200
 /** A verdict, and what the schema threw if it could give none. */
 export type Judgement<Output> = Verdict<Output> & { readonly cause?: unknown }
 
-/** What a schema says of a value: now if it can, or later. Never throws, and never rejects. */
+/**
+ * Parses a received value: the receiver's half of the serialization rule. Timestamps become dates where the
+ * schema expects a `Date`, and `null` stands for an absent value if the schema does not accept it. Returns a
+ * promise only if the schema does. Never throws or rejects.
+ */
 export function validate<Output>(
   schema: Schema<unknown, Output>,
   value: unknown,
 ): Judgement<Output> | Promise<Judgement<Output>> {
+  const verdict = parse(schema, value)
+  if (value !== null) return verdict
+  return andThen(verdict, (asNull) =>
+    asNull.issues === undefined
+      ? asNull
+      : andThen(parse(schema, undefined), (absent) => (absent.issues ? asNull : absent)),
+  )
+}
+
+/** Continues with a result at once if it is there, so that a synchronous schema costs no promise. */
+export function andThen<T, U>(
+  result: T | Promise<T>,
+  step: (result: T) => U | Promise<U>,
+): U | Promise<U> {
+  return result instanceof Promise ? result.then(step) : step(result)
+}
+
+function parse<Output>(
+  schema: Schema<unknown, Output>,
+  value: unknown,
+): Judgement<Output> | Promise<Judgement<Output>> {
   try {
-    const verdict = schema['~standard'].validate(value)
+    const shape = shapeOf(schema)
+    const restored = shape === undefined ? value : restoreDates(shape, value)
+    const verdict = schema['~standard'].validate(restored)
     return verdict instanceof Promise ? verdict.catch(threw) : verdict
   } catch (cause) {
     return threw(cause)

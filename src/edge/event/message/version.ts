@@ -28,7 +28,8 @@ export function presentPayload(
       detail: `${event} has version ${version}, this service understands ${declared.version}`,
     })
   }
-  let present = payload
+  // A copy, because a failed event is stored again and an upcaster or a transform may modify its argument.
+  let present: unknown = JSON.parse(JSON.stringify(payload ?? null))
   for (let step = version; step < declared.version; step += 1) {
     const upcast = declared.upcast[step]
     if (upcast === undefined) throw tooOld(event, step, declared.version)

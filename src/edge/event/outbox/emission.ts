@@ -3,8 +3,10 @@
  */
 import { durationMs } from '#clock'
 import { assert, HoldfastError } from '#errors'
-import { type Contract, describeIssues, type EmitOptions } from '#model'
+import { type Contract, describeIssues, type EmitOptions, type Event, type Named } from '#model'
 import { currentContext, type Trace } from '#observe'
+import { unstorable } from '../../serialization/encoder.ts'
+import { jsonOf, type Serialization, serialize } from '../../serialization/serialize.ts'
 
 /** One validated event on its way to the outbox. */
 export interface Emission {
@@ -12,6 +14,7 @@ export interface Emission {
   readonly event: string
   /** Ordering key; '' if the event declares none. */
   readonly key: string
+  /** JSON data that was captured when the event was emitted. */
   readonly payload: unknown
   /** When it is due; absent: at once. */
   readonly due?: Due | undefined
@@ -24,12 +27,16 @@ export type Due = { readonly afterMs: number } | { readonly atMs: number }
 
 /** The `emit` of one handler run, and what it collected. */
 export interface Emitter {
-  /** `emit.placed(order)`, one function for each event of the contract. */
+  /**
+   * `emit.placed(order)`, one function for each event of the contract. It captures the payload at once.
+   *
+   * @throws HF_EVENT_INVALID (effect none) if the payload cannot be serialized or breaks a synchronous schema.
+   */
   readonly emit: Readonly<Record<string, (payload: unknown, options?: EmitOptions) => void>>
   /**
    * Ends the run and gives what was emitted, in order, validated and keyed.
    *
-   * @throws HF_EVENT_INVALID (effect none) if a payload breaks its schema.
+   * @throws HF_EVENT_INVALID (effect none) if a payload breaks an asynchronous schema.
    */
   collect(): Promise<readonly Emission[]>
 }
@@ -40,37 +47,35 @@ const EMISSIONS_MAX = 1_000
 /** An emitter for one run of one handler. After `collect`, `emit` is a bug and throws. */
 export function emitter(contract: Contract): Emitter {
   const { name: service, operations } = contract['~contract']
-  const emitted: {
-    readonly name: string
-    readonly payload: unknown
-    readonly due: Due | undefined
-  }[] = []
+  const emitted: (() => Emission | Promise<Emission>)[] = []
   let isOpen = true
-  const names = Object.keys(operations).filter((name) => operations[name]?.kind === 'event')
+  const events = Object.values(operations).filter((each) => each.kind === 'event')
   const emit = Object.fromEntries(
-    names.map((name) => [
-      name,
+    events.map((event) => [
+      event.name,
       (payload: unknown, options?: EmitOptions): void => {
-        assert(isOpen, `${service}.${name} is emitted before its handler returns`)
+        assert(isOpen, `${service}.${event.name} is emitted before its handler returns`)
         if (emitted.length >= EMISSIONS_MAX) {
           throw new HoldfastError('HF_EVENT_INVALID', {
             detail: `one transaction emitted more than ${EMISSIONS_MAX} events`,
           })
         }
-        emitted.push({ name, payload, due: options && dueOf(options) })
+        const due = options && dueOf(options)
+        const result = serialize(event.payload, payload, 'event')
+        if (result instanceof Promise) {
+          // Judged in `collect`, so that no rejection is left unhandled if the handler throws first.
+          emitted.push(async () => emissionOf(event, await result, due))
+        } else {
+          const emission = emissionOf(event, result, due)
+          emitted.push(() => emission)
+        }
       },
     ]),
   )
   const collect = async (): Promise<readonly Emission[]> => {
     isOpen = false
     const trace = currentContext()?.trace
-    return Promise.all(
-      emitted.map(async ({ name, payload, due }) => ({
-        ...(await validated(contract, name, payload)),
-        due,
-        trace,
-      })),
-    )
+    return Promise.all(emitted.map(async (emission) => ({ ...(await emission()), trace })))
   }
   return { emit, collect }
 }
@@ -82,18 +87,24 @@ function dueOf(options: EmitOptions): Due {
   throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid moment' })
 }
 
-async function validated(contract: Contract, name: string, payload: unknown): Promise<Emission> {
-  const { name: service, operations } = contract['~contract']
-  const event = operations[name]
-  assert(event?.kind === 'event', `${service}.${name} is an event`)
-  const verdict = await event.payload['~standard'].validate(payload)
-  if (verdict.issues !== undefined) {
-    throw new HoldfastError('HF_EVENT_INVALID', {
-      detail: `${service}.${name}: ${describeIssues(verdict.issues)}`,
-    })
-  }
-  // The key rule was declared for this schema's output, which this is.
-  const key = event.key === undefined ? '' : event.key(verdict.value as never)
-  // What was emitted travels, not what the schema made of it: the subscriber's schema reads it again.
-  return { event: name, key, payload }
+function emissionOf(event: Named<Event>, result: Serialization, due: Due | undefined): Emission {
+  if (result.issues !== undefined) throw invalid(event, describeIssues(result.issues), result.cause)
+  // The key rule was declared for this schema's output, which this is. What it returns is checked.
+  const key: unknown = event.key === undefined ? '' : event.key(result.parsed as never)
+  if (typeof key !== 'string')
+    throw invalid(
+      event,
+      `the ordering key has the type ${typeof key}. Return a string from \`key\``,
+    )
+  const problem = unstorable(key)
+  if (problem !== undefined) throw invalid(event, `the ordering key ${problem}`)
+  return { event: event.name, key, payload: jsonOf(result), due }
+}
+
+function invalid(
+  { contract, name }: Named<Event>,
+  problem: string,
+  cause?: unknown,
+): HoldfastError {
+  return new HoldfastError('HF_EVENT_INVALID', { detail: `${contract}.${name}: ${problem}`, cause })
 }

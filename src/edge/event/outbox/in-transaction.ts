@@ -18,9 +18,18 @@
  * Emit last: the lock of an event's key is held from there to the commit.
  */
 import { HoldfastError } from '#errors'
-import type { Contract, Emit, EmitOptions, SqlExecutor, System } from '#model'
+import {
+  type Contract,
+  describeIssues,
+  type Emit,
+  type EmitOptions,
+  type SqlExecutor,
+  type System,
+  unchecked,
+} from '#model'
 import { claim, forestall, keepReply, prior } from '#state'
 import type { World } from '#world'
+import { capture } from '../../serialization/serialize.ts'
 import { Gauge } from './backlog.ts'
 import { emitter } from './emission.ts'
 import { flush } from './outbox.ts'
@@ -90,6 +99,8 @@ export interface OnceResult<T> {
 /** Of the keys of `once`. */
 const SCOPE = 'once'
 
+const ANY_JSON = unchecked()
+
 /**
  * Does `work` once per key, in the transaction of `executor`. The key is kept for a year. A concurrent run
  * with the same key waits until this transaction has ended.
@@ -97,6 +108,7 @@ const SCOPE = 'once'
  * `value` must be JSON: it is kept beside the key. If `work` throws, roll the transaction back.
  *
  * @throws HF_KEY_CANCELLED (effect none) if the key was given up.
+ * @throws HF_HANDLER_FAILED (effect none) if a replay could not return the same value, such as a `Date`.
  */
 export async function onceIn<T>(
   executor: SqlExecutor,
@@ -106,7 +118,16 @@ export async function onceIn<T>(
   const wanted = { scope: SCOPE, id: key }
   if (await claim(executor, wanted)) {
     const value = await work()
-    await keepReply(executor, wanted, { status: 200, reply: JSON.stringify({ value }) })
+    const stored = capture(ANY_JSON, value, 'output')
+    if (stored.issues !== undefined) {
+      throw new HoldfastError('HF_HANDLER_FAILED', {
+        detail: `the result of \`once\` cannot be stored for a replay: ${describeIssues(stored.issues)}`,
+        fix: 'Return plain JSON data, and roll the transaction back.',
+        cause: stored.cause,
+      })
+    }
+    const reply = JSON.stringify({ value: stored.json })
+    await keepReply(executor, wanted, { status: 200, reply })
     return { value, isReplayed: false }
   }
   const found = await prior(executor, wanted)

@@ -21,7 +21,6 @@ import type { Statement, Transaction } from '#state'
 import { isoMoment } from '#world'
 import type { Site } from '../../site.ts'
 import { backlogOf, countOn } from './backlog.ts'
-import { flawOf } from '../../call/wire/json.ts'
 import type { Emission } from './emission.ts'
 import { KEY_LENGTH_MAX } from '../message/envelope.ts'
 import { partitionOf, type Slot, slotOf } from './partition.ts'
@@ -155,13 +154,9 @@ function carriersOf({ service, system }: Emitting, event: string): readonly stri
  */
 const PAYLOAD_BYTES_MAX = 1_000_000
 
-/** The payload as JSON. What its consumer would not read, or not as it is, never enters the outbox. */
+/** The payload as JSON. An event that is too large for its consumer never enters the outbox. */
 function bodyOf({ service }: Emitting, { event, key, payload }: Emission): string {
   const body = JSON.stringify(payload ?? null)
-  // What stands behind a `toJSON` may go round in circles, and does not travel.
-  const flaw = flawOf(payload) && flawOf(JSON.parse(body))
-  if (flaw !== undefined)
-    throw new HoldfastError('HF_EVENT_INVALID', { detail: `${service.name}.${event}: ${flaw}` })
   // No character takes more than three bytes for each of its units.
   const bytes = 3 * body.length <= PAYLOAD_BYTES_MAX ? 0 : new TextEncoder().encode(body).length
   if (bytes <= PAYLOAD_BYTES_MAX && key.length <= KEY_LENGTH_MAX) return body
