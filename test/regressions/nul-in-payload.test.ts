@@ -39,10 +39,11 @@ describe('nul-in-payload', () => {
     ['an ordering key that splits an emoji', { id: 'thanks 🙂' }, 'the ordering key contains half'],
   ] as const) {
     test(`${name} is rejected with the names of the event and the field`, async () => {
-      assert.equal((await running.call.outcome(api.place, Order.parse(order))).kind, 'unsent')
+      const outcome = await running.call.outcome(api.place, Order.parse(order))
 
-      const failure = running.failures.at(-1) ?? ''
-      assert.ok(failure.includes(`orders.placed: ${message}`), failure)
+      assert.ok(outcome.kind === 'unsent')
+      assert.equal(outcome.error.code, 'HF_EVENT_INVALID')
+      assert.ok(outcome.error.detail.includes(`orders.placed: ${message}`), outcome.error.detail)
     })
   }
 

@@ -39,13 +39,13 @@ export interface EncoderOptions {
 /** A value that cannot be sent. Each message ends with the fix. */
 export class Unserializable extends Error {
   readonly issues: readonly Issue[]
-  /** True if trying another option of a union cannot help. */
-  readonly isFinal: boolean
+  /** `depth`: no other option of a union can help. `text`: the value is valid, but PostgreSQL cannot store it. */
+  readonly reason: 'depth' | 'text' | undefined
 
-  constructor(issues: readonly Issue[], isFinal = false) {
+  constructor(issues: readonly Issue[], reason?: 'depth' | 'text') {
     super(issues[0]?.message)
     this.issues = issues
-    this.isFinal = isFinal
+    this.reason = reason
   }
 }
 
@@ -105,7 +105,7 @@ class Encoder {
     if (shape.kind === 'date' && parseTimestamp(text) !== undefined)
       throw this.#error('the schema declares a Date, but this is a string. Send a Date')
     const problem = this.#options.isStored === true ? unstorable(text) : undefined
-    if (problem !== undefined) throw this.#error(`the text ${problem}`)
+    if (problem !== undefined) throw this.#error(`the text ${problem}`, 'text')
     return text
   }
 
@@ -122,7 +122,7 @@ class Encoder {
   #container(shape: Shape, value: object): unknown {
     if (this.#path.length + (this.#options.depth ?? 0) >= DEPTH_MAX) {
       const message = `the value is circular or nests more than ${DEPTH_MAX} levels deep. Send an ID instead of the nested object`
-      throw this.#error(message, true)
+      throw this.#error(message, 'depth')
     }
     const isArray = Array.isArray(value)
     if (!isArray && !isPlainObject(value)) return this.#instance(shape, value)
@@ -174,7 +174,7 @@ class Encoder {
     if (key === '__proto__')
       throw this.#error("the key '__proto__' could change a prototype. Rename or remove it")
     const problem = this.#options.isStored === true ? unstorable(key) : undefined
-    if (problem !== undefined) throw this.#error(`the key ${problem}`)
+    if (problem !== undefined) throw this.#error(`the key ${problem}`, 'text')
     return key
   }
 
@@ -248,7 +248,7 @@ class Encoder {
         else if (issues.length === 0) issues = verdict.issues
         if (isOrdered && matches.at(-1)?.verdict !== undefined) break
       } catch (error) {
-        if (!(error instanceof Unserializable) || error.isFinal) throw error
+        if (!(error instanceof Unserializable) || error.reason === 'depth') throw error
         this.#path.length = depth
         encodingError ??= error
       }
@@ -272,8 +272,8 @@ class Encoder {
     return chosen.json
   }
 
-  #error(message: string, isFinal = false): Unserializable {
-    return new Unserializable([{ path: this.#printablePath(), message }], isFinal)
+  #error(message: string, reason?: Unserializable['reason']): Unserializable {
+    return new Unserializable([{ path: this.#printablePath(), message }], reason)
   }
 
   /** Reports the issues that a part of the schema found at the current position. */

@@ -23,6 +23,8 @@ import { ANY, isPlainObject } from './shape.ts'
 export interface Rejection {
   readonly issues: readonly Issue[]
   readonly cause?: unknown
+  /** True if PostgreSQL cannot store a text in the value. */
+  readonly isUnstorable?: boolean
 }
 
 /** A value that is ready to send. */
@@ -94,7 +96,8 @@ function attempt(run: () => unknown): Captured {
   try {
     return { json: run() }
   } catch (cause) {
-    if (cause instanceof Unserializable) return { issues: cause.issues }
+    if (cause instanceof Unserializable)
+      return { issues: cause.issues, isUnstorable: cause.reason === 'text' }
     const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
     return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }
   }

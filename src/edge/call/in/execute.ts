@@ -11,7 +11,7 @@ import { assert, HoldfastError, isHoldfastError } from '#errors'
 import type { Handler, SqlExecutor } from '#model'
 import { type Claim, failureBehind, type Transaction } from '#state'
 import { habitOf } from '../../abreast.ts'
-import { emitter } from '../../event/outbox/emission.ts'
+import { emitter, UnstorableEvent } from '../../event/outbox/emission.ts'
 import { type Answer, type Effect, once, repliedBefore } from '../../once.ts'
 import type { Site } from '../../site.ts'
 import { type Answering, bodyFor, Refuser } from './answering.ts'
@@ -249,7 +249,11 @@ function refuseLate(
  * tried again; all else that comes out of a handler is the handler's failure, whatever code it carries.
  */
 function rollingBack(cause: unknown): HoldfastError {
-  if (isHoldfastError(cause, 'HF_HANDLER_FAILED')) return cause
-  const failure = { detail: 'the handler threw', cause }
+  if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEvent) return cause
+  const isBadEvent = isHoldfastError(cause, 'HF_EVENT_INVALID')
+  const failure = {
+    detail: isBadEvent ? `${cause.code}: ${cause.detail}` : 'the handler threw',
+    cause,
+  }
   return failureBehind(cause) ?? new HoldfastError('HF_HANDLER_FAILED', failure)
 }

@@ -87,24 +87,29 @@ function dueOf(options: EmitOptions): Due {
   throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid moment' })
 }
 
+/**
+ * An event with text that PostgreSQL cannot store. Such text usually comes from a client, so a command reports
+ * it as a bad request rather than as a failure of its handler.
+ */
+export class UnstorableEvent extends HoldfastError {}
+
 function emissionOf(event: Named<Event>, result: Serialization, due: Due | undefined): Emission {
-  if (result.issues !== undefined) throw invalid(event, describeIssues(result.issues), result.cause)
+  const name = `${event.contract}.${event.name}`
+  if (result.issues !== undefined) {
+    const facts = { detail: `${name}: ${describeIssues(result.issues)}`, cause: result.cause }
+    if (result.isUnstorable === true) throw new UnstorableEvent('HF_EVENT_INVALID', facts)
+    throw new HoldfastError('HF_EVENT_INVALID', facts)
+  }
   // The key rule was declared for this schema's output, which this is. What it returns is checked.
   const key: unknown = event.key === undefined ? '' : event.key(result.parsed as never)
-  if (typeof key !== 'string')
-    throw invalid(
-      event,
-      `the ordering key has the type ${typeof key}. Return a string from \`key\``,
-    )
+  if (typeof key !== 'string') {
+    const detail = `${name}: the ordering key has the type ${typeof key}. Return a string from \`key\``
+    throw new HoldfastError('HF_EVENT_INVALID', { detail })
+  }
   const problem = unstorable(key)
-  if (problem !== undefined) throw invalid(event, `the ordering key ${problem}`)
+  if (problem !== undefined)
+    throw new UnstorableEvent('HF_EVENT_INVALID', {
+      detail: `${name}: the ordering key ${problem}`,
+    })
   return { event: event.name, key, payload: jsonOf(result), due }
-}
-
-function invalid(
-  { contract, name }: Named<Event>,
-  problem: string,
-  cause?: unknown,
-): HoldfastError {
-  return new HoldfastError('HF_EVENT_INVALID', { detail: `${contract}.${name}: ${problem}`, cause })
 }
