@@ -29,5 +29,5 @@ export {
 export { ACCEPT_ENCODING, decompress } from './decompress.ts'
 export { sleep, timerAt, TimedSignal, withDeadline, type Reason } from './wait.ts'
 export { randomHex, randomInteger, uuid } from './random.ts'
-export { isoMoment, momentOf, momentOfHttp } from './moment.ts'
+export { isoMoment, momentOf, momentOfHttp, parseTimestamp } from './moment.ts'
 export { FNV_OFFSET_BASIS, fnv1aBytes, fnv1aStep, fnv1aString } from './fnv.ts'

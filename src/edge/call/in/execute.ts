@@ -10,10 +10,10 @@
 import { assert, HoldfastError, isHoldfastError } from '#errors'
 import type { Handler, SqlExecutor } from '#model'
 import { type Claim, failureBehind, type Transaction } from '#state'
-import { emitter } from '../../event/outbox/emission.ts'
+import { emitter, UnstorableEvent } from '../../event/outbox/emission.ts'
 import { type Answer, type Effect, once, repliedBefore } from '../../once.ts'
 import type { Site } from '../../site.ts'
-import { type Answering, Refuser } from './answering.ts'
+import { type Answering, bodyFor, Refuser } from './answering.ts'
 import { ask } from './asking.ts'
 import { askedIn, type Entrance, type Incoming, type Step } from './hop.ts'
 import { fingerprint } from '../wire/fingerprint.ts'
@@ -35,8 +35,13 @@ export function execution(entrance: Entrance): Step {
   }
 }
 
-function replyTo({ degraded }: Incoming, { status, reply: text, isReplayed }: Answer): Reply {
-  const answered = reply(status, text, isReplayed)
+function isPublic({ route }: Incoming): boolean {
+  return route.kind === 'operation' && route.isPublic
+}
+
+function replyTo(incoming: Incoming, { status, reply: text, isReplayed }: Answer): Reply {
+  const { degraded } = incoming
+  const answered = reply(status, bodyFor(text, isPublic(incoming)), isReplayed)
   // What is replayed was made before, whatever was heard in vain this time.
   if (degraded !== undefined && !isReplayed) answered.headers[header.degraded] = degraded
   return answered
@@ -123,7 +128,7 @@ async function effectOf(
 ): Promise<Effect> {
   const { input, key } = incoming
   const emitted = emitter(service.contract)
-  const refuser = new Refuser(askedIn(incoming))
+  const refuser = new Refuser(askedIn(incoming), isPublic(incoming))
   const { refuse } = refuser
   const context = { tx: service.db.over(tx), input, emit: emitted.emit, refuse, key, asked: found }
   try {
@@ -157,7 +162,7 @@ async function answerOf(
   handler: Runs,
   { tx, found }: { readonly tx: Transaction; readonly found: unknown },
 ): Promise<Answering> {
-  const refuser = new Refuser(askedIn(incoming))
+  const refuser = new Refuser(askedIn(incoming), isPublic(incoming))
   const { refuse } = refuser
   const context = { db: db.over(tx), input: incoming.input, refuse, asked: found }
   try {
@@ -242,7 +247,11 @@ function refuseLate(
  * tried again; all else that comes out of a handler is the handler's failure, whatever code it carries.
  */
 function rollingBack(cause: unknown): HoldfastError {
-  if (isHoldfastError(cause, 'HF_HANDLER_FAILED')) return cause
-  const failure = { detail: 'the handler threw', cause }
+  if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEvent) return cause
+  const isBadEvent = isHoldfastError(cause, 'HF_EVENT_INVALID')
+  const failure = {
+    detail: isBadEvent ? `${cause.code}: ${cause.detail}` : 'the handler threw',
+    cause,
+  }
   return failureBehind(cause) ?? new HoldfastError('HF_HANDLER_FAILED', failure)
 }
