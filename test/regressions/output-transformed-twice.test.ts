@@ -60,7 +60,7 @@ describe('output-transformed-twice', () => {
   after(async () => running[Symbol.asyncDispose]())
   const api = edge(prices, { deadline: '30s' })
 
-  for (const transport of ['http', 'session'] as const) {
+  for (const transport of ['http', 'mux'] as const) {
     test(`inputs, outputs and business errors are transformed once over ${transport}`, async () => {
       const over = edge(prices, { deadline: '30s', transport })
 

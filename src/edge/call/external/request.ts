@@ -38,7 +38,7 @@ export function externalRequest(arrow: Arrow): Step | undefined {
   return {
     out: (call) => {
       try {
-        call.address = encodeRequest(route, call.validated)
+        call.address = encodeRequest(route, call.input)
         return undefined
       } catch (error) {
         if (!(error instanceof UnencodableValue)) throw error
