@@ -34,6 +34,7 @@ export {
   type Emitted,
   type OnceResult,
   type Outbox,
+  type PublicOptions,
   type Thrown,
   type ThrownWord,
   type Wrapped,

@@ -22,7 +22,7 @@ import {
   type Stranded,
   strandedIn,
 } from '#edge'
-import { HoldfastError } from '#errors'
+import { escapeText, HoldfastError } from '#errors'
 import { durationText, plural } from '#map'
 import type { System } from '#model'
 import { withEachDatabase } from './system/databases.ts'
@@ -106,7 +106,7 @@ export async function deadShow(id: string, folder: string, options: DeadOptions)
   if (letters.length === 0) return print(`there is no dead letter with the id ${id}`)
   for (const { payload, ...rest } of letters) {
     for (const [name, value] of Object.entries(rest))
-      print(`${paint('dim', name.padEnd(12))} ${value}`)
+      print(`${paint('dim', name.padEnd(12))} ${escapeText(String(value))}`)
     print(`${paint('dim', 'payload'.padEnd(12))} ${JSON.stringify(payload, undefined, 2)}`)
   }
 }
@@ -127,7 +127,7 @@ export async function deadSkip(id: string, folder: string, options: SkipOptions)
   if (options.json) return printJson({ dryRun: !isMeant, letters, skipped })
   if (letters.length === 0) return print(`there is no dead letter with the id ${id}`)
   for (const letter of letters) {
-    const what = `${paint('cyan', letter.edge)}  ${letter.event}  key ${letter.key || '(none)'}`
+    const what = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
     print(`${what}  ${plural(letter.holdsUp, 'later event')} of the key behind it`)
   }
   print(isMeant ? `${skipped} skipped` : 'nothing was changed; --yes skips it for good')
@@ -170,8 +170,10 @@ export async function deadDecided(folder: string, options: DeadOptions): Promise
   const decisions = found.flat()
   if (options.json) return printJson({ decisions })
   for (const { at, action, by, edge, event, key, id, reason } of decisions) {
-    print(`${paint('dim', at)}  ${action.padEnd(7)} ${by}  ${paint('cyan', edge)}  ${event}`)
-    print(`    key ${key || '(none)'}  id ${id}  ${reason}`)
+    print(
+      `${paint('dim', at)}  ${action.padEnd(7)} ${escapeText(by)}  ${paint('cyan', edge)}  ${escapeText(event)}`,
+    )
+    print(escapeText(`    key ${key || '(none)'}  id ${id}  ${reason}`))
   }
   if (decisions.length === 0) print('nothing was decided yet')
 }
@@ -206,7 +208,7 @@ async function lettersWith(
 
 function printCause(cause: FailureCause): void {
   printLetters(cause, 'dead')
-  print(paint('dim', `    holdfast dead show ${cause.oldestId}`))
+  print(paint('dim', `    holdfast dead show ${escapeText(cause.oldestId)}`))
 }
 
 /** There is nothing to decide about these: they go on by themselves once their consumer is mended. */
@@ -226,8 +228,8 @@ function printLetters(cause: FailureCause, state: 'dead' | 'failing'): void {
   const { edge, event, letters, keys, oldestMs } = cause
   const whose = keys === 0 ? 'without a key' : `of ${plural(keys, 'key')}`
   const count = `${letters} ${state} ${whose}, the oldest for ${durationText(oldestMs)}`
-  print(`${paint('cyan', edge)}  ${event}  ${count}`)
-  print(`    ${cause.cause}`)
+  print(`${paint('cyan', edge)}  ${escapeText(event)}  ${count}`)
+  print(`    ${escapeText(cause.cause)}`)
 }
 
 /** The events whose dead letters hold up their key, by edge. */

@@ -5,7 +5,7 @@
  */
 import { writeFile } from 'node:fs/promises'
 import { styleText } from 'node:util'
-import { type Code, HoldfastError, isHoldfastError } from '#errors'
+import { type Code, escapeLines, escapeText, HoldfastError, isHoldfastError } from '#errors'
 
 /** A stream to print to. */
 type Stream = NodeJS.WriteStream
@@ -14,12 +14,24 @@ type Style = Parameters<typeof styleText>[0]
 
 /** Text in a colour, where the stream is a terminal and NO_COLOR is not set. */
 export function paint(style: Style, text: string, stream: Stream = process.stdout): string {
-  return styleText(style, text, { stream, validateStream: true })
+  const options = { stream, validateStream: true }
+  for (const sequence of styleText(style, ' ', options).match(STYLE) ?? []) usedStyles.add(sequence)
+  return styleText(style, text, options)
 }
 
-/** Prints a line. */
+// oxlint-disable-next-line no-control-regex -- it matches ANSI style sequences.
+const STYLE = /(\u001B\[\d{1,3}m)/g
+
+/** The sequences that `paint` has produced. No other escape sequence is printed. */
+const usedStyles = new Set<string>()
+
+/**
+ * Prints text and a line feed. Control characters and bidirectional overrides are escaped, except for line feeds,
+ * tabs and the styles of `paint`. Pass untrusted values through `escapeText` first, so that they stay on one line.
+ */
 export function print(text: string, stream: Stream = process.stdout): void {
-  stream.write(`${text}\n`)
+  const parts = text.split(STYLE).map((part) => (usedStyles.has(part) ? part : escapeLines(part)))
+  stream.write(`${parts.join('')}\n`)
 }
 
 /** Prints a value as one line of JSON. */
@@ -85,5 +97,5 @@ function describe(error: unknown): string {
 }
 
 function firstLine(text: string): string {
-  return text.split('\n', 1)[0] ?? ''
+  return escapeText(text.split('\n', 1)[0] ?? '')
 }

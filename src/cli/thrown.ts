@@ -5,7 +5,7 @@
  * shows that one and the line of the user's that it came from; the log keeps all of them.
  */
 import { inspect } from 'node:util'
-import { isHoldfastError } from '#errors'
+import { escapeText, isHoldfastError } from '#errors'
 import { type Fact, placeOf } from '#observe'
 
 /** Causes that are looked at: a chain may lead back to its beginning. */
@@ -22,7 +22,7 @@ export function thrownText(error: unknown): string {
   const stacks = causes.toReversed().map((each) => (each instanceof Error ? each.stack : ''))
   const frames = stacks.join('\n').split('\n')
   const place = placeOf(frames.filter((each) => !each.includes('/node_modules/')).join('\n'))
-  return `${sentenceOf(telling)}${place === undefined ? '' : ` (${place})`}`
+  return escapeText(`${sentenceOf(telling)}${place === undefined ? '' : ` (${place})`}`)
 }
 
 /** A fact as JSON can hold it: with what was thrown, and its causes. */

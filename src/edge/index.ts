@@ -21,6 +21,7 @@ export { readHint } from './call/wire/hint.ts'
 export { incoming } from './call/incoming.ts'
 export { outgoing } from './call/outgoing.ts'
 export { server, type Server } from './call/in/server.ts'
+export type { PublicOptions } from './call/in/public-request.ts'
 export { type Router, router } from './call/in/route.ts'
 export { ofOneRequest } from './call/out/one-request.ts'
 export { wordOfStatus, type Thrown, type ThrownWord } from './call/wire/status.ts'
@@ -33,7 +34,12 @@ export {
   type WrappedFunction,
   type WrapOptions,
 } from './call/out/wrapped.ts'
-export { header, readRetryAfterMs } from './call/wire/headers.ts'
+export {
+  DEADLINE_MS_DEFAULT,
+  DEADLINE_MS_MAX,
+  header,
+  readRetryAfterMs,
+} from './call/wire/headers.ts'
 export type { Broker, BrokerOf, Intake } from './event/broker/broker.ts'
 export {
   deadCauses,

@@ -7,6 +7,7 @@ import type { Service, System } from '#model'
 import type { Observe } from '#observe'
 import type { Database } from '#state'
 import type { World } from '#world'
+import type { PublicOptions } from './call/in/public-request.ts'
 import type { Credentials } from './call/out/arrow.ts'
 
 /** Where a service runs, and with what. */
@@ -25,6 +26,8 @@ export interface Site {
   readonly unreachable?: (target: string) => void
   /** For foreign services. @defaultValue none */
   readonly credentials?: Credentials | undefined
+  /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
+  readonly public?: PublicOptions | undefined
   readonly observe: Observe
   /**
    * Tells this process's relay that the outbox has new rows, on these edges if they are known. Cheap; a lost

@@ -136,3 +136,23 @@ test('Redis is found by its URL, and a system has one broker', () => {
 function natsIn(environment: Readonly<Record<string, string>>): unknown {
   return readConfig(environment, shop).nats
 }
+
+test('the internal ports stay on the loopback address unless they are given their own', () => {
+  const exposed = readConfig({ HOST: '0.0.0.0' }, shop)
+  const split = readConfig({ HOST: '0.0.0.0', HOLDFAST_INTERNAL_HOST: '10.0.0.7' }, shop)
+
+  assert.deepEqual([exposed.internalHost, exposed.advertise], ['127.0.0.1', '127.0.0.1'])
+  assert.deepEqual([split.internalHost, split.advertise], ['10.0.0.7', '10.0.0.7'])
+})
+
+for (const [name, environment] of Object.entries({
+  HOLDFAST_TRUSTED_PROXIES: { HOLDFAST_TRUSTED_PROXIES: '10.0.0.0/8, true' },
+  HOLDFAST_PUBLIC_TIMEOUT_MS: { HOLDFAST_PUBLIC_TIMEOUT_MS: '60001' },
+  HOLDFAST_INTERNAL_HOST: { HOLDFAST_REGISTRY_URL: 'postgres://db/r', HOLDFAST_ADVERTISE: 'a' },
+}))
+  test(`a wrong or missing ${name} is reported by name`, () => {
+    assert.throws(
+      () => readConfig(environment, shop),
+      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && error.detail.includes(name),
+    )
+  })

@@ -6,13 +6,19 @@
  * Invariants:
  *   F1. A message never holds the value of a variable that may hold a password.
  */
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type PublicOptions } from '#edge'
 import { HoldfastError } from '#errors'
 import type { System } from '#model'
+import { parseAddressRange } from '#policy'
 import { type Place, placeOf } from './place.ts'
 
 /** A validated configuration. */
 export interface Config {
+  /** The bind address of the public port. */
   readonly host: string
+  /** The bind address of the services' internal ports. */
+  readonly internalHost: string
+  readonly public: Required<PublicOptions>
   /** 0 lets the system choose every port. */
   readonly port: number
   readonly directory: string
@@ -49,6 +55,16 @@ export function readConfig(environment: Environment, system: System): Config {
   const names = [...system.services, ...system.foreign].map((each) => each.name)
   const config: Config = {
     host: environment['HOST'] || '127.0.0.1',
+    internalHost: internalHost(environment, faults),
+    public: {
+      trustedProxies: trustedProxies(environment, faults),
+      timeoutMs: integer(
+        environment,
+        'HOLDFAST_PUBLIC_TIMEOUT_MS',
+        { fallback: DEADLINE_MS_DEFAULT, min: 1, max: DEADLINE_MS_MAX },
+        faults,
+      ),
+    },
     port: integer(
       environment,
       'PORT',
@@ -98,9 +114,33 @@ function byName<T>(
   )
 }
 
+/** Never derived from `HOST`: exposing the public port must not expose the internal ones. */
+function internalHost(environment: Environment, faults: string[]): string {
+  const host = environment['HOLDFAST_INTERNAL_HOST']
+  if (host) return host
+  if (environment['HOLDFAST_REGISTRY_URL'] && environment['HOLDFAST_ADVERTISE']) {
+    faults.push(
+      'HOLDFAST_ADVERTISE announces this process to others, but its internal ports listen on 127.0.0.1 by default: set HOLDFAST_INTERNAL_HOST to an address on your private network',
+    )
+  }
+  return '127.0.0.1'
+}
+
+function trustedProxies(environment: Environment, faults: string[]): readonly string[] {
+  const text = environment['HOLDFAST_TRUSTED_PROXIES']
+  if (text === undefined || text === '') return []
+  const ranges = text.split(',').map((each) => each.trim())
+  for (const range of ranges.filter((each) => parseAddressRange(each) === undefined)) {
+    faults.push(
+      `HOLDFAST_TRUSTED_PROXIES must list IP addresses or CIDR ranges such as 10.0.0.0/8, not '${range.slice(0, 60)}'`,
+    )
+  }
+  return ranges
+}
+
 /** An address of IPv6 stands in brackets in an origin, and is not taken there without them. */
 function advertise(environment: Environment, faults: string[]): string {
-  const name = environment['HOLDFAST_ADVERTISE'] ? 'HOLDFAST_ADVERTISE' : 'HOST'
+  const name = environment['HOLDFAST_ADVERTISE'] ? 'HOLDFAST_ADVERTISE' : 'HOLDFAST_INTERNAL_HOST'
   const text = environment[name] || '127.0.0.1'
   const host = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text
   const url = URL.parse(`http://${host}`)

@@ -9,7 +9,16 @@
  *   H2. Drain is ordered: new work is refused, running work ends, the relay puts its leases back, and
  *       only then the broker is left and the database is closed. An answer that was promised is not cut off.
  */
-import { type BrokerOf, EVENTS_PATH, httpPush, type Permits, relay, server, type Site } from '#edge'
+import {
+  type BrokerOf,
+  EVENTS_PATH,
+  httpPush,
+  type Permits,
+  type PublicOptions,
+  relay,
+  server,
+  type Site,
+} from '#edge'
 import { vacate } from '#lease'
 import { edgeOperations, type Service, type System } from '#model'
 import type { Observe } from '#observe'
@@ -31,6 +40,8 @@ export interface HostOptions {
   readonly unreachable?: (target: string) => void
   /** For foreign services. @defaultValue none */
   readonly credentials?: Site['credentials']
+  /** How `handleStranger` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
+  readonly public?: PublicOptions | undefined
   readonly observe: Observe
   /** What carries its events. @defaultValue `httpPush` */
   readonly broker?: BrokerOf | undefined
@@ -40,7 +51,7 @@ export interface HostOptions {
 export interface ServiceHost {
   /** Answers calls, event deliveries, `/livez` and `/readyz`. Usable before `start`: then it is not ready. */
   readonly handle: WireHandler
-  /** Answers anybody, who may ask for the routes that the contract declares and for nothing else. */
+  /** Handles requests from untrusted clients: only declared routes, and no internal headers (`docs/public-port.md`). */
   readonly handleStranger: WireHandler
   readonly health: Health
   /** Migrates the database and begins to relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
@@ -75,6 +86,7 @@ export function hostService(options: HostOptions): ServiceHost {
     resolve,
     ...(unreachable === undefined ? {} : { unreachable }),
     credentials: options.credentials,
+    public: options.public,
     observe,
     wake: (edges) => events.wake(edges),
   }

@@ -67,7 +67,9 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const topology = new Topology(world, lookupsOf(options))
   const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
   const listen = async (offset: number, handler: WireHandler): Promise<string> => {
-    const address = { host: config.host, port: port(offset), isPublic: offset === 0 }
+    const isPublic = offset === 0
+    const host = isPublic ? config.host : config.internalHost
+    const address = { host, port: port(offset), isPublic }
     const listener = await world.network.listen(address, handler)
     listeners.push(listener)
     return listener.origin
@@ -162,6 +164,7 @@ async function startAll(
       resolve,
       unreachable,
       credentials: config.credentials,
+      public: config.public,
       observe,
       broker,
     })

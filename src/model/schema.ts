@@ -6,6 +6,7 @@
  *
  * @see https://standardschema.dev
  */
+import { escapeText } from '#errors'
 
 /** One thing that is wrong with a value, and where. */
 export interface Issue {
@@ -50,7 +51,7 @@ export function describeIssues(issues: readonly Issue[]): string {
   return issues
     .slice(0, 5)
     .map(({ path, message }) =>
-      path?.length ? `${path.map(segment).join('.')}: ${message}` : message,
+      escapeText(path?.length ? `${path.map(segment).join('.')}: ${message}` : message),
     )
     .join('; ')
 }

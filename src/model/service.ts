@@ -235,7 +235,7 @@ function withAsk<Subject, Context, Result>(
 export interface ServiceOptions<C extends Contract, Tx> {
   /** The edges over which this service calls others; a call over any other edge is refused. */
   readonly uses?: readonly Edge[]
-  /** How often each caller may ask. @defaultValue as often as the service can answer */
+  /** Rate limit for each internal caller and each public client address. @defaultValue as often as the service can answer */
   readonly quota?: Quota
   /**
    * Answers say in `Server-Timing` how long the request waited in this service, and how long it then took.

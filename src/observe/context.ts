@@ -9,6 +9,14 @@ import type { Deadline } from '#clock'
 import type { Criticality } from '#model'
 import type { Trace } from './trace.ts'
 
+/** The public client that some work is done for, as far as the call edge needs to know it. */
+export interface PublicClient {
+  /** The same for all requests from one address. */
+  readonly id: string
+  /** True if the work has less time than usual because the client asked for a shorter deadline. */
+  readonly hasShortDeadline: boolean
+}
+
 /** The context of the present work. */
 export interface WorkContext {
   readonly trace: Trace
@@ -18,6 +26,8 @@ export interface WorkContext {
   readonly criticality?: Criticality
   /** Among the work of that criticality, 0 to 127; inherited likewise. @defaultValue that of its trace */
   readonly rank?: number | undefined
+  /** Inherited by every call that the work makes. @defaultValue the work did not start with a public request */
+  readonly client?: PublicClient | undefined
   /** `orders.place` or `inventory<orders.placed`: what runs, for logs. */
   readonly work: string
 }

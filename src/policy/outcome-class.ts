@@ -31,8 +31,10 @@ export type OutcomeClass =
   | 'conflict'
   /** Timeout, reset after send, 502 and 504 without a promise. */
   | 'ambiguous'
-  /** Timeout of an attempt that had less time than the callee usually takes. */
+  /** Timeout of an attempt that had less time than the callee usually takes, or that a public client cut short. */
   | 'hurried'
+  /** The callee failed because of this call's input, which says nothing about its health. */
+  | 'bad-input'
   /** An answer that breaks the contract. */
   | 'invalid'
   /** The callee acted and failed: 500. */
@@ -74,6 +76,7 @@ export const outcomeMeanings: Readonly<Record<OutcomeClass, OutcomeMeaning>> = {
   hurried: { acted: 'unknown', repeat: 'same-effect', circuit: 'ignored', endpoint: 'latency' },
   invalid: { acted: 'unknown', repeat: 'same-effect', circuit: 'failure', endpoint: 'failure' },
   failed: { acted: 'yes', repeat: 'never', circuit: 'failure', endpoint: 'failure' },
+  'bad-input': { acted: 'yes', repeat: 'never', circuit: 'ignored', endpoint: 'ignored' },
   client: { acted: 'no', repeat: 'never', circuit: 'ignored', endpoint: 'ignored' },
   cancelled: { acted: 'unknown', repeat: 'never', circuit: 'ignored', endpoint: 'latency' },
   local: { acted: 'no', repeat: 'never', circuit: 'ignored', endpoint: 'ignored' },

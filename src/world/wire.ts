@@ -64,6 +64,8 @@ export interface IncomingRequest {
    * headers say. @defaultValue nobody has proved anything
    */
   readonly caller?: string
+  /** The IP address of the connection's peer. @defaultValue unknown: all such clients share one rate limit */
+  readonly remoteAddress?: string | undefined
 }
 
 /** One answer. */

@@ -156,7 +156,8 @@ export const functionsStayYoung: Rule = (sources) => {
  */
 export const testsNeverSleep: Rule = (sources) => {
   const tests = sources.filter(
-    (source) => isTest(source) && !/^test\/(chaos|conformance)\/|^src\/sim\//.test(source.path),
+    (source) =>
+      isTest(source) && !/^test\/(chaos|conformance|regressions)\/|^src\/sim\//.test(source.path),
   )
   const reach = eachImport((_, name) =>
     /^(node:(net|https?|dgram|tls)|undici)$/.test(name)

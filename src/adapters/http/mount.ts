@@ -101,6 +101,10 @@ class NodeRequest implements IncomingRequest {
     this.#response = response
   }
 
+  get remoteAddress(): string | undefined {
+    return this.#request.socket.remoteAddress
+  }
+
   /** Made when somebody asks for it: most handlers never do. */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
@@ -260,13 +264,20 @@ function mayHaveBody(status: number): boolean {
 }
 
 /**
- * The service as a `fetch` handler, for servers that are built on `Request` and `Response`. As for `nodeListener`.
+ * Adapts a service to servers that are built on `Request` and `Response`. Pass `handleStranger` if untrusted
+ * clients can connect.
+ *
+ * A `Request` does not carry the client's IP address, so pass it as `remoteAddress`. Without it, all public clients
+ * share one rate limit.
  *
  * @example
- * app.mount('/', fetchHandler(orders.handleStranger))
+ * const handler = fetchHandler(orders.handleStranger)
+ * app.all('*', (c) => handler(c.req.raw, { remoteAddress: getConnInfo(c).remote.address }))
  */
-export function fetchHandler(handle: WireHandler): (request: Request) => Promise<Response> {
-  return async (request) => {
+export function fetchHandler(
+  handle: WireHandler,
+): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress'>) => Promise<Response> {
+  return async (request, connection) => {
     const { pathname, search } = new URL(request.url)
     const answered = new AbortController()
     try {
@@ -276,6 +287,7 @@ export function fetchHandler(handle: WireHandler): (request: Request) => Promise
         headers: Object.fromEntries(request.headers),
         readBody: async (bytesMax) => fetchBody(request, bytesMax, answered.signal),
         signal: request.signal,
+        remoteAddress: connection?.remoteAddress,
       })
       return new Response(mayHaveBody(status) ? Uint8Array.from(body) : null, { status, headers })
     } finally {

@@ -12,6 +12,7 @@ import type { Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { assert, catalogue, type Code } from '#errors'
+import { clientKey, FairSlots } from '#policy'
 import { type Address, type Listener, nodeTimers, type WireHandler } from '#world'
 import { listener } from './mount.ts'
 import { http } from './node-http.ts'
@@ -28,7 +29,7 @@ const limits = {
   connectionsCheckingInterval: 5_000,
 } as const
 
-/** Open connections of one listener. Past it the system refuses them, which callers see as not sent. */
+/** Open connections of one listener. At the limit an internal port refuses new ones, and the public port makes room. */
 const CONNECTIONS_MAX = 4_096
 
 /** Longest wait of a server that closes for clients that neither finish nor leave, in ms. */
@@ -62,13 +63,27 @@ export async function listen(address: Address, handle: WireHandler): Promise<Lis
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
   })
-  server.maxConnections = CONNECTIONS_MAX
+  if (isPublic) shareConnections(server, CONNECTIONS_MAX)
+  else server.maxConnections = CONNECTIONS_MAX
   // Where nothing moves for longer than any deadline, the client does not read his answer.
   server.timeout = limits.keepAliveTimeout
   server.on('clientError', answerNonsense)
   await opened(server, address)
   const { port } = boundTo(server)
   return { origin: originOf(address.host, port), close: () => closed(server, sessions, sockets) }
+}
+
+/**
+ * Limits the server to `connectionsMax` connections. A new one replaces the least recently used connection of the
+ * address that has the most, so idle connections cannot lock out other clients.
+ */
+export function shareConnections(server: Server, connectionsMax: number): void {
+  const slots = new FairSlots<Socket>(connectionsMax)
+  server.on('connection', (socket: Socket) => {
+    socket.once('close', () => slots.delete(socket))
+    slots.add(clientKey(socket.remoteAddress), socket)?.destroy()
+  })
+  server.on('request', ({ socket }) => slots.refresh(socket))
 }
 
 async function opened(server: Server, { host, port }: Address): Promise<void> {

@@ -4,7 +4,7 @@
  * The arrows: `→` calls somebody, `←` was called, `⇢` emitted, `⇠` consumed, `✗` needs a look. A word
  * always stands beside the colour.
  */
-import { unreachable } from '#errors'
+import { escapeText, unreachable } from '#errors'
 import type { Fact } from '#observe'
 import { isoMoment } from '#world'
 import { paint } from '../output.ts'
@@ -12,10 +12,18 @@ import { thrownText } from '../thrown.ts'
 
 /** The line for a fact, or `undefined` for one that only the log files hold. */
 export function factLine(fact: Fact, wallMs: number): string | undefined {
-  const told = tell(fact)
+  const told = tell(escapeFields(fact))
   if (told === undefined) return undefined
   const time = isoMoment(wallMs).slice(11, 23)
   return `${paint('dim', time)} ${paint('cyan', fact.service.padEnd(10))} ${told}`
+}
+
+/** Ids, keys and error texts can come from clients and external services. */
+function escapeFields(fact: Fact): Fact {
+  const escaped = Object.entries(fact).flatMap(([name, value]: [string, unknown]) =>
+    typeof value === 'string' ? [[name, escapeText(value)] as const] : [],
+  )
+  return { ...fact, ...Object.fromEntries(escaped) }
 }
 
 function tell(fact: Fact): string | undefined {

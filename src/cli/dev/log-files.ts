@@ -7,7 +7,7 @@
  */
 import { closeSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { HoldfastError } from '#errors'
+import { escapeText, HoldfastError } from '#errors'
 import type { Fact } from '#observe'
 import { isoMoment, nodeClock } from '#world'
 import { ownFolder } from '../own-folder.ts'
@@ -102,5 +102,6 @@ function opened(path: string): number | undefined {
 function lineOf(fact: Fact): string {
   const level = fact.fact === 'failed' || fact.fact === 'undelivered' ? 40 : 30
   const time = isoMoment(nodeClock.wallMs())
-  return `${JSON.stringify({ level, time, ...factRecord(fact) })}\n`
+  // JSON leaves C1 controls and bidirectional overrides as they are.
+  return `${escapeText(JSON.stringify({ level, time, ...factRecord(fact) }))}\n`
 }

@@ -35,10 +35,10 @@ export async function startStandIns(
     if (foreign.standIn === undefined || config.places.has(foreign.name)) continue
     // oxlint-disable-next-line no-await-in-loop -- one port after the other, so that they stay in order.
     const port = await freePort(
-      config.host,
+      config.internalHost,
       config.port === 0 ? 0 : config.port + system.services.length + 1 + index,
     )
-    variables[`HOLDFAST_URL_${shout(foreign.name)}`] = originOf(config.host, port)
+    variables[`HOLDFAST_URL_${shout(foreign.name)}`] = originOf(config.internalHost, port)
     const program = fileURLToPath(foreign.standIn)
     starts.push(() => keepRunning(foreign, program, port, config, observe))
   }
@@ -51,7 +51,7 @@ function keepRunning(
   { name }: Foreign,
   program: string,
   port: number,
-  { host, directory }: Config,
+  { internalHost: host, directory }: Config,
   observe: Observe,
 ): () => void {
   let child: ChildProcess | undefined

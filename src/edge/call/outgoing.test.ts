@@ -41,6 +41,7 @@ test('every stage of the list says why it stands where it stands', () => {
       'breaker',
       'bulkhead',
       'endpoint',
+      'attribution',
       'attempt deadline',
       'headers',
       'transport',

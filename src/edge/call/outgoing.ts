@@ -19,6 +19,7 @@ import { attemptNumbers, breakerNumbers, ejectionNumbers } from '#policy'
 import { answer } from './out/answer.ts'
 import type { Arrow, Stage, Way } from './out/arrow.ts'
 import { attemptDeadline, attempts } from './out/attempts.ts'
+import { attribution, CLIENT_QUIET_MS, CLIENTS_MAX } from './out/attribution.ts'
 import { cache, STALE_LEFT_SHARE } from './out/cached.ts'
 import { breaker, bulkhead, endpoint, SLOW_SHARE } from './out/circuit.ts'
 import { CLASSES_MAX } from './out/circuits.ts'
@@ -102,6 +103,12 @@ export const outgoing: readonly Stage[] = [
     why: 'below the bulkhead, so that each attempt chooses anew, at the last moment, and not where it failed before',
     fixed: ejectionNumbers,
     stage: endpoint,
+  },
+  {
+    name: 'attribution',
+    why: 'below the breaker and the endpoint, which must not count a failure that one client caused with its input or its deadline',
+    fixed: { clientQuietMs: CLIENT_QUIET_MS, clientsMax: CLIENTS_MAX },
+    stage: attribution,
   },
   {
     name: 'attempt deadline',

@@ -84,7 +84,8 @@ const failure = { $ref: '#/components/schemas/failure' }
 const deadline = {
   name: 'holdfast-deadline-ms',
   in: 'header',
-  description: 'How long the caller waits. Nobody works on the request any longer than this.',
+  description:
+    'How long the caller waits, in ms. On the public port it can shorten the default deadline but not extend it.',
   schema: { type: 'integer', minimum: 1, maximum: ENTRY_MS_MAX, default: ENTRY_MS_DEFAULT },
 }
 

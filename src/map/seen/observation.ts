@@ -10,6 +10,7 @@
  * Invariants:
  *   O1. At most NAMES_MAX arrows and handlers are kept; the rest is counted in `dropped`.
  */
+import { escapeText } from '#errors'
 import { Histogram } from './histogram.ts'
 
 /** Anything that says what it is: a fact of a running service, or a line of its log. */
@@ -210,7 +211,7 @@ function mapped<Value, Result>(
 
 function text(fact: AnyFact, field: string): string | undefined {
   const found = fact[field]
-  return typeof found === 'string' ? found : undefined
+  return typeof found === 'string' ? escapeText(found) : undefined
 }
 
 function number(fact: AnyFact, field: string): number {

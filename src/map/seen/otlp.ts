@@ -12,7 +12,7 @@
  * @see https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding
  * @see https://opentelemetry.io/docs/specs/otel/protocol/file-exporter/
  */
-import { HoldfastError } from '#errors'
+import { escapeText, HoldfastError } from '#errors'
 import { isObject, type JsonObject } from '../contracts/json-schema.ts'
 
 /** One piece of work of one service. */
@@ -109,7 +109,7 @@ function whole(text: string, file: string, lines: number): unknown {
 }
 
 function cutOff(line: string): string {
-  const end = line.trimEnd().slice(-30)
+  const end = escapeText(line.trimEnd().slice(-30))
   return `it is no JSON, or cut off: it ends in \`${end}\``
 }
 
@@ -194,7 +194,7 @@ function attributesOf(of: JsonObject): ReadonlyMap<string, string | number> {
 
 function legible(name: string): string {
   const cut = name.length > NAME_MAX ? `${name.slice(0, NAME_MAX - 1)}…` : name
-  return cut.replaceAll(/\p{C}+/gu, ' ')
+  return cut.replaceAll(/[\p{C}\p{Zl}\p{Zp}]+/gu, ' ')
 }
 
 function refuse(

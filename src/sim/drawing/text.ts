@@ -1,10 +1,11 @@
 /**
  * Text in a drawing.
  */
+import { escapeLines } from '#errors'
 
 /** Text as HTML shows it. */
 export function escaped(text: string): string {
-  return text
+  return escapeLines(text)
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
     .replaceAll('>', '&gt;')

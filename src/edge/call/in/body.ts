@@ -5,7 +5,7 @@
  *   B1. At most 1 MiB is read, and nothing is parsed that does not say that it is JSON.
  *   B2. What stands in the path wins: it is what routed the request.
  */
-import { HoldfastError } from '#errors'
+import { escapeText, HoldfastError } from '#errors'
 import type { IncomingRequest } from '#world'
 import { checkShape, parseJson } from '../wire/json.ts'
 import { NO_PARAMS, type Params } from './route.ts'
@@ -73,7 +73,7 @@ function decodedSegment(text: string): string {
 }
 
 function short(text: string): string {
-  return text.slice(0, 80)
+  return escapeText(text.slice(0, 80))
 }
 
 function malformed(detail: string, cause?: unknown): HoldfastError {

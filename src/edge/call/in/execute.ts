@@ -111,7 +111,9 @@ function claimOf(incoming: Incoming): Claim | undefined {
   const { key, caller, sent, input } = incoming
   if (key === undefined) return undefined
   const operation = askedIn(incoming)
-  const owner = operation.kind === 'command' && operation.key === 'from-caller' ? `:${caller}` : ''
+  // Not per address: a client that retries from another network must get the stored response.
+  const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
+  const owner = operation.kind === 'command' && operation.key === 'from-caller' ? `:${name}` : ''
   const scope = `call:${operation.contract}.${operation.name}${owner}`
   return { scope, id: key, fingerprint: fingerprint(sent, input) }
 }

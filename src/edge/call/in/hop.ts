@@ -3,7 +3,7 @@
  */
 import { Deadline } from '#clock'
 import { assert } from '#errors'
-import { childTrace, luggageIn, parseTraceparent, type Trace } from '#observe'
+import { childTrace, luggageIn, parseTraceparent, type PublicClient, type Trace } from '#observe'
 import type { Criticality } from '#model'
 import { criticalities } from '#policy'
 import type { IncomingRequest, TimedSignal } from '#world'
@@ -13,6 +13,7 @@ import { readCriticality, readRank } from '../wire/criticality.ts'
 import type { Degradation } from '../wire/degraded.ts'
 import type { Gate } from './gate.ts'
 import type { Newcomer, Pressure, Stay } from './pressure.ts'
+import type { PublicPolicy } from './public-request.ts'
 import type { Reply } from '../wire/problem.ts'
 import type { Asked, Route, Router } from './route.ts'
 import { ANONYMOUS, DEADLINE_MS_MAX, header } from '../wire/headers.ts'
@@ -21,8 +22,7 @@ import { ANONYMOUS, DEADLINE_MS_MAX, header } from '../wire/headers.ts'
 export interface Entrance {
   readonly site: Site
   readonly router: Router
-  /** True for whoever is not of the system. */
-  readonly isOpen: boolean
+  readonly publicPolicy: PublicPolicy
   readonly gate: Gate
   readonly pressure: Pressure
   /** The service's own calls to its neighbours. */
@@ -34,8 +34,10 @@ export interface Incoming {
   readonly request: IncomingRequest
   readonly trace: Trace
   readonly route: Route
-  /** True if anybody may have sent it. */
-  readonly isOfStranger: boolean
+  /** The key of the client's address if the request is public, and `undefined` if it is internal. */
+  readonly publicAddress: string | undefined
+  /** The public client that sent the request, or that an internal caller acts for; from `deadline` on. */
+  client: PublicClient | undefined
   /** Who calls; from `identity` on. */
   caller: string
   /** How much it matters, as the caller says. Inherited by what the work calls. */
@@ -104,7 +106,11 @@ export interface Hop {
 }
 
 /** A request as it arrives. Reads what every later hop wants to know, and refuses nothing. */
-export function arrive({ site, router, isOpen }: Entrance, request: IncomingRequest): Incoming {
+export function arrive(
+  { site, router }: Entrance,
+  request: IncomingRequest,
+  publicAddress?: string,
+): Incoming {
   const { clock, random } = site.world
   const { headers, method, path } = request
   const beganMs = clock.monotonicMs()
@@ -113,7 +119,8 @@ export function arrive({ site, router, isOpen }: Entrance, request: IncomingRequ
     request,
     trace: childTrace(random, parseTraceparent(headers[header.traceparent]), luggageIn(headers)),
     route: router(method, path),
-    isOfStranger: isOpen,
+    publicAddress,
+    client: undefined,
     caller: ANONYMOUS,
     criticality: readCriticality(claim),
     rank: readRank(claim),
@@ -129,6 +136,14 @@ export function arrive({ site, router, isOpen }: Entrance, request: IncomingRequ
     degraded: undefined,
     hasCommanded: false,
   }
+}
+
+/**
+ * The name under which the caller's requests are counted. A public client is counted by its address, unless the
+ * server authenticated it. The prefix keeps public and internal names apart: a caller's name has no colon.
+ */
+export function accountOf({ caller, publicAddress, request }: Incoming): string {
+  return publicAddress === undefined ? caller : `public:${request.caller ?? publicAddress}`
 }
 
 /** The request as the queue sees it. Only for hops below `route`. */

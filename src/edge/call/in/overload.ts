@@ -8,14 +8,14 @@ import { levelIn } from '../wire/criticality.ts'
 import { type Entrance, newcomerOf, type Step } from './hop.ts'
 import { refusalOf } from '../wire/refusal.ts'
 
-/** Requests inside one process, whatever they wait for: the bound of its memory, not of its work. */
+/** Requests in progress in one service, which bounds its memory. Public and internal requests each have this many. */
 export const INSIDE_MAX = 256
 
-/** Of them, those whose bodies are still on their way: who never ends his leaves places to the others. */
+/** How many of those may still be receiving their body, so that slow senders leave room for other requests. */
 export const SENDING_MAX = 192
 
 /** Under overload lets in the share that can be served, the important first. */
-export function admission({ site, pressure }: Entrance): Step {
+export function admission({ site, pressure, publicPolicy }: Entrance): Step {
   const { random } = site.world
   const draw = (): number => random.float()
   const door = pressure.admission
@@ -24,9 +24,11 @@ export function admission({ site, pressure }: Entrance): Step {
     advice: 'elsewhere',
   })
   return {
-    pass: ({ beganMs: nowMs, criticality, rank, trace, deadline }) => {
+    pass: ({ beganMs: nowMs, criticality, rank, trace, deadline, client }) => {
       const level = levelIn(criticality, rank, trace.traceId)
-      const leftMs = deadline.atMs - nowMs
+      // The shortest deadline sets how much delay is tolerated for all requests, so a public client's does not count.
+      const leftMs =
+        client?.hasShortDeadline === true ? publicPolicy.timeoutMs : deadline.atMs - nowMs
       const arrival = { level, nowMs, oldestWaitMs: pressure.stallMs(nowMs), leftMs }
       return door.arrive(arrival, draw) ? undefined : refusal()
     },
@@ -62,11 +64,23 @@ export function place({ pressure }: Entrance): Step {
   }
 }
 
-/** Bounds what one process holds. */
+/** Bounds the requests in progress, separately for public and internal traffic. */
 export function limit({ gate }: Entrance): Step {
   const refusal = refusalOf('HF_OVERLOADED', {
     detail: `${INSIDE_MAX} requests are inside, which is the limit of one process`,
     advice: 'elsewhere',
   })
-  return { pass: () => (gate.inside <= INSIDE_MAX ? undefined : refusal()) }
+  let publicInside = 0
+  return {
+    pass: ({ publicAddress }) => {
+      if (publicAddress === undefined)
+        return gate.inside - publicInside <= INSIDE_MAX ? undefined : refusal()
+      if (publicInside === INSIDE_MAX) return refusal()
+      publicInside += 1
+      return undefined
+    },
+    back: ({ publicAddress }) => {
+      if (publicAddress !== undefined) publicInside -= 1
+    },
+  }
 }

@@ -63,6 +63,8 @@ export interface Stay extends Newcomer {
   waitedMs: number
   /** How long it asked its neighbours. */
   askedMs: number
+  /** How long its body took to arrive. The sender controls this, so it is not part of the service time. */
+  uploadMs: number
   /** True once its handler has begun. */
   isWorking: boolean
   /** True once it had to make room for a newcomer: nobody waits for its answer any more. */
@@ -166,6 +168,7 @@ export class Pressure {
       place,
       waitedMs: 0,
       askedMs: 0,
+      uploadMs: 0,
       isWorking: false,
       isDisplaced: false,
       onDisplaced,
@@ -176,7 +179,7 @@ export class Pressure {
   leave(stay: Stay, nowMs: number = this.#nowMs()): void {
     if (stay.isDisplaced) return
     const { operation, beganMs, number, place } = stay
-    const tookMs = nowMs - beganMs
+    const tookMs = nowMs - beganMs - stay.uploadMs
     const wasAlone = place === 1 && number === this.#stays
     this.#goes(stay)
     this.admission.finish({ tookMs: wasAlone ? tookMs : undefined, nowMs })

@@ -12,7 +12,7 @@
  */
 import { RateLimit } from '#policy'
 import { takeQuota } from '#state'
-import type { Entrance, Incoming, Step } from './hop.ts'
+import { accountOf, type Entrance, type Incoming, type Step } from './hop.ts'
 import type { Reply } from '../wire/problem.ts'
 import { type Refusal, refusalOf } from '../wire/refusal.ts'
 
@@ -23,11 +23,14 @@ export const SHARED_MS_MAX = 250
 export function quota({ site }: Entrance): Step | undefined {
   const { quota: declared } = site.service
   if (declared === undefined) return undefined
-  const rate = new RateLimit(declared)
+  // Two tables, so that a flood of addresses cannot evict the counts of internal callers.
+  const internalRate = new RateLimit(declared)
+  const publicRate = new RateLimit(declared)
   const refusal = tooOften(declared)
   return {
     pass: (incoming) => {
-      const taken = rate.take(incoming.caller, incoming.beganMs)
+      const rate = incoming.publicAddress === undefined ? internalRate : publicRate
+      const taken = rate.take(accountOf(incoming), incoming.beganMs)
       incoming.quotaLeft = taken.remaining
       return taken.isAllowed ? undefined : refusal(taken.retryAfterMs)
     },
@@ -40,7 +43,8 @@ export function sharedQuota({ site }: Entrance): Step | undefined {
   if (declared?.isShared !== true) return undefined
   const refusal = tooOften(declared)
   const counted = async (incoming: Incoming): Promise<Reply | undefined> => {
-    const { caller, deadline } = incoming
+    const { deadline } = incoming
+    const caller = accountOf(incoming)
     const timeoutMs = Math.min(SHARED_MS_MAX, Math.max(1, deadline.remainingMs()))
     const waitMs = await takeQuota(site.database, { caller, ...declared }, timeoutMs).catch(() => 0)
     if (waitMs === 0) return undefined

@@ -2,17 +2,29 @@
  * The hops of a request before it is executed: each lets it pass or refuses it, and none has an effect.
  */
 import { Deadline } from '#clock'
-import { HoldfastError, isHoldfastError } from '#errors'
+import { escapeText, HoldfastError, isHoldfastError } from '#errors'
 import { describeIssues } from '#model'
 import { formatTraceparent, inContext } from '#observe'
+import { FairSlots } from '#policy'
 import { TimedSignal, timerAt } from '#world'
 import { receive } from '../../event/receive.ts'
 import { readInput } from './body.ts'
-import { askedIn, type Entrance, type Incoming, newcomerOf, type Step, workOf } from './hop.ts'
+import {
+  accountOf,
+  askedIn,
+  type Entrance,
+  type Incoming,
+  newcomerOf,
+  type Step,
+  workOf,
+} from './hop.ts'
+import { INPUT_FAULT, isInputFault } from '../wire/input-fault.ts'
+import { publicClientId, readPublicClient } from '../wire/public-client.ts'
 import { derivedKey, readKey } from '../wire/key.ts'
 import { SENDING_MAX } from './overload.ts'
 import { isInternal, problemReply, type Reply } from '../wire/problem.ts'
 import { refusalOf } from '../wire/refusal.ts'
+import type { PublicPolicy } from './public-request.ts'
 import { NO_PARAMS } from './route.ts'
 import { type Judgement, publicIssues, validate } from '../wire/validate.ts'
 import { header, readCaller, readDeadlineMs } from '../wire/headers.ts'
@@ -66,17 +78,21 @@ export function problem({ site }: Entrance): Step {
     rescue: (incoming, error) => {
       const { traceId } = incoming.trace
       const failure = isHoldfastError(error) ? error : unexpected(error)
+      const isPublic = incoming.publicAddress !== undefined
       // A schema that threw may be wrong itself, and who sent the input is told no more than that.
       // What a neighbour answered says where it is, and what it is made of. A busy key is about the caller's own.
       const isOfOthers =
-        incoming.isOfStranger && isHoldfastError(failure.cause) && failure.code !== 'HF_KEY_BUSY'
+        isPublic && isHoldfastError(failure.cause) && failure.code !== 'HF_KEY_BUSY'
       if (isInternal(failure.code) || hasThrown(failure) || isOfOthers) {
         const { name: service } = site.service
         const { code } = failure
         site.observe({ fact: 'failed', service, work: workOf(incoming), code, error, traceId })
       }
       const effect = incoming.hasCommanded ? 'unknown' : failure.effect
-      return problemReply(failure, traceId, { effect, isSecret: isOfOthers })
+      const reply = problemReply(failure, traceId, { effect, isSecret: isOfOthers })
+      if (!isPublic && reply.status >= 500 && isInputFault(failure))
+        reply.headers[header.fault] = INPUT_FAULT
+      return reply
     },
   }
 }
@@ -95,7 +111,7 @@ export function route({ site }: Entrance): Step {
     pass: ({ request, trace, route: found }) => {
       if (found.kind === 'operation' || found.kind === 'events') return undefined
       const [pathname = ''] = request.path.split('?', 1)
-      const asked = `${request.method} ${pathname.slice(0, 200)}`
+      const asked = `${request.method} ${escapeText(pathname.slice(0, 200))}`
       if (found.kind === 'unknown') {
         throw new HoldfastError('HF_OPERATION_UNKNOWN', {
           detail: `${site.service.name} has nothing at ${asked}`,
@@ -135,7 +151,7 @@ export function events({ site, gate, neighbours }: Entrance): Step {
 }
 
 /** Learns how long the caller waits, and refuses what would be given up before it ended. */
-export function deadline({ site, pressure }: Entrance): Step {
+export function deadline({ site, pressure, publicPolicy }: Entrance): Step {
   const { clock } = site.world
   // Its work would be taken from those who can wait.
   const hopeless = refusalOf('HF_DEADLINE_EXHAUSTED', {
@@ -149,7 +165,7 @@ export function deadline({ site, pressure }: Entrance): Step {
   return {
     pass: (incoming) => {
       const { beganMs } = incoming
-      const toldMs = readDeadlineMs(incoming.request.headers)
+      const toldMs = acceptDeadlineMs(incoming, publicPolicy)
       // The caller counts from when it sent this, and not from when it was read.
       const ms = Math.max(1, toldMs - pressure.unseenMs(beganMs))
       incoming.deadline = Deadline.at(clock, beganMs + ms)
@@ -161,13 +177,26 @@ export function deadline({ site, pressure }: Entrance): Step {
   }
 }
 
+/** Returns the request's deadline in ms, and records which public client the request is for. */
+function acceptDeadlineMs(incoming: Incoming, policy: PublicPolicy): number {
+  const { headers } = incoming.request
+  if (incoming.publicAddress === undefined) {
+    incoming.client = readPublicClient(headers[header.client])
+    return readDeadlineMs(headers)
+  }
+  const ms = Math.min(readDeadlineMs(headers, policy.timeoutMs), policy.timeoutMs)
+  const id = publicClientId(accountOf(incoming))
+  incoming.client = { id, hasShortDeadline: ms < policy.timeoutMs }
+  return ms
+}
+
 /** Gives the caller an answer when the deadline has passed, whatever the work below still does. */
 export function timeout({ site, gate }: Entrance): Step {
   return {
     // A handler that ignores its signal cannot be stopped, but nobody waits for it longer than this; its
     // transaction has the same deadline.
     within: (incoming, rest) => {
-      const { trace, deadline: until, criticality, rank, beganMs, request } = incoming
+      const { trace, deadline: until, criticality, rank, client, beganMs, request } = incoming
       gate.promise(until)
       const giveUp = (): HoldfastError => {
         const reason = tooLate(until.atMs - beganMs)
@@ -180,7 +209,7 @@ export function timeout({ site, gate }: Entrance): Step {
       incoming.timed = timed.bound(timerAt(site.world, until.atMs, { onTime }))
       incoming.rest = rest
       const work = workOf(incoming)
-      const context = { trace, deadline: until, criticality, rank, work }
+      const context = { trace, deadline: until, criticality, rank, client, work }
       inContext(context, () => rest.goOn())
     },
     back: ({ timed }) => timed?.release(),
@@ -194,32 +223,54 @@ function tooLate(ms: number): HoldfastError {
   })
 }
 
-/** Reads what was sent. */
-export function body(): Step {
-  let sending = 0
+/**
+ * Reads the body. Public and internal requests have separate limits on bodies that are still arriving, so slow
+ * public clients cannot block internal calls. At the public limit, the address with the most uploads loses its oldest.
+ */
+export function body({ site }: Entrance): Step {
+  const { clock } = site.world
+  const publicUploads = new FairSlots<() => void>(SENDING_MAX)
+  let internalUploads = 0
   const refusal = refusalOf('HF_OVERLOADED', {
-    detail: `${SENDING_MAX} bodies are on their way, and the other places are for those that are there`,
+    detail: `${SENDING_MAX} request bodies are still arriving, which is the limit`,
     advice: 'elsewhere',
   })
-  const ended = (): void => {
-    sending -= 1
+  const receiveInternal = (sent: Promise<unknown>): Promise<unknown> | typeof NO_SLOT => {
+    if (internalUploads === SENDING_MAX) return NO_SLOT
+    internalUploads += 1
+    return sent.finally(() => {
+      internalUploads -= 1
+    })
+  }
+  const receivePublic = (sent: Promise<unknown>, account: string): Promise<unknown> => {
+    const { promise: evicted, resolve } = Promise.withResolvers<typeof NO_SLOT>()
+    const evict = (): void => resolve(NO_SLOT)
+    publicUploads.add(account, evict)?.()
+    return Promise.race([sent, evicted]).finally(() => publicUploads.delete(evict))
+  }
+  const wait = async (incoming: Incoming, sent: Promise<unknown>): Promise<Reply | undefined> => {
+    const sinceMs = clock.monotonicMs()
+    // A refusal cuts the body off, and that error is of no interest.
+    sent.catch(() => {})
+    try {
+      const received = await (incoming.publicAddress === undefined
+        ? receiveInternal(sent)
+        : receivePublic(sent, accountOf(incoming)))
+      return received === NO_SLOT ? refusal() : take(incoming, received)
+    } finally {
+      if (incoming.stay !== undefined) incoming.stay.uploadMs = clock.monotonicMs() - sinceMs
+    }
   }
   return {
     pass: (incoming) => {
       const params = incoming.route.kind === 'operation' ? incoming.route.params : NO_PARAMS
       const sent = readInput(incoming.request, params)
-      if (!(sent instanceof Promise)) return take(incoming, sent)
-      if (sending === SENDING_MAX) {
-        // With its answer the body is cut off, which nobody wants to know.
-        sent.catch(() => {})
-        return refusal()
-      }
-      sending += 1
-      sent.then(ended, ended)
-      return sent.then((later) => take(incoming, later))
+      return sent instanceof Promise ? wait(incoming, sent) : take(incoming, sent)
     },
   }
 }
+
+const NO_SLOT = Symbol('no upload slot')
 
 function take(incoming: Incoming, sent: unknown): undefined {
   incoming.sent = sent

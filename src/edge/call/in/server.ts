@@ -8,13 +8,14 @@ import { Gate } from './gate.ts'
 import { arrive } from './hop.ts'
 import { compile } from '../incoming.ts'
 import { Pressure } from './pressure.ts'
+import { publicPolicy, restrict } from './public-request.ts'
 import { router } from './route.ts'
 
 /** The incoming end of a service's arrows. */
 export interface Server {
   /** Answers a request of a neighbour. Never rejects. */
   readonly handle: WireHandler
-  /** Answers anybody, who may ask for the routes that the contract declares and for nothing else. Never rejects. */
+  /** Handles a public request: only declared routes, and only the headers on the allow list. Never rejects. */
   readonly handleStranger: WireHandler
   /** Refuses new work; resolves when running work ended, or its longest accepted deadline passed. */
   drain(): Promise<void>
@@ -34,14 +35,17 @@ export function server(site: Site): Server {
     gate,
     pressure,
     router: router(site.service),
-    isOpen: false,
+    publicPolicy: publicPolicy(site.public),
     neighbours,
   }
-  const open = { ...entrance, router: router(site.service, 'stranger'), isOpen: true }
+  const open = { ...entrance, router: router(site.service, 'stranger') }
   const way = compile(entrance)
   return {
     handle: (request) => way(arrive(entrance, request)),
-    handleStranger: (request) => way(arrive(open, request)),
+    handleStranger: (untrusted) => {
+      const { request, address } = restrict(untrusted, entrance.publicPolicy)
+      return way(arrive(open, request, address))
+    },
     drain: async () => {
       await gate.drain()
       pressure.close()

@@ -11,6 +11,7 @@ import type { WireResponse } from '#world'
 import { type Arrow, type Ending, failed, late, type Outgoing, type Step } from './arrow.ts'
 import { readDegraded } from '../wire/degraded.ts'
 import { readHint } from '../wire/hint.ts'
+import { readInputFault } from '../wire/input-fault.ts'
 import { parseJson } from '../wire/json.ts'
 import { type Problem, readProblem } from '../wire/problem.ts'
 import { meanings, wordOfStatus } from '../wire/status.ts'
@@ -101,7 +102,7 @@ function failure(
   const facts = {
     advice,
     detail: `${arrow.reference.target} answered ${status}: ${problem?.detail ?? 'no problem document'}`,
-    particulars: problem?.issues,
+    particulars: problem?.issues ?? readInputFault(headers),
     ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   }

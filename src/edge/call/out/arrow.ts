@@ -3,7 +3,7 @@
  */
 import { type Code, type Facts, HoldfastError } from '#errors'
 import type { CallOptions, Criticality, EdgeOperation } from '#model'
-import type { Observe, Trace } from '#observe'
+import type { Observe, PublicClient, Trace } from '#observe'
 import type { BreakerPermit, Draw, Endpoint, Hedge, OutcomeClass, UsualTime } from '#policy'
 import type { Abort, WireResponse, World } from '#world'
 import type { Circuits } from './circuits.ts'
@@ -67,6 +67,8 @@ export interface Begun {
   readonly criticality: Criticality
   /** Among the calls of that criticality, if somebody said for whom it is. */
   readonly rank: number | undefined
+  /** The public client that the call is made for. `hasShortDeadline` is true only if its deadline limits this call. */
+  readonly client: PublicClient | undefined
 }
 
 /**
@@ -82,6 +84,7 @@ export class Outgoing implements Begun {
   readonly untilMs: number
   readonly criticality: Criticality
   readonly rank: number | undefined
+  readonly client: PublicClient | undefined
   /** When the clock was last read for this call: on its way out nobody reads it again without a wait. */
   nowMs: number
   /** The origins that this call was sent to, if there was a choice. One list for all attempts of a call. */
@@ -116,6 +119,7 @@ export class Outgoing implements Begun {
     this.untilMs = begun.untilMs
     this.criticality = begun.criticality
     this.rank = begun.rank
+    this.client = begun.client
     this.nowMs = begun.beganMs
     this.attemptBeganMs = begun.beganMs
     this.attemptUntilMs = begun.untilMs
@@ -131,8 +135,8 @@ export class Outgoing implements Begun {
   }
 
   #begun(): Begun {
-    const { input, options, abort, trace, beganMs, untilMs, criticality, rank } = this
-    return { input, options, abort, trace, beganMs, untilMs, criticality, rank }
+    const { input, options, abort, trace, beganMs, untilMs, criticality, rank, client } = this
+    return { input, options, abort, trace, beganMs, untilMs, criticality, rank, client }
   }
 
   /** The same call over again, as far as its input and its key: nothing was taken for it yet. */

@@ -39,10 +39,15 @@ export function attempts(arrow: Arrow): Step {
   const { neighbour, isRepeatable, hedge } = arrow
   const { attemptsMax } = arrow.reference.policy
   const plain = { attemptsMax, hasSameEffect: isRepeatable, budget: neighbour.budget }
-  if (hedge === undefined) return { again: (next) => first(next, arrow, plain) }
-  const hedged: AttemptsPolicy = { ...plain, hedge }
+  const short = { ...plain, budget: neighbour.shortDeadlineBudget }
+  const hedged: AttemptsPolicy = hedge === undefined ? plain : { ...plain, hedge }
+  const policyOf = ({ client }: Outgoing): AttemptsPolicy => {
+    if (client?.hasShortDeadline === true) return short
+    return neighbour.hasChoice ? hedged : plain
+  }
+  if (hedge === undefined) return { again: (next) => first(next, arrow, policyOf) }
   const around = (next: Next): Next => {
-    return async (call) => new Trying(next, arrow, call, neighbour.hasChoice ? hedged : plain).run()
+    return async (call) => new Trying(next, arrow, call, policyOf(call)).run()
   }
   return { around }
 }
@@ -51,14 +56,15 @@ export function attempts(arrow: Arrow): Step {
  * Nearly every call ends with its first answer, and then there is nothing to schedule. The scheduler
  * is a pure machine, so where the first attempt failed it is told afterwards when that one began.
  */
-function first(next: Next, arrow: Arrow, policy: AttemptsPolicy): Door {
+function first(next: Next, arrow: Arrow, policyOf: (call: Outgoing) => AttemptsPolicy): Door {
   return {
     out: (call) => {
-      call.begins(1, call.nowMs, attemptMs(policy, 1, call.untilMs - call.nowMs))
+      call.begins(1, call.nowMs, attemptMs(policyOf(call), 1, call.untilMs - call.nowMs))
       return undefined
     },
     back: (call, ending) => {
       if (ending === undefined) return undefined
+      const policy = policyOf(call)
       if ('error' in ending)
         return new Trying(next, arrow, call, policy).goOn(ending, call.attemptBeganMs)
       policy.budget.deposit()
@@ -160,7 +166,7 @@ class Trying implements AbortListener {
     const outcomeClass = hasLeft ? 'cancelled' : classOfEnding(ending)
     if (outcomeClass === 'local') this.#sent -= 1
     // The interrupted loser counts, too: without the slow ones the percentile would sink.
-    if (hedge !== undefined) {
+    if (hedge !== undefined && this.#call.client?.hasShortDeadline !== true) {
       const hasActed = outcomeMeanings[outcomeClass].acted !== 'no'
       hedge.record({ tookMs: nowMs - beganMs, nowMs }, hasActed)
     }

@@ -20,7 +20,7 @@ import { assert, unreachable } from '#errors'
 import { deepFreeze } from '#model'
 import { AnswerCache, type Flight } from '#policy'
 import { type Arrow, type Ending, failed, type Next, type Outgoing, type Step } from './arrow.ts'
-import { isMistake } from './intent.ts'
+import { isMistake, withFullDeadline } from './intent.ts'
 import { type Degradation, staleFor } from '../wire/degraded.ts'
 import { canonicalJson, isToldByJson } from '../wire/json.ts'
 
@@ -104,7 +104,8 @@ class Answers {
   #takeOff(call: Outgoing, flight: Flight): Flying {
     const controller = new AbortController()
     const untilMs = call.nowMs + this.#arrow.reference.policy.deadlineMs
-    const question = call.again({ untilMs, abort: controller.signal })
+    const client = withFullDeadline(call.client)
+    const question = call.again({ untilMs, abort: controller.signal, client })
     question.nowMs = call.nowMs
     const flying = {
       ending: this.#fly(question, flight),

@@ -33,7 +33,7 @@ export function breaker(arrow: Arrow): Step | undefined {
       if (call.permit !== undefined) return undefined
       return opened(arrow, call, circuit.retryAfterMs(call.attemptBeganMs))
     },
-    back: ({ permit, validated, attemptBeganMs, attemptUntilMs }, ending, nowMs) => {
+    back: ({ permit, validated, attemptBeganMs, attemptUntilMs, client }, ending, nowMs) => {
       if (permit === undefined) return undefined
       const verdict =
         ending === undefined ? 'ignored' : outcomeMeanings[classOfEnding(ending)].circuit
@@ -41,7 +41,11 @@ export function breaker(arrow: Arrow): Step | undefined {
       const tookMs = nowMs - attemptBeganMs
       // What is shed is a success of the circuit, too, but says nothing about how long an answer takes.
       if (ending !== undefined && !('error' in ending)) usual.learn(tookMs, nowMs)
-      const isSlow = verdict === 'success' && tookMs > allowedMs * SLOW_SHARE
+      // A public client could make every success slow by choosing a deadline just above the response time.
+      const isSlow =
+        verdict === 'success' &&
+        tookMs > allowedMs * SLOW_SHARE &&
+        client?.hasShortDeadline !== true
       circuits.of(validated).record(permit, isSlow ? 'slow' : verdict, nowMs, draw)
       return undefined
     },

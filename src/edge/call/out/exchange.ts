@@ -29,6 +29,7 @@ import {
 } from './arrow.ts'
 import { writeCriticality } from '../wire/criticality.ts'
 import { writeKey } from '../wire/key.ts'
+import { writePublicClient } from '../wire/public-client.ts'
 
 /** Longer answers are not read to the end: an event loop that parses one serves nobody meanwhile. */
 export const ANSWER_BYTES_MAX = 8_388_608
@@ -60,6 +61,8 @@ export function headers(arrow: Arrow): Step {
       if (text !== undefined) fields['content-type'] = 'application/json'
       // What is new in each call goes last: what stands before is read once by the other end of a session.
       identify(fields, call, world.random)
+      if (call.client !== undefined && isOurs)
+        fields['holdfast-client'] = writePublicClient(call.client)
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       if (!isOurs) Object.assign(fields, ACCEPTED, own)
       const body = text === undefined ? undefined : utf8(text)

@@ -4,7 +4,7 @@
 import type { Deadline } from '#clock'
 import { type Code, HoldfastError, isHoldfastError } from '#errors'
 import { type CallOptions, describeIssues } from '#model'
-import { childTrace, currentContext } from '#observe'
+import { childTrace, currentContext, type PublicClient } from '#observe'
 import { type Abort, uuid } from '#world'
 import {
   type Arrow,
@@ -51,7 +51,13 @@ export function begin(
     untilMs: beganMs + Math.min(deadlineMs, givenMs),
     criticality: lower(edge.criticality, around?.criticality),
     rank: options.user === undefined ? around?.rank : rankOf(options.user, clock.wallMs()),
+    client: givenMs < deadlineMs ? around?.client : withFullDeadline(around?.client),
   })
+}
+
+/** Returns the client for a call that has its edge's whole deadline, whatever the client asked for. */
+export function withFullDeadline(client: PublicClient | undefined): PublicClient | undefined {
+  return client?.hasShortDeadline === true ? { ...client, hasShortDeadline: false } : client
 }
 
 /** What is left of the caller's own deadline for those whom it calls, in ms. */

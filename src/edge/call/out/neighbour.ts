@@ -32,6 +32,8 @@ export interface Waiter {
 /** The callee at the other end of an edge, as this process sees it. */
 export class Neighbour {
   readonly budget: RetryBudget
+  /** Pays for retries of calls that a public client's deadline limits, so that those cannot drain `budget`. */
+  readonly shortDeadlineBudget: RetryBudget
   readonly bulkhead: Bulkhead<Waiter>
   readonly pause: Pause
   readonly #balancer: Balancer
@@ -49,6 +51,7 @@ export class Neighbour {
     this.#endpointsMax = endpointsMax
     this.#clock = clock
     this.budget = new RetryBudget(policy.budget, clock.monotonicMs())
+    this.shortDeadlineBudget = new RetryBudget(policy.budget, clock.monotonicMs())
     this.bulkhead = new Bulkhead(policy.bulkhead)
     this.pause = new Pause(policy.pause)
     this.#balancer = new Balancer({ decayMs, penaltyMs, slowStartMs })

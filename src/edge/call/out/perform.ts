@@ -13,7 +13,7 @@
  *   W3. What it gives is checked against the contract like any other answer.
  */
 import { Deadline } from '#clock'
-import { HoldfastError, isHoldfastError } from '#errors'
+import { escapeText, HoldfastError, isHoldfastError } from '#errors'
 import type { Refusal } from '#model'
 import { inContext } from '#observe'
 import { type TimedSignal, withDeadline } from '#world'
@@ -92,7 +92,7 @@ async function begun(
   { run }: Performed,
   { timed, made }: { readonly timed: TimedSignal; readonly made: Set<unknown> },
 ): Promise<unknown> {
-  const { key, attempt, attemptMs: remainingMs, trace, criticality, rank } = call
+  const { key, attempt, attemptMs: remainingMs, trace, criticality, rank, client } = call
   const { clock } = arrow.caller.world
   const refuse = Object.fromEntries(
     Object.keys(arrow.reference.operation.refuses).map((code) => [
@@ -110,6 +110,7 @@ async function begun(
     deadline: Deadline.at(clock, call.attemptUntilMs),
     criticality,
     rank,
+    client,
     work: arrow.name,
   }
   return inContext(context, () =>
@@ -169,7 +170,7 @@ function given(
   const { means, advice, retryAfterMs } = thrown ?? { means: 'unknown' }
   const { code, ...meaning } = meanings[means]
   return failed(arrow, call, code, {
-    detail: `the function threw: ${short(error)}`,
+    detail: `the function threw: ${escapeText(short(error))}`,
     cause: error,
     advice,
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),

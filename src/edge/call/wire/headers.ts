@@ -5,7 +5,7 @@
  *   H1. A deadline travels as the whole milliseconds that are left, never as a moment.
  *   H2. What a stranger wrote is bounded or refused before anybody computes with it.
  */
-import { HoldfastError, type RetryAdvice } from '#errors'
+import { escapeText, HoldfastError, type RetryAdvice } from '#errors'
 import { momentOfHttp } from '#world'
 
 /** Header names of Holdfast and of the standards that it follows, lower case. */
@@ -13,11 +13,13 @@ export const header = {
   attempt: 'holdfast-attempt',
   callId: 'holdfast-call-id',
   caller: 'holdfast-caller',
+  client: 'holdfast-client',
   contentType: 'content-type',
   criticality: 'holdfast-criticality',
   date: 'date',
   deadline: 'holdfast-deadline-ms',
   degraded: 'holdfast-degraded',
+  fault: 'holdfast-fault',
   key: 'idempotency-key',
   rateLimit: 'ratelimit',
   rateLimitPolicy: 'ratelimit-policy',
@@ -56,17 +58,17 @@ function foreignDeadlineMs(headers: Headers): number | undefined {
 }
 
 /**
- * The deadline that a caller sent, in ms.
+ * The deadline that a caller sent, in ms, or `defaultMs` if it sent none.
  *
  * @throws HF_REQUEST_MALFORMED (effect none) unless it is a positive whole number.
  */
-export function readDeadlineMs(headers: Headers): number {
+export function readDeadlineMs(headers: Headers, defaultMs: number = DEADLINE_MS_DEFAULT): number {
   const text = headers[header.deadline]
-  if (text === undefined) return foreignDeadlineMs(headers) ?? DEADLINE_MS_DEFAULT
+  if (text === undefined) return foreignDeadlineMs(headers) ?? defaultMs
   const ms = wholeNumber(text)
   if (ms > 0) return Math.min(ms, DEADLINE_MS_MAX)
   throw new HoldfastError('HF_REQUEST_MALFORMED', {
-    detail: `${header.deadline} is '${text.slice(0, 40)}', not a positive whole number of milliseconds`,
+    detail: `${header.deadline} is '${escapeText(text.slice(0, 40))}', not a positive whole number of milliseconds`,
     fix: 'Say how many milliseconds the caller still waits, or leave the header out.',
   })
 }

@@ -9,7 +9,7 @@
  *
  * @see RFC 9457
  */
-import { catalogue, type Code, type Effect, HoldfastError } from '#errors'
+import { catalogue, type Code, type Effect, escapeText, HoldfastError } from '#errors'
 import type { WireResponse } from '#world'
 import { parseJson } from './json.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
@@ -132,7 +132,9 @@ export function readProblem({ headers, body }: WireResponse): Problem | undefine
 }
 
 function sentence(value: unknown): string | undefined {
-  return typeof value === 'string' ? value.slice(0, DETAIL_CHARS_MAX) : undefined
+  return typeof value === 'string'
+    ? escapeText(value.slice(0, DETAIL_CHARS_MAX)).slice(0, DETAIL_CHARS_MAX)
+    : undefined
 }
 
 function fieldsOf(body: Uint8Array): Readonly<Record<string, unknown>> | undefined {

@@ -1,0 +1,105 @@
+/**
+ * Runs services in a `ManualWorld`, connected by its in-memory network. Time stands still, so nothing depends on
+ * the machine's speed. Without the `database` option, their operations must be queries that run no SQL.
+ */
+import { type PublicOptions, type Server, server } from '#edge'
+import { type DatabaseDeclaration, type Service, sql, type SqlExecutor, system } from '#model'
+import type { Fact } from '#observe'
+import { type Database, migrate, openDatabase, type Transaction } from '#state'
+import type { IncomingRequest } from '#world'
+import { pglite } from './databases.ts'
+import type { ManualWorld } from './manual-world.ts'
+
+/** The database declaration for these services. Its migrations are never read. */
+export const noDatabase: DatabaseDeclaration<SqlExecutor> = sql({
+  migrations: new URL('./', import.meta.url),
+})
+
+/** The parts of a request that a test chooses. The default is `GET` from 203.0.113.1. */
+export type TestRequest = Partial<IncomingRequest> & { readonly path: string }
+
+/** The parts of a response that tests look at. */
+export interface TestResponse {
+  readonly status: number
+  readonly text: string
+  readonly code: string | undefined
+}
+
+/** Running services. Requests go to the first one. */
+export interface ManualServices {
+  readonly facts: readonly Fact[]
+  readonly sendPublic: (request: TestRequest) => Promise<TestResponse>
+  readonly sendInternal: (request: TestRequest) => Promise<TestResponse>
+}
+
+/** Starts the services. All but the first listen at `http://<name>:1`. */
+export async function startServices(
+  world: ManualWorld,
+  services: readonly [Service, ...Service[]],
+  options: { readonly public?: PublicOptions; readonly database?: Database } = {},
+): Promise<ManualServices> {
+  const facts: Fact[] = []
+  const start = (service: Service): Server =>
+    server({
+      service,
+      system: system('test', { services }),
+      world,
+      database: options.database ?? database,
+      public: options.public,
+      resolve: (target) => `http://${target}:1`,
+      observe: (fact) => facts.push(fact),
+      wake: () => {},
+    })
+  const [first, ...others] = services
+  await Promise.all(
+    others.map((service) =>
+      world.network.listen({ host: service.name, port: 1 }, start(service).handle),
+    ),
+  )
+  const { handle, handleStranger } = start(first)
+  return {
+    facts,
+    sendPublic: (request) => send(handleStranger, request),
+    sendInternal: (request) => send(handle, request),
+  }
+}
+
+/** Opens an embedded database with these tables, on the world's clock. The test must close it. */
+export async function manualDatabase(world: ManualWorld, tables: string): Promise<Database> {
+  const opened = openDatabase(await pglite.fresh(), world)
+  await migrate(opened, [{ number: 1, name: 'tables', sql: tables }])
+  return opened
+}
+
+async function send(handle: Server['handle'], request: TestRequest): Promise<TestResponse> {
+  const { status, body } = await handle({
+    method: 'GET',
+    headers: {},
+    remoteAddress: '203.0.113.1',
+    readBody: () => new Uint8Array(),
+    signal: new AbortController().signal,
+    ...request,
+  })
+  const text = Buffer.from(body).toString()
+  return { status, text, code: /"code":"(\w+)"/.exec(text)?.[1] }
+}
+
+function unsupported(): never {
+  throw new Error('services in a manual world have no database')
+}
+
+const transaction: Transaction = {
+  query: unsupported,
+  queryAll: unsupported,
+  script: unsupported,
+  beforeCommit: unsupported,
+  savepoint: unsupported,
+}
+
+const database: Database = {
+  exclusive: true,
+  query: unsupported,
+  queryAll: unsupported,
+  transaction: (_options, work) => work(transaction),
+  close: async () => {},
+}
