@@ -14,3 +14,4 @@ export {
   type RetryAdvice,
 } from './error.ts'
 export { assert, unreachable } from './assert.ts'
+export { escapeLines, escapeText } from './escape.ts'

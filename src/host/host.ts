@@ -15,6 +15,7 @@ import {
   EVENTS_PATH,
   httpPush,
   type Permits,
+  type PublicOptions,
   relay,
   server,
   type Site,
@@ -40,6 +41,8 @@ export interface HostOptions {
   readonly unreachable?: (target: string) => void
   /** For foreign services. @defaultValue none */
   readonly credentials?: Site['credentials']
+  /** How `handleStranger` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
+  readonly public?: PublicOptions | undefined
   readonly observe: Observe
   /** What carries its events. @defaultValue `httpPush` */
   readonly broker?: BrokerOf | undefined
@@ -49,7 +52,7 @@ export interface HostOptions {
 export interface ServiceHost {
   /** Answers calls, event deliveries, `/livez` and `/readyz`. Usable before `start`: then it is not ready. */
   readonly handle: WireHandler
-  /** Answers anybody, who may ask for the routes that the contract declares and for nothing else. */
+  /** Handles requests from untrusted clients: only declared routes, and no internal headers (`docs/public-port.md`). */
   readonly handleStranger: WireHandler
   readonly health: Health
   /** Migrates the database and begins to relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
@@ -84,6 +87,7 @@ export function hostService(options: HostOptions): ServiceHost {
     resolve,
     ...(unreachable === undefined ? {} : { unreachable }),
     credentials: options.credentials,
+    public: options.public,
     observe,
     wake: (edges) => events.wake(edges),
   }
