@@ -1,133 +1,75 @@
 /**
- * The calling process of one subject of the call bench. Arguments: its name and the port to call.
+ * The client process of the `call` and `growth` benchmarks. Arguments: the subject's name and the server's port.
  *
- * A closed loop: each of so many callers asks again when it was answered. So nobody queues for longer
- * than the subject needs, and what is measured is the call, not an overload.
+ * The load is a closed loop: each caller sends its next request when the previous one completes.
  */
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as nextTick } from 'node:timers/promises'
+import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
-import { cpuUs } from '../method/cpu.ts'
-import { peerNamed } from '../method/peer.ts'
+import { loadPeer } from '../method/peers.ts'
 import { quantile } from '../method/statistics.ts'
-import { held } from './held.ts'
-import { question } from './question.ts'
+import { cpuUs, memoryUsage } from '../method/usage.ts'
+import { request } from './request.ts'
+import { nextTransfer } from './transfer-workload.ts'
 
-/** A loop that never turns lets no timer fire. */
-const CALLS_PER_TURN = 256
-const LATENCIES_MAX = 200_000
-
-/** How many callers make a fixed number of calls. */
-const CALLERS = 32
+type Call = () => Promise<unknown>
 
 const [, , name = '', port = ''] = process.argv
-const call = await called()
-await checked()
+const call = await createCall()
+
+// A subject that returns the wrong response must not be measured.
+const response = JSON.stringify(await call())
+if (!response.includes(name.endsWith('transfer') ? '"balance":' : '"n":43')) {
+  throw new Error(`Unexpected response from ${name}: ${response.slice(0, 200)}`)
+}
 
 serve({
-  async run(callers = 1, ms = 0, least = 0) {
-    const end: End = { atMs: performance.now() + ms, least }
-    const latenciesUs: number[] = []
-    const count = { done: 0, failed: 0 }
-    const beforeUs = cpuUs()
-    const startedMs = performance.now()
-    const rates = await Promise.all(
-      Array.from({ length: callers }, async () => {
-        await callerUntil(end, latenciesUs, count)
-        return (count.done * 1_000) / (performance.now() - startedMs)
-      }),
-    )
-    return {
-      done: count.done,
-      failed: count.failed,
-      // Not that of the last caller: with nobody behind him he may wait 40 ms for Nagle's algorithm.
-      rate: Math.max(...rates),
-      us: cpuUs() - beforeUs,
-      p50: quantile(latenciesUs, 0.5),
-      p99: quantile(latenciesUs, 0.99),
-    }
+  callFor(callers = 1, ms = 0) {
+    const endMs = performance.now() + ms
+    return runCallers(callers, () => performance.now() >= endMs)
   },
-  async repeat(calls = 0) {
-    const failed = await repeat(calls)
-    return { failed, ...held() }
-  },
+  callTimes: (callers = 1, calls = 0) => runCallers(callers, (started) => started >= calls),
+  memory: async () => memoryUsage(),
 })
 
-/** A load ends when its time is over and so many calls have ended. */
-interface End {
-  readonly atMs: number
-  readonly least: number
-}
-
-async function callerUntil(
-  { atMs, least }: End,
-  latenciesUs: number[],
-  count: { done: number; failed: number },
-): Promise<void> {
-  const isOver = (): boolean => performance.now() >= atMs && count.done + count.failed >= least
-  for (let calls = 1; !isOver(); calls += 1) {
-    const startedMs = performance.now()
-    // oxlint-disable-next-line no-await-in-loop -- a caller asks again when it was answered.
-    const isDone = await succeeded()
-    if (isDone && latenciesUs.length < LATENCIES_MAX)
-      latenciesUs.push((performance.now() - startedMs) * 1_000)
-    // Two statements, because `+=` around an `await` loses what others counted meanwhile.
-    if (isDone) count.done += 1
-    else count.failed += 1
-    // A caller that was refused at once asks again in the next turn and does not spin.
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    if (!isDone || calls % CALLS_PER_TURN === 0) await turn()
+async function runCallers(callers: number, isDone: (started: number) => boolean): Promise<Sample> {
+  const latenciesUs: number[] = []
+  let started = 0
+  let failed = 0
+  const beforeUs = cpuUs()
+  const startMs = performance.now()
+  const runCaller = async (): Promise<number> => {
+    do {
+      started += 1
+      const sentMs = performance.now()
+      try {
+        await call()
+        latenciesUs.push((performance.now() - sentMs) * 1_000)
+      } catch {
+        failed += 1
+        // A call can be rejected without any I/O. Yield, so that this loop does not block the event loop.
+        await nextTick()
+      }
+    } while (!isDone(started))
+    return (latenciesUs.length * 1_000) / (performance.now() - startMs)
+  }
+  const rates = await Promise.all(Array.from({ length: callers }, runCaller))
+  return {
+    cpuUs: cpuUs() - beforeUs,
+    succeeded: latenciesUs.length,
+    failed,
+    // Nagle's algorithm delays the last calls of some peers by 40 ms. That tail would distort a short sample.
+    rate: Math.max(...rates),
+    p99Us: quantile(latenciesUs, 0.99),
   }
 }
 
-async function succeeded(): Promise<boolean> {
-  try {
-    await call()
-    return true
-  } catch {
-    // Counted by the caller: the share of failures is a result of the bench.
-    return false
-  }
-}
-
-/** Who answers something else must not be fast. */
-async function checked(): Promise<void> {
-  const answer = JSON.stringify(await call())
-  if (!answer.includes('"n":43')) throw new Error(`${name} answered ${answer.slice(0, 200)}`)
-}
-
-/** So many calls. Gives the number of those that failed. */
-async function repeat(calls: number): Promise<number> {
-  const count = { left: calls, failed: 0 }
-  const caller = async (): Promise<void> => {
-    while (count.left > 0) {
-      count.left -= 1
-      // oxlint-disable-next-line no-await-in-loop -- a caller asks again when it was answered.
-      const isDone = await succeeded()
-      if (!isDone) count.failed += 1
-      // oxlint-disable-next-line no-await-in-loop -- as above.
-      if (!isDone || count.left % CALLS_PER_TURN === 0) await turn()
-    }
-  }
-  await Promise.all(Array.from({ length: CALLERS }, caller))
-  return count.failed
-}
-
-/** A process loads what it measures and nothing else. */
-async function called(): Promise<() => Promise<unknown>> {
-  const to = Number(port)
-  if (name === 'holdfast') return (await import('./echo.ts')).callEcho(to, 'session')
-  if (name === 'holdfast over HTTP') return (await import('./echo.ts')).callEcho(to, 'http')
-  if (name === 'holdfast, with a key') return (await import('./keyed.ts')).callKeyed(to, 'new')
-  if (name === 'holdfast, kept answer') return (await import('./keyed.ts')).callKeyed(to, 'same')
-  if (name !== 'framed socket, by hand') return peerCall()
-  return (await import('./framed.ts')).callFramed(to, question)
-}
-
-async function peerCall(): Promise<() => Promise<unknown>> {
-  // The peers' modules are JavaScript; `peerNamed` saw that this is a function.
-  const make = (await peerNamed('echo.js', 'clients', name)) as (
-    port: number,
-    input: unknown,
-  ) => Promise<() => Promise<unknown>>
-  return make(Number(port), question)
+/** Imports only the code under test. */
+async function createCall(): Promise<Call> {
+  if (name === 'holdfast') return (await import('./echo.ts')).echoClient(port, 'http')
+  if (name === 'holdfast, mux') return (await import('./echo.ts')).echoClient(port, 'session')
+  if (name === 'holdfast, transfer') return (await import('./transfer.ts')).transferClient(port)
+  type Factory = (port: number, input: unknown) => Promise<Call>
+  const create = await loadPeer<Factory>('call.js', 'clients', name)
+  return create(Number(port), name.endsWith('transfer') ? nextTransfer : request)
 }

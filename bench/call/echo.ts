@@ -1,15 +1,14 @@
 /**
- * The same operation in Holdfast: a query whose input and output are validated on both sides.
+ * The echo operation in Holdfast: a query with validation on both sides, a deadline, retries and tracing.
  *
- * It has no database, because the peers have none: transactions begin and end here without anything in
- * between. What remains is the call: both pipelines, with deadline, trace, context and validation.
+ * Its database does nothing, because the peers have no database.
  */
 import { z } from 'zod'
 import { httpNetwork, nodeWorld } from '#adapters'
 import { server, standaloneCaller } from '#edge'
-import { contract, edge, query, type Rows, service, sql, system } from '#model'
-import type { Database, Transaction } from '#state'
-import { question } from './question.ts'
+import { contract, edge, query, service, system } from '#model'
+import { noMigrations, noopDatabase } from '../method/services.ts'
+import { request } from './request.ts'
 
 const echo = contract('echo', {
   call: query({
@@ -18,45 +17,19 @@ const echo = contract('echo', {
   }),
 })
 
-/** As many callers at once as the bench has. */
-const IN_FLIGHT_MAX = 256
-
-const nothing = async <Row>(): Promise<Rows<Row>> => ({ rows: [], rowCount: 0 })
-
-const transaction: Transaction = {
-  query: nothing,
-  queryAll: async () => [],
-  script: async () => {},
-  beforeCommit: () => {},
-  savepoint: async (work) => (await work()).value,
-}
-
-const noDatabase: Database = {
-  exclusive: true,
-  query: nothing,
-  queryAll: async () => [],
-  transaction: async (_options, work) => work(transaction),
-  close: async () => {},
-}
-
-/** Serves the operation on a free port, which it gives. */
-export async function serveEcho(): Promise<number> {
-  const echoing = service(echo, sql({ migrations: new URL('file:///nowhere/') }), {
+/** Starts the server and returns its port. */
+export async function startEchoServer(): Promise<number> {
+  const echoService = service(echo, noMigrations, {
     handle: {
-      call: ({ input }) => ({
-        ok: true,
-        id: input.id,
-        n: input.n + 1,
-        count: input.items.length,
-      }),
+      call: ({ input }) => ({ ok: true, id: input.id, n: input.n + 1, count: input.items.length }),
     },
   })
   const world = nodeWorld(httpNetwork())
   const { handle } = server({
-    service: echoing,
-    system: system('bench', { services: [echoing] }),
+    service: echoService,
+    system: system('bench', { services: [echoService] }),
     world,
-    database: noDatabase,
+    database: noopDatabase,
     resolve: () => '',
     observe: () => {},
     wake: () => {},
@@ -65,15 +38,11 @@ export async function serveEcho(): Promise<number> {
   return Number(new URL(origin).port)
 }
 
-/** The call of the operation over an edge. */
-export function callEcho(
-  port: number,
-  transport: 'session' | 'http' = 'session',
-): () => Promise<unknown> {
-  // A call as a user declares it: with a deadline, and tried again where that may help.
-  const governed = edge(echo, {
+/** Returns a function that makes one call over the given transport. */
+export function echoClient(port: string, transport: 'http' | 'session'): () => Promise<unknown> {
+  const toEcho = edge(echo, {
     deadline: '5s',
-    concurrency: IN_FLIGHT_MAX,
+    concurrency: 256,
     transport,
     ops: { call: { retry: 2 } },
   })
@@ -82,5 +51,5 @@ export function callEcho(
     resolve: () => `http://127.0.0.1:${port}`,
     name: 'bench',
   })
-  return () => call(governed.call, question)
+  return () => call(toEcho.call, request)
 }

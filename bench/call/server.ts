@@ -1,33 +1,24 @@
-/**
- * The serving process of one subject of the call bench. Arguments: its name and, for those who need one,
- * the URL of a database.
- */
+/** The server process of the `call` and `growth` benchmarks. Arguments: the subject's name and a database URL. */
 import { serve } from '../method/child.ts'
-import { cpuUs } from '../method/cpu.ts'
-import { peerNamed } from '../method/peer.ts'
+import { loadPeer } from '../method/peers.ts'
 import { freePort } from '../method/port.ts'
-import { held } from './held.ts'
+import { cpuUs, memoryUsage } from '../method/usage.ts'
+import { SCHEMA, transfer } from './transfer-workload.ts'
 
 const [, , name = '', url = ''] = process.argv
-const port = await served()
+const port = await startServer()
 
 serve({
   port: async () => ({ port }),
-  cpu: async () => ({ us: cpuUs() }),
-  held: async () => held(),
+  cpu: async () => ({ cpuUs: cpuUs() }),
+  memory: async () => memoryUsage(),
 })
 
-/** A process loads what it measures and nothing else. */
-async function served(): Promise<number> {
-  if (name === 'framed socket, by hand') return (await import('./framed.ts')).serveFramed()
-  if (!name.startsWith('holdfast')) return peerPort()
-  return url === ''
-    ? (await import('./echo.ts')).serveEcho()
-    : (await import('./keyed.ts')).serveKeyed(url)
-}
-
-async function peerPort(): Promise<number> {
-  // The peers' modules are JavaScript; `peerNamed` saw that this is a function.
-  const start = (await peerNamed('echo.js', 'servers', name)) as (port: number) => Promise<number>
-  return start(await freePort())
+/** Imports only the code under test. Returns the port. */
+async function startServer(): Promise<number> {
+  if (name === 'holdfast, transfer') return (await import('./transfer.ts')).startTransferServer(url)
+  if (name.startsWith('holdfast')) return (await import('./echo.ts')).startEchoServer()
+  type Factory = (port: number, database: unknown) => Promise<number>
+  const start = await loadPeer<Factory>('call.js', 'servers', name)
+  return start(await freePort(), { url, schema: SCHEMA, transfer })
 }

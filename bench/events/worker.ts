@@ -1,95 +1,87 @@
-/**
- * One subject of the events bench in its process: both ends of its pipe. Arguments: its name, the URLs
- * of the source and of the target.
- */
+/** Runs the producer and consumer of one `events` subject. Arguments: its name and the source and target URLs. */
 import { randomUUID } from 'node:crypto'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { serve } from '../method/child.ts'
-import { cpuUs } from '../method/cpu.ts'
-import { peerNamed } from '../method/peer.ts'
+import { loadPeer } from '../method/peers.ts'
 import { connected } from '../method/postgres.ts'
 import { quantile } from '../method/statistics.ts'
-import { Effects } from './effects.ts'
-import { SENDERS, SOURCE_TABLES, type StartPipe, TARGET_TABLES } from './pipe.ts'
+import { cpuUs } from '../method/usage.ts'
+import { EventCounter } from './counter.ts'
+import {
+  INBOX_TABLE,
+  ORDERS_TABLE,
+  PRODUCERS,
+  SHIPMENTS_TABLE,
+  type StartPipeline,
+} from './pipeline.ts'
 
 const [, , name = '', source = '', target = ''] = process.argv
-/** Each loads what it measures and nothing else. */
-const own: Readonly<Record<string, () => Promise<StartPipe>>> = {
-  'hand-written': async () => (await import('./floor.ts')).startFloor,
-  holdfast: async () => (await import('./holdfast.ts')).startHoldfast('place'),
-  'holdfast, batch subscription': async () =>
-    (await import('./holdfast.ts')).startHoldfast('place', 'batch'),
-  'holdfast, with a key': async () => (await import('./holdfast.ts')).startHoldfast('placeOnce'),
-}
 
-const effects = new Effects()
-const start = await (own[name] ?? peerPipe)()
-/** When each order was sent that has no effect yet, while that is asked. */
-const sentMs = new Map<string, number>()
+const consumed = new EventCounter()
+/** The scheduled time of each order that is in flight during a steady load. */
+const dueMsByOrderId = new Map<string, number>()
 const latenciesMs: number[] = []
-const pipe = await start({ source, target }, (orderId) => {
-  const atMs = sentMs.get(orderId)
-  if (atMs !== undefined) latenciesMs.push(performance.now() - atMs)
-  sentMs.delete(orderId)
-  effects.add()
+
+const startPipeline = await loadSubject()
+const pipeline = await startPipeline({ source, target }, (orderId) => {
+  const dueMs = dueMsByOrderId.get(orderId)
+  if (dueMs !== undefined) latenciesMs.push(performance.now() - dueMs)
+  dueMsByOrderId.delete(orderId)
+  consumed.increment()
 })
 
 serve({
+  /** Sends as fast as possible for `ms`, then waits until every event is consumed. */
   async burst(ms = 0) {
-    const [before, beforeUs, startedMs] = [effects.count, cpuUs(), performance.now()]
-    const count = await sendUntil(startedMs + ms)
-    await effects.until(before + count)
-    const seconds = (performance.now() - startedMs) / 1_000
-    return { count, rate: count / seconds, us: (cpuUs() - beforeUs) / count }
+    const [before, beforeUs, startMs] = [consumed.count, cpuUs(), performance.now()]
+    let sent = 0
+    const produce = async (): Promise<void> => {
+      do {
+        sent += 1
+        await pipeline.send(randomUUID())
+      } while (performance.now() < startMs + ms)
+    }
+    await Promise.all(Array.from({ length: PRODUCERS }, produce))
+    await consumed.waitFor(before + sent)
+    const seconds = (performance.now() - startMs) / 1_000
+    return { rate: sent / seconds, cpuUs: (cpuUs() - beforeUs) / sent }
   },
-  async calm(perSecond = 0, ms = 0) {
+
+  /** Sends at a fixed rate. Latency counts from the scheduled time, which avoids coordinated omission. */
+  async steadyLoad(perSecond = 0, ms = 0) {
     latenciesMs.length = 0
-    await sendEvenly(perSecond, ms)
-    await effects.until(effects.count + sentMs.size)
-    return { p50: quantile(latenciesMs, 0.5), p99: quantile(latenciesMs, 0.99) }
+    const [before, startMs] = [consumed.count, performance.now()]
+    const sends: Promise<void>[] = []
+    for (let dueMs = startMs; dueMs < startMs + ms; dueMs += 1_000 / perSecond) {
+      const waitMs = dueMs - performance.now()
+      if (waitMs > 0) await sleep(waitMs)
+      const orderId = randomUUID()
+      dueMsByOrderId.set(orderId, dueMs)
+      sends.push(pipeline.send(orderId))
+    }
+    await Promise.all(sends)
+    await consumed.waitFor(before + sends.length)
+    return { p50Ms: quantile(latenciesMs, 0.5), p99Ms: quantile(latenciesMs, 0.99) }
   },
 })
 
-/** An open loop: orders come at their times, whether those before are done or not. */
-async function sendEvenly(perSecond: number, ms: number): Promise<void> {
-  const startedMs = performance.now()
-  const sending: Promise<void>[] = []
-  for (let sent = 0; sent < (perSecond * ms) / 1_000; sent += 1) {
-    const dueMs = startedMs + (sent * 1_000) / perSecond
-    const earlyMs = dueMs - performance.now()
-    // oxlint-disable-next-line no-await-in-loop -- one after the other, each at its time.
-    if (earlyMs > 0) await pause(earlyMs)
-    const orderId = randomUUID()
-    // Counted from when it should have been sent, so that a late sender hides nothing.
-    sentMs.set(orderId, dueMs)
-    sending.push(pipe.send(orderId))
+/** Imports only the code under test. */
+async function loadSubject(): Promise<StartPipeline> {
+  if (name.startsWith('holdfast')) {
+    const { holdfastPipeline } = await import('./holdfast.ts')
+    return holdfastPipeline(
+      name === 'holdfast, idempotency key' ? 'placeOnce' : 'place',
+      name === 'holdfast, batch subscription' ? 'batch' : 'single',
+    )
   }
-  await Promise.all(sending)
+  await execute(source, ORDERS_TABLE)
+  await execute(target, SHIPMENTS_TABLE + INBOX_TABLE)
+  if (name === 'hand-written') return (await import('./baseline.ts')).startBaseline
+  return loadPeer('events.js', 'pipelines', name)
 }
 
-/** Gives the number of orders. */
-async function sendUntil(endMs: number): Promise<number> {
-  let sent = 0
-  const sender = async (): Promise<void> => {
-    do {
-      sent += 1
-      // oxlint-disable-next-line no-await-in-loop -- a sender sends one order after the other.
-      await pipe.send(randomUUID())
-    } while (performance.now() < endMs)
-  }
-  await Promise.all(Array.from({ length: SENDERS }, sender))
-  return sent
-}
-
-async function peerPipe(): Promise<StartPipe> {
-  await tables(source, SOURCE_TABLES)
-  await tables(target, TARGET_TABLES)
-  // The peers' modules are JavaScript; `peerNamed` saw that this is a function.
-  return (await peerNamed('events.js', 'pipes', name)) as StartPipe
-}
-
-async function tables(url: string, text: string): Promise<void> {
+async function execute(url: string, script: string): Promise<void> {
   const client = await connected(url)
-  await client.query(text)
+  await client.query(script)
   await client.end()
 }

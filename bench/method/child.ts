@@ -1,120 +1,113 @@
 /**
- * A subject in a process of its own: it shares no compiled code, no heap and no event loop with another.
+ * Runs a subject in a child process, so that it shares no compiled code, heap or event loop with other subjects.
  *
- * The module in the child calls `serve` with the questions that it answers; the parent asks them.
- *
- * Invariants:
- *   C1. A question ends: with an answer, with the child's error, or with its end.
- *   C2. A child outlives neither `end` nor its parent.
- *   C3. What was parsed in one process is not parsed again in the next: starting costs most of a bench with
- *       many starts. Code is still optimized by each process for itself.
+ * The child registers its commands with `serve`, and the parent sends one command at a time. A child exits when its
+ * parent does.
  */
 import { type ChildProcess, fork } from 'node:child_process'
-import { flushCompileCache } from 'node:module'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import type { Sample } from './bench.ts'
+import { once } from 'node:events'
+import type { Sample } from './benchmark.ts'
 
-/** A child that answers questions. */
+/** A running child process. */
 export interface Child {
-  readonly pid: number
-  ask(question: string, ...numbers: readonly number[]): Promise<Sample>
-  end(): Promise<void>
+  /** Runs a command in the child and returns its result. */
+  run(command: string, ...args: readonly number[]): Promise<Sample>
+  /** Stops the process until `resume` is called, so that it uses no CPU. */
+  suspend(): void
+  resume(): void
 }
 
-/** What a module answers, by the name of the question. */
-export type Answers = Readonly<Record<string, (...numbers: number[]) => Promise<Sample>>>
-
-interface Reply {
-  readonly sample?: Sample
-  readonly error?: string
-}
+type Reply = { readonly sample: Sample } | { readonly error: string }
 
 /**
- * Flags for who waits between short windows. V8 would take it for idle and give its heap back, and each window would
- * pay for new pages, as no busy service does.
+ * V8 shrinks the heap of a process that is idle between samples. Each sample would then pay for page faults that a
+ * busy service does not have. These flags prevent that.
  */
-export const STEADY_HEAP: readonly string[] = [
+export const FIXED_HEAP_FLAGS: readonly string[] = [
   '--min-semi-space-size=16',
   '--max-semi-space-size=16',
   '--no-memory-reducer',
 ]
 
-/** Some subjects warm up before they serve. */
-const START_MS_MAX = 120_000
-const PARSED = join(tmpdir(), 'holdfast-bench-parsed')
+const REPLY_TIMEOUT_MS = 300_000
+const EXIT_TIMEOUT_MS = 10_000
 
-/** Starts `module` with `args`; resolves when it serves. */
+let profileFlags: readonly string[] = []
+
+/** Makes every child that starts from now on write a CPU profile to `directory` when it exits. */
+export function enableProfiling(directory: string): void {
+  profileFlags = ['--cpu-prof', `--cpu-prof-dir=${directory}`]
+}
+
+/** Starts `module` and resolves once it has called `serve`. Disposing `resources` stops the process. */
 export async function startChild(
+  resources: AsyncDisposableStack,
   module: URL,
   args: readonly string[],
-  flags: readonly string[] = [],
+  flags: readonly string[] = FIXED_HEAP_FLAGS,
 ): Promise<Child> {
-  const child = fork(fileURLToPath(module), args, {
-    execArgv: ['--conditions=holdfast-src', '--disable-warning=ExperimentalWarning', ...flags],
-    env: { ...process.env, NODE_COMPILE_CACHE: PARSED },
+  const child = fork(module, args, {
+    execArgv: [...process.execArgv, ...flags, ...profileFlags],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+    serialization: 'advanced',
   })
-  await replyOf(child, AbortSignal.timeout(START_MS_MAX)).catch((error: unknown) => {
-    child.kill('SIGKILL')
-    throw error
-  })
+  resources.defer(() => stopProcess(child))
+  await nextSample(child)
   return {
-    pid: child.pid ?? 0,
-    async ask(question, ...numbers) {
-      child.send({ question, numbers })
-      return replyOf(child)
+    run(command, ...numbers) {
+      child.send({ command, args: numbers })
+      return nextSample(child)
     },
-    async end() {
-      if (child.exitCode !== null || child.signalCode !== null) return
-      const exited = new Promise((resolve) => child.once('exit', resolve))
-      child.kill('SIGKILL')
-      await exited
-    },
+    suspend: () => void child.kill('SIGSTOP'),
+    resume: () => void child.kill('SIGCONT'),
   }
 }
 
-/** The next message of the child. One question is asked at a time, so it is the answer. */
-async function replyOf(child: ChildProcess, signal?: AbortSignal): Promise<Sample> {
-  const over = new AbortController()
+/** Stops a child by closing its IPC channel, which lets it write its profile. Kills it if it does not exit. */
+export async function stopProcess(child: ChildProcess): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return
+  const exited = once(child, 'exit')
+  const timer = setTimeout(() => child.kill('SIGKILL'), EXIT_TIMEOUT_MS)
+  child.kill('SIGCONT')
+  if (child.connected) child.disconnect()
+  await exited
+  clearTimeout(timer)
+}
+
+/** Waits for the next message of a child. @throws if the child exits or times out first */
+export async function nextSample(child: ChildProcess): Promise<Sample> {
   const { promise, resolve, reject } = Promise.withResolvers<Reply>()
-  const onMessage = (message: Reply): void => resolve(message)
-  const onExit = (code: number | null): void => reject(ended(code))
-  const onLate = (): void => reject(new Error(`the child was not ready in ${START_MS_MAX} ms`))
-  child.once('message', onMessage)
-  child.once('exit', onExit)
-  signal?.addEventListener('abort', onLate, { signal: over.signal })
+  const onExit = (code: number | null, signal: string | null): void =>
+    reject(new Error(`The child process exited with ${code ?? signal}. See its output above.`))
+  const timer = setTimeout(
+    () => reject(new Error(`The child process did not reply within ${REPLY_TIMEOUT_MS} ms.`)),
+    REPLY_TIMEOUT_MS,
+  )
+  child.once('message', resolve).once('exit', onExit).once('error', reject)
   try {
-    const { sample = {}, error } = await promise
-    if (error !== undefined) throw new Error(error)
-    return sample
+    const reply = await promise
+    if ('error' in reply) throw new Error(reply.error)
+    return reply.sample
   } finally {
-    child.off('message', onMessage)
-    child.off('exit', onExit)
-    over.abort()
+    clearTimeout(timer)
+    child.off('message', resolve).off('exit', onExit).off('error', reject)
   }
 }
 
-function ended(code: number | null): Error {
-  const reason = 'it has said why; `npm ci --prefix bench/peers` installs the peers'
-  return new Error(`its process ended with ${code ?? 'a signal'}: ${reason}`)
-}
-
-/** In the child: answers until the parent goes away. */
-export function serve(answers: Answers): void {
+/** In the child: runs the parent's commands until the parent disconnects. */
+export function serve(
+  commands: Readonly<Record<string, (...args: number[]) => Promise<Sample>>>,
+): void {
   process.on('disconnect', () => process.exit(0))
-  process.on('message', (message: { readonly question: string; readonly numbers: number[] }) => {
-    const answer = answers[message.question]
-    if (answer === undefined) return send({ error: `no answer to '${message.question}'` })
-    answer(...message.numbers).then(
+  process.on('message', ({ command, args }: { command: string; args: number[] }) => {
+    const handler = commands[command]
+    if (handler === undefined) return send({ error: `Unknown command '${command}'.` })
+    handler(...args).then(
       (sample) => send({ sample }),
-      (error: unknown) => send({ error: error instanceof Error ? error.message : String(error) }),
+      (error: unknown) => send({ error: String(error) }),
     )
   })
-  // Now, because a child is killed, and only who ends by itself keeps what it has parsed.
-  flushCompileCache()
-  send({})
+  send({ sample: {} })
 }
 
 function send(reply: Reply): void {

@@ -1,101 +1,76 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { Role } from './bench.ts'
-import { comparison } from './comparison.ts'
-import { pageOf, pictures } from './page.ts'
-import type { Report, Row, Table } from './report.ts'
+import { benchmarks } from '../benchmarks.ts'
+import { targets } from '../targets.ts'
+import { type Target, updatePage } from './page.ts'
+import { PAGE_FILE, readResults, type Results } from './results.ts'
 
-type Ratios = readonly [toFloor: number | null, toBestPeer: number | null]
+const page = readFileSync(PAGE_FILE, 'utf8')
 
-function row(name: string, role: Role, value: number, [toFloor, toBestPeer]: Ratios): Row {
-  const within = { value: 0.03, ratioToFloor: 0.04, ratioToBestPeer: 0.2 }
-  const ratios = { ratioToFloor: toFloor, ratioToBestPeer: toBestPeer }
-  return { name, role, value, spread: 0.02, ...ratios, within }
+const target: Target = {
+  description: 'CPU',
+  benchmark: 'call',
+  metric: 'cpu',
+  subject: 'holdfast',
+  reference: 'baseline',
+  bound: { atMost: 1.25 },
 }
 
-const hidden: Table = {
-  name: 'hidden',
-  unit: 'in the file alone',
-  better: 'less',
-  isCompared: true,
-  rows: [
-    row('slow', 'peer', 9_000, [0.01, 0.11]),
-    row('quick', 'peer', 1_000, [0.1, 1]),
-    row('holdfast', 'holdfast', 250, [0.4, 4]),
-    row('by hand', 'floor', 100, [1, 10]),
-  ],
-}
-const ns: Table = { ...hidden, name: 'ns', unit: 'ns per call', column: 'ns <a> call' }
-const rate: Table = {
-  name: 'rate',
-  unit: 'calls/s',
-  column: 'calls/s',
-  better: 'more',
-  isCompared: false,
-  rows: [row('quick', 'peer', 70, [null, 1]), row('holdfast', 'holdfast', 35, [null, 0.5])],
-}
-const report: Report = {
-  bench: 'demo',
-  question: 'how much',
-  unit: ns.unit,
-  rows: ns.rows,
-  tables: [ns, rate, hidden],
-  rounds: 5,
-  missing: [],
-  noise: { cpus: 2, busyShare: 0, loopSpread: 0 },
-  tookMs: 1_000,
+function results(cpu: readonly number[]): Results {
+  return {
+    call: {
+      commit: 'abc1234',
+      machine: 'a laptop',
+      metrics: [{ name: 'cpu', unit: 'µs', better: 'lower' }],
+      subjects: [
+        { name: 'holdfast', role: 'other', values: { cpu } },
+        { name: 'bare', role: 'baseline', values: { cpu: [100, 100, 100] } },
+      ],
+    },
+  }
 }
 
-test('one table has all subjects, best first, and our ratios below our row with what they may be off', () => {
-  assert.equal(
-    comparison(report),
-    [
-      '|                       |   ns <a> call |       calls/s |',
-      '| --------------------- | ------------: | ------------: |',
-      '| by hand (floor)       |           100 |               |',
-      '| **holdfast**          |       **250** |      **35.0** |',
-      '| — to the best library | ≈ ×4.00 ±20 % | ≈ ×0.50 ±20 % |',
-      '| — to the floor        |    ×0.40 ±4 % |               |',
-      '| quick                 |         1,000 |          70.0 |',
-      '| slow                  |         9,000 |               |',
-    ].join('\n'),
-  )
+function row(of: Target, saved: Results): string | undefined {
+  return /^\| `call` \| CPU \| (.*) \|$/m.exec(updatePage(page, [of], saved))?.[1]
+}
+
+test('a target without a saved result is shown as not measured', () => {
+  assert.equal(row(target, {}), '≤ 1.25× | - | not measured')
+  assert.equal(row({ ...target, subject: 'new' }, results([1, 1, 1])), '≤ 1.25× | - | not measured')
 })
 
-test('the page has one picture for all benches and one for each, and no measure without a column', () => {
-  const page = pageOf({ date: 'D', commit: 'C', isDirty: false, node: 'N', reports: [report] })
-  const drawn = [...page.matchAll(/\]\(performance\/(\w+)\.svg\)/g)].map(([, name]) => name)
-
-  assert.deepEqual(drawn, [...pictures([report]).keys()])
-  assert.deepEqual(drawn, ['standing', 'demo'])
-  assert.doesNotMatch(page, /in the file alone/)
+test('an upper bound is compared with the cost relative to the reference', () => {
+  assert.equal(row(target, results([110, 120, 100])), '≤ 1.25× | 1.1 (1 to 1.2) | met')
+  assert.equal(row(target, results([130, 140, 100])), '≤ 1.25× | 1.3 (1 to 1.4) | **missed**')
+  assert.match(row(target, results([110, 140, 100])) ?? '', /met, but not in every round$/)
 })
 
-test('in a picture who is behind us lies to the right of our line, who is ahead to the left', () => {
-  const picture = pictures([report]).get('demo') ?? ''
-  const [, line = ''] = /<path d="M([\d.]+) [^"]*" class="ray"/.exec(picture) ?? []
-  const marks = [...picture.matchAll(/<circle cx="([\d.]+)" cy="([\d.]+)"/g)].filter(
-    ([, , y]) => Number(y) > 44,
-  )
-  const places = marks.map(([, x]) => Math.sign(Number(x) - Number(line)))
+test('a lower bound is compared with the advantage over the reference', () => {
+  const twice = { ...target, bound: { atLeast: 2 } }
 
-  // The slowest lies beyond the axis and is an arrow; then quick by its time, and by its rate.
-  assert.deepEqual(places, [1, -1])
-  assert.match(picture, /ns &lt;a&gt; call/)
+  assert.equal(row(twice, results([25, 25, 25])), '≥ 2× | 4 | met')
+  assert.equal(row(twice, results([400, 400, 400])), '≥ 2× | 0.25 | **missed**')
 })
 
-test('what grows is drawn as curves that begin at one', () => {
-  const sizes = [10, 100, 1_000]
-  const rows = sizes.map((size) => ({ ...row(`${size}`, 'variant', size, [null, null]), size }))
-  const picture =
-    pictures([{ ...report, tables: [{ ...ns, rows, exponent: 1 }] }]).get('demo') ?? ''
-  const [, path = ''] = /<path d="M([^"]*)" class="ray"/.exec(picture) ?? []
-  const heights = path.split('L').map((point) => Number(point.split(' ')[1]))
+test('every target names an existing benchmark, metric and subjects', () => {
+  for (const { description, benchmark, metric, subject, reference } of targets) {
+    const { metrics = [], subjects = [] } = benchmarks.get(benchmark) ?? {}
+    const names = new Set([...metrics, ...subjects].map(({ name }) => name))
+    const needed = [metric, subject, ...(typeof reference === 'object' ? [reference.subject] : [])]
 
-  assert.equal(heights.length, 3)
-  assert.deepEqual(
-    heights,
-    heights.toSorted((left, right) => right - left),
-  )
-  assert.match(picture, /power 1\.00/)
+    assert.deepEqual(
+      needed.filter((name) => !names.has(name)),
+      [],
+      description,
+    )
+  }
+})
+
+const withoutPadding = (text: string): string => text.replaceAll(/ +|-{3,}/g, '')
+
+test('the performance page matches the saved results', () => {
+  const expected = updatePage(page, targets, readResults())
+
+  assert.equal(withoutPadding(page), withoutPadding(expected), 'Run `npm run bench:page`.')
 })

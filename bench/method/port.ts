@@ -1,7 +1,7 @@
-/** A port for whoever cannot say which one it has taken. */
+/** Finds a TCP port for servers that cannot listen on port 0 and report the result. */
 import { createServer } from 'node:net'
 
-/** A port that was free a moment ago. */
+/** Returns a port that was free a moment ago. */
 export async function freePort(): Promise<number> {
   const probe = createServer()
   await new Promise<void>((resolve) => probe.listen(0, '127.0.0.1', resolve))

@@ -1,168 +1,119 @@
 /**
- * From samples to a report: one table for each measure, with ratios to the floor and the best peer.
+ * Computes ratios from a run and formats them for the terminal and for `--json`.
  *
- * Invariants:
- *   P1. The ratio to the best peer is the least of the ratios to all peers, floor, variants and who promises less
- *       left out. So nobody has to be the best one, who would be another one in each run.
- *   P2. The headline's rows stand in `rows`, so that one object answers whoever asks for one number.
+ * A ratio above 1 always means that the subject is better than the reference, whatever the unit. Ratios are computed
+ * within each round, so a round in which the machine was slow for both subjects does not distort them.
  */
-import type { Agreement } from './agree.ts'
-import type { Bench, Measure, Role } from './bench.ts'
-import type { NoiseReport } from './noise.ts'
-import type { Measured, Rounds } from './rounds.ts'
-import {
-  ahead,
-  type Estimate,
-  exponent,
-  located,
-  type Sampled,
-  spread,
-  within,
-} from './statistics.ts'
+import type { Metric } from './benchmark.ts'
+import type { Run, Series } from './rounds.ts'
+import { summarize, type Summary } from './statistics.ts'
 
-/** The ratios that a row has. */
-export type Ratio = 'ratioToFloor' | 'ratioToBestPeer'
+/** What a subject is compared with. */
+export type Reference = 'baseline' | 'best peer' | { readonly subject: string }
 
-/** One subject in one measure. Ratios above 1 mean ahead; `null` where there is nobody to compare with. */
-export interface Row {
-  readonly name: string
-  readonly role: Role
-  readonly value: number
-  /** Half the distance between the quartiles of the rounds, as a share of `value`. */
-  readonly spread: number
-  readonly ratioToFloor: number | null
-  readonly ratioToBestPeer: number | null
-  /** How far each of them may be off in 95 of 100 runs, as a share of it; absent where nobody knows. */
-  readonly within?: Readonly<Partial<Record<Ratio | 'value', number>>>
-  /** How much there is of what grows, where that is the question. */
-  readonly size?: number
-}
-
-/** One measure of all subjects. */
-export interface Table extends Measure {
-  readonly rows: readonly Row[]
-  /** The value grows with the size to this power, where the subjects have sizes: 0 is flat, 1 linear. */
-  readonly exponent?: number
-  /** How far the power may be off in 95 of 100 runs; absent where nobody knows. */
-  readonly exponentWithin?: number
-}
-
-/** What one run of one bench found. */
-export interface Report {
-  readonly bench: string
-  readonly question: string
-  /** Of the headline, as are the rows. */
-  readonly unit: string
-  readonly rows: readonly Row[]
-  readonly tables: readonly Table[]
-  readonly rounds: number
-  readonly missing: readonly string[]
-  readonly noise: NoiseReport
-  readonly tookMs: number
-  /** Where the bench was run several times. */
-  readonly agreement?: Agreement
-  /** Where it was measured, once it is kept. */
-  readonly at?: Origin & { readonly machine?: string }
-}
-
-/** The day and the commit. */
-export interface Origin {
-  readonly date: string
-  readonly commit: string
-}
-
-/** Makes the report of a bench. */
-export function report(bench: Bench, run: Rounds): Report {
-  const tables = tablesOf(bench, run.measured)
-  return {
-    bench: bench.name,
-    question: bench.question,
-    unit: bench.measures[0].unit,
-    rows: tables[0]?.rows ?? [],
-    tables,
-    rounds: run.rounds,
-    missing: run.missing,
-    noise: run.noise,
-    tookMs: Math.round(run.tookMs),
-  }
-}
-
-/** One table for each measure, of what is measured so far. */
-export function tablesOf({ measures }: Bench, measured: readonly Measured[]): readonly Table[] {
-  return measures.map((measure) => tableOf(measure, measured))
-}
-
-interface Series {
-  readonly name: string
-  readonly role: Role
-  readonly size: number | undefined
-  /** In the order of the rounds. */
-  readonly values: readonly Sampled[]
-}
-
-function tableOf(measure: Measure, measured: readonly Measured[]): Table {
-  const all = measured
-    .map(({ subject: { name, role, size }, samples }): Series => {
-      return { name, role, size, values: samples.map((sample) => sample[measure.name]) }
+/** Returns how many times better `subject` is than the reference, or `undefined` if they cannot be compared. */
+export function ratio(
+  run: Run,
+  metric: Metric,
+  subject: Series,
+  reference: Reference,
+): Summary | undefined {
+  const values = subject.values[metric.name]
+  if (values === undefined) return undefined
+  const ratios = run.subjects
+    .filter((other) => matches(other, reference))
+    .flatMap((other) => {
+      const otherValues = other.values[metric.name]
+      // A metric that can be negative, such as heap growth, has no meaningful ratio.
+      if (otherValues === undefined || Math.min(...values, ...otherValues) < 0) return []
+      return summarize(
+        values.map((value, index) => divide(metric, value, otherValues[index] ?? Number.NaN)),
+      )
     })
-    .filter(({ values }) => values.some((value) => Number.isFinite(value)))
-  const rows = all.map((series) => rowOf(measure, series, all))
-  return { ...measure, rows, ...growthOf(all) }
+  return ratios.toSorted((a, b) => a.median - b.median)[0]
 }
 
-/** The power is taken in each round, as a ratio is. */
-function growthOf(all: readonly Series[]): Pick<Table, 'exponent' | 'exponentWithin'> {
-  const sized = all.flatMap(({ size, values }) => (size === undefined ? [] : [{ size, values }]))
-  const rounds = sized[0]?.values.keys() ?? []
-  const powers = [...rounds]
-    .map((round) => exponent(sized.map(({ size, values }) => [size, values[round] ?? Number.NaN])))
-    .filter((power) => Number.isFinite(power))
-  if (powers.length === 0) return {}
-  const { value, low, high } = located(powers)
-  const off = Math.max(high - value, value - low)
-  return { exponent: rounded(value), ...(off < Infinity ? { exponentWithin: rounded(off) } : {}) }
+function matches({ name, role }: Series, reference: Reference): boolean {
+  if (reference === 'baseline') return role === 'baseline'
+  return reference === 'best peer' ? role === 'peer' : name === reference.subject
 }
 
-function rowOf({ better }: Measure, series: Series, all: readonly Series[]): Row {
-  const { name, role, size, values } = series
-  const known = values.filter((value) => value !== undefined)
-  const to = (wanted: Role): Estimate =>
-    least(
-      all
-        .filter((other) => other.role === wanted)
-        .map((other) => ahead(values, other.values, better)),
-    )
-  const value = located(known)
-  const found = { value, ratioToFloor: to('floor'), ratioToBestPeer: to('peer') }
-  const off = Object.entries(found)
-    .map(([figure, estimate]) => [figure, within(estimate)] as const)
-    .filter(([, share]) => Number.isFinite(share))
-    .map(([figure, share]) => [figure, rounded(share)])
-  return {
-    name,
-    role,
-    value: rounded(found.value.value),
-    spread: rounded(spread(known)),
-    ratioToFloor: finite(found.ratioToFloor.value),
-    ratioToBestPeer: finite(found.ratioToBestPeer.value),
-    within: Object.fromEntries(off),
-    ...(size === undefined ? {} : { size }),
-  }
+function divide({ better }: Metric, value: number, reference: number): number {
+  if (value === reference) return 1
+  return better === 'higher' ? value / reference : reference / value
 }
 
-/** The least of them; `Infinity` of none. */
-function least(estimates: readonly Estimate[]): Estimate {
-  const some = estimates.filter(({ value }) => !Number.isNaN(value))
-  const of = (end: keyof Estimate): number => Math.min(...some.map((estimate) => estimate[end]))
-  return { value: of('value'), low: of('low'), high: of('high') }
+/** One subject in the `--json` output. A ratio is null if there is no reference or the ratio is infinite. */
+export interface JsonRow {
+  readonly name: string
+  /** The median of the rounds. */
+  readonly value: number
+  readonly min: number
+  readonly max: number
+  /** Half of the range, as a fraction of `value`. */
+  readonly spread: number | null
+  readonly ratioToBaseline: number | null
+  readonly ratioToBestPeer: number | null
 }
 
-/** Nobody to compare with, or somebody who reached nothing at all. */
-function finite(ratio: number): number | null {
-  return Number.isFinite(ratio) ? rounded(ratio) : null
+/** Returns the primary metric in the shape that `--json` prints. Scripts depend on this shape. */
+export function toJson(bench: string, run: Run): { bench: string; unit: string; rows: JsonRow[] } {
+  const [metric] = run.metrics
+  const rows = run.subjects.map((subject): JsonRow => {
+    const { median, min, max } = summarize(subject.values[metric.name] ?? [])
+    return {
+      name: subject.name,
+      value: round(median),
+      min: round(min),
+      max: round(max),
+      spread: finiteOrNull((max - min) / 2 / median),
+      ratioToBaseline: finiteOrNull(ratio(run, metric, subject, 'baseline')?.median),
+      ratioToBestPeer: finiteOrNull(ratio(run, metric, subject, 'best peer')?.median),
+    }
+  })
+  return { bench, unit: metric.unit, rows }
 }
 
-/** Four digits: more would be noise that looks like knowledge. */
-function rounded(value: number): number {
+function finiteOrNull(value: number | undefined): number | null {
+  return value !== undefined && Number.isFinite(value) ? round(value) : null
+}
+
+/** Rounds to four significant digits. */
+export function round(value: number): number {
   return Number(value.toPrecision(4))
+}
+
+/** Formats a summary as the median followed by the range, such as `1.2 (1.1 to 1.4)`. */
+export function formatSummary({ median, min, max }: Summary): string {
+  const [middle, low, high] = [median, min, max].map((value) =>
+    value.toLocaleString('en-US', { maximumSignificantDigits: 3 }),
+  )
+  return low === high ? `${middle}` : `${middle} (${low} to ${high})`
+}
+
+/** Renders one table per metric. */
+export function renderText(run: Run): string {
+  return run.metrics.map((metric) => renderTable(run, metric)).join('\n\n')
+}
+
+function renderTable(run: Run, metric: Metric): string {
+  const header = ['subject', 'median (range)', 'ratio to baseline', 'ratio to best peer']
+  const rows = run.subjects.flatMap((subject) => {
+    const values = subject.values[metric.name]
+    if (values === undefined) return []
+    const summaries = [
+      summarize(values),
+      ratio(run, metric, subject, 'baseline'),
+      ratio(run, metric, subject, 'best peer'),
+    ]
+    return [[subject.name, ...summaries.map((each) => (each ? formatSummary(each) : '-'))]]
+  })
+  const table = [header, ...rows]
+  const width = (column: number): number =>
+    Math.max(...table.map((row) => row[column]?.length ?? 0))
+  const lines = table.map((row) => row.map((cell, column) => cell.padEnd(width(column))).join('  '))
+  return [
+    `${metric.unit} (${metric.better} is better)`,
+    ...lines.map((line) => `  ${line.trimEnd()}`),
+  ].join('\n')
 }

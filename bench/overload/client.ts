@@ -1,73 +1,65 @@
-/**
- * The calling process of one subject of the overload bench. Argument: its name.
- */
+/** The client process of one `overload` subject. Argument: its name. */
 import { serve } from '../method/child.ts'
-import { peerNamed } from '../method/peer.ts'
-import { offer } from './load.ts'
+import { loadPeer } from '../method/peers.ts'
+import { generateLoad } from './load.ts'
 
+type Call = () => Promise<unknown>
 type Attempt = (signal: AbortSignal) => Promise<unknown>
 
-const [, , name = ''] = process.argv
-/** Before the load, one after the other. */
-const WARM_CALLS = 25
+const WARM_UP_CALLS = 25
 
-/** What ends with the present load. */
-let load = new AsyncDisposableStack()
+const [, , name = ''] = process.argv
+let resources = new AsyncDisposableStack()
 let attempts = 0
-let call: () => Promise<unknown> = () => Promise.reject(new Error('nobody said whom to call'))
+let call: Call = () => Promise.reject(new Error("Send the 'start' command first."))
 
 serve({
-  async begin(port = 0) {
-    load = new AsyncDisposableStack()
-    call = await callOf(port)
-    return { answered: await warm() }
+  async start(port = 0) {
+    resources = new AsyncDisposableStack()
+    call = await createCall(port)
+    // The first calls of a cold process can miss their deadline, so only a total failure is an error.
+    const results: PromiseSettledResult<unknown>[] = []
+    while (results.length < WARM_UP_CALLS) results.push(...(await Promise.allSettled([call()])))
+    if (results.every(({ status }) => status === 'rejected')) {
+      throw new Error(`All ${WARM_UP_CALLS} warm-up calls failed.`)
+    }
+    return {}
   },
 
-  async offer(rate = 0, settleMs = 0, countedMs = 0) {
+  async generateLoad(rate = 0, rampUpMs = 0, measuredMs = 0) {
     const before = attempts
-    const { arrivals, ...found } = await offer(rate, { settleMs, countedMs }, call)
-    return { ...found, attempts: (attempts - before) / arrivals }
+    const result = await generateLoad(rate, { rampUpMs, measuredMs }, call)
+    return { ...result, attemptsPerCall: (attempts - before) / result.calls }
   },
 
-  async end() {
-    await load.disposeAsync()
+  async stop() {
+    await resources.disposeAsync()
     return {}
   },
 })
 
-/** Loads what is measured and nothing else. */
-async function callOf(port: number): Promise<() => Promise<unknown>> {
-  if (name === 'hand-written') return (await import('./floor.ts')).callFloor(port, () => count(1))
-  if (name === 'holdfast') return (await import('./holdfast.ts')).callSlow(port, count)
-  const counted =
-    (attempt: Attempt): Attempt =>
-    (signal) => {
-      count(1)
-      return attempt(signal)
-    }
-  // The peers' modules are JavaScript; `peerNamed` saw that this is a function.
-  const make = (await peerNamed('overload.js', 'clients', name)) as (
-    port: number,
-    counted: (attempt: Attempt) => Attempt,
-    load: AsyncDisposableStack,
-  ) => Promise<() => Promise<unknown>>
-  return make(port, counted, load)
-}
-
-/** The first calls of a cold process may come too late; if all do, there is nothing to measure. */
-async function warm(): Promise<number> {
-  let answered = 0
-  for (let calls = 0; calls < WARM_CALLS; calls += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other: no overload yet.
-    answered += await call().then(
-      () => 1,
-      () => 0,
-    )
+/** Imports only the code under test. */
+async function createCall(port: number): Promise<Call> {
+  if (name === 'holdfast') return (await import('./holdfast.ts')).holdfastClient(port, addAttempts)
+  if (name === 'hand-written') {
+    return (await import('./baseline.ts')).baselineClient(port, () => addAttempts(1))
   }
-  if (answered === 0) throw new Error(`${name} answered none of ${WARM_CALLS} single calls`)
-  return answered
+  type Factory = (
+    port: number,
+    count: typeof countAttempts,
+    stack: typeof resources,
+  ) => Promise<Call>
+  const create = await loadPeer<Factory>('overload.js', 'clients', name)
+  return create(port, countAttempts, resources)
 }
 
-function count(more: number): void {
-  attempts += more
+function addAttempts(count: number): void {
+  attempts += count
+}
+
+function countAttempts(attempt: Attempt): Attempt {
+  return (signal) => {
+    addAttempts(1)
+    return attempt(signal)
+  }
 }

@@ -1,16 +1,22 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { goodputOf } from './goodput.ts'
+import { measureGoodput } from './goodput.ts'
 
-test('O1: a queue that is worked off after the load does not add to what the service can do', () => {
-  // One comes each 8 ms, one is answered each 10: all of them in time, the last ones after the end.
-  const arrivals = Array.from({ length: 75 }, (_, n) => ({ dueMs: 8 * n, answeredMs: 10 * n + 10 }))
+test('responses that arrive after the measured interval do not count as goodput', () => {
+  // A request arrives every 8 ms and one completes every 10 ms. All meet the deadline, some after the interval.
+  const calls = Array.from({ length: 75 }, (_, n) => ({ dueMs: 8 * n, completedMs: 10 * n + 10 }))
 
-  assert.deepEqual(goodputOf(arrivals, { fromMs: 100, untilMs: 600 }), { goodput: 100, share: 1 })
+  assert.deepEqual(measureGoodput(calls, { fromMs: 100, untilMs: 600 }), {
+    goodput: 100,
+    successRatio: 1,
+  })
 })
 
-test('an answer that is late is worth as much as none', () => {
-  const arrivals = [200, 201, 900, Infinity].map((answeredMs) => ({ dueMs: 0, answeredMs }))
+test('a response that misses the deadline counts as a failure', () => {
+  const calls = [200, 201, 900, Infinity].map((completedMs) => ({ dueMs: 0, completedMs }))
 
-  assert.deepEqual(goodputOf(arrivals, { fromMs: 0, untilMs: 1_000 }), { goodput: 1, share: 0.25 })
+  assert.deepEqual(measureGoodput(calls, { fromMs: 0, untilMs: 1_000 }), {
+    goodput: 1,
+    successRatio: 0.25,
+  })
 })

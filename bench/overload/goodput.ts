@@ -1,42 +1,42 @@
 /**
- * Goodput: the answers of a second that came while they were still worth something.
+ * Computes goodput: the number of responses per second that meet their deadline.
  *
- * Invariant O1: nobody is credited with more than his places can do. So an answer counts when it comes, and not when
- * it was asked for: else the queue that is worked off after the load has ended would count as the load's.
+ * A response counts at the time it arrives. Counting it at the time of its request would include the queue that drains
+ * after the load ends, and could report more than the service's capacity.
  */
 
-/** Later than this an answer is worth nothing. */
+/** How long a client waits for a response. */
 export const DEADLINE_MS = 200
 
-/** One call of a load. */
-export interface Arrival {
+/** The timing of one call. */
+export interface CallTiming {
   readonly dueMs: number
-  /** `Infinity` if it failed, or still waits. */
-  readonly answeredMs: number
+  /** `Infinity` if the call failed or is still in flight. */
+  readonly completedMs: number
 }
 
-/** What was done within a time. */
+/** The timely responses within an interval. */
 export interface Goodput {
-  /** Answers in time, each second. */
+  /** Timely responses per second. */
   readonly goodput: number
-  /** Of the calls that were due, how many were answered in time: 0 to 1. */
-  readonly share: number
+  /** The fraction of the calls due in the interval that got a timely response. */
+  readonly successRatio: number
 }
 
-/** Counts what lies between two moments. */
-export function goodputOf(
-  arrivals: readonly Arrival[],
+/** Computes the goodput within an interval. */
+export function measureGoodput(
+  calls: readonly CallTiming[],
   { fromMs, untilMs }: { readonly fromMs: number; readonly untilMs: number },
 ): Goodput {
-  const isWithin = (atMs: number): boolean => atMs >= fromMs && atMs < untilMs
-  const due = arrivals.filter(({ dueMs }) => isWithin(dueMs))
-  const answered = arrivals.filter(({ answeredMs }) => isWithin(answeredMs))
+  const isInInterval = (atMs: number): boolean => atMs >= fromMs && atMs < untilMs
+  const due = calls.filter(({ dueMs }) => isInInterval(dueMs))
+  const completed = calls.filter(({ completedMs }) => isInInterval(completedMs))
   return {
-    goodput: (answered.filter(isInTime).length * 1_000) / (untilMs - fromMs),
-    share: due.filter(isInTime).length / due.length,
+    goodput: (completed.filter(isTimely).length * 1_000) / (untilMs - fromMs),
+    successRatio: due.filter(isTimely).length / due.length,
   }
 }
 
-function isInTime({ dueMs, answeredMs }: Arrival): boolean {
-  return answeredMs - dueMs <= DEADLINE_MS
+function isTimely({ dueMs, completedMs }: CallTiming): boolean {
+  return completedMs - dueMs <= DEADLINE_MS
 }

@@ -1,6 +1,6 @@
 /**
- * The same service in Holdfast: a query over an edge with a deadline and retries, and nothing else that a
- * user would have to write. Its connections are those of a database that takes 10 ms, or it computes.
+ * The `overload` service in Holdfast: a query over an edge that declares only a deadline and retries. The handler
+ * either waits 10 ms for a fake database or computes for 10 ms.
  */
 import { httpNetwork, nodeWorld } from '#adapters'
 import { server, standaloneCaller } from '#edge'
@@ -8,48 +8,51 @@ import { contract, edge, query, type Rows, type Schema, service, sql, system } f
 import { type Connection, type Connections, openDatabase } from '#state'
 import type { Observe } from '#observe'
 import { nodeTimers, sleep, type Timers, type WireHandler, type World } from '#world'
-import { atOnceOf, compute, computes, WORK_MS } from './load.ts'
+import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
 
-/** Takes any value: what is measured is the overload. */
+/** Accepts any value, because the peers do not validate either. */
 const anything: Schema<{ ok: boolean }> = {
   '~standard': {
     version: 1,
     vendor: 'bench',
-    validate: (value) => ({ value: value as { ok: boolean } }), // says only that it is not read
+    validate: (value) => ({ value: value as { ok: boolean } }), // No code reads the value.
   },
 }
 
 const slow = contract('slow', { work: query({ input: anything, output: anything }) })
-const patient = edge(slow, { deadline: '200ms', ops: { work: { retry: 2 } } })
+const toSlow = edge(slow, { deadline: '200ms', ops: { work: { retry: 2 } } })
 
-/** Sessions of a service that computes: as many as an ordinary pool has. */
-const SESSIONS = 10
+/** The pool size of the CPU-bound service. */
+const POOL_SIZE = 10
 
-/** Starts the server of one load and gives its port. */
-export async function serveSlow(capacity: number, load: AsyncDisposableStack): Promise<number> {
+/** Starts the server and returns its port. */
+export async function startHoldfastServer(
+  capacity: number,
+  resources: AsyncDisposableStack,
+): Promise<number> {
   const world = nodeWorld(httpNetwork())
-  const handle = slowService(world, capacity, nodeTimers)
+  const handle = createHandler(world, capacity, nodeTimers)
   const listener = await world.network.listen({ host: '127.0.0.1', port: 0 }, handle)
-  load.defer(() => listener.close())
+  resources.defer(() => listener.close())
   return Number(new URL(listener.origin).port)
 }
 
-/** The service in any world; what its database takes passes on `timers`. */
-export function slowService(world: World, capacity: number, timers: Timers): WireHandler {
-  const isComputing = computes(capacity)
-  const working = service(slow, sql({ migrations: new URL('file:///nowhere/') }), {
+/** Creates the request handler. The fake database waits on `timers`, so that tests can use virtual time. */
+export function createHandler(world: World, capacity: number, timers: Timers): WireHandler {
+  const usesCpu = isCpuBound(capacity)
+  const slowService = service(slow, sql({ migrations: new URL('file:///unused/') }), {
     handle: {
       work: async ({ db }) => {
-        if (isComputing) compute()
+        if (usesCpu) compute()
         else await db.query('work')
         return { ok: true }
       },
     },
   })
-  const connections = new SlowConnections(isComputing ? SESSIONS : atOnceOf(capacity), timers)
+  const connections = new SlowConnections(usesCpu ? POOL_SIZE : concurrencyFor(capacity), timers)
   const { handle } = server({
-    service: working,
-    system: system('bench', { services: [working] }),
+    service: slowService,
+    system: system('bench', { services: [slowService] }),
     world,
     database: openDatabase(connections, world),
     resolve: () => '',
@@ -59,39 +62,43 @@ export function slowService(world: World, capacity: number, timers: Timers): Wir
   return handle
 }
 
-/** The call of that server over the edge. */
-export function callSlow(
+/** Returns a function that makes one call over the real network. */
+export function holdfastClient(
   port: number,
   onAttempts: (attempts: number) => void,
 ): () => Promise<unknown> {
-  return slowCall(nodeWorld(httpNetwork()), `http://127.0.0.1:${port}`, (fact) => {
-    if (fact.fact === 'called') onAttempts(fact.attempts)
+  return createClient(nodeWorld(httpNetwork()), `http://127.0.0.1:${port}`, (event) => {
+    if (event.fact === 'called') onAttempts(event.attempts)
   })
 }
 
-/** The same in any world. */
-export function slowCall(world: World, origin: string, observe: Observe): () => Promise<unknown> {
+/** Returns a function that makes one call in the given world. */
+export function createClient(
+  world: World,
+  origin: string,
+  observe: Observe,
+): () => Promise<unknown> {
   const call = standaloneCaller({ world, resolve: () => origin, observe, name: 'bench' })
-  return () => call(patient.work, { ok: true })
+  return () => call(toSlow.work, { ok: true })
 }
 
-/** A few connections, each of which takes its time for the statement `work` and for no other. */
+/** A fake connection pool. The statement `work` takes 10 ms and all others return immediately. */
 class SlowConnections implements Connections {
   readonly exclusive = true
   readonly #timers: Timers
   readonly #waiting: (() => void)[] = []
   #free: number
 
-  constructor(atOnce: number, timers: Timers) {
-    this.#free = atOnce
+  constructor(poolSize: number, timers: Timers) {
+    this.#free = poolSize
     this.#timers = timers
   }
 
   async acquire(waitMsMax: number): Promise<Connection> {
     if (this.#free > 0) this.#free -= 1
-    else await this.#turn(waitMsMax)
+    else await this.#waitForConnection(waitMsMax)
     return {
-      query: async (text) => rows(text, this.#timers),
+      query: async (text) => execute(text, this.#timers),
       script: async () => {},
       release: () => this.#release(),
     }
@@ -99,17 +106,17 @@ class SlowConnections implements Connections {
 
   async close(): Promise<void> {}
 
-  async #turn(waitMsMax: number): Promise<void> {
+  async #waitForConnection(waitMsMax: number): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const cancel = this.#timers.after(waitMsMax, () => {
-      this.#waiting.splice(this.#waiting.indexOf(mine), 1)
+      this.#waiting.splice(this.#waiting.indexOf(onAvailable), 1)
       reject(new Error('no connection in time'))
     })
-    const mine = (): void => {
+    const onAvailable = (): void => {
       cancel()
       resolve()
     }
-    this.#waiting.push(mine)
+    this.#waiting.push(onAvailable)
     return promise
   }
 
@@ -120,7 +127,7 @@ class SlowConnections implements Connections {
   }
 }
 
-async function rows<Row>(text: string, timers: Timers): Promise<Rows<Row>> {
+async function execute<Row>(text: string, timers: Timers): Promise<Rows<Row>> {
   if (text === 'work') await sleep(timers, WORK_MS)
   return { rows: [], rowCount: 0 }
 }

@@ -1,43 +1,37 @@
-/**
- * The serving process of one subject of the overload bench. Argument: its name.
- */
+/** The server process of one `overload` subject. Argument: its name. */
 import { serve } from '../method/child.ts'
-import { peerNamed } from '../method/peer.ts'
+import { loadPeer } from '../method/peers.ts'
 import { freePort } from '../method/port.ts'
-import { atOnceOf, compute, computes, possible } from './load.ts'
-
-/** Long enough for fifteen calls of one place. */
-const POSSIBLE_MS = 150
+import { compute, concurrencyFor, isCpuBound, measureCapacity } from './load.ts'
 
 const [, , name = ''] = process.argv
-/** What ends with the present load. */
-let load = new AsyncDisposableStack()
+let resources = new AsyncDisposableStack()
 
 serve({
-  possible: async (capacity = 0) => ({ rate: await possible(capacity, POSSIBLE_MS) }),
-  async begin(capacity = 0) {
-    load = new AsyncDisposableStack()
-    return { port: await served(capacity) }
+  measureCapacity: async (capacity = 0) => ({ rate: await measureCapacity(capacity) }),
+  async start(capacity = 0) {
+    resources = new AsyncDisposableStack()
+    return { port: await startServer(capacity) }
   },
-  async end() {
-    await load.disposeAsync()
+  async stop() {
+    await resources.disposeAsync()
     return {}
   },
 })
 
-/** Loads what is measured and nothing else. */
-async function served(capacity: number): Promise<number> {
-  if (name === 'hand-written') return (await import('./floor.ts')).serveFloor(capacity, load)
-  if (name === 'holdfast') return (await import('./holdfast.ts')).serveSlow(capacity, load)
-  const service = {
-    port: await freePort(),
-    atOnce: atOnceOf(capacity),
-    compute: computes(capacity) ? compute : undefined,
-    load,
+/** Imports only the code under test. Returns the port. */
+async function startServer(capacity: number): Promise<number> {
+  if (name === 'holdfast') {
+    return (await import('./holdfast.ts')).startHoldfastServer(capacity, resources)
   }
-  // The peers' modules are JavaScript; `peerNamed` saw that this is a function.
-  const start = (await peerNamed('overload.js', 'servers', name)) as (
-    of: typeof service,
-  ) => Promise<number>
-  return start(service)
+  if (name === 'hand-written') {
+    return (await import('./baseline.ts')).startBaselineServer(capacity, resources)
+  }
+  const start = await loadPeer<(options: object) => Promise<number>>('overload.js', 'servers', name)
+  return start({
+    port: await freePort(),
+    concurrency: concurrencyFor(capacity),
+    compute: isCpuBound(capacity) ? compute : undefined,
+    resources,
+  })
 }

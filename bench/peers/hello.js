@@ -1,6 +1,6 @@
 /**
- * A service that says hello: one route, which reads its answer from PostgreSQL. Argument: with what it
- * is built. Environment: `DATABASE_URL`. It tells its parent the port that it listens on.
+ * The peers of the `startup` and `memory` benchmarks: a service with one route that queries PostgreSQL.
+ * Argument: the framework's name. Environment: `DATABASE_URL`. Sends its port to the parent process.
  */
 import { Pool } from 'pg'
 
@@ -39,4 +39,4 @@ const starters = {
   },
 }
 
-process.send({ port: await starters[process.argv[2]]() })
+process.send({ sample: { port: await starters[process.argv[2]]() } })

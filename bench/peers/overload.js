@@ -1,6 +1,6 @@
 /**
- * A service that can do a few things at once, each in 10 ms, and clients who wait for 200 ms: with what
- * each library offers against overload.
+ * The peers of the `overload` benchmark: a service with limited concurrency whose requests take 10 ms, and clients
+ * with a 200 ms timeout. Each uses the overload protection that its libraries offer.
  */
 const DEADLINE_MS = 200
 const WORK_MS = 10
@@ -10,37 +10,36 @@ async function work() {
   return { ok: true }
 }
 
-/** The work of a service that computes, if `compute` is given, and otherwise waits. */
-function workOf(compute, waiting) {
-  if (compute === undefined) return waiting
+/** Returns a CPU-bound handler if `compute` is given, and the I/O-bound handler otherwise. */
+function selectHandler(compute, ioBound) {
+  if (compute === undefined) return ioBound
   return async () => {
     compute()
     return { ok: true }
   }
 }
 
-/** Work that queues for its turn, as it does for the connections of a pool. */
-function workplace(atOnce, load) {
+/** Returns an I/O-bound handler that queues for a slot, as it would for a pooled connection. */
+function pooledHandler(concurrency, resources) {
   const queue = []
-  load.defer(() => void queue.splice(0))
-  let working = 0
-  const leave = () => {
+  resources.defer(() => void queue.splice(0))
+  let active = 0
+  const release = () => {
     const next = queue.shift()
-    if (next === undefined) working -= 1
+    if (next === undefined) active -= 1
     else next()
   }
   return async () => {
-    if (working >= atOnce) await new Promise((resolve) => queue.push(resolve))
-    else working += 1
-    const answer = await work()
-    leave()
-    return answer
+    if (active >= concurrency) await new Promise((resolve) => queue.push(resolve))
+    else active += 1
+    const response = await work()
+    release()
+    return response
   }
 }
 
-/** Each starts a server, which ends with its `load`, and gives its port. */
+/** Each function starts a server, registers it with `resources` and returns its port. */
 export const servers = {
-  fastify: fastifyServer,
   'fastify + cockatiel': fastifyServer,
 
   async 'fastify + under-pressure'(service) {
@@ -51,38 +50,37 @@ export const servers = {
     })
   },
 
-  async 'express + opossum'({ atOnce, compute, load }) {
+  async 'express + opossum'({ concurrency, compute, resources }) {
     const [{ default: express }, { createServer }] = await Promise.all([
       import('express'),
       import('node:http'),
     ])
     const app = express()
-    const answer = workOf(compute, workplace(atOnce, load))
-    app.get('/work', async (_request, response) => response.json(await answer()))
+    const handler = selectHandler(compute, pooledHandler(concurrency, resources))
+    app.get('/work', async (_request, response) => response.json(await handler()))
     const server = createServer(app)
     await new Promise((resolve) => server.listen(0, '127.0.0.1', 4_096, resolve))
-    load.defer(() => server.close().closeAllConnections())
+    resources.defer(() => server.close().closeAllConnections())
     return server.address().port
   },
 
-  async moleculer({ port, atOnce, compute, load }) {
-    const bulkhead = { enabled: true, concurrency: atOnce, maxQueueSize: 100 }
+  async moleculer({ port, concurrency, compute, resources }) {
+    const bulkhead = { enabled: true, concurrency: concurrency, maxQueueSize: 100 }
     const broker = await moleculer('server', { port, urls: [] }, { bulkhead })
-    broker.createService({ name: 'slow', actions: { work: workOf(compute, work) } })
+    broker.createService({ name: 'slow', actions: { work: selectHandler(compute, work) } })
     await broker.start()
-    load.defer(() => broker.stop())
+    resources.defer(() => broker.stop())
     return port
   },
 }
 
-/** Each gives one attempt, which `counted` counts, wrapped as its users wrap it. */
+/** Each function returns a function that makes one call, including its retries. */
 export const clients = {
-  fastify: plainClient,
   'fastify + under-pressure': plainClient,
 
-  async 'express + opossum'(port, counted, load) {
+  async 'express + opossum'(port, countAttempts, resources) {
     const { default: CircuitBreaker } = await import('opossum')
-    const attempt = counted(await attemptAt(port, load))
+    const attempt = countAttempts(await createAttempt(port, resources))
     const breaker = new CircuitBreaker(() => attempt(AbortSignal.timeout(DEADLINE_MS)), {
       timeout: DEADLINE_MS,
       errorThresholdPercentage: 50,
@@ -90,13 +88,13 @@ export const clients = {
       resetTimeout: 1_000,
       rollingCountTimeout: 2_000,
     })
-    load.defer(() => breaker.shutdown())
-    return threeTimes(() => breaker.fire())
+    resources.defer(() => breaker.shutdown())
+    return withRetries(() => breaker.fire())
   },
 
-  async 'fastify + cockatiel'(port, counted, load) {
+  async 'fastify + cockatiel'(port, countAttempts, resources) {
     const c = await import('cockatiel')
-    const attempt = counted(await attemptAt(port, load))
+    const attempt = countAttempts(await createAttempt(port, resources))
     const policy = c.wrap(
       c.retry(c.handleAll, { maxAttempts: 2, backoff: new c.ExponentialBackoff() }),
       c.circuitBreaker(c.handleAll, {
@@ -109,7 +107,7 @@ export const clients = {
     return () => policy.execute(({ signal }) => attempt(signal))
   },
 
-  async moleculer(port, counted, load) {
+  async moleculer(port, countAttempts, resources) {
     const urls = [`127.0.0.1:${port}/server`]
     const broker = await moleculer(
       'client',
@@ -121,14 +119,14 @@ export const clients = {
       },
     )
     await broker.start()
-    load.defer(() => broker.stop())
+    resources.defer(() => broker.stop())
     await broker.waitForServices('slow', 20_000, 20)
-    return counted(() => broker.call('slow.work'))
+    return countAttempts(() => broker.call('slow.work'))
   },
 }
 
-/** What is written where there is no library for it. */
-function threeTimes(attempt) {
+/** Makes up to three attempts, without backoff. */
+function withRetries(attempt) {
   return async () => {
     for (let attempts = 1; ; attempts += 1) {
       try {
@@ -140,25 +138,25 @@ function threeTimes(attempt) {
   }
 }
 
-async function plainClient(port, counted, load) {
-  const attempt = counted(await attemptAt(port, load))
-  return threeTimes(() => attempt(AbortSignal.timeout(DEADLINE_MS)))
+async function plainClient(port, countAttempts, resources) {
+  const attempt = countAttempts(await createAttempt(port, resources))
+  return withRetries(() => attempt(AbortSignal.timeout(DEADLINE_MS)))
 }
 
-async function fastifyServer({ atOnce, compute, load }, protect = async () => {}) {
+async function fastifyServer({ concurrency, compute, resources }, protect = async () => {}) {
   const { fastify } = await import('fastify')
   const app = fastify({ forceCloseConnections: true })
-  load.defer(() => app.close())
+  resources.defer(() => app.close())
   await protect(app)
-  app.get('/work', workOf(compute, workplace(atOnce, load)))
+  app.get('/work', selectHandler(compute, pooledHandler(concurrency, resources)))
   await app.listen({ port: 0, host: '127.0.0.1', backlog: 4_096 })
   return app.server.address().port
 }
 
-async function attemptAt(port, load) {
+async function createAttempt(port, resources) {
   const { Agent } = await import('undici')
   const agent = new Agent({ pipelining: 1 })
-  load.defer(() => agent.destroy())
+  resources.defer(() => agent.destroy())
   const origin = `http://127.0.0.1:${port}`
   return async (signal) => {
     const response = await agent.request({ origin, path: '/work', method: 'GET', signal })
@@ -169,7 +167,7 @@ async function attemptAt(port, load) {
 
 async function moleculer(nodeID, { port, urls }, settings) {
   const { default: library } = await import('moleculer')
-  const options = { udpDiscovery: false, gossipPeriod: 1, port, urls }
+  const options = { udpDiscovery: false, gossipPeriod: 0.5, port, urls }
   const transporter = { type: 'TCP', options }
   return new library.ServiceBroker({
     nodeID,

@@ -1,10 +1,8 @@
 /**
- * The libraries of policies, each with retry (3), circuit breaker, bulkhead (32) and time-out (1 s)
- * around a function that resolves at once. Each gives the wrapped call.
- *
- * JavaScript, so that the types of the project can be checked where the peers are not installed.
+ * The peers of the `policy` benchmark. Each function wraps `run` in retries, a circuit breaker, a bulkhead of 32 and
+ * a timeout of one second.
  */
-export const candidates = {
+export const wrappers = {
   async cockatiel(run) {
     const c = await import('cockatiel')
     const policy = c.wrap(
@@ -19,7 +17,7 @@ export const candidates = {
     return () => policy.execute(run)
   },
 
-  /** opossum has no retry; three attempts in a loop are what its users write around it. */
+  /** opossum has no retry policy, so a loop makes up to three attempts. */
   async opossum(run) {
     const { default: CircuitBreaker } = await import('opossum')
     const breaker = new CircuitBreaker(run, { timeout: 1_000, capacity: 32, volumeThreshold: 10 })
@@ -34,7 +32,7 @@ export const candidates = {
     }
   },
 
-  /** effect has no circuit breaker: retry, semaphore and time-out alone. */
+  /** Effect has no circuit breaker, so this uses only retries, a semaphore and a timeout. */
   async effect(run) {
     const { Effect, Semaphore } = await import('effect')
     const semaphore = Semaphore.makeUnsafe(32)

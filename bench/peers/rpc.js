@@ -1,24 +1,22 @@
 /**
- * The libraries for remote procedures: oRPC, tRPC and Connect over HTTP/1.1, gRPC over HTTP/2, NestJS over
- * its own TCP, each as its documentation sets it up. oRPC and tRPC validate the question with zod; Connect
- * and gRPC read it by its descriptor; NestJS validates nothing.
- *
- * A server takes a free port and gives the port that it listens on; a client gives the call.
+ * The RPC libraries of the `call` benchmark: oRPC, tRPC and Connect over HTTP/1.1, gRPC over HTTP/2, and NestJS over
+ * TCP. oRPC and tRPC validate the request with zod, Connect and gRPC decode it with Protocol Buffers, and NestJS does
+ * not validate it.
  */
 import { Agent, createServer } from 'node:http'
 
-const KEEP_MS = 60_000
+const KEEP_ALIVE_MS = 60_000
 const CONNECTIONS_MAX = 256
 
-/** Each starts a server that answers with `answerTo`, and gives its port. */
-export const rpcServers = (answerTo) => ({
+/** Each function starts a server that handles requests with `respond`, and returns its port. */
+export const rpcServers = (respond) => ({
   async orpc() {
     const { os } = await import('@orpc/server')
     const { RPCHandler } = await import('@orpc/server/node')
-    const input = await questionSchema()
-    const call = os.input(input).handler(({ input: question }) => answerTo(question))
+    const input = await requestSchema()
+    const call = os.input(input).handler(({ input: payload }) => respond(payload))
     const handler = new RPCHandler({ call })
-    return listening(async (request, response) => {
+    return listen(async (request, response) => {
       const { matched } = await handler.handle(request, response, { prefix: '/rpc', context: {} })
       if (!matched) response.writeHead(404).end()
     })
@@ -28,17 +26,17 @@ export const rpcServers = (answerTo) => ({
     const { initTRPC } = await import('@trpc/server')
     const { createHTTPHandler } = await import('@trpc/server/adapters/standalone')
     const t = initTRPC.create()
-    const input = await questionSchema()
-    // `call` is a word that its routers keep for themselves.
-    const ask = t.procedure.input(input).mutation(({ input: question }) => answerTo(question))
-    return listening(createHTTPHandler({ router: t.router({ ask }) }))
+    const input = await requestSchema()
+    // tRPC reserves the procedure name `call`.
+    const echo = t.procedure.input(input).mutation(({ input: payload }) => respond(payload))
+    return listen(createHTTPHandler({ router: t.router({ echo }) }))
   },
 
   async connect() {
     const { connectNodeAdapter } = await import('@connectrpc/connect-node')
     const echo = await echoDescriptor()
-    return listening(
-      connectNodeAdapter({ routes: (router) => router.service(echo, { call: answerTo }) }),
+    return listen(
+      connectNodeAdapter({ routes: (router) => router.service(echo, { call: respond }) }),
     )
   },
 
@@ -46,7 +44,7 @@ export const rpcServers = (answerTo) => ({
     const { Server, ServerCredentials } = await import('@grpc/grpc-js')
     const server = new Server()
     server.addService(await echoMethods(), {
-      call: ({ request }, answer) => answer(null, answerTo(request)),
+      call: ({ request }, callback) => callback(null, respond(request)),
     })
     return new Promise((resolve, reject) => {
       server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, port) =>
@@ -61,15 +59,15 @@ export const rpcServers = (answerTo) => ({
     const { NestFactory } = await import('@nestjs/core')
     const { MessagePattern, Payload, Transport } = await import('@nestjs/microservices')
     class Echo {
-      call(question) {
-        return answerTo(question)
+      call(payload) {
+        return respond(payload)
       }
     }
-    // oxlint-disable-next-line typescript/no-extraneous-class -- its modules are classes without content.
+    // oxlint-disable-next-line typescript/no-extraneous-class -- NestJS modules are empty classes.
     class Root {}
-    // What its decorators do, written out, because this is JavaScript.
-    const described = Object.getOwnPropertyDescriptor(Echo.prototype, 'call')
-    MessagePattern('call')(Echo.prototype, 'call', described)
+    // Node does not support decorator syntax, so the decorators are applied by hand.
+    const descriptor = Object.getOwnPropertyDescriptor(Echo.prototype, 'call')
+    MessagePattern('call')(Echo.prototype, 'call', descriptor)
     Payload()(Echo.prototype, 'call', 0)
     Controller()(Echo)
     Module({ controllers: [Echo] })(Root)
@@ -84,22 +82,22 @@ export const rpcServers = (answerTo) => ({
   },
 })
 
-/** Each gives the call of a server on this port. */
+/** Each function connects to a port and returns a function that makes one call. */
 export const rpcClients = {
-  async orpc(port, question) {
+  async orpc(port, payload) {
     const { createORPCClient } = await import('@orpc/client')
     const { RPCLink } = await import('@orpc/client/fetch')
     const client = createORPCClient(new RPCLink({ url: `http://127.0.0.1:${port}/rpc` }))
-    return () => client.call(question)
+    return () => client.call(payload)
   },
 
-  async trpc(port, question) {
+  async trpc(port, payload) {
     const { createTRPCClient, httpLink } = await import('@trpc/client')
     const client = createTRPCClient({ links: [httpLink({ url: `http://127.0.0.1:${port}` })] })
-    return () => client.ask.mutate(question)
+    return () => client.echo.mutate(payload)
   },
 
-  async connect(port, question) {
+  async connect(port, payload) {
     const { createClient } = await import('@connectrpc/connect')
     const { createConnectTransport } = await import('@connectrpc/connect-node')
     const agent = new Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX })
@@ -109,35 +107,35 @@ export const rpcClients = {
       nodeOptions: { agent },
     })
     const client = createClient(await echoDescriptor(), transport)
-    return () => client.call(question)
+    return () => client.call(payload)
   },
 
-  async 'grpc-js'(port, question) {
+  async 'grpc-js'(port, payload) {
     const { credentials, makeGenericClientConstructor } = await import('@grpc/grpc-js')
     const Echo = makeGenericClientConstructor(await echoMethods(), 'Echo')
     const client = new Echo(`127.0.0.1:${port}`, credentials.createInsecure())
     return () =>
       new Promise((resolve, reject) => {
-        client.call(question, (error, answer) => (error ? reject(error) : resolve(answer)))
+        client.call(payload, (error, response) => (error ? reject(error) : resolve(response)))
       })
   },
 
-  async 'nestjs (TCP)'(port, question) {
+  async 'nestjs (TCP)'(port, payload) {
     const { ClientProxyFactory, Transport } = await import('@nestjs/microservices')
     const { firstValueFrom } = await import('rxjs')
     const options = { host: '127.0.0.1', port }
     const client = ClientProxyFactory.create({ transport: Transport.TCP, options })
     await client.connect()
-    return () => firstValueFrom(client.send('call', question))
+    return () => firstValueFrom(client.send('call', payload))
   },
 }
 
-async function questionSchema() {
+async function requestSchema() {
   const { z } = await import('zod')
   return z.object({ id: z.string(), n: z.int(), items: z.array(z.string()), note: z.string() })
 }
 
-/** What its code generator would write from a `.proto` file of two messages and one call. */
+/** Builds the service descriptor that the code generator would produce from a `.proto` file. */
 async function echoDescriptor() {
   const { create, createFileRegistry } = await import('@bufbuild/protobuf')
   const { FileDescriptorProtoSchema } = await import('@bufbuild/protobuf/wkt')
@@ -150,7 +148,7 @@ async function echoDescriptor() {
     syntax: 'proto3',
     messageType: [
       {
-        name: 'Question',
+        name: 'EchoRequest',
         field: [
           field('id', 1, STRING),
           field('n', 2, INT),
@@ -159,7 +157,7 @@ async function echoDescriptor() {
         ],
       },
       {
-        name: 'Answer',
+        name: 'EchoResponse',
         field: [
           field('ok', 1, BOOL),
           field('id', 2, STRING),
@@ -171,7 +169,9 @@ async function echoDescriptor() {
     service: [
       {
         name: 'Echo',
-        method: [{ name: 'Call', inputType: '.bench.Question', outputType: '.bench.Answer' }],
+        method: [
+          { name: 'Call', inputType: '.bench.EchoRequest', outputType: '.bench.EchoResponse' },
+        ],
       },
     ],
   })
@@ -180,10 +180,10 @@ async function echoDescriptor() {
 
 const field = (id, type, rule) => ({ id, type, ...(rule ? { rule } : {}) })
 
-/** The same two messages as gRPC's own loader reads them. */
+/** Builds the same service definition for grpc-js. */
 async function echoMethods() {
   const { fromJSON } = await import('@grpc/proto-loader')
-  const Question = {
+  const EchoRequest = {
     fields: {
       id: field(1, 'string'),
       n: field(2, 'int32'),
@@ -191,7 +191,7 @@ async function echoMethods() {
       note: field(4, 'string'),
     },
   }
-  const Answer = {
+  const EchoResponse = {
     fields: {
       ok: field(1, 'bool'),
       id: field(2, 'string'),
@@ -199,13 +199,13 @@ async function echoMethods() {
       count: field(4, 'int32'),
     },
   }
-  const Echo = { methods: { call: { requestType: 'Question', responseType: 'Answer' } } }
-  const described = { nested: { bench: { nested: { Question, Answer, Echo } } } }
-  return fromJSON(described, { defaults: true })['bench.Echo']
+  const Echo = { methods: { call: { requestType: 'EchoRequest', responseType: 'EchoResponse' } } }
+  const descriptor = { nested: { bench: { nested: { EchoRequest, EchoResponse, Echo } } } }
+  return fromJSON(descriptor, { defaults: true })['bench.Echo']
 }
 
-async function listening(onRequest) {
-  const server = createServer({ keepAliveTimeout: KEEP_MS }, onRequest)
+async function listen(onRequest) {
+  const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, onRequest)
   await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
   return server.address().port
 }

@@ -1,10 +1,8 @@
 /**
- * Holdfast's own machines around a function: retry with budget, breaker, bulkhead and deadline, driven
- * as an edge drives them.
+ * Holdfast's retry, retry budget, circuit breaker, bulkhead and deadline policies around a plain function.
  *
- * The machines decide and a call acts: it does all they say, and no more. As an edge does, it asks the
- * scheduler only where the first attempt failed, hangs its deadline into one wheel of timers, and makes
- * one promise and no frame: what `run` promises is listened to and not awaited.
+ * The policies only make decisions, so this file drives them in the way that an edge does: it creates the attempt
+ * scheduler only after a failure, and all deadlines share one timer wheel.
  */
 import {
   attemptMs,
@@ -28,118 +26,114 @@ import {
 
 const DEADLINE_MS = 1_000
 const ATTEMPTS_MAX = 3
-const draw = (): number => nodeRandom.float()
+const random = (): number => nodeRandom.float()
 
-/** How an attempt's time is bounded: by a timer on the shared wheel, or not at all. */
-export type Bound = 'a shared timer' | 'no timer'
-
-/** What all calls of one function share. */
-interface Machines<T> {
+/** The state that all calls share. */
+interface Policies<T> {
   readonly run: () => Promise<T>
-  readonly isTimed: boolean
   readonly timers: Timers
   readonly breaker: Breaker
   readonly bulkhead: Bulkhead<object>
   readonly policy: AttemptsPolicy
 }
 
-/** The call of `run` under the machines. */
-export function governed<T>(run: () => Promise<T>, bound: Bound): () => Promise<T> {
+/** Wraps `run` in Holdfast's policies. */
+export function withPolicies<T>(run: () => Promise<T>): () => Promise<T> {
   const budget = new RetryBudget({}, nodeClock.monotonicMs())
-  const machines: Machines<T> = {
+  const policies: Policies<T> = {
     run,
-    isTimed: bound === 'a shared timer',
     timers: nodeWheel(),
     breaker: new Breaker(),
     bulkhead: new Bulkhead({ inFlightMax: 32 }),
     policy: { attemptsMax: ATTEMPTS_MAX, hasSameEffect: true, budget },
   }
-  return () => new Call(machines).begin()
+  return () => new Call(policies).begin()
 }
 
-/** One call: its attempts one after the other, and how it ends. */
+/** One call, which consists of sequential attempts. */
 class Call<T> implements Due {
-  readonly #machines: Machines<T>
+  readonly #policies: Policies<T>
   #resolve: (value: T) => void = () => {}
   #reject: (error: unknown) => void = () => {}
-  readonly #beganMs: number = nodeClock.monotonicMs()
-  /** Asked from the first failure on. */
+  readonly #startMs: number = nodeClock.monotonicMs()
+  /** Created after the first failure. */
   #attempts: Attempts | undefined
-  /** The attempt under way; 0 between two. What an earlier one brings is too late. */
+  /** The attempt in flight, or 0 between attempts. Results of earlier attempts are ignored. */
   #attempt = 0
   #permit: BreakerPermit | undefined
   #timer: Armed | undefined
 
-  constructor(machines: Machines<T>) {
-    this.#machines = machines
+  constructor(policies: Policies<T>) {
+    this.#policies = policies
   }
 
   begin(): Promise<T> {
-    const { bulkhead, policy } = this.#machines
+    const { bulkhead, policy } = this.#policies
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
-      if (bulkhead.tryEnter()) this.#send(1, this.#beganMs, attemptMs(policy, 1, DEADLINE_MS))
+      if (bulkhead.tryEnter()) this.#send(1, this.#startMs, attemptMs(policy, 1, DEADLINE_MS))
       else reject(new Error('full'))
     })
   }
 
   onTime(): void {
-    this.#failed(this.#attempt, new Error('too late'))
+    this.#onFailure(this.#attempt, new Error('too late'))
   }
 
   #send(attempt: number, nowMs: number, limitMs: number): void {
-    const { run, isTimed, timers, breaker } = this.#machines
+    const { run, timers, breaker } = this.#policies
     this.#attempt = attempt
-    this.#permit = breaker.tryAcquire(nowMs, draw)
-    if (this.#permit === undefined) return this.#failed(attempt, new Error('open'))
-    if (isTimed) this.#timer = timerAt({ clock: nodeClock, timers }, nowMs + limitMs, this)
+    this.#permit = breaker.tryAcquire(nowMs, random)
+    if (this.#permit === undefined) return this.#onFailure(attempt, new Error('open'))
+    this.#timer = timerAt({ clock: nodeClock, timers }, nowMs + limitMs, this)
     run().then(
-      (value) => this.#came(attempt, value),
-      (error: unknown) => this.#failed(attempt, error),
+      (value) => this.#onSuccess(attempt, value),
+      (error: unknown) => this.#onFailure(attempt, error),
     )
   }
 
-  #came(attempt: number, value: T): void {
+  #onSuccess(attempt: number, value: T): void {
     if (attempt !== this.#attempt) return
-    const nowMs = this.#over('success')
-    this.#machines.bulkhead.leave(nowMs)
-    if (attempt === 1) this.#machines.policy.budget.deposit()
+    const nowMs = this.#finishAttempt('success')
+    this.#policies.bulkhead.leave(nowMs)
+    if (attempt === 1) this.#policies.policy.budget.deposit()
     this.#resolve(value)
   }
 
-  #failed(attempt: number, error: unknown): void {
+  #onFailure(attempt: number, error: unknown): void {
     if (attempt !== this.#attempt) return
-    const nowMs = this.#over('failure')
-    this.#attempts ??= this.#begun()
-    this.#do(this.#attempts.ended({ attempt, class: 'ambiguous' }, nowMs, draw), error)
+    const nowMs = this.#finishAttempt('failure')
+    this.#attempts ??= this.#createScheduler()
+    this.#applyStep(this.#attempts.ended({ attempt, class: 'ambiguous' }, nowMs, random), error)
   }
 
-  /** The attempt under way has ended: what it held is given back. */
-  #over(verdict: 'success' | 'failure'): number {
+  /** Cancels the timer and reports the result to the circuit breaker. Returns the current time. */
+  #finishAttempt(verdict: 'success' | 'failure'): number {
     const nowMs = nodeClock.monotonicMs()
     this.#attempt = 0
     this.#timer?.cancel()
     if (this.#permit !== undefined)
-      this.#machines.breaker.record(this.#permit, verdict, nowMs, draw)
+      this.#policies.breaker.record(this.#permit, verdict, nowMs, random)
     return nowMs
   }
 
-  #begun(): Attempts {
-    const attempts = new Attempts(this.#machines.policy, this.#beganMs + DEADLINE_MS)
-    attempts.begin(this.#beganMs)
+  #createScheduler(): Attempts {
+    const attempts = new Attempts(this.#policies.policy, this.#startMs + DEADLINE_MS)
+    attempts.begin(this.#startMs)
     return attempts
   }
 
-  #do(step: Step | undefined, error: unknown): void {
+  #applyStep(step: Step | undefined, error: unknown): void {
     const nowMs = nodeClock.monotonicMs()
     if (step?.step === 'send') return this.#send(step.attempt, nowMs, step.timeoutMs)
     if (step?.step === 'wait') {
-      const waited = (): void => this.#do(this.#attempts?.waitOver(nodeClock.monotonicMs()), error)
-      this.#machines.timers.after(step.delayMs, waited)
+      const onBackoffEnd = (): void =>
+        this.#applyStep(this.#attempts?.waitOver(nodeClock.monotonicMs()), error)
+      this.#policies.timers.after(step.delayMs, onBackoffEnd)
       return
     }
-    this.#machines.bulkhead.leave(nowMs)
+    this.#policies.bulkhead.leave(nowMs)
     this.#reject(error)
   }
 }

@@ -1,142 +1,70 @@
 /**
- * `scale`: what one event, one command and one call cost as the system around them grows: rows in outbox
- * and inbox, edges, partitions. The result is the power with which the cost grows.
+ * `scale`: checks that the cost of one operation stays flat as the backlog, the inbox, the number of edges and the
+ * number of partitions grow.
  *
- * There is no peer, and the floor is Holdfast itself with the least of it. `holdfast` is the most of it.
+ * There are no peers. The baseline is Holdfast in a small system, and the `holdfast` row is a large system.
  */
-import { PARTITIONS as OF_AN_EDGE } from '#edge'
-import type { Bench, Measure, Opened, Role, Subject } from '../method/bench.ts'
-import { type Child, startChild, STEADY_HEAP } from '../method/child.ts'
-import { type PostgresServer, startPostgres } from '../method/postgres.ts'
-import { severalStarts } from '../method/starts.ts'
+import { PARTITIONS as PARTITIONS_PER_EDGE } from '#edge'
+import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
+import { type Child, FIXED_HEAP_FLAGS, startChild } from '../method/child.ts'
+import { startPostgres } from '../method/postgres.ts'
 
-const ROWS_WORKER = new URL('./rows-worker.ts', import.meta.url)
-const EDGES_WORKER = new URL('./edges-worker.ts', import.meta.url)
-const PARTITIONS_WORKER = new URL('./partitions-worker.ts', import.meta.url)
+interface Size {
+  /** Events waiting in the outbox, and idempotency keys stored in the inbox. */
+  readonly rows: number
+  readonly edges: number
+  readonly partitions: number
+}
 
-/** Rows that wait in the outbox, and as many that were kept in the inbox. */
-const ROWS = [10_000, 100_000, 1_000_000, 10_000_000]
-/** Edges of one system: events that leave one service, and calls that leave another. */
-const EDGES = [10, 100, 1_000]
-/** Queues of one service's relay, all of which carry events. */
-const PARTITIONS = [1, 4, 16, 64]
+const SMALL: Size = { rows: 10_000, edges: 10, partitions: 1 }
+const LARGE: Size = { rows: 1_000_000, edges: 1_000, partitions: 64 }
 
-/** A round has two windows of each; but those of the rows take longer, and it has one. */
-const STARTS = 3
+/** In a large system, V8's pretenuring decisions differ from process to process, and so would the results. */
+const FLAGS = [...FIXED_HEAP_FLAGS, '--no-allocation-site-pretenuring']
 
-/** In a large system V8 decides by chance to make some objects old at once, for the life of the process: 40 % of a call. */
-const FLAGS = [...STEADY_HEAP, '--no-allocation-site-pretenuring']
+/** The benchmark of how costs grow with the size of a system. */
+export const scale: Benchmark = {
+  description: `a large system (${describe(LARGE)}) against a small one (${describe(SMALL)})`,
+  metrics: [
+    { name: 'drainUs', unit: 'µs per event while draining the backlog', better: 'lower' },
+    { name: 'commandUs', unit: 'µs per command with an idempotency key', better: 'lower' },
+    { name: 'emitUs', unit: 'µs of CPU per command that emits an event', better: 'lower' },
+    { name: 'callUs', unit: 'µs of CPU per call', better: 'lower' },
+    { name: 'mapUs', unit: 'µs of CPU per edge to build the map', better: 'lower' },
+    { name: 'deliverUs', unit: 'µs of CPU per event across all partitions', better: 'lower' },
+  ],
+  samplesPerRound: 1,
+  usesPeers: false,
+  subjects: [subject('small system', 'baseline', SMALL), subject('holdfast', 'other', LARGE)],
+}
 
-/** The bench of how costs grow. */
-export async function scale(): Promise<Bench> {
-  const server = await startPostgres()
+function describe({ rows, edges, partitions }: Size): string {
+  return `rows: ${rows}, edges: ${edges}, partitions: ${partitions}`
+}
+
+function subject(name: string, role: Role, { rows, edges, partitions }: Size): Subject {
   return {
-    name: 'scale',
-    isWarm: true,
-    turns: 2 * STARTS,
-    rounds: 20,
-    msMax: 410_000,
-    question:
-      'one event, command or call, while there is more and more around it; the most is `holdfast`',
-    measures: [
-      {
-        name: 'drainUs',
-        unit: `µs per event while ${text(ROWS)} rows wait in the outbox`,
-        better: 'less',
-        isCompared: false,
-        column: 'µs an event, rows waiting',
-      },
-      {
-        name: 'claimUs',
-        unit: `µs per command with a key while ${text(ROWS)} rows are in the inbox`,
-        better: 'less',
-        isCompared: false,
-        column: 'µs a command, keys kept',
-      },
-      cpu(
-        'emitUs',
-        `µs of CPU per command that emits, in a service with ${text(EDGES)} edges`,
-        'µs of CPU an emit, edges',
-      ),
-      cpu(
-        'callUs',
-        `µs of CPU per call over one of ${text(EDGES)} edges`,
-        'µs of CPU a call, edges',
-      ),
-      cpu(
-        'mapUs',
-        `µs of CPU for each edge of the map of ${text(EDGES)}`,
-        'µs of CPU an edge of the map',
-      ),
-      cpu(
-        'partitionsUs',
-        `µs of CPU per event of as many over ${text(PARTITIONS)} partitions`,
-        'µs of CPU an event, partitions',
-      ),
-    ],
-    subjects: [
-      ...points(ROWS, 'row', rowsOn(server)),
-      ...['emitUs', 'callUs', 'mapUs'].flatMap((measure) =>
-        points(EDGES, 'edge', (edges) => severalStarts(STARTS, () => openEdges(edges, measure))),
-      ),
-      ...points(PARTITIONS, 'partition', (parts) => openPartitions(server, parts)),
-    ],
-    close: () => server.stop(),
+    name,
+    role,
+    async start(resources) {
+      const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
+      const startWorker = async (kind: string, size: number, databases: number): Promise<Child> => {
+        const urls: string[] = []
+        while (urls.length < databases) urls.push(await postgres.fresh(`${kind}_${urls.length}`))
+        const module = new URL(`./${kind}-worker.ts`, import.meta.url)
+        return startChild(resources, module, [String(size), ...urls], FLAGS)
+      }
+      const subscribers = Math.ceil(partitions / PARTITIONS_PER_EDGE)
+      const workers = [
+        await startWorker('backlog', rows, 2),
+        await startWorker('edges', edges, 0),
+        await startWorker('partitions', partitions, 1 + subscribers),
+      ]
+      return async () => {
+        const sample: Record<string, number> = {}
+        for (const worker of workers) Object.assign(sample, await worker.run('sample'))
+        return sample
+      }
+    },
   }
-}
-
-function cpu(name: string, unit: string, column: string): Measure {
-  return { name, unit, better: 'less', counts: 'best', isCompared: true, column }
-}
-
-function text(sizes: readonly number[]): string {
-  return sizes.map((size) => size.toLocaleString('en-US')).join(', ')
-}
-
-/** One subject for each size; the smallest is the floor, the largest is our row. */
-function points(
-  sizes: readonly number[],
-  what: string,
-  open: (size: number) => Promise<Opened>,
-): readonly Subject[] {
-  return sizes.map((size, index): Subject => {
-    const isLargest = index === sizes.length - 1
-    const role: Role = index === 0 ? 'floor' : isLargest ? 'holdfast' : 'variant'
-    const name = isLargest
-      ? 'holdfast'
-      : `${size.toLocaleString('en-US')} ${what}${size === 1 ? '' : 's'}`
-    return { name, role, size, open: () => open(size) }
-  })
-}
-
-/** Ten million rows take minutes to write. A run leaves as many as it found, so the next one takes them over. */
-function rowsOn(server: PostgresServer): (rows: number) => Promise<Opened> {
-  const filled = new Map<number, readonly string[]>()
-  return async (rows) => {
-    const ends = filled.get(rows) ?? [
-      await server.fresh(`source_${rows}`),
-      await server.fresh(`target_${rows}`),
-    ]
-    const child = await startChild(ROWS_WORKER, [String(rows), ...ends], FLAGS)
-    if (!filled.has(rows)) await child.ask('fill')
-    filled.set(rows, ends)
-    await child.ask('warm')
-    return { ...opened(child), sample: async (turn) => (turn === 0 ? child.ask('sample') : {}) }
-  }
-}
-
-async function openPartitions(server: PostgresServer, partitions: number): Promise<Opened> {
-  const owners = { length: 1 + Math.ceil(partitions / OF_AN_EDGE) }
-  const ends = await Promise.all(
-    Array.from(owners, (_, nth) => server.fresh(`of_${partitions}_${nth}`)),
-  )
-  return opened(await startChild(PARTITIONS_WORKER, [String(partitions), ...ends], FLAGS))
-}
-
-async function openEdges(edges: number, measure: string): Promise<Opened> {
-  return opened(await startChild(EDGES_WORKER, [String(edges), measure], FLAGS))
-}
-
-function opened(child: Child): Opened {
-  return { sample: () => child.ask('sample'), close: () => child.end() }
 }

@@ -1,147 +1,97 @@
 /**
- * A system with many edges. Arguments: how many, and the measure: a command that emits over one of them, a call
- * over one of them, or the map of all. Each has a process of its own, and does not pay for the garbage of another.
- *
- * There is no database and no socket, so that nothing hides the cost of looking an edge up.
+ * Measures emitting an event, making a call and building the map in a system with many edges.
+ * Argument: the number of edges. There is no database or socket, so that lookup costs are not hidden by I/O.
  */
-import { setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as nextTick } from 'node:timers/promises'
 import { z } from 'zod'
 import { server, standaloneCaller } from '#edge'
 import { mapOf } from '#map'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  query,
-  type Schema,
-  service,
-  sql,
-  system,
-  when,
-} from '#model'
-import type { Database, Transaction } from '#state'
+import { command, contract, edge, event, query, type Schema, service, system, when } from '#model'
 import { nodeClock, nodeRandom, nodeWheel, type WireResponse } from '#world'
+import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
-import { cpuUs } from '../method/cpu.ts'
-import { post } from '../method/post.ts'
+import { noMigrations, noopDatabase, post } from '../method/services.ts'
+import { cpuUs } from '../method/usage.ts'
 
-const [, , count = '', measure = ''] = process.argv
-const edges = Number(count)
+const CALLS = 20_000
+const EMITS = 5_000
+const MAPPED_EDGES = 2_000
+const WARM_UP_SAMPLES = 3
+/** The service sheds load if the event loop is blocked for too long. */
+const OPERATIONS_PER_TICK = 20
 
-const CALLS = 5_000
-const EMITS = 500
-const WARM_MS = 2_000
-/** A loop that never turns looks overloaded. */
-const CALLS_PER_TURN = 20
-/** So many edges are mapped in one sample, in one map or in several. */
-const MAPPED = 1_000
+const edgeCount = Number(process.argv[2])
 
-const nothing: Schema<undefined> = {
+const noPayload: Schema<undefined> = {
   '~standard': { version: 1, vendor: 'bench', validate: () => ({ value: undefined }) },
 }
-const nowhere = sql({ migrations: new URL('file:///nowhere/') })
 const hub = contract('hub', {
   place: command({ input: z.object({ n: z.int() }) }),
   placed: event({ payload: z.object({ n: z.int() }) }),
-  cancelled: event({ payload: z.object({ n: z.int() }) }),
+  canceled: event({ payload: z.object({ n: z.int() }) }),
 })
 
-/** One in the middle hears what is emitted; all others would hear something else. */
-const middle = Math.floor(edges / 2)
-const leaves = Array.from({ length: edges }, (_, index) => {
-  const leaf = contract(`leaf${index}`, { ask: query({ input: nothing, output: nothing }) })
-  const heard = index === middle ? hub.placed : hub.cancelled
-  const leafService = service(leaf, nowhere, {
-    handle: { ask: async () => undefined },
-    when: [when(heard, async () => {})],
-  })
+/** Only the leaf in the middle subscribes to the event that is emitted. */
+const leaves = Array.from({ length: edgeCount }, (_, index) => {
+  const leaf = contract(`leaf${index}`, { get: query({ input: noPayload, output: noPayload }) })
+  const subscribed = index === Math.floor(edgeCount / 2) ? hub.placed : hub.canceled
   return {
-    leafService,
-    arrow: edge(leaf, { deadline: '1s', ops: { ask: { retry: 2, breaker: {} } } }),
+    leafService: service(leaf, noMigrations, {
+      handle: { get: async () => undefined },
+      when: [when(subscribed, async () => {})],
+    }),
+    toLeaf: edge(leaf, { deadline: '1s', ops: { get: { retry: 2, breaker: {} } } }),
   }
 })
-const hubService = service(hub, nowhere, {
-  uses: leaves.map(({ arrow }) => arrow),
+const edges = leaves.map(({ toLeaf }) => toLeaf)
+const hubService = service(hub, noMigrations, {
+  uses: edges,
   handle: { place: async ({ input, emit }) => emit.placed(input) },
 })
 const star = system('star', {
   services: [hubService, ...leaves.map(({ leafService }) => leafService)],
 })
 
-const empty: WireResponse = { status: 204, headers: {}, body: new Uint8Array() }
+const emptyResponse: WireResponse = { status: 204, headers: {}, body: new Uint8Array() }
 const world = {
   clock: nodeClock,
   timers: nodeWheel(),
   random: nodeRandom,
   network: {
-    send: async () => empty,
-    listen: () => Promise.reject(new Error('nobody listens here')),
+    send: async () => emptyResponse,
+    listen: () => Promise.reject(new Error('This network cannot listen.')),
   },
 }
-
-const executor = {
-  query: async () => ({ rows: [], rowCount: 0 }),
-  queryAll: async () => [],
-  script: async () => {},
-}
-const transaction: Transaction = {
-  ...executor,
-  beforeCommit: () => {},
-  savepoint: async (work) => (await work()).value,
-}
-const database: Database = {
-  exclusive: true,
-  query: executor.query,
-  queryAll: async () => [],
-  transaction: async (_options, work) => work(transaction),
-  close: async () => {},
-}
-
-const { handle } = server({
+const hubServer = server({
   service: hubService,
   system: star,
   world,
-  database,
+  database: noopDatabase,
   resolve: () => '',
   observe: () => {},
   wake: () => {},
 })
-const caller = standaloneCaller({ world, resolve: () => 'http://leaf:1', name: 'hub' })
-const arrows = leaves.map(({ arrow }) => arrow)
+const call = standaloneCaller({ world, resolve: () => 'http://leaf:1', name: 'hub' })
 
-let next = 0
-const ask = async (): Promise<void> => {
-  next = (next + 1) % arrows.length
-  const arrow = arrows[next]
-  if (arrow !== undefined) await caller(arrow.ask, undefined)
-}
-const emit = (): Promise<void> => post({ handle }, '/hub/place', { n: 1 })
-const map = async (): Promise<void> => void mapOf(star)
+for (let n = 0; n < WARM_UP_SAMPLES; n += 1) await sample()
+serve({ sample })
 
-const windows: Readonly<Record<string, () => Promise<number>>> = {
-  callUs: async () => (await cpuOf(() => repeated(ask, CALLS))) / CALLS,
-  emitUs: async () => (await cpuOf(() => repeated(emit, EMITS))) / EMITS,
-  mapUs: async () => (await cpuOf(() => repeated(map, MAPPED / edges))) / MAPPED,
-}
-const window = windows[measure]
-if (window === undefined) throw new Error(`there are ${Object.keys(windows).join(', ')}`)
-
-// oxlint-disable-next-line no-await-in-loop -- one window after the other.
-for (const endMs = performance.now() + WARM_MS; performance.now() < endMs;) await window()
-serve({ sample: async () => ({ [measure]: await window() }) })
-
-async function repeated(work: () => Promise<void>, times: number): Promise<void> {
-  for (let n = 0; n < times; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is what is measured.
-    await work()
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    if (n % CALLS_PER_TURN === 0) await turn()
+async function sample(): Promise<Sample> {
+  return {
+    emitUs: await cpuUsPerRun(EMITS, () => post(hubServer, '/hub/place', { n: 1 })),
+    callUs: await cpuUsPerRun(CALLS, async (n) => {
+      const toLeaf = edges[n % edgeCount]
+      if (toLeaf !== undefined) await call(toLeaf.get, undefined)
+    }),
+    mapUs: (await cpuUsPerRun(MAPPED_EDGES / edgeCount, async () => mapOf(star))) / edgeCount,
   }
 }
 
-async function cpuOf(work: () => Promise<void>): Promise<number> {
+async function cpuUsPerRun(runs: number, work: (n: number) => Promise<unknown>): Promise<number> {
   const beforeUs = cpuUs()
-  await work()
-  return cpuUs() - beforeUs
+  for (let n = 0; n < runs; n += 1) {
+    await work(n)
+    if (n % OPERATIONS_PER_TICK === 0) await nextTick()
+  }
+  return (cpuUs() - beforeUs) / runs
 }

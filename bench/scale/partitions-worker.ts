@@ -1,22 +1,22 @@
 /**
- * The same number of events over few partitions or over many. Arguments: how many carry events, the URL of the
- * source, and one of a target for each edge.
+ * Delivers a fixed number of events over few or many partitions.
+ * Arguments: the number of partitions, the URL of the source database, and one target URL per subscriber.
  *
- * An edge has four partitions. More are more subscribers; fewer are keys that all fall into the same one.
+ * An edge has four partitions. More partitions need more subscribers, and fewer need keys that hash to the same one.
  */
 import { partitionOf } from '#edge'
-import type { Sample } from '../method/bench.ts'
+import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
-import { cpuUs } from '../method/cpu.ts'
-import { post } from '../method/post.ts'
-import { openShop } from './shop.ts'
+import { post } from '../method/services.ts'
+import { cpuUs } from '../method/usage.ts'
+import { startShop } from './shop.ts'
 
-/** What all subscribers together hear in a window: what one command may emit, and 15 for each of 64 partitions. */
+/** Deliveries per sample. This is divisible by 64 and below the number of events that one command may emit. */
 const EVENTS = 960
-const WARM_WINDOWS = 20
+const WARM_UP_SAMPLES = 5
 
 const [, , partitions = '', source = '', ...targets] = process.argv
-const shop = await openShop(source, targets)
+const shop = await startShop(source, targets)
 const orders = await shop.startOrders()
 
 const keys: string[] = []
@@ -24,15 +24,14 @@ for (let n = 0; keys.length < EVENTS / targets.length; n += 1) {
   if (partitionOf({ key: `o${n}`, id: '' }) < Number(partitions)) keys.push(`o${n}`)
 }
 
-// oxlint-disable-next-line no-await-in-loop -- one window after the other.
-for (let n = 0; n < WARM_WINDOWS; n += 1) await sample()
+for (let n = 0; n < WARM_UP_SAMPLES; n += 1) await sample()
 serve({ sample })
 
-/** From the commit on: to emit is cheaper where one event goes to many. */
+/** Excludes the command, which is cheaper per delivery when each event has many subscribers. */
 async function sample(): Promise<Sample> {
-  const all = shop.effects.count + EVENTS
+  const expected = shop.consumed.count + EVENTS
   await post(orders, '/orders/place', keys)
   const beforeUs = cpuUs()
-  await shop.effects.until(all)
-  return { partitionsUs: (cpuUs() - beforeUs) / EVENTS }
+  await shop.consumed.waitFor(expected)
+  return { deliverUs: (cpuUs() - beforeUs) / EVENTS }
 }

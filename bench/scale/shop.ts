@@ -1,26 +1,22 @@
-/**
- * The system that grows: orders that emit, and so many services that write down what they hear, each on a PostgreSQL
- * database of its own and joined by HTTP.
- */
+/** The system of the `scale` benchmark: an orders service and its subscribers, each with its own database. */
 import { z } from 'zod'
 import type { ServiceHost } from '#host'
-import { command, contract, event, type Service, service, sql, system, when } from '#model'
-import { Effects } from '../events/effects.ts'
-import { SENDERS } from '../events/pipe.ts'
-import { hosting } from '../method/hosting.ts'
+import { command, contract, event, type Service, service, system, when } from '#model'
+import { EventCounter } from '../events/counter.ts'
+import { PRODUCERS } from '../events/pipeline.ts'
+import { createServiceStarter, noMigrations } from '../method/services.ts'
 
 const TABLE = 'create table notes (order_id text not null)'
 const NOTE = 'insert into notes values ($1)'
 
 const Order = z.object({ orderId: z.string() })
-const nowhere = sql({ migrations: new URL('file:///nowhere/') })
 
 const orders = contract('orders', {
   place: command({ input: z.array(z.string()) }),
   placed: event({ payload: Order, key: ({ orderId }) => orderId }),
 })
 
-const ordersService = service(orders, nowhere, {
+const ordersService = service(orders, noMigrations, {
   handle: {
     place: async ({ input, emit }) => {
       for (const orderId of input) emit.placed({ orderId })
@@ -28,35 +24,35 @@ const ordersService = service(orders, nowhere, {
   },
 })
 
-/** A shop whose subscribers run. They are called `shipments0`, `shipments1` and so on. */
+/** A system whose subscribers are running. They are named `shipments0`, `shipments1` and so on. */
 export interface Shop {
   readonly subscribers: readonly ServiceHost[]
-  readonly effects: Effects
-  /** Starts the service of the orders, and with it the relay. */
+  readonly consumed: EventCounter
+  /** Starts the orders service and its relay. */
   startOrders(): Promise<ServiceHost>
 }
 
-/** Starts one subscriber for each of the `targets`, which are URLs of databases, as is the `source`. */
-export async function openShop(source: string, targets: readonly string[]): Promise<Shop> {
-  const hearing = targets.map((url, index) => ({ url, declared: subscriber(index) }))
-  const services = [ordersService, ...hearing.map(({ declared }) => declared)]
-  const effects = new Effects()
-  const start = hosting({
+/** Starts one subscriber for each target. `source` and `targets` are database URLs. */
+export async function startShop(source: string, targets: readonly string[]): Promise<Shop> {
+  const declarations = targets.map((url, index) => ({ url, declared: subscriber(index) }))
+  const services = [ordersService, ...declarations.map(({ declared }) => declared)]
+  const consumed = new EventCounter()
+  const start = createServiceStarter({
     system: system('bench', { services }),
-    sessionsMax: SENDERS,
-    onConsumed: () => effects.add(),
+    poolSize: PRODUCERS,
+    onConsumed: () => consumed.increment(),
   })
   const subscribers = await Promise.all(
-    hearing.map(({ declared, url }) => start(declared, url, TABLE)),
+    declarations.map(({ declared, url }) => start(declared, url, TABLE)),
   )
-  return { subscribers, effects, startOrders: () => start(ordersService, source, TABLE) }
+  return { subscribers, consumed, startOrders: () => start(ordersService, source, TABLE) }
 }
 
 function subscriber(index: number): Service {
   const shipments = contract(`shipments${index}`, {
     note: command({ input: Order, key: ({ orderId }) => orderId }),
   })
-  return service(shipments, nowhere, {
+  return service(shipments, noMigrations, {
     handle: {
       note: async ({ tx, input }) => {
         await tx.query(NOTE, [input.orderId])

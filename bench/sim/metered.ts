@@ -1,24 +1,19 @@
-/**
- * The floor of a simulation with databases: the time that passes within PGlite.
- *
- * Intuition: if simulator, framework and handlers cost nothing at all, their statements would still have to be run and
- * their databases set back. A goal that this floor misses is not reached by making our own code faster.
- */
+/** Runs simulations with databases that record how much time is spent inside PGlite. */
 import { openPgliteMemory } from '#adapters'
 import type { System } from '#model'
 import { simulate, type SimulateOptions, type SimulateWith } from '#sim'
 
-/** Taken before a simulation replaces it. */
-const stopwatchMs = performance.now.bind(performance)
+/** The real clock, captured before a simulation replaces it. */
+const realNowMs = performance.now.bind(performance)
 let spentMs = 0
 
-/** How long all metered databases have worked so far, in seconds. */
+/** Returns the total time spent inside PGlite so far, in seconds. */
 export function sqlSeconds(): number {
   return spentMs / 1_000
 }
 
-/** Simulates with metered databases. A violation ends the bench. */
-export async function flawless(
+/** Simulates the seeds with metered databases. @throws if an invariant is violated */
+export async function simulateMetered(
   subject: System,
   seeds: readonly number[],
   options: SimulateOptions,
@@ -33,9 +28,9 @@ export async function flawless(
   throw new Error(`seed ${first.seed} is violated: ${first.check}: ${first.detail}`)
 }
 
-/** Opens a database whose statements and restores are timed. Both are done when they return. */
-const openMetered: SimulateWith['postgres'] = async (opening) => {
-  const database = await openPgliteMemory(opening)
+/** Opens a database whose statements and snapshot restores are timed. Both run synchronously. */
+const openMetered: SimulateWith['postgres'] = async (options) => {
+  const database = await openPgliteMemory(options)
   return Object.assign(database, {
     query: metered(database.query.bind(database)),
     script: metered(database.script.bind(database)),
@@ -45,11 +40,11 @@ const openMetered: SimulateWith['postgres'] = async (opening) => {
 
 function metered<Args extends unknown[], T>(work: (...args: Args) => T): (...args: Args) => T {
   return (...args) => {
-    const startedMs = stopwatchMs()
+    const startedMs = realNowMs()
     try {
       return work(...args)
     } finally {
-      spentMs += stopwatchMs() - startedMs
+      spentMs += realNowMs() - startedMs
     }
   }
 }

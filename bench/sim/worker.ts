@@ -1,47 +1,44 @@
-/**
- * One workload of the simulation bench in its process. Argument: its name.
- *
- * Invariant M1: windows have numbers, and a number says which seeds are run: so every run, and every process of one,
- * does the same work.
- */
-import { scenario } from '../../examples/market/market.sim.ts'
+/** Runs the simulations of the `sim` benchmark. The sample index selects the seeds, so every run does the same work. */
+import { scenario as bankScenario } from '../../examples/bank/bank.sim.ts'
+import { banking } from '../../examples/bank/system.ts'
+import { scenario as marketScenario } from '../../examples/market/market.sim.ts'
 import { market } from '../../examples/market/system.ts'
-import type { Sample } from '../method/bench.ts'
+import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
-import { cpuUs } from '../method/cpu.ts'
-import { bankRuns, restores, simulatedStatements, sixServices } from './databases.ts'
-import { flawless, sqlSeconds } from './metered.ts'
-import { quietSeed } from './quiet.ts'
+import { cpuUs } from '../method/usage.ts'
+import { simulateMetered, sqlSeconds } from './metered.ts'
 
-/** A hunt lasts for minutes, and its code is compiled in the first seconds of CPU. */
-const WARM_UP_SECONDS = 12
-/** No window has them. */
-const WARM_UP_SEEDS = 1_000
+/** V8 needs several seconds to optimize PGlite's WebAssembly code. */
+const WARM_UP_CPU_US = 15_000_000
+/** Higher than any sample index, so that the warm-up uses different seeds. */
+const WARM_UP_INDEX = 1_000
+const BANK_SEEDS = 10
 
-/** Each says what it has done. */
-const workloads: Readonly<Record<string, (seed: number) => Promise<Sample>>> = {
-  market: async (seed) => ({ ...(await flawless(market, [seed], scenario)), seeds: 1 }),
-  quiet: quietSeed,
-  statements: simulatedStatements,
-  bank: bankRuns,
-  six: sixServices,
-  restore: restores,
+const commands = {
+  market: (index = 0) =>
+    measure([index], (seeds) => simulateMetered(market, seeds, marketScenario)),
+  bank: (index = 0) =>
+    measure(
+      Array.from({ length: BANK_SEEDS }, (_, offset) => index * BANK_SEEDS + offset),
+      (seeds) => simulateMetered(banking, seeds, bankScenario),
+    ),
 }
 
-const work = workloads[process.argv[2] ?? '']
-if (work === undefined) throw new Error(`there are ${Object.keys(workloads).join(', ')}`)
+for (let index = WARM_UP_INDEX; cpuUs() < WARM_UP_CPU_US; index += 1) {
+  await commands.market(index)
+  await commands.bank(index)
+}
+serve(commands)
 
-// oxlint-disable-next-line no-await-in-loop -- one seed after the other.
-for (let seed = WARM_UP_SEEDS; cpuUs() < WARM_UP_SECONDS * 1_000_000; seed += 1) await work(seed)
-
-serve({
-  async window(number = 0) {
-    const [beforeUs, beforeSql, startedMs] = [cpuUs(), sqlSeconds(), performance.now()]
-    return {
-      ...(await work(number)),
-      cpuSeconds: (cpuUs() - beforeUs) / 1_000_000,
-      sqlSeconds: sqlSeconds() - beforeSql,
-      wallSeconds: (performance.now() - startedMs) / 1_000,
-    }
-  },
-})
+async function measure(
+  seeds: readonly number[],
+  simulate: (seeds: readonly number[]) => Promise<unknown>,
+): Promise<Sample> {
+  const [beforeUs, beforeSqlSeconds] = [cpuUs(), sqlSeconds()]
+  await simulate(seeds)
+  return {
+    seeds: seeds.length,
+    cpuSeconds: (cpuUs() - beforeUs) / 1_000_000,
+    sqlSeconds: sqlSeconds() - beforeSqlSeconds,
+  }
+}

@@ -1,159 +1,140 @@
 /**
- * `startup`, `memory` and `install`: a service that says hello from PostgreSQL, from the start of its
- * process to its first answer; what it holds then, and after a thousand requests; what is on the disk.
+ * `startup`, `memory` and `install`: the startup time, resident memory and disk space of a minimal service.
  *
- * Everybody does the same work: the floor and the peers connect to the same database and read the same
- * row. Holdfast looks whether its migrations are applied as well, as it does at every start.
+ * Every subject has one route that queries PostgreSQL. Holdfast also checks its migrations, as it does at every start.
  */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
-import type { Bench, Measure, Role, Sample, Subject } from '../method/bench.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import {
+  type Benchmark,
+  type Role,
+  type Sample,
+  type Subject,
+  valueOf,
+} from '../method/benchmark.ts'
+import { PEERS_DIR, RUNTIME_PACKAGE_DIR } from '../method/paths.ts'
 import { startPostgres } from '../method/postgres.ts'
-import { buildHello } from './built.ts'
-import { bytesIn, dependenciesOf, installed, type Installed } from './installed.ts'
-import { type Program, start, type Started } from './started.ts'
+import { MIB } from '../method/usage.ts'
+import { listDependencies, measureFootprint, packageBytes } from './footprint.ts'
+import { installRuntimePackage } from './package.ts'
+import { type RunningService, startService } from './service.ts'
 
-const PEERS = fileURLToPath(new URL('../peers/hello.js', import.meta.url))
 const REQUESTS = 1_000
-/** A process is at rest when it uses so little of the processor between two looks. */
-const REST = { cpuMs: 10, lookMs: 100, looksMax: 100 }
-const MIB = 1_048_576
+/** A process is idle when it uses at most `cpuMs` during one interval. */
+const IDLE = { cpuMs: 10, intervalMs: 100, checksMax: 100 }
 
-/** Time and processor until the first answer. */
-export async function startup(): Promise<Bench> {
-  return hello(
-    'startup',
-    'a service that says hello from PostgreSQL, from the start of its process to its first answer',
-    [
-      { ...less('ms', 'ms to the first answer', 'ms'), isCompared: false },
-      less('cpuMs', 'ms of CPU to the first answer', 'ms of CPU'),
-    ],
-    async (started) => ({ ms: started.firstAnswerMs, cpuMs: (await started.usage()).cpuMs }),
-  )
+/** The benchmark of startup time. */
+export const startup: Benchmark = {
+  description: 'time from starting a process to its first response',
+  metrics: [
+    { name: 'ms', unit: 'ms to the first response', better: 'lower' },
+    { name: 'cpuMs', unit: 'ms of CPU to the first response', better: 'lower' },
+  ],
+  samplesPerRound: 7,
+  usesPeers: true,
+  subjects: serviceSubjects(async (service) => ({
+    ms: service.firstResponseMs,
+    cpuMs: valueOf(await service.usage(), 'cpuMs'),
+  })),
 }
 
-/** What stands on the disk: everybody needs `pg`, and Holdfast is what `npm pack` would pack. */
-export async function install(): Promise<Bench> {
-  const folder = buildHello()
-  const peers = fileURLToPath(new URL('../peers/', import.meta.url))
-  const own = ['dist', 'bin', 'docs'].reduce((sum, each) => sum + bytesIn(join(folder, each)), 0)
-  const ours = installed(folder, [...dependenciesOf(folder), 'pg'])
-  const subjects = [
-    fixed('node:http', 'floor', installed(peers, ['pg'])),
-    fixed('fastify', 'peer', installed(peers, ['fastify', 'pg'])),
-    fixed('hono', 'peer', installed(peers, ['hono', '@hono/node-server', 'pg'])),
-    fixed('moleculer', 'peer', installed(peers, ['moleculer', 'pg'])),
-    fixed('holdfast', 'holdfast', { packages: ours.packages + 1, bytes: ours.bytes + own }),
-  ]
-  return {
-    name: 'install',
-    isWarm: true,
-    question: 'what a service that says hello from PostgreSQL has on the disk',
-    measures: [
-      less('mib', 'MiB installed', 'MiB'),
-      less('packages', 'packages installed', 'packages'),
-    ],
-    subjects,
-    close: async () => rmSync(folder, { recursive: true, force: true }),
-  }
+/** The benchmark of resident memory. */
+export const memory: Benchmark = {
+  description: 'resident memory of a minimal service',
+  metrics: [
+    { name: 'idleMib', unit: 'MiB after the first response', better: 'lower' },
+    { name: 'laterMib', unit: `MiB after ${REQUESTS} requests`, better: 'lower' },
+  ],
+  samplesPerRound: 1,
+  usesPeers: true,
+  subjects: serviceSubjects(async (service) => {
+    const idleMib = valueOf(await usageWhenIdle(service), 'rss') / MIB
+    for (let n = 0; n < REQUESTS; n += 1) await service.request()
+    return { idleMib, laterMib: valueOf(await service.usage(), 'rss') / MIB }
+  }),
 }
 
-function fixed(name: string, role: Role, { packages, bytes }: Installed): Subject {
-  const known = { packages, mib: bytes / MIB }
-  return { name, role, open: async () => ({ sample: async () => known, close: async () => {} }) }
-}
-
-/** Resident memory after the first answer, and after many. */
-export async function memory(): Promise<Bench> {
-  return hello(
-    'memory',
-    `resident memory of the same service, after its first answer and after ${REQUESTS} requests`,
-    [
-      less('first', 'MiB after the first answer', 'MiB, first answer'),
-      less('later', `MiB after ${REQUESTS} requests`, `MiB, ${REQUESTS} requests later`),
-    ],
-    async (started) => {
-      const first = await atRest(started)
-      await started.ask(REQUESTS)
-      return { first: first.rss / MIB, later: (await started.usage()).rss / MIB }
+/** The benchmark of disk space. */
+export const install: Benchmark = {
+  description: 'disk space of a minimal service with its PostgreSQL driver',
+  metrics: [
+    { name: 'totalMb', unit: 'MB installed, including dependencies', better: 'lower' },
+    { name: 'packages', unit: 'packages installed', better: 'lower' },
+    { name: 'packageMb', unit: 'MB unpacked, the runtime package alone', better: 'lower' },
+  ],
+  samplesPerRound: 1,
+  usesPeers: true,
+  subjects: [
+    peerFootprint('node:http', 'baseline', ['pg']),
+    peerFootprint('fastify', 'peer', ['fastify', 'pg']),
+    peerFootprint('hono', 'peer', ['hono', '@hono/node-server', 'pg']),
+    peerFootprint('moleculer', 'peer', ['moleculer', 'pg']),
+    {
+      name: 'holdfast',
+      role: 'other',
+      async start(resources) {
+        const { packageDir } = installRuntimePackage(resources)
+        const ownBytes = packageBytes(packageDir)
+        const { bytes, packages } = measureFootprint(
+          RUNTIME_PACKAGE_DIR,
+          listDependencies(packageDir),
+        )
+        return async () => ({
+          totalMb: (ownBytes + bytes) / 1e6,
+          packages: packages + 1,
+          packageMb: ownBytes / 1e6,
+        })
+      },
     },
-  )
+  ],
 }
 
-/** After the first answer WebAssembly is still being compiled, in memory that is given back a moment later. */
-async function atRest(started: Started): ReturnType<Started['usage']> {
-  let before = await started.usage()
-  for (let looks = 0; looks < REST.looksMax; looks += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- time passes here.
-    const now = await pause(REST.lookMs).then(() => started.usage())
-    if (now.cpuMs - before.cpuMs <= REST.cpuMs) return now
-    before = now
-  }
-  throw new Error(`it was not at rest within ${REST.looksMax * REST.lookMs} ms`)
-}
-
-function less(name: string, unit: string, column: string): Measure {
-  return { name, unit, better: 'less', isCompared: true, column }
-}
-
-type Take = (started: Started) => Promise<Sample>
-
-async function hello(
-  name: string,
-  question: string,
-  measures: Bench['measures'],
-  take: Take,
-): Promise<Bench> {
-  const folders = [buildHello(), mkdtempSync(join(tmpdir(), 'holdfast-bench-'))] as const
-  const [built, embedded] = folders
-  const server = await startPostgres()
-  const module = join(built, 'hello.js')
-  const env = { DATABASE_URL: await server.fresh('hello') }
-  const peer = (args: string, role: Role): Subject =>
-    subject(args, role, { module: PEERS, args: [args], env }, take)
-  return {
-    name,
-    question,
-    isWarm: true,
-    measures,
-    subjects: [
-      peer('node:http', 'floor'),
-      peer('fastify', 'peer'),
-      peer('hono', 'peer'),
-      subject('holdfast', 'holdfast', { module, args: [], env }, take),
-      subject(
-        'holdfast, embedded database',
-        'variant',
-        { module, args: [], env: { HELLO_FOLDER: embedded } },
-        take,
-      ),
-    ],
-    async close() {
-      await server.stop()
-      for (const folder of folders) rmSync(folder, { recursive: true, force: true })
-    },
-  }
-}
-
-function subject(name: string, role: Role, program: Program, take: Take): Subject {
-  const sample = async (): Promise<Sample> => {
-    const started = await start(program)
-    try {
-      return await take(started)
-    } finally {
-      await started.end()
-    }
-  }
+function peerFootprint(name: string, role: Role, packageNames: readonly string[]): Subject {
   return {
     name,
     role,
-    async open() {
-      // The first start finds out whether it is installed, and applies the migrations.
-      await (await start(program)).end()
-      return { sample, close: async () => {} }
+    async start() {
+      const { bytes, packages } = measureFootprint(PEERS_DIR, packageNames)
+      return async () => ({ totalMb: bytes / 1e6, packages })
     },
   }
+}
+
+/** Returns subjects that start a new process for every sample. */
+function serviceSubjects(measure: (service: RunningService) => Promise<Sample>): Subject[] {
+  const subject = (name: string, role: Role): Subject => ({
+    name,
+    role,
+    async start(resources) {
+      const module =
+        name === 'holdfast' ? installRuntimePackage(resources).main : join(PEERS_DIR, 'hello.js')
+      const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
+      const databaseUrl = await postgres.fresh('hello')
+      const sample = async (): Promise<Sample> => {
+        await using processes = new AsyncDisposableStack()
+        return await measure(await startService(processes, module, [name], databaseUrl))
+      }
+      // The first start applies the migrations and fills the file system cache.
+      await sample()
+      return sample
+    },
+  })
+  return [
+    subject('node:http', 'baseline'),
+    subject('fastify', 'peer'),
+    subject('holdfast', 'other'),
+    subject('hono', 'peer'),
+  ]
+}
+
+/** V8 keeps compiling in the background after the first response, and then releases that memory. */
+async function usageWhenIdle(service: RunningService): Promise<Sample> {
+  let previous = await service.usage()
+  for (let check = 0; check < IDLE.checksMax; check += 1) {
+    await sleep(IDLE.intervalMs)
+    const current = await service.usage()
+    if (valueOf(current, 'cpuMs') - valueOf(previous, 'cpuMs') <= IDLE.cpuMs) return current
+    previous = current
+  }
+  throw new Error(`The service did not become idle within ${IDLE.checksMax * IDLE.intervalMs} ms.`)
 }

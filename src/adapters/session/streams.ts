@@ -10,7 +10,7 @@
  *
  * Rejected: a map for all of them. Its table is replaced each few hundred calls, and V8 lets the former one point to the
  * next. Once one has grown old, everything that came after it is copied from heap to heap until the next full
- * collection: with 256 callers a sixth of the caller's time, and a third of all calls (bench/findings/call.md).
+ * collection: with 256 callers a sixth of the caller's time, and a third of all calls (bench/findings.md).
  */
 
 /** More than nearly all sessions have open at once. */

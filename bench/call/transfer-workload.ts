@@ -1,0 +1,46 @@
+/** A realistic handler for the `call` benchmark: a money transfer with four statements. Both subjects share it. */
+
+const ACCOUNTS = 10_000
+
+/** Creates and fills the tables. */
+export const SCHEMA = `
+  create table account (id int primary key, balance int not null);
+  create table transfer (id text primary key, source int not null, target int not null, cents int not null);
+  insert into account select generate_series(0, ${ACCOUNTS - 1}), 1000000;`
+
+/** The input of a transfer. `id` is its idempotency key. */
+export interface Transfer {
+  readonly id: string
+  readonly source: number
+  readonly target: number
+  readonly cents: number
+}
+
+let count = 0
+
+/** Returns a transfer with a new key. Concurrent transfers use different accounts. */
+export function nextTransfer(): Transfer {
+  count += 1
+  const source = (2 * count) % ACCOUNTS
+  return { id: `transfer-${count}`, source, target: source + 1, cents: 1 }
+}
+
+/** Runs one statement in the handler's transaction. */
+export type Query = (
+  text: string,
+  values: (string | number)[],
+) => Promise<{ readonly rows: readonly { readonly balance: number }[] }>
+
+/** Locks the source account, checks its balance, moves the money and records the transfer. */
+export async function transfer(
+  query: Query,
+  { id, source, target, cents }: Transfer,
+): Promise<{ balance: number }> {
+  const { rows } = await query('select balance from account where id = $1 for update', [source])
+  const balance = (rows[0]?.balance ?? 0) - cents
+  if (balance < 0) throw new Error(`Account ${source} has insufficient funds.`)
+  await query('update account set balance = $2 where id = $1', [source, balance])
+  await query('update account set balance = balance + $2 where id = $1', [target, cents])
+  await query('insert into transfer values ($1, $2, $3, $4)', [id, source, target, cents])
+  return { balance }
+}

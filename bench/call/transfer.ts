@@ -1,0 +1,54 @@
+/** The money transfer as a Holdfast command with an idempotency key, over HTTP and on PostgreSQL. */
+import { z } from 'zod'
+import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
+import { standaloneCaller } from '#edge'
+import { hostService } from '#host'
+import { command, contract, edge, service, system } from '#model'
+import { noMigrations } from '../method/services.ts'
+import { nextTransfer, SCHEMA, transfer } from './transfer-workload.ts'
+
+const bank = contract('bank', {
+  transfer: command({
+    input: z.object({ id: z.string(), source: z.int(), target: z.int(), cents: z.int() }),
+    output: z.object({ balance: z.int() }),
+    key: ({ id }) => id,
+  }),
+})
+
+/** Starts the server and returns its port. */
+export async function startTransferServer(url: string): Promise<number> {
+  const bankService = service(bank, noMigrations, {
+    handle: {
+      transfer: ({ tx, input }) => transfer((text, values) => tx.query(text, values), input),
+    },
+  })
+  const world = nodeWorld(httpNetwork())
+  const host = hostService({
+    service: bankService,
+    system: system('bench', { services: [bankService] }),
+    world,
+    connections: connectPostgres({ url, sessionsMax: 16 }),
+    migrations: [{ number: 1, name: 'tables', sql: SCHEMA }],
+    resolve: () => '',
+    observe: () => {},
+  })
+  await host.start()
+  const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
+  return Number(new URL(origin).port)
+}
+
+/** Returns a function that makes one transfer. */
+export function transferClient(port: string): () => Promise<unknown> {
+  const toBank = edge(bank, {
+    deadline: '5s',
+    concurrency: 256,
+    transport: 'http',
+    ops: { transfer: { retry: 2 } },
+  })
+  const call = standaloneCaller({
+    world: nodeWorld(httpNetwork()),
+    resolve: () => `http://127.0.0.1:${port}`,
+    name: 'bench',
+  })
+  return () => call(toBank.transfer, nextTransfer())
+}

@@ -1,0 +1,11 @@
+/** The directories that the benchmarks depend on. */
+import { join } from 'node:path'
+
+/** The root of the repository. */
+export const ROOT = join(import.meta.dirname, '..', '..')
+
+/** The directory that contains the `package.json` of the runtime package. */
+export const RUNTIME_PACKAGE_DIR = join(ROOT, '.')
+
+/** The separate npm project that contains the libraries Holdfast is compared with. */
+export const PEERS_DIR = join(ROOT, 'bench', 'peers')

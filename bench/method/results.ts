@@ -1,0 +1,54 @@
+/** Reads and updates `bench/results.json`, which holds the latest saved run of each benchmark. */
+import { execFileSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { availableParallelism, cpus } from 'node:os'
+import { join } from 'node:path'
+import { targets } from '../targets.ts'
+import { updatePage } from './page.ts'
+import { ROOT } from './paths.ts'
+import { round } from './report.ts'
+import type { Run } from './rounds.ts'
+
+/** A run, with the commit and the machine on which it was measured. */
+export interface SavedRun extends Run {
+  readonly commit: string
+  readonly machine: string
+}
+
+/** The saved runs, by benchmark name. */
+export type Results = Readonly<Record<string, SavedRun>>
+
+const RESULTS_FILE = join(ROOT, 'bench', 'results.json')
+
+/** The page that presents the results. */
+export const PAGE_FILE = join(ROOT, 'docs', 'performance.md')
+
+/** Returns the saved runs. */
+export function readResults(): Results {
+  // Only `saveRun` writes this file.
+  return JSON.parse(readFileSync(RESULTS_FILE, 'utf8')) as Results
+}
+
+/** Replaces the entry of one benchmark and regenerates the page. */
+export function saveRun(name: string, run: Run): void {
+  const commit = execute('git', 'rev-parse', '--short', 'HEAD')
+  const cpu = cpus()[0]?.model.trim() ?? process.arch
+  const machine = `${cpu}, ${availableParallelism()} cores, Node ${process.versions.node}`
+  const results: Results = { ...readResults(), [name]: { commit, machine, ...run } }
+  const json = JSON.stringify(results, (_key, value: unknown) =>
+    typeof value === 'number' ? round(value) : value,
+  )
+  writeFileSync(RESULTS_FILE, json)
+  execute('oxfmt', RESULTS_FILE)
+  writePage()
+}
+
+/** Regenerates the table in `docs/performance.md` from the saved runs. */
+export function writePage(): void {
+  writeFileSync(PAGE_FILE, updatePage(readFileSync(PAGE_FILE, 'utf8'), targets, readResults()))
+  execute('oxfmt', PAGE_FILE)
+}
+
+function execute(command: string, ...args: readonly string[]): string {
+  return execFileSync(command, args, { cwd: ROOT, encoding: 'utf8' }).trim()
+}

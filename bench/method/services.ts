@@ -1,0 +1,92 @@
+/** Helpers for running Holdfast services inside a benchmark process. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
+import { hostService, type ServiceHost } from '#host'
+import { type Rows, type Service, sql, type System } from '#model'
+import type { Observe } from '#observe'
+import type { Database, Transaction } from '#state'
+
+const POST_ATTEMPTS_MAX = 50
+
+/** The database declaration of a service whose tables the benchmark creates itself. */
+export const noMigrations = sql({ migrations: new URL('file:///unused/') })
+
+const noRows = async <Row>(): Promise<Rows<Row>> => ({ rows: [], rowCount: 0 })
+
+const noopTransaction: Transaction = {
+  query: noRows,
+  queryAll: async () => [],
+  script: async () => {},
+  beforeCommit: () => {},
+  savepoint: async (work) => (await work()).value,
+}
+
+/** A database that does nothing, for measuring the framework alone. */
+export const noopDatabase: Database = {
+  exclusive: true,
+  query: noRows,
+  queryAll: async () => [],
+  transaction: async (_options, work) => work(noopTransaction),
+  close: async () => {},
+}
+
+interface ServiceStarterOptions {
+  readonly system: System
+  readonly poolSize: number
+  /** Called once for each event, after its handler has committed. */
+  readonly onConsumed: (eventId: string) => void
+}
+
+/** Returns a function that starts a service of the system on its own database. Events travel over the network. */
+export function createServiceStarter({
+  system,
+  poolSize,
+  onConsumed,
+}: ServiceStarterOptions): (service: Service, url: string, schema: string) => Promise<ServiceHost> {
+  const world = nodeWorld(httpNetwork())
+  const origins = new Map<string, string>()
+  const observe: Observe = (event) => {
+    if (event.fact === 'consumed' && !event.duplicate) onConsumed(event.id)
+    // Failures distort the measurement, so they must be visible.
+    if (event.fact === 'failed' || event.fact === 'undelivered') console.error(event)
+  }
+  return async (service, url, schema) => {
+    const host = hostService({
+      service,
+      system,
+      world,
+      connections: connectPostgres({ url, sessionsMax: poolSize }),
+      migrations: [{ number: 1, name: 'tables', sql: schema }],
+      resolve: (name) => origins.get(name) ?? '',
+      observe,
+    })
+    await host.start()
+    if (service.subscriptions.length > 0) {
+      const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
+      origins.set(service.name, origin)
+    }
+    return host
+  }
+}
+
+/** Runs a command without a network. Retries if the service sheds it, which happens after the machine stalls. */
+export async function post(
+  { handle }: Pick<ServiceHost, 'handle'>,
+  path: string,
+  input: unknown,
+): Promise<void> {
+  const bytes = Buffer.from(JSON.stringify(input))
+  for (let attempt = 1; ; attempt += 1) {
+    const { status, body } = await handle({
+      method: 'POST',
+      path,
+      headers: { 'content-type': 'application/json' },
+      readBody: async () => bytes,
+      signal: new AbortController().signal,
+    })
+    if (status === 200 || status === 204) return
+    const text = new TextDecoder().decode(body)
+    if (attempt === POST_ATTEMPTS_MAX || !text.includes('HF_OVERLOADED')) throw new Error(text)
+    await sleep(attempt)
+  }
+}

@@ -1,0 +1,15 @@
+/** Runs `work` in a transaction on a connection from a `pg` pool, and returns its result. */
+export async function inTransaction(pool, work) {
+  const client = await pool.connect()
+  try {
+    await client.query('begin')
+    const result = await work(client)
+    await client.query('commit')
+    return result
+  } catch (error) {
+    await client.query('rollback')
+    throw error
+  } finally {
+    client.release()
+  }
+}

@@ -1,1 +1,0 @@
-create table entry (id int primary key, words text not null);
