@@ -67,7 +67,7 @@ async function runCallers(callers: number, isDone: (started: number) => boolean)
 /** Imports only the code under test. */
 async function createCall(): Promise<Call> {
   if (name === 'holdfast') return (await import('./echo.ts')).echoClient(port, 'http')
-  if (name === 'holdfast, mux') return (await import('./echo.ts')).echoClient(port, 'session')
+  if (name === 'holdfast, mux') return (await import('./echo.ts')).echoClient(port, 'mux')
   if (name === 'holdfast, transfer') return (await import('./transfer.ts')).transferClient(port)
   type Factory = (port: number, input: unknown) => Promise<Call>
   const create = await loadPeer<Factory>('call.js', 'clients', name)

@@ -39,7 +39,7 @@ export async function startEchoServer(): Promise<number> {
 }
 
 /** Returns a function that makes one call over the given transport. */
-export function echoClient(port: string, transport: 'http' | 'session'): () => Promise<unknown> {
+export function echoClient(port: string, transport: 'http' | 'mux'): () => Promise<unknown> {
   const toEcho = edge(echo, {
     deadline: '5s',
     concurrency: 256,
