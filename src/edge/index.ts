@@ -35,8 +35,6 @@ export {
   type WrapOptions,
 } from './call/out/wrapped.ts'
 export {
-  DEADLINE_MS_DEFAULT,
-  DEADLINE_MS_MAX,
   header,
   readRetryAfterMs,
 } from './call/wire/headers.ts'

@@ -6,7 +6,8 @@
  * Invariants:
  *   F1. A message never holds the value of a variable that may hold a password.
  */
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type PublicOptions } from '#edge'
+import type { PublicOptions } from '#edge'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '#model'
 import { HoldfastError } from '#errors'
 import type { System } from '#model'
 import { parseAddressRange } from '#policy'

@@ -8,7 +8,8 @@
 import { HoldfastError } from '#errors'
 import { type AddressRange, clientKey, parseAddressRange } from '#policy'
 import type { IncomingRequest } from '#world'
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, header } from '../wire/headers.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '#model'
+import { header } from '../wire/headers.ts'
 
 /** How a service treats public requests. See `docs/public-port.md`. */
 export interface PublicOptions {
