@@ -20,8 +20,8 @@ export {
 export { readHint } from './call/wire/hint.ts'
 export { incoming } from './call/incoming.ts'
 export { outgoing } from './call/outgoing.ts'
-export { server, type Server } from './call/in/server.ts'
-export type { PublicOptions } from './call/in/public-request.ts'
+export type { Server } from './call/in/server.ts'
+export { server } from './service-server.ts'
 export { type Router, router } from './call/in/route.ts'
 export { ofOneRequest } from './call/out/one-request.ts'
 export { wordOfStatus, type Thrown, type ThrownWord } from './call/wire/status.ts'
@@ -34,10 +34,7 @@ export {
   type WrappedFunction,
   type WrapOptions,
 } from './call/out/wrapped.ts'
-export {
-  header,
-  readRetryAfterMs,
-} from './call/wire/headers.ts'
+export { header, readRetryAfterMs } from './call/wire/headers.ts'
 export type { Broker, BrokerOf, Intake } from './event/broker/broker.ts'
 export {
   deadCauses,
@@ -57,7 +54,8 @@ export {
 export type { Message } from './event/message/message.ts'
 export { skipStranded, strandedIn, type Stranded } from './event/outbox/stranded.ts'
 export { partitionOf, PARTITIONS } from './event/outbox/partition.ts'
-export { EVENTS_PATH, httpPush } from './event/broker/push.ts'
+export { EVENTS_PATH } from './call/wire/headers.ts'
+export { httpPush } from './event/broker/push.ts'
 export type { Partition } from './event/outbox/queue.ts'
 export { queuedBroker } from './event/broker/queued-broker.ts'
 export type { Parcel, Queues, Taken } from './event/broker/queues.ts'
@@ -80,5 +78,5 @@ export {
   type Outbox,
 } from './event/outbox/in-transaction.ts'
 export { once, type Answer, type Effect } from './once.ts'
-export type { Site } from './site.ts'
+export type { PublicOptions, Site } from './site.ts'
 export { Topology, type Located, type Lookup } from './topology.ts'

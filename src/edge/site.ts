@@ -7,8 +7,6 @@ import type { Service, System } from '#model'
 import type { Observe } from '#observe'
 import type { Database } from '#state'
 import type { World } from '#world'
-import type { PublicOptions } from './call/in/public-request.ts'
-import type { Credentials } from './call/out/arrow.ts'
 
 /** Where a service runs, and with what. */
 export interface Site {
@@ -35,3 +33,18 @@ export interface Site {
    */
   readonly wake: (edges?: readonly string[]) => void
 }
+
+/** How a service treats public requests. See `docs/public-port.md`. */
+export interface PublicOptions {
+  /**
+   * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are believed, such as `'10.0.0.0/8'`.
+   *
+   * @defaultValue none: the client is the peer of the connection
+   */
+  readonly trustedProxies?: readonly string[]
+  /** The deadline of a public request, 1 to 60,000 ms. A client can only shorten it. @defaultValue 5,000 */
+  readonly timeoutMs?: number
+}
+
+/** Headers for each of some foreign services. They are secret, and part of nothing that is printed or drawn. */
+export type Credentials = ReadonlyMap<string, Readonly<Record<string, string>>>

@@ -4,7 +4,7 @@
  */
 export { currentContext, inContext, type PublicClient, type WorkContext } from './context.ts'
 export { type Fact, type Observe } from './fact.ts'
-export { isOwn, placeOf } from './place.ts'
+export { addFrameworkFolder, isOwn, placeOf } from './place.ts'
 export {
   childTrace,
   childTraceparent,

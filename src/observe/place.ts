@@ -5,8 +5,13 @@
  * because places stand in the trace, and the trace is hashed.
  */
 
-/** The folder of these sources, encoded as in a frame. Its frames are never the user's, but for tests. */
-const OWN = new URL('..', import.meta.url).pathname
+/** The source folders of Holdfast's packages, URL-encoded as in a stack frame. */
+const frameworkFolders = [new URL('..', import.meta.url).pathname]
+
+/** Marks a folder as part of Holdfast, so that its stack frames are not reported as the user's code. */
+export function addFrameworkFolder(folder: URL): void {
+  frameworkFolders.push(folder.pathname)
+}
 
 /**
  * `at f (file:///srv/app.ts?holdfast=3:12:5)`, `at /srv/app.cjs:12:5`, and the first line of a file
@@ -22,7 +27,7 @@ export function placeOf(stack: string | undefined): string | undefined {
 
 /** True for a line of a stack that lies in Holdfast itself. */
 export function isOwn(line: string): boolean {
-  return line.includes(OWN) && !line.includes('.test.ts')
+  return frameworkFolders.some((folder) => line.includes(folder)) && !line.includes('.test.ts')
 }
 
 interface Frame {

@@ -9,7 +9,8 @@ import { HoldfastError } from '#errors'
 import { system, type System } from '#model'
 import { type Scenario, watchWait } from '#sim'
 import { firstPlainScenario, firstScenario } from './first-scenario.ts'
-import { loadSystem, scenarioFile, scenarioIn, systemFile } from '../system/load-system.ts'
+import { scenarioFile, scenarioIn } from '../system/load-scenario.ts'
+import { loadSystem, systemFile } from '../system/load-system.ts'
 
 /** What is simulated, and what is asked of it. */
 export interface Subject {

@@ -1,5 +1,5 @@
 /**
- * Finds what the user wrote: the system in `system.ts`, the scenario in `*.sim.ts`.
+ * Finds what the user wrote: the system in `system.ts`.
  */
 import { readdir } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
@@ -7,7 +7,6 @@ import { pathToFileURL } from 'node:url'
 import { HoldfastError } from '#errors'
 import { type System, systemIn } from '#model'
 import { placeOf } from '#observe'
-import type { Scenario } from '#sim'
 
 /**
  * The system that a folder declares.
@@ -16,7 +15,7 @@ import type { Scenario } from '#sim'
  */
 export async function loadSystem(folder: string): Promise<System> {
   const file = await systemFile(folder)
-  const found = systemIn(await load(file))
+  const found = systemIn(await importUserModule(file))
   if (found !== undefined) return found
   throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
     detail: `${file} exports no system`,
@@ -29,31 +28,8 @@ export async function systemFile(folder: string): Promise<string> {
   return findFile(folder, (name) => /^system\.(ts|js|mjs)$/.test(name), 'system.ts')
 }
 
-/**
- * The file of a folder's scenario, a `*.sim.ts`.
- *
- * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is none, HF_USAGE (effect none) if there are several.
- */
-export async function scenarioFile(folder: string): Promise<string> {
-  return findFile(folder, (name) => /\.sim\.(ts|js|mjs)$/.test(name), '*.sim.ts')
-}
-
-/** The scenario of this file. @throws HF_SYSTEM_NOT_FOUND if it exports none, HF_CONFIG_INVALID if a word is misspelt */
-export async function scenarioIn(file: string): Promise<Scenario> {
-  const { scenario } = await load(file)
-  if (isScenario(scenario)) {
-    // Most commands simulate nothing, and come here for the system alone.
-    const { refuseMisspelt } = await import('#sim')
-    refuseMisspelt(scenario)
-    return scenario
-  }
-  throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-    detail: `${file} exports no scenario`,
-    fix: `Export one: export const scenario = { load: (w) => …, settled: { … } }`,
-  })
-}
-
-async function findFile(
+/** Finds the one file in a folder whose name fits. `wanted` describes it in error messages. */
+export async function findFile(
   folder: string,
   fits: (name: string) => boolean,
   wanted: string,
@@ -78,7 +54,8 @@ async function findFile(
   })
 }
 
-async function load(file: string): Promise<Readonly<Record<string, unknown>>> {
+/** Imports a module of the user's project, and turns a failure into an error with a fix. */
+export async function importUserModule(file: string): Promise<Readonly<Record<string, unknown>>> {
   try {
     // A module's namespace is a record of its exports.
     return (await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>
@@ -106,8 +83,4 @@ function fixOf(cause: unknown): string {
   if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
     return 'Write it without enum, namespace and parameter properties: Node only removes types.'
   return 'Correct the file; `node` refuses it, too.'
-}
-
-function isScenario(value: unknown): value is Scenario {
-  return typeof value === 'object' && value !== null && 'load' in value
 }

@@ -38,7 +38,7 @@ import {
 import { askContext } from '../call/in/questioner.ts'
 import { heed } from './message/age.ts'
 import { isBinaryMode } from './message/binary-mode.ts'
-import { EVENTS_PATH } from './broker/push.ts'
+import { EVENTS_PATH } from '../call/wire/headers.ts'
 import { runInKeyOrder } from './key-order.ts'
 import { presentPayload } from './message/version.ts'
 

@@ -18,6 +18,7 @@ import {
 } from '#model'
 import { embeddedShape, type JsonObject } from './json-schema.ts'
 import { keyName } from '../drawing/key-name.ts'
+import { EVENTS_PATH } from '#edge'
 
 type Told = Extract<Operation, { readonly kind: 'event' }>
 
@@ -50,9 +51,6 @@ export function asyncApiOf(system: System): JsonObject {
 }
 
 const CLOUD_EVENT = 'application/cloudevents+json'
-
-/** Where every service receives its events; `type` tells them apart. */
-const EVENTS_PATH = '/holdfast/events'
 
 function nameOf({ contract, name }: Pick<Told, 'contract' | 'name'>): string {
   return `${contract}.${name}`

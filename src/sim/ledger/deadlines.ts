@@ -27,12 +27,10 @@ import {
   serviceOf,
   type Sight,
 } from './sight.ts'
+import { EVENTS_PATH } from '#edge'
 
 /** A caller counts whole milliseconds. */
 const ROUNDING_MS = 1
-
-/** Where events arrive: nobody waits for what comes of them, so they have a deadline of their own. */
-const EVENTS_PATH = '/holdfast/events'
 
 const TRACE_OF_EVENT = /"traceparent":"00-([0-9a-f]{32})-/g
 

@@ -17,6 +17,7 @@ import Module, { type LoadFnOutput, registerHooks } from 'node:module'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { type Actor, currentActor } from '../actor.ts'
 import { currentHousehold } from '../plain/household.ts'
+import { addFrameworkFolder, isOwn } from '#observe'
 
 const TAG = /\?holdfast=\d+$/
 
@@ -42,8 +43,7 @@ const PACKAGE_NAME = /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//
 
 const REPLACED = /^pg(-pool)?(?:\/.*)?$/
 
-/** Holdfast's own sources. */
-const OWN = new URL('../..', import.meta.url).href
+addFrameworkFolder(new URL('../..', import.meta.url))
 
 /** The modules of CommonJS, by path. */
 type Cache = Record<string | symbol, unknown>
@@ -184,6 +184,6 @@ function sharing(isolated: readonly string[]): (url: string) => boolean {
   const own = isolated.map((name) => `/node_modules/${name}/`)
   return (url) =>
     !url.startsWith('file:') ||
-    url.startsWith(OWN) ||
+    isOwn(url) ||
     (url.includes('/node_modules/') && !own.some((part) => url.includes(part)))
 }

@@ -6,6 +6,7 @@
  */
 import { matchRoute, type Operation, type System } from '#model'
 import type { OutgoingRequest } from '#world'
+import { EVENTS_PATH } from '#edge'
 
 /** What can be asked of the system's services, and of the foreign ones, and what they subscribe to. */
 export function operationsOf(system: System): readonly string[] {
@@ -43,9 +44,6 @@ export function operationAt(
     .get(target)
     ?.find((operation) => routesOf(operation).some((each) => isAt(each, method, pathname)))
 }
-
-/** Where every service receives its events. */
-const EVENTS_PATH = '/holdfast/events'
 
 function contractsOf({ services, foreign }: System): ReadonlyMap<string, readonly Operation[]> {
   return new Map(

@@ -10,6 +10,7 @@
  */
 import { RACE } from '../database/engine.ts'
 import type { Step } from '../trace.ts'
+import { EVENTS_PATH } from '#edge'
 
 /** A request that was served more than once, with one and the same body. */
 export interface Repeated {
@@ -20,9 +21,6 @@ export interface Repeated {
   /** Each time that it was served: `orders>payments#4`. */
   readonly exchanges: readonly string[]
 }
-
-/** Where events arrive. */
-const EVENTS_PATH = '/holdfast/events'
 
 /** What is looked at after each commit is broken by a race that is no longer ago than this, in µs. */
 const RACE_US = 100_000

@@ -17,6 +17,7 @@ import type { PublicPolicy } from './public-request.ts'
 import type { Reply } from '../wire/problem.ts'
 import type { Asked, Route, Router } from './route.ts'
 import { ANONYMOUS, header } from '../wire/headers.ts'
+import type { WireResponse } from '#world'
 
 /** What the hops share: the site, and the few things that outlive one request. */
 export interface Entrance {
@@ -27,7 +28,15 @@ export interface Entrance {
   readonly pressure: Pressure
   /** The service's own calls to its neighbours. */
   readonly neighbours: Calls
+  readonly receive: EventReceiver
 }
+
+/** Handles a delivery of events. It never rejects. */
+export type EventReceiver = (
+  site: Site,
+  request: IncomingRequest,
+  calls: Calls,
+) => Promise<WireResponse>
 
 /** One request on its way in. Each hop writes down what it found out, and what it must give back. */
 export interface Incoming {

@@ -10,18 +10,7 @@ import { type AddressRange, clientKey, parseAddressRange } from '#policy'
 import type { IncomingRequest } from '#world'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '#model'
 import { header } from '../wire/headers.ts'
-
-/** How a service treats public requests. See `docs/public-port.md`. */
-export interface PublicOptions {
-  /**
-   * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are believed, such as `'10.0.0.0/8'`.
-   *
-   * @defaultValue none: the client is the peer of the connection
-   */
-  readonly trustedProxies?: readonly string[]
-  /** The deadline of a public request, 1 to 60,000 ms. A client can only shorten it. @defaultValue 5,000 */
-  readonly timeoutMs?: number
-}
+import type { PublicOptions } from '../../site.ts'
 
 /** Validated `PublicOptions`. */
 export interface PublicPolicy {

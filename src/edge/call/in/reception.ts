@@ -7,7 +7,6 @@ import { describeIssues } from '#model'
 import { formatTraceparent, inContext } from '#observe'
 import { FairSlots } from '#policy'
 import { TimedSignal, timerAt } from '#world'
-import { receive } from '../../event/receive.ts'
 import { readInput } from './body.ts'
 import {
   accountOf,
@@ -139,7 +138,7 @@ export function drain({ gate }: Entrance): Step {
 }
 
 /** Hands events over to the event edge. */
-export function events({ site, gate, neighbours }: Entrance): Step {
+export function events({ site, gate, neighbours, receive }: Entrance): Step {
   const received = async ({ request, deadline: promised }: Incoming): Promise<Reply> => {
     gate.promise(promised)
     const answer = await receive(site, request, neighbours)

@@ -7,7 +7,7 @@
  *   R2. Strangers find nothing but the routes that contracts declare, whatever else a path means to neighbours.
  */
 import { matchRoute, type Operation, type Service } from '#model'
-import { EVENTS_PATH } from '../../event/broker/push.ts'
+import { EVENTS_PATH } from '../wire/headers.ts'
 
 /** An operation that can be asked for. */
 export type Asked = Extract<Operation, { readonly kind: 'command' | 'query' }>

@@ -5,7 +5,7 @@ import type { WireHandler } from '#world'
 import type { Site } from '../../site.ts'
 import { calls, type Permits } from '../out/caller.ts'
 import { Gate } from './gate.ts'
-import { arrive } from './hop.ts'
+import { arrive, type EventReceiver } from './hop.ts'
 import { compile } from '../incoming.ts'
 import { Pressure } from './pressure.ts'
 import { publicPolicy, restrict } from './public-request.ts'
@@ -25,8 +25,8 @@ export interface Server {
   permits(): readonly Permits[]
 }
 
-/** Makes the server of a service. */
-export function server(site: Site): Server {
+/** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
+export function createRpcServer(site: Site, receive: EventReceiver): Server {
   const gate = new Gate(site.world)
   const pressure = new Pressure(site.world)
   const neighbours = calls(site)
@@ -37,6 +37,7 @@ export function server(site: Site): Server {
     router: router(site.service),
     publicPolicy: publicPolicy(site.public),
     neighbours,
+    receive,
   }
   const open = { ...entrance, router: router(site.service, 'stranger') }
   const way = compile(entrance)

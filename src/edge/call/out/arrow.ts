@@ -13,6 +13,7 @@ import type { Posted } from './exchange.ts'
 import type { Neighbour } from './neighbour.ts'
 import { classOf } from './outcome-class.ts'
 import type { Degradation } from '../wire/degraded.ts'
+import type { Credentials } from '../../site.ts'
 
 /** Where a callee is: the origin (`http://host:port`) of its one instance, or of each. */
 export type Resolve = (target: string) => string | readonly string[]
@@ -36,9 +37,6 @@ export interface Caller {
   /** Headers by which foreign services know who calls, by name. @defaultValue none */
   readonly credentials?: Credentials | undefined
 }
-
-/** Headers for each of some foreign services. They are secret, and part of nothing that is printed or drawn. */
-export type Credentials = ReadonlyMap<string, Readonly<Record<string, string>>>
 
 /** One operation over one edge, as one caller uses it: made once, and kept between calls. */
 export interface Arrow {

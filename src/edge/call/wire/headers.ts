@@ -110,3 +110,6 @@ export function writeRetryAfter(ms: number): string {
 export function isJson(contentType: string | undefined): boolean {
   return /^application\/(?:[a-z0-9.-]+\+)?json *(?:;|$)/i.test(contentType ?? '')
 }
+
+/** The path at which every service receives its events. */
+export const EVENTS_PATH = '/holdfast/events'

@@ -5,7 +5,7 @@
 import { assert } from '#errors'
 import type { WireHandler, WireResponse } from '#world'
 import { header } from '../../call/wire/headers.ts'
-import { EVENTS_PATH } from './push.ts'
+import { EVENTS_PATH } from '../../call/wire/headers.ts'
 
 /** What is offered: CloudEvents as bytes, with their media type. */
 export interface Offer {

@@ -36,9 +36,7 @@ import {
 } from '../message/envelope.ts'
 import type { Message } from '../message/message.ts'
 import { UNWELL_ATTEMPTS_MAX } from '../relay/retry.ts'
-
-/** Where every service receives its events. */
-export const EVENTS_PATH = '/holdfast/events'
+import { EVENTS_PATH } from '../../call/wire/headers.ts'
 
 /** An acknowledgement is empty and a problem document is short. */
 const ANSWER_BYTES_MAX = 65_536

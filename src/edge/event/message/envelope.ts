@@ -15,15 +15,13 @@ import { HoldfastError } from '#errors'
 import { parseJson } from '../../call/wire/json.ts'
 import { binaryOf, type CloudEvent, structuredOf } from './binary-mode.ts'
 import type { Message } from './message.ts'
+import { KEY_LENGTH_MAX } from '../outbox/partition.ts'
 
 /** The media type of one CloudEvent as JSON. */
 export const CLOUD_EVENT = 'application/cloudevents+json'
 
 /** The media type of several CloudEvents as JSON. */
 export const CLOUD_EVENTS = 'application/cloudevents-batch+json'
-
-/** Characters of a key. */
-export const KEY_LENGTH_MAX = 1_024
 
 /** Events that one request may carry. */
 const EVENTS_MAX = 1_000

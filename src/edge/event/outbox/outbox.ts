@@ -24,7 +24,7 @@ import { isoMoment } from '#world'
 import type { Site } from '../../site.ts'
 import { backlogOf, countOn, undeclaredEdgesOf } from './backlog.ts'
 import type { Emission } from './emission.ts'
-import { KEY_LENGTH_MAX } from '../message/envelope.ts'
+import { KEY_LENGTH_MAX } from './partition.ts'
 import { partitionOf, type Slot, slotOf } from './partition.ts'
 import { undeclaredFix } from './subscriptions.ts'
 

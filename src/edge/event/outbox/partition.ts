@@ -39,3 +39,6 @@ export function slotOf(producer: string, key: string): Slot {
   // Advisory locks take signed integers.
   return { space: hash(producer) | 0, slot: hash(key) % SLOTS }
 }
+
+/** The maximum length of an ordering key, in characters. */
+export const KEY_LENGTH_MAX = 1_024
