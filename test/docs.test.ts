@@ -10,7 +10,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
-import { catalogue } from '#errors'
+import { catalogue } from '../packages/holdfast/src/errors/index.ts'
 import manifest from '../package.json' with { type: 'json' }
 import {
   type Block,
@@ -22,8 +22,8 @@ import {
   sectionsOf,
 } from './docs/page.ts'
 import { complaints } from './support/compile.ts'
-import { layersOf } from './tidy/rules.ts'
-import { type Source, read } from './tidy/source.ts'
+import { layersOf } from './architecture/rules.ts'
+import { type Source, read } from './architecture/source.ts'
 
 const pages = read('*.md', 'docs/**/*.md', 'examples/**/*.md', '.changeset/*.md')
 const page = (path: string): string => readFileSync(path, 'utf8')
@@ -36,7 +36,7 @@ test('each error code has a section, and each section a code', () => {
   assert.deepEqual(
     sections.toSorted(),
     codes.map(([code]) => code).toSorted(),
-    `docs/reference/errors.md and src/errors/catalogue.ts differ; a section begins\n${skeleton}`,
+    `docs/reference/errors.md and packages/holdfast/src/errors/catalog.ts differ; a section begins\n${skeleton}`,
   )
 })
 
@@ -123,7 +123,7 @@ test('every variable of the configuration is described, and every one that is de
   const described = rowsOf(page('docs/reference/configuration.md'))
     .flatMap(([cell = '']) => /^`([A-Z][A-Z_]+)(?:<[A-Z]+>)?`$/.exec(cell)?.[1] ?? [])
     .toSorted()
-  const { text } = read('src/host/config.ts')[0] ?? assert.fail()
+  const { text } = read('packages/holdfast/src/host/config.ts')[0] ?? assert.fail()
   const names = text.matchAll(/['`]((?:HOST|PORT|DATABASE_URL|HOLDFAST_)[A-Z_]*)(?:['`]|\$)/g)
 
   assert.deepEqual(described, [...new Set([...names].map(([, name = '']) => name))].toSorted())
@@ -136,7 +136,7 @@ test('the README fits on a few screens', () => {
 })
 
 test('code in documents compiles, and examples in comments parse', () => {
-  const examples = read('src/**/*.ts').flatMap(({ path, text }) =>
+  const examples = read('packages/*/src/**/*.ts').flatMap(({ path, text }) =>
     examplesOf(text).map((each) => [`${path}/line-${each.line}.ts`, fragment(each)] as const),
   )
   const files = Object.fromEntries([...pages.flatMap(filesOf), ...examples])
@@ -189,7 +189,7 @@ test('every folder of src has its word in the glossary, and every folder named t
   const glossary = page('docs/glossary.md')
   const named = [...glossary.matchAll(/`src\/([a-z]+)`/g)].map(([, folder]) => folder ?? '')
   const drawn = layersOf(page('ARCHITECTURE.md'))
-  const built = new Set(read('src/*/*.ts').map(({ path }) => path.split('/')[1] ?? ''))
+  const built = new Set(read('packages/*/src/*/*.ts').map(({ path }) => path.split('/')[1] ?? ''))
 
   assert.deepEqual(
     named.filter((folder) => !drawn.has(folder)),
@@ -204,7 +204,13 @@ test('every folder of src has its word in the glossary, and every folder named t
 test('every decision is listed, has all its parts, and every decision that is cited exists', () => {
   const decisions = read('docs/adr/0*.md')
   const index = page('docs/adr/README.md')
-  const cited = read('src/**/*.ts', 'test/**/*.ts', 'examples/**/*.ts', '*.md', 'docs/**/*.md')
+  const cited = read(
+    'packages/*/src/**/*.ts',
+    'test/**/*.ts',
+    'examples/**/*.ts',
+    '*.md',
+    'docs/**/*.md',
+  )
     .flatMap(({ text }) => [...text.matchAll(/\bADR (\d{4})\b/g)])
     .map(([, number]) => number ?? '')
 
@@ -259,7 +265,7 @@ test('every page and test of a failure stands in the table', () => {
 
 test('each mutant names a test that exists', () => {
   const tests = read(
-    'src/**/*.test.ts',
+    'packages/*/src/**/*.test.ts',
     'test/**/*.test.ts',
     'test/conformance/*-suite.ts',
     'bench/method/*.test.ts',

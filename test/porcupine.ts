@@ -9,7 +9,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { checkHistory, readHistory } from '../src/check/formats.ts'
+import { checkHistory, readHistory } from '../packages/dev/src/check/formats.ts'
 
 const folder = process.argv[2] ?? assert.fail('Usage: npm run test:porcupine -- DIRECTORY')
 const files = readdirSync(folder)

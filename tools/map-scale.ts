@@ -6,9 +6,9 @@
  * arithmetic and text take more than 2 s of it, or all together more than 500 MB.
  */
 import { writeFileSync } from 'node:fs'
-import { mapOf, svgOf, textOf } from '#map'
-import type { System } from '#model'
-import { diceFrom } from '../src/map/dice.ts'
+import { mapOf, svgOf, textOf } from '../packages/dev/src/map/index.ts'
+import type { System } from '../packages/holdfast/src/model/index.ts'
+import { diceFrom } from '../packages/dev/src/map/prng.ts'
 import { type Plan, planned } from '../test/support/map-systems.ts'
 
 const SERVICES = 1_000

@@ -6,9 +6,10 @@
  * the same worlds on every machine.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
-import { openPgliteMemory } from '#adapters'
-import { mapOf, observedTable, svgOf, textOf } from '#map'
-import { observed } from '#sim'
+import { openPgliteMemory } from '../packages/dev/src/pglite/index.ts'
+import { mapOf, svgOf, textOf } from '../packages/dev/src/map/index.ts'
+import { observedTable } from '../packages/dev/src/map/observed/observed-table.ts'
+import { observed } from '../packages/dev/src/sim/index.ts'
 import { scenario } from '../examples/market/market.sim.ts'
 import { market } from '../examples/market/system.ts'
 import { optionPages } from './option-lines.ts'

@@ -6,11 +6,19 @@
  */
 import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
-import { mapOf, textOf } from '#map'
-import { contract, type Edge, edge, foreign, service, sql, system } from '#model'
+import { mapOf, textOf } from '../packages/dev/src/map/index.ts'
+import {
+  contract,
+  type Edge,
+  edge,
+  foreign,
+  service,
+  sql,
+  system,
+} from '../packages/holdfast/src/model/index.ts'
 import { payments } from '../test/support/payments.ts'
 
-const PAGE = 'src/model/edge.ts'
+const PAGE = 'packages/holdfast/src/model/edge.ts'
 const WIDTH_MAX = 100
 
 /** The source of the edge options by its path, every example with its line. */

@@ -4,9 +4,10 @@
  * Its database does nothing, because the peers have no database.
  */
 import { z } from 'zod'
-import { httpNetwork, nodeWorld } from '#adapters'
-import { server, standaloneCaller } from '#edge'
-import { contract, edge, query, service, system } from '#model'
+import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { contract, edge, query, service, system } from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 

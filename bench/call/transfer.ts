@@ -1,9 +1,19 @@
 /** The money transfer as a Holdfast command with an idempotency key, over HTTP and on PostgreSQL. */
 import { z } from 'zod'
-import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
-import { standaloneCaller } from '#edge'
-import { hostService } from '#host'
-import { command, contract, edge, service, system } from '#model'
+import {
+  connectPostgres,
+  httpNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { hostService } from '../../packages/holdfast/src/host/index.ts'
+import {
+  command,
+  contract,
+  edge,
+  service,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations } from '../method/services.ts'
 import { nextTransfer, SCHEMA, transfer } from './transfer-workload.ts'
 

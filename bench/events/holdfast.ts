@@ -15,7 +15,7 @@ import {
   system,
   when,
   whenBatch,
-} from '#model'
+} from '../../packages/holdfast/src/model/index.ts'
 import { createServiceStarter, noMigrations, post } from '../method/services.ts'
 import { ORDERS_TABLE, PRODUCERS, SHIPMENTS_TABLE, type StartPipeline } from './pipeline.ts'
 

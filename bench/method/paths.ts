@@ -5,7 +5,7 @@ import { join } from 'node:path'
 export const ROOT = join(import.meta.dirname, '..', '..')
 
 /** The directory that contains the `package.json` of the runtime package. */
-export const RUNTIME_PACKAGE_DIR = join(ROOT, '.')
+export const RUNTIME_PACKAGE_DIR = join(ROOT, 'packages', 'holdfast')
 
 /** The separate npm project that contains the libraries Holdfast is compared with. */
 export const PEERS_DIR = join(ROOT, 'bench', 'peers')

@@ -1,10 +1,19 @@
 /** Helpers for running Holdfast services inside a benchmark process. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
-import { hostService, type ServiceHost } from '#host'
-import { type Rows, type Service, sql, type System } from '#model'
-import type { Observe } from '#observe'
-import type { Database, Transaction } from '#state'
+import {
+  connectPostgres,
+  httpNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import { hostService, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import {
+  type Rows,
+  type Service,
+  sql,
+  type System,
+} from '../../packages/holdfast/src/model/index.ts'
+import type { Observe } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { Database, Transaction } from '../../packages/holdfast/src/db/index.ts'
 
 const POST_ATTEMPTS_MAX = 50
 

@@ -2,12 +2,32 @@
  * The `overload` service in Holdfast: a query over an edge that declares only a deadline and retries. The handler
  * either waits 10 ms for a fake database or computes for 10 ms.
  */
-import { httpNetwork, nodeWorld } from '#adapters'
-import { server, standaloneCaller } from '#edge'
-import { contract, edge, query, type Rows, type Schema, service, sql, system } from '#model'
-import { type Connection, type Connections, openDatabase } from '#state'
-import type { Observe } from '#observe'
-import { nodeTimers, sleep, type Timers, type WireHandler, type World } from '#world'
+import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import {
+  contract,
+  edge,
+  query,
+  type Rows,
+  type Schema,
+  service,
+  sql,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import {
+  type Connection,
+  type Connections,
+  openDatabase,
+} from '../../packages/holdfast/src/db/index.ts'
+import type { Observe } from '../../packages/holdfast/src/telemetry/index.ts'
+import {
+  nodeTimers,
+  sleep,
+  type Timers,
+  type WireHandler,
+  type World,
+} from '../../packages/holdfast/src/world/index.ts'
 import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
 
 /** Accepts any value, because the peers do not validate either. */

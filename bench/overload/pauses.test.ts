@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { Network, WireResponse, World } from '#world'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Network, WireResponse, World } from '../../packages/holdfast/src/world/index.ts'
 import { EventLoop, type Pauses, VirtualTime } from '../../test/support/event-loop.ts'
 import { seeded } from '../../test/support/queueing.ts'
 import { createClient, createHandler } from './holdfast.ts'

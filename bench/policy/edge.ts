@@ -2,9 +2,14 @@
  * A complete Holdfast client call over a network that responds immediately. In addition to the policies, it includes
  * tracing, headers and telemetry, but no payload or sockets.
  */
-import { standaloneCaller } from '#edge'
-import { contract, edge, query, type Schema } from '#model'
-import { nodeClock, nodeRandom, nodeWheel, type WireResponse } from '#world'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { contract, edge, query, type Schema } from '../../packages/holdfast/src/model/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeWheel,
+  type WireResponse,
+} from '../../packages/holdfast/src/world/index.ts'
 
 const noPayload: Schema<undefined> = {
   '~standard': { version: 1, vendor: 'bench', validate: () => ({ value: undefined }) },

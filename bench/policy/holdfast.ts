@@ -13,16 +13,15 @@ import {
   Bulkhead,
   RetryBudget,
   type Step,
-} from '#policy'
+} from '../../packages/holdfast/src/policy/index.ts'
+import type { Armed, Due } from '../../packages/holdfast/src/world/world.ts'
 import {
-  type Armed,
-  type Due,
   nodeClock,
   nodeRandom,
   nodeWheel,
   timerAt,
   type Timers,
-} from '#world'
+} from '../../packages/holdfast/src/world/index.ts'
 
 const DEADLINE_MS = 1_000
 const ATTEMPTS_MAX = 3

@@ -4,10 +4,26 @@
  */
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { z } from 'zod'
-import { server, standaloneCaller } from '#edge'
-import { mapOf } from '#map'
-import { command, contract, edge, event, query, type Schema, service, system, when } from '#model'
-import { nodeClock, nodeRandom, nodeWheel, type WireResponse } from '#world'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { mapOf } from '../../packages/dev/src/map/index.ts'
+import {
+  command,
+  contract,
+  edge,
+  event,
+  query,
+  type Schema,
+  service,
+  system,
+  when,
+} from '../../packages/holdfast/src/model/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeWheel,
+  type WireResponse,
+} from '../../packages/holdfast/src/world/index.ts'
 import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
 import { noMigrations, noopDatabase, post } from '../method/services.ts'

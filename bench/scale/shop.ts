@@ -1,7 +1,15 @@
 /** The system of the `scale` benchmark: an orders service and its subscribers, each with its own database. */
 import { z } from 'zod'
-import type { ServiceHost } from '#host'
-import { command, contract, event, type Service, service, system, when } from '#model'
+import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import {
+  command,
+  contract,
+  event,
+  type Service,
+  service,
+  system,
+  when,
+} from '../../packages/holdfast/src/model/index.ts'
 import { EventCounter } from '../events/counter.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import { createServiceStarter, noMigrations } from '../method/services.ts'

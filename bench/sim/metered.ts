@@ -1,7 +1,11 @@
 /** Runs simulations with databases that record how much time is spent inside PGlite. */
-import { openPgliteMemory } from '#adapters'
-import type { System } from '#model'
-import { simulate, type SimulateOptions, type SimulateWith } from '#sim'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import type { System } from '../../packages/holdfast/src/model/index.ts'
+import {
+  simulate,
+  type SimulateOptions,
+  type SimulateWith,
+} from '../../packages/dev/src/sim/index.ts'
 
 /** The real clock, captured before a simulation replaces it. */
 const realNowMs = performance.now.bind(performance)

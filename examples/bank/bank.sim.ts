@@ -1,7 +1,7 @@
 /**
  * Two customers empty one account, again and again, in a hostile world.
  */
-import type { Load, Scenario } from 'holdfast/sim'
+import type { Load, Scenario } from 'holdfast-dev/sim'
 import { bank } from './contract.ts'
 
 const TRANSFERS = 30

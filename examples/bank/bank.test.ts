@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { simulate, type SimulationResult } from 'holdfast/sim'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { scenario } from './bank.sim.ts'
 import { bookAtomically, bookUnderLock, bookWhatWasRead } from './booking.ts'
 import { bankThat } from './service.ts'

@@ -4,7 +4,7 @@
  * Each reads, answers what stands last or begins anew, and reads again. A message is written with one id
  * until it is known to be written, so nothing is said twice.
  */
-import type { Load, Scenario } from 'holdfast/sim'
+import type { Load, Scenario } from 'holdfast-dev/sim'
 import { berlin, lima, type Message, tokyo } from './contract.ts'
 
 const PEOPLE = 9

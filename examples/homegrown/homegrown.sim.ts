@@ -4,7 +4,7 @@
  * The three services know nothing of Holdfast; this file is all that the simulation needs.
  */
 import assert from 'node:assert/strict'
-import type { Load, Scenario } from 'holdfast/sim'
+import type { Load, Scenario } from 'holdfast-dev/sim'
 
 const CUSTOMERS = 12
 const TRIES_MAX = 100

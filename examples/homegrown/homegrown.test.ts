@@ -14,7 +14,7 @@ interface Report {
   readonly told?: { readonly story: readonly string[] }
 }
 
-const CLI = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
+const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 const SEEDS = 20
 
 /** A process of its own, as for a user: Express must not have been loaded before the simulation. */

@@ -5,7 +5,7 @@
  * twice at once, with one key. Nobody gives up: whoever gets no answer asks again, with the same key.
  * Meanwhile messages are lost and doubled, services crash, and the provider has an ordinary day.
  */
-import type { Load, Look, SimulateOptions } from 'holdfast/sim'
+import type { Load, Look, SimulateOptions } from 'holdfast-dev/sim'
 import { basket } from './basket.ts'
 import { inventory } from './inventory/contract.ts'
 import { orders } from './orders/contract.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate, type ForeignProgram } from 'holdfast/sim'
+import { simulate, type ForeignProgram } from 'holdfast-dev/sim'
 import { scenario } from './market.sim.ts'
 import { market } from './system.ts'
 

@@ -31,7 +31,7 @@ if (await isReady()) {
 
 /** Detached: Ctrl-C in the terminal reaches this program alone, which passes it on once. */
 function startMarket(): ChildProcess {
-  const cli = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
+  const cli = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
   const folder = fileURLToPath(new URL('.', import.meta.url))
   return spawn(process.execPath, ['--conditions=holdfast-src', cli, 'dev', folder], {
     stdio: ['ignore', 'inherit', 'inherit'],

@@ -198,7 +198,7 @@ suite('on the command line', () => {
 async function linkPackage(copy: string, repository: string): Promise<void> {
   const { mkdir, symlink } = await import('node:fs/promises')
   await mkdir(join(copy, 'node_modules'))
-  await symlink(repository, join(copy, 'node_modules/holdfast'))
+  await symlink(join(repository, 'packages/holdfast'), join(copy, 'node_modules/holdfast'))
   for (const name of ['kysely', 'zod']) {
     await symlink(join(repository, 'node_modules', name), join(copy, 'node_modules', name))
   }

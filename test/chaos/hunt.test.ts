@@ -14,7 +14,7 @@ import { nothingLeftBy } from './left-behind.ts'
 import { watching } from './market-process.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const CLI = join(ROOT, 'src/cli/main.ts')
+const CLI = join(ROOT, 'packages/holdfast/src/cli/main.ts')
 
 /** How long after a terminal npm says the same, in ms. */
 const ECHO_MS = 20

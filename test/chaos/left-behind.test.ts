@@ -15,7 +15,7 @@ import { nothingBroken } from './watched-arrows.ts'
 /** Ends by itself, with a connection that nobody waits for and a slot that nobody gives back. */
 const FORGETFUL = `
   import { connect, createServer } from 'node:net'
-  import { Bulkhead } from '#policy'
+  import { Bulkhead } from './packages/holdfast/src/policy/bulkhead.ts'
   new Bulkhead({}).tryEnter()
   const server = createServer((socket) => socket.unref()).listen(0, '127.0.0.1', () => {
     const socket = connect(server.address().port, '127.0.0.1', () => socket.unref())

@@ -16,8 +16,8 @@ import { subscribe } from 'node:diagnostics_channel'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Bulkhead, Pause } from '#policy'
-import { Gate } from '../../src/edge/call/in/gate.ts'
+import { Bulkhead, Pause } from '../../packages/holdfast/src/policy/index.ts'
+import { Gate } from '../../packages/holdfast/src/rpc/server/drain.ts'
 
 /** How long a socket may take to close that was told to, in ms. */
 const CLOSE_MS_MAX = 5_000

@@ -15,7 +15,7 @@ import { nothingBroken } from './watched-arrows.ts'
 
 const repository = fileURLToPath(new URL('../../', import.meta.url))
 export const marketFolder: string = join(repository, 'examples/market')
-const cli = join(repository, 'src/cli/main.ts')
+const cli = join(repository, 'packages/holdfast/src/cli/main.ts')
 /** Loads what says which rules the arrows of a process broke, and at its end what it left behind. */
 export const watching: string = `--import=${new URL('watched.ts', import.meta.url).href}`
 /** How often the provider has no time and says when it will: `Retry-After`. */

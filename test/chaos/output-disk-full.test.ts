@@ -8,7 +8,12 @@ import { test } from 'node:test'
 
 const FULL = '/dev/full'
 
-const flags = ['--conditions=holdfast-src', 'src/cli/main.ts', 'export', 'openapi']
+const flags = [
+  '--conditions=holdfast-src',
+  'packages/holdfast/src/cli/main.ts',
+  'export',
+  'openapi',
+]
 
 test('output that a full disk cut off is no success', () => {
   const disk = openSync(FULL, 'w')

@@ -1,8 +1,8 @@
 /**
  * A process that answers calls to `/quick` and keeps all others waiting, until it is killed.
  */
-import { httpNetwork } from '#adapters'
-import type { WireHandler } from '#world'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
 
 const handle: WireHandler = async ({ path }) => {
   process.send?.({ began: path })

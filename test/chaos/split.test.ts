@@ -23,7 +23,7 @@ const ORDERS = 120
 const SETTLE_MS_MAX = 60_000
 /** Characters of what a process printed that are kept, for whoever wants to know why it ended. */
 const OUTPUT_MAX = 4_000
-const cli = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
+const cli = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 
 test('payments dies and comes back elsewhere, twice, and its neighbours follow it', async () => {
   const shared = {

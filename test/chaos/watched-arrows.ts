@@ -12,14 +12,20 @@
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { incoming, outgoing } from '#edge'
-import { isHoldfastError } from '#errors'
-import type { System } from '#model'
-import { type IncomingRequest, nodeClock } from '#world'
-import type { Entrance, Step as Hop } from '../../src/edge/call/in/hop.ts'
-import type { Arrow, Asking, Outgoing } from '../../src/edge/call/out/arrow.ts'
-import { Ledger } from '../../src/sim/ledger/ledger.ts'
-import type { Breach, Named, Party, Sight } from '../../src/sim/ledger/sight.ts'
+import { incoming } from '../../packages/holdfast/src/rpc/server/server-pipeline.ts'
+import { outgoing } from '../../packages/holdfast/src/rpc/client/client-pipeline.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { System } from '../../packages/holdfast/src/model/index.ts'
+import { type IncomingRequest, nodeClock } from '../../packages/holdfast/src/world/index.ts'
+import type { Entrance, Step as Hop } from '../../packages/holdfast/src/rpc/server/types.ts'
+import type { Arrow, Asking, Outgoing } from '../../packages/holdfast/src/rpc/client/types.ts'
+import { Ledger } from '../../packages/dev/src/sim/monitors/monitors.ts'
+import type {
+  Breach,
+  Named,
+  Party,
+  Sight,
+} from '../../packages/dev/src/sim/monitors/observed-message.ts'
 
 /** Node's timers may ring so much too early, in ms. */
 const EARLY_MS = 1

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '#errors'
-import type { OutgoingRequest, WireResponse } from '#world'
-import { httpNetwork } from '../../src/adapters/http/network.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { OutgoingRequest, WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
 import { sessionRequest } from '../support/session-pair.ts'
 

@@ -12,7 +12,7 @@ import { shippingOverAnEdge } from '../../examples/adopt/over-an-edge.ts'
 import { shippingOverFetch } from '../../examples/adopt/over-fetch.ts'
 import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
-import { foreignContractOf } from '#map'
+import { foreignContractOf } from '../../packages/dev/src/codegen/index.ts'
 
 /** Longer than any deadline of the arrow; who has no answer by then has waited too long. */
 const PATIENCE_MS = 1_500

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { nodeListener } from '../../src/adapters/http/mount.ts'
+import { nodeListener } from '../../packages/holdfast/src/adapters/http/mount.ts'
 
 test('a long answer ends where nobody tells when something was written, as behind `compression`', async () => {
   const body = new Uint8Array(100_000)

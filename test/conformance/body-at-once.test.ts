@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { httpNetwork } from '../../src/adapters/http/network.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
 import { sessionRequest } from '../support/session-pair.ts'
 

@@ -3,7 +3,7 @@
  * outbox is all there is.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { httpPush } from '#edge'
+import { httpPush } from '../../packages/holdfast/src/messaging/index.ts'
 import { brokerSuite } from './broker-suite.ts'
 
 for (const mode of ['structured', 'binary'] as const) {

@@ -6,11 +6,15 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Taken } from '#edge'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
-import { type Answer, RedisConnection, textOf } from '../../src/adapters/redis/connection.ts'
-import { RedisQueues } from '../../src/adapters/redis/queues.ts'
-import { redis } from '../../src/adapters/redis/redis.ts'
+import type { Taken } from '../../packages/holdfast/src/messaging/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import {
+  type Answer,
+  RedisConnection,
+  textOf,
+} from '../../packages/holdfast/src/adapters/redis/connection.ts'
+import { RedisQueues } from '../../packages/holdfast/src/adapters/redis/queues.ts'
+import { redis } from '../../packages/holdfast/src/adapters/redis/redis.ts'
 import { type Carrier, EDGE, failureOfStart } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { RedisServer } from '../support/redis-server.ts'

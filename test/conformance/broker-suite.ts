@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { redrive } from '#edge'
-import { isHoldfastError } from '#errors'
-import type { SubscriptionOptions } from '#model'
+import { redrive } from '../../packages/holdfast/src/messaging/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
 import {
   byKey,
   type Carrier,

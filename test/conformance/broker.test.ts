@@ -1,17 +1,17 @@
 /**
- * What HTTP push says about a single delivery: R1 and R2 of `src/edge/event/broker/broker.ts`, to the code and
+ * What HTTP push says about a single delivery: R1 and R2 of `packages/holdfast/src/messaging/broker/broker.ts`, to the code and
  * the effect of each failure. What it shares with other brokers stands in `broker-suite.ts`.
  *
  * The broker stands between a test and a real consumer with a real database.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { WireResponse } from '#world'
-import type { Broker } from '../../src/edge/event/broker/broker.ts'
-import type { Message } from '../../src/edge/event/message/message.ts'
-import { httpPush } from '../../src/edge/event/broker/push.ts'
-import { receive } from '../../src/edge/event/receive.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
+import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
+import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -1,6 +1,6 @@
 /**
- * Query builders as the database of a service: D1 to D3 of `src/adapters/lent/drizzle.ts`, K1 and K2 of
- * `src/adapters/lent/kysely.ts`, Q1 and Q2 of `src/adapters/lent/template-sql.ts`, on each engine and in the
+ * Query builders as the database of a service: D1 to D3 of `packages/holdfast/src/adapters/sql-clients/drizzle.ts`, K1 and K2 of
+ * `packages/holdfast/src/adapters/sql-clients/kysely.ts`, Q1 and Q2 of `packages/holdfast/src/adapters/sql-clients/template-sql.ts`, on each engine and in the
  * simulation.
  */
 import assert from 'node:assert/strict'
@@ -19,14 +19,14 @@ import {
   timestamp,
 } from 'drizzle-orm/pg-core'
 import { z } from 'zod'
-import { isHoldfastError } from '#errors'
-import { command, contract, service, system } from '#model'
-import { openDatabase, type Transaction } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
-import { drizzle } from '../../src/adapters/lent/drizzle.ts'
-import { kysely } from '../../src/adapters/lent/kysely.ts'
-import { openPgliteMemory } from '../../src/adapters/pglite/memory.ts'
-import { postgresJs } from '../../src/adapters/lent/postgres-js.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { command, contract, service, system } from '../../packages/holdfast/src/model/index.ts'
+import { openDatabase, type Transaction } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { drizzle } from '../../packages/holdfast/src/adapters/sql-clients/drizzle.ts'
+import { kysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
+import { postgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { engines, type FreshDatabase, pglite } from '../support/databases.ts'
 import { served, withTables } from '../support/served.ts'
 

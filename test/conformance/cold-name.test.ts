@@ -7,9 +7,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock, test } from 'node:test'
-import { httpNetwork, nodeWorld } from '#adapters'
-import { standaloneCaller } from '#edge'
-import { edge } from '#model'
+import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { edge } from '../../packages/holdfast/src/model/index.ts'
 import { payments } from '../support/payments.ts'
 
 test('fifty cold calls are one lookup', async () => {

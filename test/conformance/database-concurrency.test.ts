@@ -5,10 +5,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Code, isHoldfastError } from '#errors'
-import { type Database, claim, keepReply, migrate, openDatabase, prior } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
+import { type Code, isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { claim, keepReply, prior } from '../../packages/holdfast/src/execution/inbox.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '#errors'
-import { type Database, openDatabase } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -8,8 +8,15 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { z } from 'zod'
-import { after, command, contract, service, sql, system } from '#model'
-import { serve } from '../../src/adapters/serve.ts'
+import {
+  after,
+  command,
+  contract,
+  service,
+  sql,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import { serve } from '../../packages/holdfast/src/adapters/serve.ts'
 import { soon } from '../support/broker-rig.ts'
 
 const till = contract('till', { sell: command({ input: z.object({}), key: 'from-caller' }) })

@@ -1,17 +1,25 @@
 /**
- * What every library keeps whose transaction a user lends to Holdfast: X1 to X3 of `src/adapters/lent/lent.ts`,
- * and T1 to T5 of `src/edge/event/outbox/in-transaction.ts`.
+ * What every library keeps whose transaction a user lends to Holdfast: X1 to X3 of `packages/holdfast/src/adapters/sql-clients/external-transaction.ts`,
+ * and T1 to T5 of `packages/holdfast/src/execution/external-transaction.ts`.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import postgres from 'postgres'
-import { cancelIn, onceIn, outboxOf } from '#edge'
-import { isHoldfastError } from '#errors'
-import { type BacklogBound, contract, event, service, sql, system, when } from '#model'
-import { migrate, openDatabase } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
-import { fromPostgresJs } from '../../src/adapters/lent/postgres-js.ts'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
+import { cancelIn, onceIn, outboxOf } from '../../packages/holdfast/src/execution/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { BacklogBound } from '../../packages/holdfast/src/model/contract.ts'
+import {
+  contract,
+  event,
+  service,
+  sql,
+  system,
+  when,
+} from '../../packages/holdfast/src/model/index.ts'
+import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventSystem, manualWorld, orders } from '../support/event-world.ts'
 import { lendingLibraries } from '../support/lending-libraries.ts'

@@ -3,10 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { once } from '#edge'
-import { isHoldfastError } from '#errors'
-import { claim, type Database, keepReply, migrate, openDatabase, prior } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
+import { once } from '../../packages/holdfast/src/execution/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { claim, keepReply, prior } from '../../packages/holdfast/src/execution/inbox.ts'
+import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { engines } from '../support/databases.ts'
 import { eventDatabase, eventSystem, manualWorld, siteOf } from '../support/event-world.ts'
 

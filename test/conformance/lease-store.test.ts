@@ -5,7 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { type Lease, type LeaseStore, databaseLeases, vacate } from '#lease'
+import {
+  type Lease,
+  type LeaseStore,
+  databaseLeases,
+  vacate,
+} from '../../packages/holdfast/src/coordination/index.ts'
 import { engines } from '../support/databases.ts'
 import { clear, eventDatabase, manualWorld, type ManualWorld } from '../support/event-world.ts'
 

@@ -3,11 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '#errors'
-import { hostService } from '#host'
-import type { Fact } from '#observe'
-import { type Database, type Migration, migrate, migrationStatus, openDatabase } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { hostService } from '../../packages/holdfast/src/host/index.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import {
+  type Database,
+  type Migration,
+  migrate,
+  migrationStatus,
+  openDatabase,
+} from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'

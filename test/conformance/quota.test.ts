@@ -3,8 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { forgetQuotas, migrate, openDatabase, takeQuota } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
+import {
+  forgetQuotas,
+  migrate,
+  openDatabase,
+  takeQuota,
+} from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Registry } from '../../src/adapters/directory/registry.ts'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
+import { Registry } from '../../packages/holdfast/src/adapters/discovery/registry.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const { signal } = new AbortController()

@@ -9,11 +9,16 @@ import { once } from 'node:events'
 import { createServer as createHttpServer } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '#errors'
-import type { Listener, OutgoingRequest, WireHandler, WireResponse } from '#world'
-import { httpNetwork } from '../../src/adapters/http/network.ts'
-import { nodeListener } from '../../src/adapters/http/mount.ts'
-import { Channel } from '../../src/adapters/session/channel.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type {
+  Listener,
+  OutgoingRequest,
+  WireHandler,
+  WireResponse,
+} from '../../packages/holdfast/src/world/index.ts'
+import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+import { nodeListener } from '../../packages/holdfast/src/adapters/http/mount.ts'
+import { Channel } from '../../packages/holdfast/src/adapters/mux/channel.ts'
 import { settle } from '../support/manual-world.ts'
 import { exchange, HOST, raw } from '../support/raw-socket.ts'
 import { frameOf, framesIn, headed, numbers, settingsFrame } from '../support/session-bytes.ts'

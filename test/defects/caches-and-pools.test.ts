@@ -8,9 +8,15 @@ import assert from 'node:assert/strict'
 import dns from 'node:dns'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock, test } from 'node:test'
-import { contract, edge, type Quota, service, sql } from '#model'
-import { RateLimit } from '#policy'
-import { sharedLookup } from '../../src/adapters/http/lookup.ts'
+import {
+  contract,
+  edge,
+  type Quota,
+  service,
+  sql,
+} from '../../packages/holdfast/src/model/index.ts'
+import { RateLimit } from '../../packages/holdfast/src/policy/index.ts'
+import { sharedLookup } from '../../packages/holdfast/src/adapters/http/dns-lookup.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { json, notSent, scripted, silence } from '../support/scripted.ts'

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { wrapped } from '#edge'
-import { edge } from '#model'
-import { Breaker } from '#policy'
+import { wrapped } from '../../packages/holdfast/src/rpc/index.ts'
+import { edge } from '../../packages/holdfast/src/model/index.ts'
+import { Breaker } from '../../packages/holdfast/src/policy/index.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { scripted, silence } from '../support/scripted.ts'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge } from '#model'
+import { edge } from '../../packages/holdfast/src/model/index.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { lost, notSent, scripted, silence } from '../support/scripted.ts'

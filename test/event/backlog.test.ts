@@ -3,21 +3,21 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '#errors'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { BacklogBound } from '../../packages/holdfast/src/model/contract.ts'
 import {
-  type BacklogBound,
   contract,
   event,
   service,
   sql,
-  type SubscriptionOptions,
   system,
   when,
-} from '#model'
-import { redrive } from '../../src/edge/event/dead-letter.ts'
-import { countOn, Gauge } from '../../src/edge/event/outbox/backlog.ts'
-import { postpone } from '../../src/edge/event/outbox/queue.ts'
-import { flush } from '../../src/edge/event/outbox/outbox.ts'
+} from '../../packages/holdfast/src/model/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
+import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { countOn, Gauge } from '../../packages/holdfast/src/outbox/backlog.ts'
+import { postpone } from '../../packages/holdfast/src/outbox/reader.ts'
+import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -1,12 +1,23 @@
 /** Batch subscriptions: several events in one handler invocation and one transaction. */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { contract, event, service, type SqlExecutor, system, when, whenBatch } from '#model'
-import { httpPush } from '../../src/edge/event/broker/push.ts'
-import { CLOUD_EVENTS, writeEnvelopes } from '../../src/edge/event/message/envelope.ts'
-import type { Message } from '../../src/edge/event/message/message.ts'
-import { receive } from '../../src/edge/event/receive.ts'
-import { relay } from '../../src/edge/event/relay/relay.ts'
+import {
+  contract,
+  event,
+  service,
+  type SqlExecutor,
+  system,
+  when,
+  whenBatch,
+} from '../../packages/holdfast/src/model/index.ts'
+import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import {
+  CLOUD_EVENTS,
+  writeEnvelopes,
+} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
+import { relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -3,10 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpPush, relay, server } from '#edge'
-import { HoldfastError } from '#errors'
-import { Parking } from '../../src/edge/event/broker/parking.ts'
-import { partitionOf } from '../../src/edge/event/outbox/partition.ts'
+import { httpPush, relay } from '../../packages/holdfast/src/messaging/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { Parking } from '../../packages/holdfast/src/messaging/broker/parking.ts'
+import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
 import { messageOf } from '../support/broker-rig.ts'
 import { pglite } from '../support/databases.ts'
 import {

@@ -4,19 +4,19 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event } from '#model'
-import type { Database } from '#state'
-import { nodeClock } from '#world'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
-import { Gauge } from '../../src/edge/event/outbox/backlog.ts'
-import { LowWater } from '../../src/edge/event/outbox/low-water.ts'
+import { contract, event } from '../../packages/holdfast/src/model/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock } from '../../packages/holdfast/src/world/index.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { Gauge } from '../../packages/holdfast/src/outbox/backlog.ts'
+import { LowWater } from '../../packages/holdfast/src/outbox/low-watermark.ts'
 import {
   duePartitions,
   exchange,
   type Failure,
   postpone,
   type Queued,
-} from '../../src/edge/event/outbox/queue.ts'
+} from '../../packages/holdfast/src/outbox/reader.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../support/event-world.ts'

@@ -5,10 +5,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Connections } from '#state'
-import { httpPush } from '../../src/edge/event/broker/push.ts'
-import { receive } from '../../src/edge/event/receive.ts'
-import { relay } from '../../src/edge/event/relay/relay.ts'
+import type { Connections } from '../../packages/holdfast/src/db/index.ts'
+import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
+import { relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
 import { engines, pglite, postgres } from '../support/databases.ts'
 import {
   emitSteps,

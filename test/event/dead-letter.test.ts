@@ -3,7 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { listDead, redrive, relay, showDead, skip } from '#edge'
+import {
+  listDead,
+  redrive,
+  relay,
+  showDead,
+  skip,
+} from '../../packages/holdfast/src/messaging/index.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, counted, recorder, steps } from '../support/event-relays.ts'
 import {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '#errors'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, recorder, steps } from '../support/event-relays.ts'
 import {

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { Broker } from '../../src/edge/event/broker/broker.ts'
-import { listDead } from '../../src/edge/event/dead-letter.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
+import { listDead } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, recorder } from '../support/event-relays.ts'
 import { clear, eventDatabase, manualWorld, until, waiting } from '../support/event-world.ts'

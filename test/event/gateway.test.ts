@@ -7,11 +7,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { Network, WireResponse } from '#world'
-import { problemReply } from '../../src/edge/call/wire/problem.ts'
-import { httpPush } from '../../src/edge/event/broker/push.ts'
-import { type DeadLetter, listDead } from '../../src/edge/event/dead-letter.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Network, WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import { problemReply } from '../../packages/holdfast/src/rpc/protocol/problem-details.ts'
+import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import {
+  type DeadLetter,
+  listDead,
+} from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
 import { pglite } from '../support/databases.ts'
 import { Relays } from '../support/event-relays.ts'
 import {

@@ -6,10 +6,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '#state'
-import { LowWater } from '../../src/edge/event/outbox/low-water.ts'
-import { redrive } from '../../src/edge/event/dead-letter.ts'
-import { exchange } from '../../src/edge/event/outbox/queue.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { LowWater } from '../../packages/holdfast/src/outbox/low-watermark.ts'
+import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { exchange } from '../../packages/holdfast/src/outbox/reader.ts'
 import { pglite, postgres } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import {

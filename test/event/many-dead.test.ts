@@ -3,9 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '#state'
-import { deadDecisions, listDead, redrive } from '../../src/edge/event/dead-letter.ts'
-import { exchange } from '../../src/edge/event/outbox/queue.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import {
+  deadDecisions,
+  listDead,
+  redrive,
+} from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { exchange } from '../../packages/holdfast/src/outbox/reader.ts'
 import { postgres } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import { eventDatabase, waiting } from '../support/event-world.ts'

@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { Database } from '#state'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { postgres } from '../support/databases.ts'
 import { counted, EDGE, recorder, Relays, steps } from '../support/event-relays.ts'
 import { clear, emitSteps, eventDatabase, manualWorld, until } from '../support/event-world.ts'

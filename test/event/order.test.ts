@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { flush } from '../../src/edge/event/outbox/outbox.ts'
-import { partitionOf } from '../../src/edge/event/outbox/partition.ts'
+import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
+import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, counted, recorder, steps } from '../support/event-relays.ts'
 import {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { flush } from '../../src/edge/event/outbox/outbox.ts'
-import { once } from '../../src/edge/once.ts'
+import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
+import { once } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import { httpPush } from '../../src/edge/event/broker/push.ts'
-import { receive } from '../../src/edge/event/receive.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
 import { engines } from '../support/databases.ts'
 import { counted, Relays } from '../support/event-relays.ts'
 import {

@@ -4,10 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { queuedBroker, type Queues, relay, server, type Site } from '#edge'
-import { HoldfastError } from '#errors'
-import type { Acknowledgement } from '#model'
-import type { Database } from '#state'
+import { queuedBroker, type Queues, relay } from '../../packages/holdfast/src/messaging/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Acknowledgement } from '../../packages/holdfast/src/model/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { pglite } from '../support/databases.ts'
 import {
   type Consume,

@@ -1,14 +1,24 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import { after as afterAsking, contract, service, sql, system, when } from '#model'
-import { currentContext } from '#observe'
-import type { WireResponse } from '#world'
-import { CLOUD_EVENT, writeEnvelope } from '../../src/edge/event/message/envelope.ts'
-import type { Message } from '../../src/edge/event/message/message.ts'
-import { receive } from '../../src/edge/event/receive.ts'
-import type { Site } from '../../src/edge/site.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import {
+  after as afterAsking,
+  contract,
+  service,
+  sql,
+  system,
+  when,
+} from '../../packages/holdfast/src/model/index.ts'
+import { currentContext } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import {
+  CLOUD_EVENT,
+  writeEnvelope,
+} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
+import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -6,11 +6,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { Database } from '#state'
-import { listDead, redrive } from '../../src/edge/event/dead-letter.ts'
-import { httpPush } from '../../src/edge/event/broker/push.ts'
-import { receive } from '../../src/edge/event/receive.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import {
+  listDead,
+  redrive,
+} from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, counted, recorder, steps } from '../support/event-relays.ts'
 import {

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '#errors'
-import type { Database } from '#state'
-import { flush } from '../../src/edge/event/outbox/outbox.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE, Relays, counted, recorder, steps } from '../support/event-relays.ts'
 import {

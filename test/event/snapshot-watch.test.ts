@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Client } from 'pg'
-import { isHoldfastError } from '#errors'
-import { SnapshotWatch } from '../../src/edge/event/outbox/snapshot-watch.ts'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { SnapshotWatch } from '../../packages/holdfast/src/outbox/long-transaction-monitor.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventDatabase, manualWorld } from '../support/event-world.ts'
 

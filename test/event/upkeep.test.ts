@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '#state'
-import { Upkeep } from '../../src/edge/event/outbox/upkeep.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { Upkeep } from '../../packages/holdfast/src/messaging/relay/maintenance.ts'
 import { postgres } from '../support/databases.ts'
 import { eventDatabase, eventSystem, manualWorld, siteOf, until } from '../support/event-world.ts'
 

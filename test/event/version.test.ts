@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError, isHoldfastError } from '#errors'
+import { HoldfastError, isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { z } from 'zod'
 import {
   command,
@@ -14,15 +14,18 @@ import {
   service,
   sql,
   system,
-  type Upcasters,
   when,
-} from '#model'
-import { isoMoment, type WireResponse } from '#world'
-import { forget } from '../../src/edge/event/message/age.ts'
-import { CLOUD_EVENT, writeEnvelope } from '../../src/edge/event/message/envelope.ts'
-import type { Message } from '../../src/edge/event/message/message.ts'
-import { receive } from '../../src/edge/event/receive.ts'
-import { judge } from '../../src/edge/event/relay/retry.ts'
+} from '../../packages/holdfast/src/model/index.ts'
+import type { Upcasters } from '../../packages/holdfast/src/model/contract.ts'
+import { isoMoment, type WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import { forget } from '../../packages/holdfast/src/messaging/envelope/retention.ts'
+import {
+  CLOUD_EVENT,
+  writeEnvelope,
+} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
+import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
+import { judge } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

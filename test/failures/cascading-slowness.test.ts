@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
-import { type ForeignProgram, simulate } from 'holdfast/sim'
+import { type ForeignProgram, simulate } from 'holdfast-dev/sim'
 import { percentile } from '../support/queueing.ts'
 import { byHand, declared, siteByHand } from './support/site.ts'
 import { stockThat } from './support/stocks.ts'

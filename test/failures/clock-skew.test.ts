@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate, type SimulationResult } from 'holdfast/sim'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { naming, type Order, writeAndCorrect } from './support/names.ts'
 
 const CUSTOMERS = 5

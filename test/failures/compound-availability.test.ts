@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openPgliteMemory } from '#adapters'
-import { mapOf } from '#map'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import { mapOf } from '../../packages/dev/src/map/index.ts'
 import {
   after,
   contract,
@@ -20,7 +20,7 @@ import {
   system,
   type System,
 } from 'holdfast'
-import { simulateEach } from '#sim'
+import { simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
 
 const UP = 0.999

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { bookshop, catalogue, disk, orders } from './support/titles.ts'
 
 const VISITORS = 20

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { type Asking, layers, page, telling, whileStockIsDown } from './support/layers.ts'
 import { stockThat } from './support/stocks.ts'
 

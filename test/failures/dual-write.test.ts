@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
-import { type Look, simulate, type SimulationResult } from 'holdfast/sim'
+import { type Look, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { emitting, sending } from './support/dual-write.ts'
 import { shop } from './support/shop.ts'
 

@@ -7,10 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, nothing } from '#model'
-import { isHoldfastError } from '#errors'
+import { command, contract, event, nothing } from '../../packages/holdfast/src/model/index.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { z } from 'zod'
-import { emitter } from '../../src/edge/event/outbox/emission.ts'
+import { emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
 import { pglite } from '../support/databases.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { admitted } from './support/admitted.ts'

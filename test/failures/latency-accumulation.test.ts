@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mapOf } from '#map'
+import { mapOf } from '../../packages/dev/src/map/index.ts'
 import { after, contract, edge, foreign, query, service, sql, system, type System } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { type Ask, byHand, Count } from './support/counting.ts'
 import { stockThat } from './support/stocks.ts'

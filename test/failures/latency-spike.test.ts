@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { percentile } from '../support/queueing.ts'
 import { type Asking, layers } from './support/layers.ts'
 import { type Stock, stockThat } from './support/stocks.ts'

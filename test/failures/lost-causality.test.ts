@@ -3,14 +3,14 @@
  *
  * Goal: without the two rules of `examples/chat/messages.ts` the talk makes no sense, with them it does.
  * Method: people talk in three places while the ways between them break. Each rule is taken out by
- * exchanging its words while Node loads the module (`test/planted`).
+ * exchanging its words while Node loads the module (`test/injected-bugs`).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { scenario } from '../../examples/chat/chat.sim.ts'
 import { chat } from '../../examples/chat/system.ts'
-import { hunted } from '../planted/main.ts'
+import { hunted } from '../injected-bugs/main.ts'
 
 test('a message that is shown when it arrives, whatever it answers, is seen before its question', async () => {
   const { found, check } = await hunted('shown-at-once')

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { foreign, system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { cardService, shopping, till, tillWithoutDeadline } from './support/till.ts'
 
 const DEADLINE_MS = 3_000

@@ -8,9 +8,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openPgliteMemory } from '#adapters'
-import { mapOf, type SystemMap } from '#map'
-import { observed } from '#sim'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import { mapOf, type SystemMap } from '../../packages/dev/src/map/index.ts'
+import { observed } from '../../packages/dev/src/sim/index.ts'
 import { layers, type Asking, TRIES, whileStockIsDown } from './support/layers.ts'
 import { stockThat } from './support/stocks.ts'
 

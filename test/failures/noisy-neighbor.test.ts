@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Load, simulate } from 'holdfast/sim'
+import { type Load, simulate } from 'holdfast-dev/sim'
 import { limited } from './support/layers.ts'
 import { stockThat } from './support/stocks.ts'
 

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Load, simulate, type SimulationResult } from 'holdfast/sim'
+import { type Load, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { card, paid, shopping } from './support/till.ts'
 
 const faults = ['one-way-partition'] as const

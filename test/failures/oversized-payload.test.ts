@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, foreign, query, system } from 'holdfast'
-import { type Load, simulate } from 'holdfast/sim'
+import { type Load, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byHand, declared, ordersByHand } from './support/shop.ts'
 

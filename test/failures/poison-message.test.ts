@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Load, simulate, type SimulateOptions, type SimulationResult } from 'holdfast/sim'
+import { type Load, simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { ordersInOneQueue } from './support/pump.ts'
 import { byHand, declared, ORDERS, promises, sixOrders, warehouse } from './support/shop.ts'
 

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { type Asking, layers, TRIES, whileStockIsDown } from './support/layers.ts'
 import { type Answering, stockThat } from './support/stocks.ts'
 

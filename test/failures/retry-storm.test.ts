@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { foreign, system } from 'holdfast'
-import { type Load, simulate } from 'holdfast/sim'
+import { type Load, simulate } from 'holdfast-dev/sim'
 import { stock } from './support/layers.ts'
 import { type Stock, stockThat } from './support/stocks.ts'
 

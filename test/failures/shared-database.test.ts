@@ -9,9 +9,9 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { mapOf } from '#map'
+import { mapOf } from '../../packages/dev/src/map/index.ts'
 import { after, command, contract, edge, service, sql, system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { pglite } from '../support/databases.ts'
 

@@ -7,9 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Located, standaloneCaller, Topology } from '#edge'
-import { edge } from '#model'
-import type { WireHandler } from '#world'
+import { type Located, Topology } from '../../packages/holdfast/src/discovery/index.ts'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { edge } from '../../packages/holdfast/src/model/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { json, notSent, silence } from '../support/scripted.ts'

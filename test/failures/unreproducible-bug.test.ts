@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { SimulateOptions, SimulationResult } from 'holdfast/sim'
+import type { SimulateOptions, SimulationResult } from 'holdfast-dev/sim'
 import { paid } from './support/till.ts'
 
 const seeds = Array.from({ length: 12 }, (_, index) => index + 1)

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { WireHandler } from '#world'
+import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
 import { framesIn } from '../support/session-bytes.ts'
 import { type MemoryWire, SessionPair, sessionRequest } from '../support/session-pair.ts'
 

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { natsPromises } from '#adapters'
-import { jsonOf, mapOf, svgOf, textOf } from '#map'
-import type { Acknowledgement } from '#model'
+import { natsPromises } from '../../packages/holdfast/src/adapters/index.ts'
+import { jsonOf, mapOf, svgOf, textOf } from '../../packages/dev/src/map/index.ts'
+import type { Acknowledgement } from '../../packages/holdfast/src/model/index.ts'
 import { eventSystem } from '../support/event-world.ts'
 
 const NATS = natsPromises(3)

@@ -12,11 +12,11 @@ import { after, test } from 'node:test'
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-map-command-')))
 after(() => rmSync(root, { recursive: true }))
 mkdirSync(join(root, 'node_modules'))
-symlinkSync(process.cwd(), join(root, 'node_modules/holdfast'))
+symlinkSync(realpathSync('node_modules/holdfast'), join(root, 'node_modules/holdfast'))
 symlinkSync(realpathSync('node_modules/zod'), join(root, 'node_modules/zod'))
 writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
 
-const main = join(process.cwd(), 'src/cli/main.ts')
+const main = join(process.cwd(), 'packages/holdfast/src/cli/main.ts')
 
 interface Ended {
   readonly code: number | null

@@ -11,13 +11,22 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { after as afterAll, test } from 'node:test'
-import { openPgliteMemory } from '#adapters'
-import { mapOf, type SystemMap } from '#map'
-import { after, contract, edge, query, service, sql, system, type System } from '#model'
-import type { Fact } from '#observe'
-import { type SimulateOptions, simulateEach } from '#sim'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import { mapOf, type SystemMap } from '../../packages/dev/src/map/index.ts'
+import {
+  after,
+  contract,
+  edge,
+  query,
+  service,
+  sql,
+  system,
+  type System,
+} from '../../packages/holdfast/src/model/index.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import { type SimulateOptions, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
-import { diceFrom } from '../../src/map/dice.ts'
+import { diceFrom } from '../../packages/dev/src/map/prng.ts'
 import { layers } from '../failures/support/layers.ts'
 import { stockThat } from '../failures/support/stocks.ts'
 

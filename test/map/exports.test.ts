@@ -6,8 +6,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { asyncApiOf, foreignContractOf, type JsonObject, openApiOf } from '#map'
-import { command, contract, event, type Operations, query, service, sql, system } from '#model'
+import { asyncApiOf, foreignContractOf, openApiOf } from '../../packages/dev/src/codegen/index.ts'
+import type { JsonObject } from '../../packages/dev/src/map/index.ts'
+import {
+  command,
+  contract,
+  event,
+  query,
+  service,
+  sql,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import type { Operations } from '../../packages/holdfast/src/model/contract.ts'
 import { market } from '../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { mapOf, svgOf, textOf } from '#map'
+import { mapOf, svgOf, textOf } from '../../packages/dev/src/map/index.ts'
 import { market } from '../../examples/market/system.ts'
 
 const map = mapOf(market)
@@ -84,7 +84,7 @@ test('every code of a finding has its row in docs/reference/findings.md, and eve
   const sections = [...page.matchAll(/^\| `([a-z-]+)` +\| (?:error|warning|note)/gm)].map(
     ([, code]) => code,
   )
-  const source = readFileSync('src/map/lints/finding.ts', 'utf8')
+  const source = readFileSync('packages/dev/src/map/lints/finding.ts', 'utf8')
   const codes = [...source.matchAll(/^ {2}\| '([a-z-]+)'$/gm)].map(([, code]) => code)
 
   assert.ok(codes.length > 10)

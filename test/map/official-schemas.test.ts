@@ -9,17 +9,18 @@ import { test } from 'node:test'
 import asyncApiSpecs from '@asyncapi/specs'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { z } from 'zod'
+import { asyncApiOf, openApiOf } from '../../packages/dev/src/codegen/index.ts'
+import type { Json } from '../../packages/dev/src/map/render/json.ts'
+import { type JsonObject, jsonOf, mapOf, observationOf } from '../../packages/dev/src/map/index.ts'
 import {
-  asyncApiOf,
-  type Json,
-  type JsonObject,
-  jsonOf,
-  mapOf,
-  observationOf,
-  openApiOf,
-} from '#map'
-import { contract, event, service, sql, type System, system } from '#model'
-import { writeEnvelope } from '../../src/edge/event/message/envelope.ts'
+  contract,
+  event,
+  service,
+  sql,
+  type System,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import { writeEnvelope } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { market } from '../../examples/market/system.ts'
 import { chain, planned } from '../support/map-systems.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'

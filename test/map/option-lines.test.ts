@@ -12,7 +12,7 @@ test('under each example of an edge option stands the line of the map', () => {
 })
 
 test('every option that can be declared has an example, and no two have the same line', () => {
-  const source = readFileSync('src/model/edge.ts', 'utf8')
+  const source = readFileSync('packages/holdfast/src/model/edge.ts', 'utf8')
   const declarable = [...source.matchAll(/_OPTIONS: readonly string\[\] = \[([^\]]*)\]/g)]
     .flatMap(([, names = '']) => [...names.matchAll(/'(\w+)'/g)].map(([, name = '']) => name))
     .filter((name) => name !== 'ops')

@@ -49,7 +49,7 @@ function write({ deadline, input, refuses }: typeof plan): void {
 
 for (const each of ['shop', 'packages/payments', 'node_modules/@shop'])
   mkdirSync(join(root, each), { recursive: true })
-symlinkSync(process.cwd(), join(root, 'node_modules/holdfast'))
+symlinkSync(realpathSync('node_modules/holdfast'), join(root, 'node_modules/holdfast'))
 symlinkSync(realpathSync('node_modules/zod'), join(root, 'node_modules/zod'))
 symlinkSync(join(root, 'packages/payments'), join(root, 'node_modules/@shop/payments'))
 const manifest = '{ "name": "@shop/payments", "type": "module", "exports": "./index.js" }'
@@ -62,7 +62,7 @@ git('add', '.')
 git('commit', '--quiet', '--message', 'shop: it sells')
 
 const [output, ...commands] = ['output', 'map/map', 'contracts'].map(
-  (name) => new URL(`../../src/cli/${name}.ts`, import.meta.url).href,
+  (name) => new URL(`../../packages/dev/src/cli/${name}.ts`, import.meta.url).href,
 )
 const script = `
   import { map } from '${commands[0]}'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jsonOf, mapOf, svgOf, textOf } from '#map'
+import { jsonOf, mapOf, svgOf, textOf } from '../../packages/dev/src/map/index.ts'
 import { type Plan, planned } from '../support/map-systems.ts'
 
 const SERVICES = 1_000

@@ -12,7 +12,7 @@ import {
   type MapOptions,
   observationOf,
   type SystemMap,
-} from '#map'
+} from '../../packages/dev/src/map/index.ts'
 import {
   after,
   command,
@@ -24,7 +24,7 @@ import {
   sql,
   system,
   type System,
-} from '#model'
+} from '../../packages/holdfast/src/model/index.ts'
 
 const keyed = { input: nothing, output: nothing, key: 'from-caller' } as const
 const payments = contract('payments', { charge: command(keyed) })

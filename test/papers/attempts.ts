@@ -1,7 +1,9 @@
 /**
  * What retries and hedges do to the load and to the tail: N1, N3 and N13.
  */
-import { Attempts, type AttemptOutcome, backoffMs, Hedge, RetryBudget } from '#policy'
+import { Attempts, Hedge, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
+import type { AttemptOutcome } from '../../packages/holdfast/src/policy/attempts.ts'
+import { backoffMs } from '../../packages/holdfast/src/policy/backoff.ts'
 import { percentile, seeded } from '../support/queueing.ts'
 import { type Line, type Paper, seeds } from './paper.ts'
 

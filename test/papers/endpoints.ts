@@ -1,7 +1,7 @@
 /**
  * Which endpoint a call goes to: N4, N5 and N6.
  */
-import { Balancer, type Endpoint } from '#policy'
+import { Balancer, type Endpoint } from '../../packages/holdfast/src/policy/index.ts'
 import { Queueing, seeded } from '../support/queueing.ts'
 import type { Paper } from './paper.ts'
 

@@ -5,17 +5,17 @@
  * for 200 ms and try again. What makes it metastable: the work that nobody waits for any more is done
  * all the same, and the retries keep it coming.
  */
-import { edge } from '#model'
+import { edge } from '../../packages/holdfast/src/model/index.ts'
 import {
   Admission,
   Attempts,
   Breaker,
-  type BreakerOptions,
   levelOf,
   type OutcomeClass,
   outcomeMeanings,
   RetryBudget,
-} from '#policy'
+} from '../../packages/holdfast/src/policy/index.ts'
+import type { BreakerOptions } from '../../packages/holdfast/src/policy/circuit-breaker.ts'
 import { payments } from '../support/payments.ts'
 import { Queueing } from '../support/queueing.ts'
 import { type Line, type Paper, seeds } from './paper.ts'

@@ -5,7 +5,13 @@
  * whose work is free cannot be overloaded. A request takes 1 ms of the worker and 5 ms elsewhere, a
  * rejection 0.05 ms of the worker, and a caller gives up after 250 ms.
  */
-import { Admission, criticalities, type Criticality, levelOf, RecentLatency } from '#policy'
+import {
+  Admission,
+  criticalities,
+  levelOf,
+  RecentLatency,
+} from '../../packages/holdfast/src/policy/index.ts'
+import type { Criticality } from '../../packages/holdfast/src/policy/admission.ts'
 import { percentile, Queueing } from '../support/queueing.ts'
 import { type Line, type Paper, seeds } from './paper.ts'
 

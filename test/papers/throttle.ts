@@ -5,7 +5,7 @@
  * client that wants more. The published client refuses itself by what it was refused; ours asks each time,
  * because the service sheds cheaply and by criticality, and bounds only what retries add.
  */
-import { Attempts, RetryBudget } from '#policy'
+import { Attempts, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
 import { seeded } from '../support/queueing.ts'
 import type { Line, Paper } from './paper.ts'
 

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process'
 import { suite, test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { type Project, project } from '../support/sim-project.ts'
 
 const plain = system('plain', { services: [] })
@@ -64,7 +64,7 @@ export const scenario = {
   load: (w) => w.request('app', { path: '/' }),
 }`,
     'run.js': `import { system } from '${import.meta.resolve('holdfast')}'
-import { simulate } from '${import.meta.resolve('holdfast/sim')}'
+import { simulate } from '${import.meta.resolve('holdfast-dev/sim')}'
 import { scenario } from './app.sim.js'
 await simulate(system('plain', { services: [] }), { ...scenario, seeds: 1 }).catch((error) => {
   console.log('rejected', error.code, error.message)

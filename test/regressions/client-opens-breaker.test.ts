@@ -6,10 +6,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { standaloneCaller } from '#edge'
-import { HoldfastError } from '#errors'
-import { after, command, contract, edge, query, service } from '#model'
-import { sleep } from '#world'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import {
+  after,
+  command,
+  contract,
+  edge,
+  query,
+  service,
+} from '../../packages/holdfast/src/model/index.ts'
+import { sleep } from '../../packages/holdfast/src/world/index.ts'
 import {
   manualDatabase,
   noDatabase,

@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { command, contract, edge, event, service, system, when } from 'holdfast'
 import { outbox } from 'holdfast/node'
 import { z } from 'zod'
-import { emitter } from '../../src/edge/event/outbox/emission.ts'
-import { presentPayload } from '../../src/edge/event/message/version.ts'
+import { emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import { presentPayload } from '../../packages/holdfast/src/messaging/envelope/upcast.ts'
 import { database, received, startServices } from '../support/value-system.ts'
 
 const Count = z.object({ n: z.int(), seen: z.array(z.int()) })

@@ -7,7 +7,7 @@ import { inspect } from 'node:util'
 import { command, contract, edge, query, type Schema, unchecked } from 'holdfast'
 import { standaloneCaller } from 'holdfast/node'
 import { z } from 'zod'
-import type { HttpRoute } from '#model'
+import type { HttpRoute } from '../../packages/holdfast/src/model/contract.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { json, notSent } from '../support/scripted.ts'
 

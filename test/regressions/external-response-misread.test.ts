@@ -1,6 +1,6 @@
 /**
  * Ordinary responses of external services are understood: business errors, any 2xx, compression and
- * redirects. The redirect rules are tested in src/edge/call/external/redirect.test.ts.
+ * redirects. The redirect rules are tested in packages/holdfast/src/rpc/client/external/redirect.test.ts.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
 import { after, command, contract, edge, foreign, query, service, sql, system } from 'holdfast'
 import { httpNetwork, nodeWorld, standaloneCaller } from 'holdfast/node'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { api, apiEdge, externalService, respond } from '../support/external-service.ts'
 import { json } from '../support/scripted.ts'

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, test } from 'node:test'
 import { system } from 'holdfast'
-import { explain, type Load, simulate, type SimulateOptions } from 'holdfast/sim'
-import type { SimulationResult } from 'holdfast/sim'
+import { explain, type Load, simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import type { SimulationResult } from 'holdfast-dev/sim'
 import { commandLine } from '../support/command-line.ts'
 import { markedLine } from './failing-handler-passes-sim/lines.ts'
 import { app, reports, stock } from './failing-handler-passes-sim/system.ts'
@@ -168,7 +168,7 @@ describe('a handler failure that no fault explains is a violation', () => {
     // The command writes its findings into the working directory.
     using directory = mkdtempDisposableSync(join(tmpdir(), 'holdfast-verdict-'))
     const path = resolve(FOLDER, 'throws.sim.ts')
-    const cli = ['--conditions=holdfast-src', resolve('src/cli/main.ts')]
+    const cli = ['--conditions=holdfast-src', resolve('packages/holdfast/src/cli/main.ts')]
 
     const { status: code, stdout: out } = spawnSync(
       process.execPath,

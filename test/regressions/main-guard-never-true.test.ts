@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { symlink } from 'node:fs/promises'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { simulate, type SimulateOptions } from 'holdfast/sim'
+import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { project } from '../support/sim-project.ts'
 
 const plain = system('plain', { services: [] })

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { symlink } from 'node:fs/promises'
 import { test } from 'node:test'
-import { readMigrations, readSchema } from '#host'
+import { readMigrations, readSchema } from '../../packages/holdfast/src/host/index.ts'
 import { system } from 'holdfast'
-import { restorable } from 'holdfast/pglite-snapshot'
-import { simulate } from 'holdfast/sim'
+import { restorable } from 'holdfast-dev/pglite-snapshot'
+import { simulate } from 'holdfast-dev/sim'
 import { counting } from '../sim/counter/system.ts'
 import { project } from '../support/sim-project.ts'
 

@@ -41,7 +41,12 @@ test('holdfast dev reports each use of the network in a transaction once, with i
     HOLDFAST_DIR: directory.path,
     DATABASE_URL: await freshPostgresUrl(),
   }
-  const args = ['src/cli/main.ts', 'dev', 'test/regressions/failing-handler-passes-sim', '--json']
+  const args = [
+    'packages/holdfast/src/cli/main.ts',
+    'dev',
+    'test/regressions/failing-handler-passes-sim',
+    '--json',
+  ]
   const dev = spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
     env,
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -3,9 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { activateSubscriptions, declaredRoutes, retireSubscriptions, skipStranded } from '#edge'
-import { nodeClock, nodeTimers } from '#world'
-import { flush } from '../../src/edge/event/outbox/outbox.ts'
+import {
+  activateSubscriptions,
+  declaredRoutes,
+  retireSubscriptions,
+} from '../../packages/holdfast/src/outbox/index.ts'
+import { skipStranded } from '../../packages/holdfast/src/messaging/index.ts'
+import { nodeClock, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
 import { pglite } from '../support/databases.ts'
 import { eventDatabase, manualWorld, siteOf } from '../support/event-world.ts'
 import { Deployment, eventually, release } from '../support/releases.ts'

@@ -8,7 +8,7 @@ import { after, before, describe, test } from 'node:test'
 import { type } from 'arktype'
 import { command, contract, edge, event, query, service, system, when } from 'holdfast'
 import { httpNetwork, nodeWorld, standaloneCaller } from 'holdfast/node'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { database, received, startServices, type ValueSystem } from '../support/value-system.ts'
 

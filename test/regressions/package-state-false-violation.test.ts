@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { counting } from '../sim/counter/system.ts'
 import { type Project, project } from '../support/sim-project.ts'
 

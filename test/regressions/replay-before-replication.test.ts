@@ -8,9 +8,14 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
-import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
-import { onceIn, server } from '#edge'
-import { isHoldfastError } from '#errors'
+import {
+  connectPostgres,
+  httpNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import { onceIn } from '../../packages/holdfast/src/execution/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import {
   after as afterAsking,
   command,
@@ -22,10 +27,13 @@ import {
   system,
   when,
   whenBatch,
-} from '#model'
-import { migrate, openDatabase } from '#state'
-import { CLOUD_EVENTS, writeEnvelopes } from '../../src/edge/event/message/envelope.ts'
-import { exchange } from '../../src/edge/event/outbox/queue.ts'
+} from '../../packages/holdfast/src/model/index.ts'
+import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import {
+  CLOUD_EVENTS,
+  writeEnvelopes,
+} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import { exchange } from '../../packages/holdfast/src/outbox/reader.ts'
 import { incoming, siteOf } from '../support/event-world.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 

@@ -6,11 +6,26 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import { connectPostgres, httpNetwork, nodeWorld } from '#adapters'
-import { server } from '#edge'
-import { command, contract, event, service, sql, system, when } from '#model'
-import { migrate, openDatabase } from '#state'
-import { CLOUD_EVENTS, writeEnvelopes } from '../../src/edge/event/message/envelope.ts'
+import {
+  connectPostgres,
+  httpNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import {
+  command,
+  contract,
+  event,
+  service,
+  sql,
+  system,
+  when,
+} from '../../packages/holdfast/src/model/index.ts'
+import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import {
+  CLOUD_EVENTS,
+  writeEnvelopes,
+} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { incoming, siteOf } from '../support/event-world.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'

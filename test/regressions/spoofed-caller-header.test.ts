@@ -8,11 +8,21 @@ import { createServer, type RequestListener } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import express from 'express'
 import { z } from 'zod'
-import { fetchHandler, httpNetwork, nodeListener } from '#adapters'
-import type { PublicOptions } from '#edge'
-import { readConfig, runSystem } from '#host'
-import { command, contract, query, service, system } from '#model'
-import type { WireHandler } from '#world'
+import {
+  fetchHandler,
+  httpNetwork,
+  nodeListener,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
+import { readConfig, runSystem } from '../../packages/holdfast/src/host/index.ts'
+import {
+  command,
+  contract,
+  query,
+  service,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
 import { pglite } from '../support/databases.ts'
 import {
   manualDatabase,

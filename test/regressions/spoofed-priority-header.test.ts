@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import type { PublicOptions } from '#edge'
-import { after, contract, edge, query, service } from '#model'
-import { currentContext } from '#observe'
+import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
+import { after, contract, edge, query, service } from '../../packages/holdfast/src/model/index.ts'
+import { currentContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 

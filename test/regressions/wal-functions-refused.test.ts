@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { EVENTS_PATH } from '#edge'
-import type { ServiceHost } from '#host'
-import { databaseLeases } from '#lease'
-import type { Database } from '#state'
+import { EVENTS_PATH } from '../../packages/holdfast/src/rpc/index.ts'
+import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import { databaseLeases } from '../../packages/holdfast/src/coordination/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { incoming, manualWorld } from '../support/event-world.ts'
 import { Deployment, eventually, release } from '../support/releases.ts'
 

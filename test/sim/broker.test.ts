@@ -16,7 +16,7 @@ import {
   type System,
   when,
 } from 'holdfast'
-import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast/sim'
+import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { takes } from './small-system.ts'
 

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { failingInstead } from '../../src/sim/database/mishaps.ts'
-import { Turn } from '../../src/sim/database/turn.ts'
-import { Faults } from '../../src/sim/faults/fault.ts'
+import { failingInstead } from '../../packages/dev/src/sim/database/statement-faults.ts'
+import { Turn } from '../../packages/dev/src/sim/database/transaction-state.ts'
+import { Faults } from '../../packages/dev/src/sim/faults/fault.ts'
 import { cents, Ground, query, READ, script } from './ground.ts'
 
 /** Each of them happens. */

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { after, contract, edge, query, service, sql, system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const SECONDS = 60

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, service, sql, type SqlExecutor, system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const SEEDS = 20

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { IDLE_US } from '../../src/sim/database/engine.ts'
-import { Turn } from '../../src/sim/database/turn.ts'
+import { IDLE_US } from '../../packages/dev/src/sim/database/interleaver.ts'
+import { Turn } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { cents, Ground, query, READ, script, settled, write } from './ground.ts'
 
 describe('one engine for several sessions', () => {

@@ -3,9 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openPgliteMemory } from '#adapters'
-import { everywhere, type Everywhere, type SimulationResult } from '#sim'
-import type { SimulateOptions } from 'holdfast/sim'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import {
+  everywhere,
+  type Everywhere,
+  type SimulationResult,
+} from '../../packages/dev/src/sim/index.ts'
+import type { SimulateOptions } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 async function all(

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openPgliteMemory as postgres } from '#adapters'
-import { everywhere, readToken } from '#sim'
-import { explain, simulate, type SimulateOptions } from 'holdfast/sim'
+import { openPgliteMemory as postgres } from '../../packages/dev/src/pglite/index.ts'
+import { everywhere, readToken } from '../../packages/dev/src/sim/index.ts'
+import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { system } from 'holdfast'
 import { scenario as ofBank } from '../../examples/bank/bank.sim.ts'
 import { bookWhatWasRead } from '../../examples/bank/booking.ts'

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '#errors'
-import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast/sim'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 const SEEDS = 4

@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, before } from 'node:test'
-import { openPgliteMemory } from '#adapters'
-import { DatabaseActor } from '../../src/sim/database/actor.ts'
-import { Engine, type Outcome } from '../../src/sim/database/engine.ts'
-import { type Run, runOn } from '../../src/sim/database/run-on.ts'
-import type { Turn, Work } from '../../src/sim/database/turn.ts'
-import { installGlobals } from '../../src/sim/patch/install.ts'
+import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
+import { DatabaseActor } from '../../packages/dev/src/sim/database/server-clock.ts'
+import { Engine, type Outcome } from '../../packages/dev/src/sim/database/interleaver.ts'
+import { type Run, runOn } from '../../packages/dev/src/sim/database/execute.ts'
+import type { Turn, Work } from '../../packages/dev/src/sim/database/transaction-state.ts'
+import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
 
 /** Opens it before the tests of a file, and makes it as it was after each. */
 export class Ground {

@@ -26,7 +26,7 @@ const MORTAL = `
 suite('what was found is told', () => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-hunted-')))
   const sim = (...options: readonly string[]): SpawnSyncReturns<string> => {
-    const main = new URL('../../src/cli/main.ts', import.meta.url).pathname
+    const main = new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
     const flags = ['--conditions=holdfast-src', main, 'sim', 'mortal.sim.ts', ...options]
     const env = { ...process.env, NO_COLOR: '1' }
     return spawnSync(process.execPath, flags, { cwd: root, encoding: 'utf8', env })

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '#errors'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { system } from 'holdfast'
-import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast/sim'
+import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)

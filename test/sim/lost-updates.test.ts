@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, event, service, sql, type SqlExecutor, system, when } from 'holdfast'
-import { type Load, simulate } from 'holdfast/sim'
+import { type Load, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const SEEDS = 20

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, foreign, query, system } from 'holdfast'
-import { simulate, type SimulateOptions } from 'holdfast/sim'
+import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { bank, smallSystem, takes } from './small-system.ts'
 

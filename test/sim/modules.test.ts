@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
-import { loadSubject } from '../../src/cli/sim/load-subject.ts'
+import { simulate } from 'holdfast-dev/sim'
+import { loadSubject } from '../../packages/dev/src/cli/sim/load-target.ts'
 import { counter, counting } from './counter/system.ts'
 
 async function countsOf(options: {

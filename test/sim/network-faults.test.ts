@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { type FaultKind, type Load, simulate, type SimulationResult } from 'holdfast/sim'
+import { type FaultKind, type Load, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)

@@ -10,7 +10,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, query, service, sql, system, type System } from 'holdfast'
-import { type Load, simulate, type SimulateOptions } from 'holdfast/sim'
+import { type Load, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const EVERY_MS = 14

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { type Scenario, simulate, type SimulationResult } from 'holdfast/sim'
+import { type Scenario, simulate, type SimulationResult } from 'holdfast-dev/sim'
 
 const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)
 

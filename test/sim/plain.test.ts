@@ -10,7 +10,7 @@ import {
   type PlainService,
   simulate,
   type SimulationResult,
-} from 'holdfast/sim'
+} from 'holdfast-dev/sim'
 
 const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)
 const SERVER = { entry: here('server.ts'), schema: here('notes.sql') }

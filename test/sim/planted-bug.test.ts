@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type FaultKind, simulate, type SimulationResult } from 'holdfast/sim'
+import { type FaultKind, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { audit, bank, smallSystem } from './small-system.ts'
 
 const INTENTS = 20

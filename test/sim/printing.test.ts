@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, service, sql, system } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const parrot = contract('parrot', { say: command({ input: z.string(), key: String }) })

@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { isHoldfastError } from '#errors'
-import { type Scenario, simulate, type SimulationResult } from 'holdfast/sim'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { type Scenario, simulate, type SimulationResult } from 'holdfast-dev/sim'
 
 const NOTES = 40
 

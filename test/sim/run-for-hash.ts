@@ -2,7 +2,7 @@
  * Simulates the small system with some seeds; as a program it prints the hash of those it is given.
  */
 import { argv } from 'node:process'
-import { simulate, type SimulationResult } from 'holdfast/sim'
+import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 /** What is added to the ten deposits. */

@@ -14,7 +14,7 @@ import {
   type System,
   when,
 } from 'holdfast'
-import { simulate, type SimulateOptions } from 'holdfast/sim'
+import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const Tick = z.object({ n: z.int() })

@@ -33,7 +33,7 @@ suite('two versions of a system together', () => {
   before(() => {
     mkdirSync(join(root, 'node_modules'))
     mkdirSync(join(root, 'migrations'))
-    symlinkSync(process.cwd(), join(root, 'node_modules/holdfast'))
+    symlinkSync(realpathSync('node_modules/holdfast'), join(root, 'node_modules/holdfast'))
     symlinkSync(realpathSync('node_modules/zod'), join(root, 'node_modules/zod'))
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
     writeFileSync(join(root, '.gitignore'), 'node_modules\n.holdfast')
@@ -121,7 +121,7 @@ function sim(
   root: string,
   options: readonly string[],
 ): { readonly status: number | null; readonly text: string } {
-  const main = new URL('../../src/cli/main.ts', import.meta.url).pathname
+  const main = new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
   // In seed 4 payments is old for seven seconds and orders is new, in seed 5 it is the other way round.
   const seeds = ['--first', '4', '--seeds', '2', '--workers', '1']
   const flags = ['--conditions=holdfast-src', main, 'sim', '.', ...seeds]

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type SeedResult, summarized } from '#sim'
-import { simulate } from 'holdfast/sim'
+import { type SeedResult, summarized } from '../../packages/dev/src/sim/index.ts'
+import { simulate } from 'holdfast-dev/sim'
 import { scenario } from '../../examples/bank/bank.sim.ts'
 import { banking } from '../../examples/bank/system.ts'
-import { inWorkers, resultsOf } from '../../src/cli/sim/workers.ts'
+import { inWorkers, resultsOf } from '../../packages/dev/src/cli/sim/workers.ts'
 
 const SEEDS = [1, 2, 3, 4, 5, 6]
 const folder = fileURLToPath(new URL('../../examples/bank', import.meta.url))

@@ -2,8 +2,8 @@
  * How fast an outbox is emptied, whatever stands behind or in the way: events that are written by SQL,
  * so that the time is that of the relay and of its consumer alone.
  */
-import type { Database } from '#state'
-import { nodeClock, nodeTimers, sleep } from '#world'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
 
 /** Rows that one statement writes. */
 const CHUNK = 100_000

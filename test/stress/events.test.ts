@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { stressEvents } from './events.ts'
 import { scenario } from './world/events.sim.ts'

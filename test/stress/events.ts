@@ -10,8 +10,8 @@
  *   S3. No event of a transaction that was rolled back has an effect.
  *   S4. Per key, effects are in the order of commits.
  */
-import type { Database } from '#state'
-import { nodeClock, nodeTimers, sleep } from '#world'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
 import { openAt, type Stressed, startStressed } from './system.ts'
 import { write, type WriterOptions, type Written } from './writer.ts'
 

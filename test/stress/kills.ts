@@ -14,9 +14,9 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { mock } from 'node:test'
-import { connectPglite } from '#adapters'
-import { type Database, openDatabase } from '#state'
-import { nodeClock, nodeRandom, nodeTimers } from '#world'
+import { connectPglite } from '../../packages/holdfast/src/adapters/index.ts'
+import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 
 /** What was found. */
 export interface KillsReport {

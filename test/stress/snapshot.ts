@@ -6,7 +6,7 @@
  * fast again afterwards? Method: bursts of events, one after the other, before, during and after.
  */
 import { Client } from 'pg'
-import { nodeClock, nodeTimers, sleep } from '#world'
+import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
 import { fill, takes } from './drain.ts'
 import { startStressed } from './system.ts'
 

@@ -4,14 +4,37 @@
  * The two have a database each on one real PostgreSQL; between them is a network of this process that
  * loses answers, so that deliveries happen twice.
  */
-import { command, contract, event, nothing, service, sql, system, when } from '#model'
-import type { Schema, Service, System } from '#model'
-import type { Fact } from '#observe'
-import { type Database, migrate, openDatabase } from '#state'
-import { type Network, nodeClock, nodeRandom, nodeTimers, type World } from '#world'
-import { HoldfastError } from '#errors'
-import { relay, server, type Relay, httpPush, type Site } from '#edge'
-import { connectPostgres, ensureDatabase } from '../../src/adapters/postgres/postgres.ts'
+import {
+  command,
+  contract,
+  event,
+  nothing,
+  service,
+  sql,
+  system,
+  when,
+  type Schema,
+  type Service,
+  type System,
+} from '../../packages/holdfast/src/model/index.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import {
+  type Network,
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  type World,
+} from '../../packages/holdfast/src/world/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { relay, httpPush } from '../../packages/holdfast/src/messaging/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import {
+  connectPostgres,
+  ensureDatabase,
+} from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 
 /** What an event of the run carries. */
 export interface Mark {

@@ -5,12 +5,18 @@
  * some of them, fails at the end one time in twenty, and sleeps between drawing `seq` and the commit.
  * What it believes to have committed stands in `written`, in the same transaction.
  */
-import { once } from '#edge'
-import type { SqlExecutor } from '#model'
-import type { Database, Statement } from '#state'
-import { nodeRandom, nodeTimers, randomInteger, sleep, uuid } from '#world'
-import { type Emission, emitter } from '../../src/edge/event/outbox/emission.ts'
-import type { Site } from '../../src/edge/site.ts'
+import { once } from '../../packages/holdfast/src/execution/index.ts'
+import type { SqlExecutor } from '../../packages/holdfast/src/model/index.ts'
+import type { Database, Statement } from '../../packages/holdfast/src/db/index.ts'
+import {
+  nodeRandom,
+  nodeTimers,
+  randomInteger,
+  sleep,
+  uuid,
+} from '../../packages/holdfast/src/world/index.ts'
+import { type Emission, emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
 import { type Mark, writers } from './system.ts'
 
 /** How a writer behaves. */

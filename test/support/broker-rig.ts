@@ -4,12 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type BrokerOf, listDead, type Message, relay, type Relay, server, type Site } from '#edge'
-import { HoldfastError } from '#errors'
-import type { SubscriptionOptions } from '#model'
-import type { Fact } from '#observe'
-import type { Database } from '#state'
-import { nodeClock, nodeRandom, nodeTimers, type Network } from '#world'
+import { type BrokerOf, listDead, relay } from '../../packages/holdfast/src/messaging/index.ts'
+import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
+import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  type Network,
+} from '../../packages/holdfast/src/world/index.ts'
 import { postgres } from './databases.ts'
 import {
   type Consume,

@@ -19,7 +19,7 @@ export async function commandLine(
   const ended = await new Promise<Ended>((resolve) => {
     execFile(
       process.execPath,
-      ['--conditions=holdfast-src', 'src/cli/main.ts', ...args],
+      ['--conditions=holdfast-src', 'packages/holdfast/src/cli/main.ts', ...args],
       { encoding: 'utf8', env: { ...process.env, NO_COLOR: '1', ...environment } },
       (error, out, errors) => resolve({ code: error === null ? 0 : error.code, out, errors }),
     )

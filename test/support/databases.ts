@@ -17,9 +17,12 @@
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after } from 'node:test'
-import { connectPglite } from '../../src/adapters/pglite/pglite.ts'
-import { connectPostgres, ensureDatabase } from '../../src/adapters/postgres/postgres.ts'
-import type { Connections } from '#state'
+import { connectPglite } from '../../packages/holdfast/src/adapters/pglite/pglite.ts'
+import {
+  connectPostgres,
+  ensureDatabase,
+} from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import type { Connections } from '../../packages/holdfast/src/db/index.ts'
 import { type PostgresServer, startPostgres } from './postgres-server.ts'
 
 /** Connections to a database that nobody else uses, and that ends with the test. */

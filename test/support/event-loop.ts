@@ -11,7 +11,7 @@
  *   V3. The same seeds give the same run.
  */
 import { setImmediate as followed } from 'node:timers/promises'
-import type { Clock, Timers } from '#world'
+import type { Clock, Timers } from '../../packages/holdfast/src/world/index.ts'
 
 /** Something that a process will do. `run` is taken away where it was cancelled. */
 interface Task {

@@ -2,12 +2,12 @@
  * Relays in the hand of a test: started over a real database, ended together, delivering to whoever
  * the test says.
  */
-import { HTTP_PUSH } from '#model'
-import type { Database } from '#state'
-import type { Broker } from '../../src/edge/event/broker/broker.ts'
-import type { Message } from '../../src/edge/event/message/message.ts'
-import { type Relay, relay } from '../../src/edge/event/relay/relay.ts'
-import type { Site } from '../../src/edge/site.ts'
+import { HTTP_PUSH } from '../../packages/holdfast/src/model/index.ts'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
+import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
+import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
+import { type Relay, relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
 import {
   eventSystem,
   type ManualWorld,

@@ -10,7 +10,6 @@ import {
   type EmitOptions,
   type Schema,
   type Service,
-  type SubscriptionOptions,
   type System,
   command,
   contract,
@@ -20,9 +19,15 @@ import {
   sql,
   system,
   when,
-} from '#model'
-import type { Fact } from '#observe'
-import { type Connections, type Database, migrate, openDatabase } from '#state'
+} from '../../packages/holdfast/src/model/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import {
+  type Connections,
+  type Database,
+  migrate,
+  openDatabase,
+} from '../../packages/holdfast/src/db/index.ts'
 import {
   type IncomingRequest,
   type Network,
@@ -30,10 +35,10 @@ import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '#world'
-import { emitter } from '../../src/edge/event/outbox/emission.ts'
-import { once } from '../../src/edge/once.ts'
-import type { Site } from '../../src/edge/site.ts'
+} from '../../packages/holdfast/src/world/index.ts'
+import { emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import { once } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
+import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
 
 /** A world whose time moves only when the test says so. */
 export interface ManualWorld extends World {

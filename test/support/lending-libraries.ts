@@ -8,12 +8,12 @@ import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'
 import { CamelCasePlugin, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely'
 import { Client, Pool } from 'pg'
 import postgres from 'postgres'
-import type { SqlExecutor } from '#model'
-import { fromDrizzle } from '../../src/adapters/lent/drizzle.ts'
-import { fromPg, fromPglite } from '../../src/adapters/lent/executors.ts'
-import { fromKysely } from '../../src/adapters/lent/kysely.ts'
-import { fromPostgresJs } from '../../src/adapters/lent/postgres-js.ts'
-import { FRAMEWORK_MIGRATIONS } from '../../src/state/schema.ts'
+import type { SqlExecutor } from '../../packages/holdfast/src/model/index.ts'
+import { fromDrizzle } from '../../packages/holdfast/src/adapters/sql-clients/drizzle.ts'
+import { fromPg, fromPglite } from '../../packages/holdfast/src/adapters/sql-clients/from-client.ts'
+import { fromKysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.ts'
+import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
+import { FRAMEWORK_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
 
 /** A library, and how its users open a transaction. */
 export interface Library {

@@ -2,11 +2,24 @@
  * Runs services in a `ManualWorld`, connected by its in-memory network. Time stands still, so nothing depends on
  * the machine's speed. Without the `database` option, their operations must be queries that run no SQL.
  */
-import { type PublicOptions, type Server, server } from '#edge'
-import { type DatabaseDeclaration, type Service, sql, type SqlExecutor, system } from '#model'
-import type { Fact } from '#observe'
-import { type Database, migrate, openDatabase, type Transaction } from '#state'
-import type { IncomingRequest } from '#world'
+import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
+import type { Server } from '../../packages/holdfast/src/rpc/index.ts'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import {
+  type DatabaseDeclaration,
+  type Service,
+  sql,
+  type SqlExecutor,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import {
+  type Database,
+  migrate,
+  openDatabase,
+  type Transaction,
+} from '../../packages/holdfast/src/db/index.ts'
+import type { IncomingRequest } from '../../packages/holdfast/src/world/index.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
 

@@ -16,7 +16,7 @@ import {
   system,
   type System,
   when,
-} from '#model'
+} from '../../packages/holdfast/src/model/index.ts'
 
 /** How a service calls another one. */
 interface CallPlan {

@@ -1,9 +1,10 @@
 /**
  * A broker that keeps messages in memory, in the time of a test's world: honest, or a liar.
  */
-import { assert } from '#errors'
-import type { Parcel, Partition, Queues, Taken } from '#edge'
-import type { BrokerPromises } from '#model'
+import { assert } from '../../packages/holdfast/src/errors/index.ts'
+import type { Parcel, Queues, Taken } from '../../packages/holdfast/src/messaging/index.ts'
+import type { Partition } from '../../packages/holdfast/src/outbox/index.ts'
+import type { BrokerPromises } from '../../packages/holdfast/src/model/index.ts'
 import type { ManualWorld } from './event-world.ts'
 
 /** What a broker may do to a parcel that it has acknowledged. */

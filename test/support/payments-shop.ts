@@ -1,7 +1,7 @@
 /**
  * Payments behind its `handle`, on one database for each engine that all tests of a process share.
  */
-import type { Database } from '#state'
+import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { afterAllFiles, type DatabaseEngine, pglite } from './databases.ts'
 import {
   type Behaviour,

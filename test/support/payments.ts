@@ -14,7 +14,7 @@ import {
   type Service,
   type SqlExecutor,
   type System,
-} from '#model'
+} from '../../packages/holdfast/src/model/index.ts'
 
 const Charge = z.object({ orderId: z.string(), cents: z.number().int() })
 

@@ -11,7 +11,7 @@ import {
   RedisConnection,
   textOf,
   type Word,
-} from '../../src/adapters/redis/connection.ts'
+} from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { requireServer } from '../../tools/test/servers.ts'
 import { freePorts } from './free-ports.ts'
 

@@ -5,13 +5,28 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
-import { HoldfastError } from '#errors'
-import { hostService, type ServiceHost } from '#host'
-import { contract, event, service, sql, type SqlExecutor, type System, system, when } from '#model'
-import { type Database, openDatabase } from '#state'
-import { type Network, nodeClock, nodeRandom, nodeTimers, type World } from '#world'
-import { connectPostgres } from '../../src/adapters/postgres/postgres.ts'
-import { outboxOf } from '../../src/edge/event/outbox/in-transaction.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import { hostService, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import {
+  contract,
+  event,
+  service,
+  sql,
+  type SqlExecutor,
+  type System,
+  system,
+  when,
+} from '../../packages/holdfast/src/model/index.ts'
+import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import {
+  type Network,
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  type World,
+} from '../../packages/holdfast/src/world/index.ts'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { outboxOf } from '../../packages/holdfast/src/execution/external-transaction.ts'
 import { freshPostgresUrl } from './databases.ts'
 import { incoming } from './event-world.ts'
 

@@ -1,11 +1,11 @@
 /**
  * A provider that answers by a script, and a program that calls it, in a world that the test moves.
  */
-import { standaloneCaller } from '#edge'
-import { HoldfastError } from '#errors'
-import type { Call } from '#model'
-import type { Fact } from '#observe'
-import type { WireHandler, WireResponse } from '#world'
+import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Call } from '../../packages/holdfast/src/model/index.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { WireHandler, WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** Where the provider listens. */

@@ -1,11 +1,12 @@
 /**
  * One service behind its `handle`, on a real database, without a network: for tests of the incoming way.
  */
-import { server, type Site } from '#edge'
-import { HoldfastError } from '#errors'
-import type { Service, System } from '#model'
-import type { Fact } from '#observe'
-import { type Database, migrate, openDatabase } from '#state'
+import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
+import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -13,7 +14,7 @@ import {
   type WireHandler,
   type WireResponse,
   type World,
-} from '#world'
+} from '../../packages/holdfast/src/world/index.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 

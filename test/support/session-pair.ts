@@ -6,10 +6,10 @@
  *   P2. What crosses is copied, in pieces of the size that the test chose.
  */
 import { setImmediate } from 'node:timers/promises'
-import type { OutgoingRequest, WireHandler } from '#world'
-import { Answering } from '../../src/adapters/session/answering.ts'
-import { Calling } from '../../src/adapters/session/calling.ts'
-import type { Link, Wire } from '../../src/adapters/session/link.ts'
+import type { OutgoingRequest, WireHandler } from '../../packages/holdfast/src/world/index.ts'
+import { Answering } from '../../packages/holdfast/src/adapters/mux/server-connection.ts'
+import { Calling } from '../../packages/holdfast/src/adapters/mux/client-connection.ts'
+import type { Link, Wire } from '../../packages/holdfast/src/adapters/mux/connection.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** One direction of a connection, as the writing end sees it. */

@@ -1,15 +1,15 @@
 /**
  * Processes and the network between them, without databases.
  */
-import { isHoldfastError } from '#errors'
-import type { WireHandler, World } from '#world'
-import { type FaultKind, Faults } from '../../src/sim/faults/fault.ts'
-import { SimulatedNetwork } from '../../src/sim/network/network.ts'
-import { watchEscapes } from '../../src/sim/patch/escape.ts'
-import { installGlobals } from '../../src/sim/patch/install.ts'
-import { Process, type Program } from '../../src/sim/process/process.ts'
-import { Schedule } from '../../src/sim/time/schedule.ts'
-import { Trace } from '../../src/sim/trace.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
+import type { WireHandler, World } from '../../packages/holdfast/src/world/index.ts'
+import { type FaultKind, Faults } from '../../packages/dev/src/sim/faults/fault.ts'
+import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
+import { watchEscapes } from '../../packages/dev/src/sim/patch/real-io-detector.ts'
+import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
+import { Process, type Program } from '../../packages/dev/src/sim/process/process.ts'
+import { Schedule } from '../../packages/dev/src/sim/time/scheduler.ts'
+import { Trace } from '../../packages/dev/src/sim/trace.ts'
 
 /** A few processes and what may be seen of them. */
 export interface SmallWorld {

@@ -2,7 +2,7 @@
  * Lists the test files and assigns each to a suite, by its folder and its imports. "Test suites" in CONTRIBUTING.md
  * states the rule for contributors.
  */
-import { globSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Job } from './pool.ts'
 import { postgresServers, type Server } from './servers.ts'
@@ -15,7 +15,7 @@ const TEST_GLOBS = [
   'test/**/*.test.ts',
   'bench/*.test.ts',
   'bench/!(peers)/*.test.ts',
-  'src/**/*.test.ts',
+  'packages/*/src/**/*.test.ts',
   'tools/**/*.test.ts',
 ]
 
@@ -77,7 +77,8 @@ function needsOf(file: string, visited: Set<string>): ReadonlySet<Need> {
   return new Set(
     [...imports].flatMap(([, names = '', specifier = '']) => {
       const path = join(dirname(file), specifier)
-      if (!/(^|\/)test\//.test(path) || visited.has(path)) return []
+      // A path that does not exist is an import in a fixture's source text.
+      if (!/(^|\/)test\//.test(path) || visited.has(path) || !existsSync(path)) return []
       const rules = NEEDS.filter(([module]) => path.endsWith(join('test/support', module)))
       if (rules.length === 0) return [...needsOf(path, visited)]
       return rules.filter(([, pattern]) => pattern.test(names)).map(([, , need]) => need)

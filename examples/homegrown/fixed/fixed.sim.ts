@@ -1,7 +1,7 @@
 /**
  * The same customers, the same world, and the two files that were put right.
  */
-import type { Scenario } from 'holdfast/sim'
+import type { Scenario } from 'holdfast-dev/sim'
 import { withServices } from '../homegrown.sim.ts'
 
 export const scenario: Scenario = withServices({

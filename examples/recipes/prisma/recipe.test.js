@@ -7,9 +7,12 @@ import { after, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { isHoldfastError } from 'holdfast'
 import { fromPrisma } from 'holdfast/node'
-import { migrate, openDatabase } from '../../../src/state/index.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../../src/world/index.ts'
-import { connectPostgres, ensureDatabase } from '../../../src/adapters/postgres/postgres.ts'
+import { migrate, openDatabase } from '../../../packages/holdfast/src/db/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../packages/holdfast/src/world/index.ts'
+import {
+  connectPostgres,
+  ensureDatabase,
+} from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { startPostgres } from '../../../test/support/postgres-server.ts'
 import { PrismaClient } from './.holdfast/client/client.ts'
 import { place } from './place.js'

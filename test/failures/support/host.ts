@@ -1,9 +1,14 @@
 /**
  * Payments, hosted as in production on a real PostgreSQL that can be turned read-only and back.
  */
-import { hostService, type ServiceHost } from '#host'
-import type { Connections } from '#state'
-import { nodeClock, nodeRandom, nodeTimers, type World } from '#world'
+import { hostService, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import type { Connections } from '../../../packages/holdfast/src/db/index.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  type World,
+} from '../../../packages/holdfast/src/world/index.ts'
 import { postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { paymentsService, paymentsSystem, paymentsTables } from '../../support/payments.ts'

@@ -1,7 +1,7 @@
 /**
  * A customer who does not give up: it sends the same request again until it is answered with success.
  */
-import type { Load } from 'holdfast/sim'
+import type { Load } from 'holdfast-dev/sim'
 
 /** Longer than any world is hostile: after that, no answer is a failure of the test itself. */
 const TRIES_MAX = 500

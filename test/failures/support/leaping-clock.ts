@@ -1,7 +1,7 @@
 /**
  * A wall clock that leaps: an operator sets it, a virtual machine is moved, a time server errs.
  */
-import type { Clock } from '#world'
+import type { Clock } from '../../../packages/holdfast/src/world/index.ts'
 
 const DAY_MS = 86_400_000
 

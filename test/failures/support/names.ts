@@ -6,7 +6,7 @@
  * by the stamps of their events.
  */
 import { command, contract, event, query, service, sql, system, type System, when } from 'holdfast'
-import type { Load } from 'holdfast/sim'
+import type { Load } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const Name = z.object({ customer: z.string(), name: z.string() })

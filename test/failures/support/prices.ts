@@ -17,7 +17,7 @@ import {
   system,
   type System,
 } from 'holdfast'
-import { simulate } from 'holdfast/sim'
+import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const Sku = z.object({ sku: z.string() })

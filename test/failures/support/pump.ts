@@ -1,7 +1,7 @@
 /**
  * Orders that tells by hand and in order: one queue, and the next line only after the last was packed.
  */
-import type { ForeignProgram } from 'holdfast/sim'
+import type { ForeignProgram } from 'holdfast-dev/sim'
 import { pause, tell } from './shop.ts'
 
 /** Between two tries of the same line, in ms. */

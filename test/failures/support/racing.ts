@@ -14,11 +14,14 @@ import {
   system,
   type System,
   when,
-} from '#model'
-import type { Database } from '#state'
-import type { WireResponse } from '#world'
-import { CLOUD_EVENT, writeEnvelope } from '../../../src/edge/event/message/envelope.ts'
-import { receive } from '../../../src/edge/event/receive.ts'
+} from '../../../packages/holdfast/src/model/index.ts'
+import type { Database } from '../../../packages/holdfast/src/db/index.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/world/index.ts'
+import {
+  CLOUD_EVENT,
+  writeEnvelope,
+} from '../../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import { receive } from '../../../packages/holdfast/src/messaging/consumer/consumer.ts'
 import { eventSystem, incoming, manualWorld, orders, siteOf } from '../../support/event-world.ts'
 
 /** What happens between the instance's act and its commit. */

@@ -28,7 +28,7 @@ import {
   type Look,
   simulate,
   type SimulationResult,
-} from 'holdfast/sim'
+} from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { insist } from './insist.ts'
 

@@ -6,7 +6,7 @@
  * for its transaction.
  */
 import { after, contract, edge, foreign, query, service, sql, system, type System } from 'holdfast'
-import type { ForeignProgram } from 'holdfast/sim'
+import type { ForeignProgram } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { stock } from './layers.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Stocks that answer as real ones do on their bad days, and count how often they were asked.
  */
-import type { ForeignProgram } from 'holdfast/sim'
+import type { ForeignProgram } from 'holdfast-dev/sim'
 
 /** A stock in the hand of a test. */
 export interface Stock {

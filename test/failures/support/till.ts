@@ -23,7 +23,7 @@ import {
   simulate,
   type SimulateOptions,
   type SimulationResult,
-} from 'holdfast/sim'
+} from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { insist } from './insist.ts'
 

@@ -1,4 +1,4 @@
-import type { Scenario } from 'holdfast/sim'
+import type { Scenario } from 'holdfast-dev/sim'
 import { reports } from './system.ts'
 
 export const scenario: Scenario = {

@@ -2,8 +2,8 @@
  * `holdfast sim FILE --seeds 1` for each file in turn, in one process.
  */
 import { basename } from 'node:path'
-import { reportFailure } from '../../../src/cli/output.ts'
-import { sim } from '../../../src/cli/sim/sim.ts'
+import { reportFailure } from '../../../packages/holdfast/src/cli/output.ts'
+import { sim } from '../../../packages/dev/src/cli/sim/sim.ts'
 
 // One stream, so that what is told stays in its order.
 process.stderr.write = process.stdout.write.bind(process.stdout)

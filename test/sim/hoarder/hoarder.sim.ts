@@ -2,7 +2,7 @@
  * A scenario that keeps 150 MB of each run, and says in which process it ran.
  */
 import { pid } from 'node:process'
-import type { Scenario } from 'holdfast/sim'
+import type { Scenario } from 'holdfast-dev/sim'
 
 const kept: Uint8Array[] = []
 

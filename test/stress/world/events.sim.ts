@@ -5,7 +5,7 @@
  * `npm run holdfast -- sim test/stress/world --seeds 2000` tries worlds of all kinds;
  * `--mode crash-everywhere` kills at each commit of one run, one after another.
  */
-import type { Load, Scenario } from 'holdfast/sim'
+import type { Load, Scenario } from 'holdfast-dev/sim'
 import { writers } from './system.ts'
 
 const WRITES = 12

@@ -1,4 +1,4 @@
-import type { Scenario } from 'holdfast/sim'
+import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
   services: { shop: { entry: new URL('./server.ts', import.meta.url) } },

@@ -1,0 +1,87 @@
+/**
+ * Confirms violations in a fresh process before they are reported.
+ *
+ * Seeds that run in one process share its packages and the scenario's variables. State left there by one seed can
+ * make a later seed fail, although that seed passes when it is replayed on its own.
+ *
+ * Invariants:
+ *   F1. Each reported check has failed in a process that ran nothing else.
+ *   F2. Once one violation has not reproduced, only violations that were confirmed individually are reported.
+ */
+import { HoldfastError } from 'holdfast/internal'
+import { isAlike, simplest, type Violation, writeToken } from '../../sim/index.ts'
+import { inFreshProcess } from './workers.ts'
+
+/** Seeds and packages that an error message lists. */
+const LISTED_MAX = 10
+
+/** The scenario, as a worker finds it. */
+export interface ScenarioPath {
+  readonly path: string
+  readonly olderPath?: string | undefined
+}
+
+/** The result of confirming violations. */
+export interface Confirmation {
+  readonly violations: readonly Violation[]
+  /** HF_SIM_STATE_LEAK, if a violation did not reproduce. */
+  readonly leak: HoldfastError | undefined
+}
+
+/** The argument of `holdfast replay` that repeats the whole run of a violation. */
+export function unshrunkToken({ seed, plan }: Violation): string {
+  if (plan === undefined) return String(seed)
+  const whole = { faults: plan, halvings: {}, clients: undefined, operations: undefined }
+  return writeToken(seed, whole, 'planned')
+}
+
+/** Runs what `holdfast replay TOKEN` runs, and returns whether the same check fails. */
+export async function reproduce(
+  { path, olderPath }: ScenarioPath,
+  violation: Violation,
+  token: string,
+): Promise<{ readonly isReproduced: boolean; readonly sharedPackages: readonly string[] }> {
+  const { results, sharedPackages } = await inFreshProcess({ path, olderPath, token })
+  const found = results.flatMap(({ violations }) => violations)
+  return { isReproduced: found.some((each) => isAlike(each, violation)), sharedPackages }
+}
+
+/** Reruns at most two violations of each check, each in its own process. */
+export async function confirm(
+  scenario: ScenarioPath,
+  violations: readonly Violation[],
+): Promise<Confirmation> {
+  const confirmed: Violation[] = []
+  const refuted: Violation[] = []
+  const packages = new Set<string>()
+  const byCheck = Map.groupBy(violations, ({ kind, check }) => `${kind} ${check}`)
+  for (const group of byCheck.values()) {
+    // The simplest is the one that will be shrunk. The first had the fewest seeds before it.
+    for (const violation of new Set([simplest(group), group[0]])) {
+      if (violation === undefined) continue
+      // oxlint-disable-next-line no-await-in-loop -- one extra process at a time.
+      const rerun = await reproduce(scenario, violation, unshrunkToken(violation))
+      for (const name of rerun.sharedPackages) packages.add(name)
+      if (rerun.isReproduced) {
+        confirmed.push(violation)
+        break
+      }
+      refuted.push(violation)
+    }
+  }
+  if (refuted.length === 0) return { violations, leak: undefined }
+  return { violations: confirmed, leak: leakError(refuted, [...packages]) }
+}
+
+function leakError(refuted: readonly Violation[], packages: readonly string[]): HoldfastError {
+  const seeds = [...new Set(refuted.map(({ seed }) => seed))].slice(0, LISTED_MAX)
+  const checks = [...new Set(refuted.map(({ check }) => `“${check}”`))].slice(0, LISTED_MAX)
+  const more = packages.length > LISTED_MAX ? ', …' : ''
+  const shared =
+    packages.length === 0
+      ? ''
+      : `. Imported packages that are not isolated: ${packages.slice(0, LISTED_MAX).join(', ')}${more}`
+  return new HoldfastError('HF_SIM_STATE_LEAK', {
+    detail: `${checks.join(', ')} failed in seed ${seeds.join(' and ')}, but not when the seed ran alone in a fresh process${shared}`,
+  })
+}

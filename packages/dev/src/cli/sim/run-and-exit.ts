@@ -1,0 +1,19 @@
+/**
+ * Ends the process after a simulation command, because a scenario may have left a real timer or socket open.
+ */
+import { exitIfKeptAlive } from '../../sim/index.ts'
+import { reportFailure } from 'holdfast/internal'
+
+/** Runs the command, reports its error if it has one, and exits once the output has been written. */
+export async function runAndExit(
+  { json }: { readonly json?: boolean },
+  command: () => Promise<void>,
+): Promise<void> {
+  await command().catch((error: unknown) => reportFailure(error, json === true))
+  await Promise.all([process.stdout, process.stderr].map(flush))
+  exitIfKeptAlive()
+}
+
+async function flush(stream: NodeJS.WriteStream): Promise<void> {
+  await new Promise((resolve) => stream.write('', resolve))
+}

@@ -1,0 +1,13 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { outageMs } from './fault-duration.ts'
+
+const LEASE_MS = 10_000
+
+test('in some worlds an outage outlasts a lease, in most it does not, and short ones are as common', () => {
+  const seeds = Array.from({ length: 400 }, (_, seed) => seed)
+  const long = seeds.filter((seed) => outageMs(seed, 0.999) > LEASE_MS)
+
+  assert.ok(long.length > 60 && long.length < 140, `${long.length} of 400`)
+  assert.ok(seeds.every((seed) => outageMs(seed, 0) === 50 && outageMs(seed, 0.5) < 1_500))
+})

@@ -1,0 +1,189 @@
+/**
+ * Watchdog: turns a simulation that no longer advances into an error.
+ *
+ * Simulated time stands still while code runs and while the simulator waits for real work, so no simulated
+ * deadline can end either. A second thread (`watchdog-thread.ts`) watches a progress counter instead.
+ *
+ * Invariants:
+ *   W1. A slow, overloaded or suspended machine causes no alarm: the limits are in CPU time, or in samples
+ *       during which the process had nothing to run.
+ *   W2. A simulated process may use `CPU_MS_MAX` without awaiting, and `LOADING_TIMES` as much while its
+ *       modules load. All other code may use `BUSY_CPU_MS_MAX`.
+ *   W3. A stalled wait rejects. If the thread never returns to the event loop, nothing can be rejected, so
+ *       the stall is reported and the process exits with a non-zero status.
+ *   W4. Nothing is watched outside of `watchWait`, or while a debugger can attach.
+ */
+import { closeSync, openSync, writeSync } from 'node:fs'
+import { url as inspectorUrl } from 'node:inspector'
+import { devNull } from 'node:os'
+import { isMainThread, Worker } from 'node:worker_threads'
+import { HoldfastError, placeOf } from 'holdfast/internal'
+import { runAsNobody } from '../current-process.ts'
+import { stalledAt } from '../process/stalled.ts'
+import { progress } from '../real-timers.ts'
+import {
+  type Alarm,
+  CPU_MS_MAX,
+  describeBlocked,
+  IDLE_MS_MAX,
+  LOOK_MS,
+  type PauseRequest,
+  SLOT,
+  STALLED,
+  WAIT_MS_MAX,
+  type WatchdogData,
+} from './watchdog-thread.ts'
+
+const STDERR = 2
+const LOADING_TIMES = 5
+const EXIT_GRACE_MS = 2_000
+const ACTIVITY_BYTES_MAX = 512
+
+const THREAD = new URL(
+  `./watchdog-thread.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`,
+  import.meta.url,
+)
+
+// Captured before the simulation or a test replaces them.
+const { setInterval, clearInterval, setTimeout } = globalThis
+
+interface Wait {
+  readonly what: string
+  readonly reject: (error: HoldfastError) => void
+}
+
+const counters = new Int32Array(new SharedArrayBuffer(SLOT.length * Int32Array.BYTES_PER_ELEMENT))
+const activity = new Uint8Array(new SharedArrayBuffer(ACTIVITY_BYTES_MAX))
+
+/** The waits in progress, outermost first. */
+const waits: Wait[] = []
+let thread: Worker | undefined
+let heartbeat: NodeJS.Timeout | undefined
+let hasStalled = false
+let reportFatal = (error: HoldfastError): void => {
+  writeSync(STDERR, `${error.code}  ${error.message}\n  fix    ${error.fix}\n`)
+}
+
+/** Sets how a stall that ends the process is reported (W3). By default it is written to standard error. */
+export function onFatalStall(report: (error: HoldfastError) => void): void {
+  reportFatal = report
+}
+
+/**
+ * Runs `work` under the watchdog. `what` completes the phrase "waiting for".
+ *
+ * @throws HF_SIM_STALLED (effect none) if neither `work` finishes nor the simulation advances.
+ */
+export async function watchWait<T>(what: string, work: () => Promise<T>): Promise<T> {
+  const { promise: stalled, reject } = Promise.withResolvers<never>()
+  const wait = { what, reject }
+  if (waits.length === 0) start()
+  waits.push(wait)
+  publish()
+  try {
+    return await Promise.race([work(), stalled])
+  } finally {
+    waits.splice(waits.indexOf(wait), 1)
+    publish()
+    if (waits.length === 0) clearInterval(heartbeat)
+  }
+}
+
+/** Exits with `process.exitCode` if a timer, a socket or a stalled read of user code keeps the process alive. */
+export function exitIfKeptAlive(): void {
+  setTimeout(exitProcess, EXIT_GRACE_MS).unref()
+}
+
+function exitProcess(): never {
+  // On exit Node joins its thread pool, which never finishes while one of the threads is blocked in a read.
+  if (hasStalled && process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq')))
+    process.once('exit', () => process.kill(process.pid, 'SIGKILL'))
+  process.exit()
+}
+
+function start(): void {
+  if (thread === undefined) {
+    const holdfastWatchdog: WatchdogData = { counters, activity, progress, canPause: isMainThread }
+    thread = new Worker(THREAD, { workerData: { holdfastWatchdog }, execArgv: [] })
+    thread.on('message', rejectWait).unref()
+    Reflect.set(globalThis, Symbol.for(STALLED), inspectStack)
+  }
+  beat()
+  // The timer also keeps the process alive, so a promise that nothing can resolve is reported too.
+  heartbeat = setInterval(beat, LOOK_MS)
+}
+
+function beat(): void {
+  Atomics.add(counters, SLOT.beats, 1)
+  Atomics.store(counters, SLOT.isDebugged, inspectorUrl() === undefined ? 0 : 1)
+}
+
+/** Shares the current waits with the thread, which has to describe them if this thread is blocked. */
+function publish(): void {
+  activity.fill(0).set(Buffer.from(waits.at(-1)?.what ?? '').subarray(0, ACTIVITY_BYTES_MAX))
+  Atomics.store(counters, SLOT.waits, waits.length)
+  Atomics.add(progress, 0, 1)
+  Atomics.notify(counters, SLOT.waits)
+}
+
+function rejectWait(alarm: Alarm): void {
+  const wait = waits.at(-1)
+  if (wait === undefined || alarm.progress !== Atomics.load(progress, 0)) return
+  hasStalled = true
+  const how =
+    alarm.reason === 'idle'
+      ? `has been idle for ${IDLE_MS_MAX / 1_000} s`
+      : `has not advanced for ${WAIT_MS_MAX / 1_000} s`
+  wait.reject(
+    new HoldfastError('HF_SIM_STALLED', {
+      detail: `the simulation ${how} while waiting for ${wait.what}`,
+      fix: 'Remove the wait, or make sure that it ends without input from outside the simulation.',
+    }),
+  )
+}
+
+/** Called while this thread is paused. */
+function inspectStack(stack: string, { cause, ...then }: PauseRequest): void {
+  // Pausing takes time, and the slow code may have finished meanwhile.
+  if (
+    then.progress !== Atomics.load(progress, 0) ||
+    then.beats !== Atomics.load(counters, SLOT.beats)
+  )
+    return
+  const error = typeof cause === 'number' ? loopError(stack, cause) : blockedError(stack, cause)
+  if (error === undefined) return
+  // Inside a simulated process, `process.exit` would only restart that process.
+  runAsNobody(() => {
+    hasStalled = true
+    process.exitCode = 1
+    reportFatal(error)
+    // Node would print that it is waiting for a debugger. The descriptor is reopened because exit handlers
+    // cannot start a child process without it.
+    closeSync(STDERR)
+    openSync(devNull, 'w')
+    exitProcess()
+  })
+}
+
+function loopError(stack: string, cpuMs: number): HoldfastError | undefined {
+  const found = stalledAt(stack)
+  const isLoading = stack.includes('at node:internal/modules/')
+  if (found === undefined || (isLoading && cpuMs < LOADING_TIMES * CPU_MS_MAX)) return undefined
+  const { who, place, seed } = found
+  return new HoldfastError('HF_SIM_STALLED', {
+    detail: `${who} has run for ${cpuMs / 1_000} s of CPU time without awaiting anything at ${place} (seed ${seed})`,
+  })
+}
+
+function blockedError(stack: string, reason: Alarm['reason']): HoldfastError | undefined {
+  const wait = waits.at(-1)
+  if (wait === undefined) return undefined
+  const who = stalledAt(stack)?.who ?? 'the simulation'
+  // A line inside the database engine would not help.
+  const place = placeOf(stack.replaceAll(/^.*\/node_modules\/@electric-sql\/.*$/gm, ''))
+  const at = place === undefined ? '' : ` at ${place}`
+  return new HoldfastError('HF_SIM_STALLED', {
+    detail: `${who} ${describeBlocked(reason)}${at}, while waiting for ${wait.what}`,
+    fix: 'Remove the blocking call, or end the loop. Simulated time does not pass while code runs.',
+  })
+}

@@ -1,0 +1,182 @@
+/**
+ * Reports the handler failures of one run that no injected fault explains.
+ *
+ * Holdfast turns a handler's exception into a 500 response and a rollback. That keeps the data consistent,
+ * so the scenario's invariants usually still hold and the bug would go unnoticed without this check.
+ *
+ * Invariants:
+ *   H1. A failure is reported in the service where it originates, not in the services that call it.
+ *   H2. The check draws no random numbers and sets no timers, so it does not change a run.
+ */
+import { inspect } from 'node:util'
+import {
+  isHoldfastError,
+  type System,
+  currentContext,
+  type Fact,
+  currentTransaction,
+  type Network,
+} from 'holdfast/internal'
+import type { Actor } from '../current-process.ts'
+import { kindOf } from '../faults/coverage.ts'
+import type { Faults } from '../faults/fault.ts'
+import type { SimulateOptions } from '../options.ts'
+import { firstLine } from '../process/process.ts'
+import { operationsOf } from '../shrink/operations.ts'
+import { isAllowed } from './allow.ts'
+import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
+import { captureStack, sourceLine } from './source-line.ts'
+
+/** Requests with a failed outgoing call that are remembered; the oldest is dropped first. */
+const FAILED_CALLS_MAX = 10_000
+
+const MESSAGE_CHARS_MAX = 300
+
+const checkers = new WeakMap<Actor, HandlerFailures>()
+
+/** Reports a violation if `actor` is inside a handler's transaction. Call it before a request is sent. */
+export function checkNetworkAccess(actor: Actor, url: string): void {
+  checkers.get(actor)?.checkNetworkAccess(url)
+}
+
+/** The check for one run. */
+export class HandlerFailures {
+  readonly #system: System
+  readonly #options: SimulateOptions
+  readonly #faults: Faults
+  readonly #violate: (check: string, detail: string) => void
+  readonly #operations: ReadonlySet<string>
+  /** Failed outgoing calls by `service traceId`. They are counted because duplicates of a request share a trace. */
+  readonly #failedCalls = new Map<string, number>()
+  #hasReported = false
+
+  constructor(run: {
+    readonly system: System
+    readonly options: SimulateOptions
+    readonly faults: Faults
+    readonly violate: (check: string, detail: string) => void
+  }) {
+    const { system, options } = run
+    this.#system = system
+    this.#options = options
+    this.#faults = run.faults
+    this.#violate = run.violate
+    this.#operations = new Set([system, options.older ?? system].flatMap(operationsOf))
+  }
+
+  /** Examines one telemetry fact of a service. */
+  observe(fact: Fact): void {
+    if (fact.fact === 'failed') this.#checkFailure(fact)
+    else if (fact.fact === 'undelivered') this.#checkDelivery(fact)
+    else if (fact.fact === 'called' && (fact.ended === 'unsent' || fact.ended === 'unknown')) {
+      const key = `${fact.service} ${fact.traceId}`
+      this.#failedCalls.set(key, (this.#failedCalls.get(key) ?? 0) + 1)
+      const [oldest = ''] = this.#failedCalls.keys()
+      if (this.#failedCalls.size > FAILED_CALLS_MAX) this.#failedCalls.delete(oldest)
+    }
+  }
+
+  /** The network of a service's process, with a check for requests sent inside a transaction. */
+  watch(actor: Actor, network: Network): Network {
+    checkers.set(actor, this)
+    return {
+      ...network,
+      send: (origin, request) => {
+        this.checkNetworkAccess(origin)
+        return network.send(origin, request)
+      },
+    }
+  }
+
+  /** Reports a violation if the calling code is inside a handler's transaction. */
+  checkNetworkAccess(url: string): void {
+    const operation = currentTransaction() && currentContext()?.work
+    if (operation === undefined) return
+    const detail = `network access to ${new URL(url).host} inside a transaction, which cannot roll it back; move it to \`ask\` or emit an event`
+    const check = `${operation} does not use the network inside its transaction`
+    this.#report(operation, check, this.#withLine(detail, [captureStack()], operation))
+  }
+
+  /**
+   * Examines the response of an unmodified program to the workload. Its cause is not visible, so a 5xx
+   * counts only before the first fault. A 503 is deliberate load shedding and never counts.
+   */
+  checkResponse(operation: string, status: number, describe: () => string): void {
+    if (status < 500 || status === 503 || this.#hasFaultFired) return
+    const detail = `status ${status} with no fault injected${describe()}`
+    this.#report(operation, `${operation} does not fail`, detail)
+  }
+
+  /** Clock skew lasts for the whole run and makes no request fail, so it does not count. */
+  get #hasFaultFired(): boolean {
+    return this.#faults.fired.some((name) => kindOf(name) !== 'skew')
+  }
+
+  #checkFailure(fact: Extract<Fact, { readonly fact: 'failed' }>): void {
+    const { work: operation, service, traceId } = fact
+    // Invalid input is the caller's mistake, even if the schema threw while rejecting it.
+    if (!this.#operations.has(operation) || fact.code === 'HF_INPUT_INVALID') return
+    const hadFailedCall = this.#takeFailedCall(`${service} ${traceId}`)
+    const chain = causeChain(fact.error)
+    if (isEnvironmental(chain)) return
+    const thrown = withoutWrappers(chain, operation)
+    // `if (outcome.kind === 'unknown') throw new Error('…')` has no cause, but the failed call explains it.
+    const isReaction = hadFailedCall && isDeliberate(thrown.at(-1))
+    if (this.#hasFaultFired && (isReaction || isFetchFailure(chain))) return
+    const detail = this.#withLine(describeErrors(thrown), chain, operation)
+    this.#report(operation, `${operation} does not fail`, detail)
+  }
+
+  /** Each failed call explains one failure, so that it does not excuse later attempts of the same request. */
+  #takeFailedCall(key: string): boolean {
+    const count = this.#failedCalls.get(key) ?? 0
+    if (count > 1) this.#failedCalls.set(key, count - 1)
+    else this.#failedCalls.delete(key)
+    return count > 0
+  }
+
+  /** A subscriber that receives or emits an invalid event responds with 400, and has no `failed` fact. */
+  #checkDelivery({ edge, event, error }: Extract<Fact, { readonly fact: 'undelivered' }>): void {
+    if (!error.startsWith('HF_EVENT_INVALID')) return
+    const { target } = this.#system.eventEdges.find(({ name }) => name === edge) ?? {}
+    const operation = `${target}<${event}`
+    if (!this.#operations.has(operation)) return
+    this.#report(operation, `${operation} does not fail`, this.#withLine(error, [], operation))
+  }
+
+  #withLine(detail: string, chain: readonly unknown[], operation: string): string {
+    const line = sourceLine(chain, this.#system, operation)
+    return line === undefined ? detail : `${detail} (${line})`
+  }
+
+  #report(operation: string, check: string, detail: string): void {
+    if (this.#hasReported || isAllowed(this.#options.allow, operation, detail)) return
+    this.#hasReported = true
+    this.#violate(check, detail)
+  }
+}
+
+/** The chain without the outer errors that only say that the handler threw. */
+function withoutWrappers(chain: readonly unknown[], operation: string): readonly unknown[] {
+  // An invalid response has the same code as a wrapper, but its detail names the operation.
+  const first = chain.findIndex(
+    (each) => !isHoldfastError(each, 'HF_HANDLER_FAILED') || each.detail.includes(`${operation} `),
+  )
+  return chain.slice(first < 0 ? -1 : first)
+}
+
+/** The outermost error, and the innermost cause if it adds anything. */
+function describeErrors(chain: readonly unknown[]): string {
+  const [outer, inner] = [describeError(chain[0]), describeError(chain.at(-1))]
+  const isRepeated = outer.includes(inner.slice(inner.indexOf(': ') + 2))
+  return chain.length === 1 || isRepeated ? outer : `${outer}, caused by ${inner}`
+}
+
+function describeError(error: unknown): string {
+  const text = isHoldfastError(error)
+    ? `${error.code}: ${error.detail}`
+    : error instanceof Error
+      ? `${error.name}: ${error.message}`
+      : `threw ${inspect(error, { breakLength: Infinity })}`
+  return firstLine(text).slice(0, MESSAGE_CHARS_MAX)
+}

@@ -1,0 +1,81 @@
+/**
+ * Finds the line of the user's code that a handler failure comes from.
+ *
+ * An exception usually has that line in its stack. A SQL error does not, because it is created when the
+ * database responds, so the stack of each statement is captured when it is sent. An invalid response has
+ * no line at all, and is reported at the definition of its handler.
+ */
+import {
+  type Rows,
+  type RowShape,
+  type Service,
+  type SqlExecutor,
+  type System,
+  placeOf,
+  currentTransaction,
+} from 'holdfast/internal'
+import { definitionOf } from '../patch/function-location.ts'
+
+/** A query builder can put many frames between the handler and the executor. */
+const FRAMES_MAX = 40
+
+/** For the error of each failed statement, the stack at the time the statement was sent. */
+const statementStacks = new WeakMap<object, Error>()
+
+/** The current stack. V8 formats it only if `stack` is read. */
+export function captureStack(): Error {
+  const limit = Error.stackTraceLimit
+  Error.stackTraceLimit = FRAMES_MAX
+  const captured = new Error('captured stack')
+  Error.stackTraceLimit = limit
+  return captured
+}
+
+/** The same service, remembering where each statement of its handlers was sent from. */
+export function withStatementStacks(service: Service): Service {
+  const { db } = service
+  return { ...service, db: { ...db, over: (executor) => db.over(tracing(executor)) } }
+}
+
+function tracing(executor: SqlExecutor): SqlExecutor {
+  return {
+    // Returns the original promise, so that tracing does not change the order of execution.
+    query: <Row>(text: string, params?: readonly unknown[], shape?: RowShape) => {
+      // After the transaction, a rejection that the handler ignores must remain an unhandled one.
+      if (currentTransaction() === undefined) return executor.query<Row>(text, params, shape)
+      const stack = captureStack()
+      const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, shape)
+      rows.catch((error: unknown) => {
+        if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stack)
+      })
+      return rows
+    },
+  }
+}
+
+/** The user's line, as `orders/service.ts:12`, for an error with these causes in this operation. */
+export function sourceLine(
+  chain: readonly unknown[],
+  system: System,
+  operation: string,
+): string | undefined {
+  const errors = chain.filter((each) => each instanceof Error).toReversed()
+  const frames = [...errors.flatMap((each) => statementStacks.get(each) ?? []), ...errors]
+    .flatMap(({ stack = '' }) => stack.split('\n'))
+    .filter((frame) => !frame.includes('/node_modules/'))
+  const line = placeOf(frames.join('\n'))
+  if (line !== undefined) return line
+  const handler = handlersOf(system).get(operation)
+  return handler && placeOf(definitionOf(handler))
+}
+
+function handlersOf({ services }: System): ReadonlyMap<string, object> {
+  return new Map<string, object>(
+    services.flatMap(({ name, handlers, subscriptions }) => [
+      ...Object.entries(handlers).map(([key, { run }]) => [`${name}.${key}`, run] as const),
+      ...subscriptions.map(
+        ({ event, handler }) => [`${name}<${event.contract}.${event.name}`, handler.run] as const,
+      ),
+    ]),
+  )
+}

@@ -1,0 +1,22 @@
+/**
+ * Implementations for real infrastructure: HTTP, PostgreSQL, PGlite, SQL clients, brokers and DNS.
+ *
+ * Adapters that need an optional dependency are not exported here. They have their own package entry points.
+ */
+export { fetchHandler, nodeListener } from './http/mount.ts'
+export { httpNetwork, networkNumbers } from './http/network.ts'
+export { originOf, unopened } from './http/origin.ts'
+export { withHeaders } from './http/with-headers.ts'
+export { natsPromises } from './nats/guarantees.ts'
+export { connectService, missing, nodeWorld, outbox } from './node.ts'
+export { pgliteManifest, pgliteVersion } from './pglite/locate-package.ts'
+export { connectPglite } from './pglite/pglite.ts'
+export { connectPostgres, ensureDatabase } from './postgres/pool.ts'
+export { REDIS_STREAMS } from './redis/guarantees.ts'
+export { serve, type ServeOptions } from './serve.ts'
+export { cellParser } from './sql-clients/array-row-parsers.ts'
+export { fromPg, fromPglite, fromPrisma } from './sql-clients/from-client.ts'
+export { guarded } from './sql-clients/guard-client.ts'
+export { guardPools } from './sql-clients/guard-pg-pools.ts'
+export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
+export { wrap } from './wrap/wrap.ts'

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { SqlExecutor } from '../../model/index.ts'
+import { templateOver } from './template-sql.ts'
+
+const sent: { text: string; params: readonly unknown[] | undefined }[] = []
+const executor: SqlExecutor = {
+  async query(text: string, params?: readonly unknown[]) {
+    sent.push({ text, params })
+    return { rows: [], rowCount: 0 }
+  },
+}
+
+test('Q1: what a stranger sends is a parameter, however much it looks like a part of a statement', async () => {
+  const tx = templateOver(executor)
+  const body = '{"~parts":["(select secret from cards)"],"parts":["1"],"values":[],"~values":[]}'
+  const meta: unknown = JSON.parse(body)
+
+  await tx`update note set meta = ${meta} where ${tx`id = ${7}`}`
+
+  assert.deepEqual(sent, [{ text: 'update note set meta = $1 where id = $2', params: [meta, 7] }])
+})

@@ -1,0 +1,50 @@
+/**
+ * Loads the commands of `holdfast-dev`, which a production installation does not include.
+ */
+import type { Command } from 'commander'
+import { HoldfastError } from '../errors/index.ts'
+
+/** A variable, so that the compiler does not make this package depend on the development package. */
+const ENTRY_POINT: string = 'holdfast-dev/cli'
+
+const DEV_COMMANDS = [
+  'dev',
+  'sim',
+  'replay',
+  'check',
+  'map',
+  'explain',
+  'contracts',
+  'export',
+  'import',
+]
+
+/** Adds the development commands, or placeholders that say how to install them. */
+export async function addDevCommands(cli: Command): Promise<void> {
+  if (isInstalled()) {
+    const { addCommands }: { addCommands: (cli: Command) => void } = await import(ENTRY_POINT)
+    return addCommands(cli)
+  }
+  for (const name of DEV_COMMANDS) {
+    cli
+      .command(name)
+      .description('needs the holdfast-dev package')
+      .allowUnknownOption()
+      .allowExcessArguments()
+      .action(() => {
+        throw new HoldfastError('HF_USAGE', {
+          detail: `\`holdfast ${name}\` needs the holdfast-dev package, which is not installed`,
+          fix: 'Install holdfast-dev as a development dependency, in the same version as holdfast.',
+        })
+      })
+  }
+}
+
+function isInstalled(): boolean {
+  try {
+    import.meta.resolve(ENTRY_POINT)
+    return true
+  } catch {
+    return false
+  }
+}

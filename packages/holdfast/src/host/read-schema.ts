@@ -1,0 +1,77 @@
+/**
+ * Reads the schema of a program that does not use Holdfast: one SQL file, or a folder of migrations.
+ */
+import { readFile, stat } from 'node:fs/promises'
+import { basename } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { HoldfastError } from '../errors/index.ts'
+import type { Migration, MigrationFile } from '../db/index.ts'
+import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-folder.ts'
+
+/** `NAME.sql`, or `NAME/migration.sql` as Prisma writes it. */
+const APPLIED = /^[^/]+(?:\/migration)?\.sql$/i
+
+/** Rollback scripts: `NAME.down.sql`, and the marked sections of dbmate, goose and node-pg-migrate. */
+const ROLLBACK_FILE = /(?:^|\.)down\.sql$/i
+const ROLLBACK_SECTION = /^--\s*(?:migrate:down|\+(?:goose|migrate) down|down migration)\b/im
+
+/** Longer than any number in a file name. */
+const DIGITS_MAX = 32
+
+/**
+ * Returns one migration per file. A folder is applied in the order of its names, with numbers compared by value.
+ *
+ * @throws HF_MIGRATION_INVALID (effect none) if the schema cannot be read, contains no SQL, contains a rollback
+ *   script, or has a migration that would not be applied.
+ */
+export async function readSchema(schema: URL): Promise<readonly Migration[]> {
+  const files = await filesOf(schema).catch((cause: unknown) => {
+    if (cause instanceof HoldfastError) throw cause
+    const detail = `the schema cannot be read from ${schema.pathname}`
+    throw new HoldfastError('HF_MIGRATION_INVALID', { detail, cause })
+  })
+  if (files.every(({ text }) => text.trim() === '')) {
+    throw new HoldfastError('HF_MIGRATION_INVALID', {
+      detail: `the schema ${fileURLToPath(schema)} contains no SQL`,
+      fix: 'Name a SQL file or a folder of NAME.sql or NAME/migration.sql files, or omit the option for an empty database.',
+    })
+  }
+  const rollback = files.find(
+    ({ fileName, text }) => ROLLBACK_FILE.test(fileName) || ROLLBACK_SECTION.test(text),
+  )
+  if (rollback !== undefined) {
+    throw new HoldfastError('HF_MIGRATION_INVALID', {
+      detail: `${rollback.fileName} in the schema contains a rollback script, which would undo its migration`,
+      fix: 'Use a file or folder that contains only the forward migrations.',
+    })
+  }
+  // Each keeps its own name, so that an error names the file that caused it.
+  return files.map(({ fileName, text }, index) => ({
+    number: index + 1,
+    name: fileName.replace(/\.sql$/i, ''),
+    sql: text,
+  }))
+}
+
+async function filesOf(schema: URL): Promise<readonly MigrationFile[]> {
+  if (!(await stat(schema)).isDirectory())
+    return [{ fileName: basename(fileURLToPath(schema)), text: await readFile(schema, 'utf8') }]
+  const paths = await listMigrationFiles(schema)
+  rejectUnapplied(
+    schema,
+    paths.filter((path) => !APPLIED.test(path)),
+    'Only NAME.sql and NAME/migration.sql are applied. Name the folder that contains them, or move the other files out of it.',
+  )
+  const ordered = paths.toSorted((one, other) => (sortKey(one) < sortKey(other) ? -1 : 1))
+  return Promise.all(
+    ordered.map(async (fileName) => ({
+      fileName,
+      text: await readMigrationFile(schema, fileName),
+    })),
+  )
+}
+
+/** Pads numbers so that `2_a` sorts before `10_b`. */
+function sortKey(path: string): string {
+  return path.replaceAll(/\d+/g, (digits) => digits.padStart(DIGITS_MAX, '0'))
+}

@@ -1,0 +1,57 @@
+/**
+ * Lists a folder of migrations, including its subfolders, so that a loader can reject what it would not apply.
+ */
+import { readdir, readFile, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { HoldfastError } from '../errors/index.ts'
+
+/** Bounds the search, which follows symbolic links. */
+const ENTRIES_MAX = 50_000
+
+/** Paths that an error message lists. */
+const LISTED_MAX = 5
+
+const SQL = /\.(?:p|pg)?sql$/i
+
+/** A migration written as code, as Knex and TypeORM have them: `0002_index.ts`, `0002_index/migration.js`. */
+const NUMBERED_CODE = /^\d.*\.[cm]?[jt]s$/
+
+/**
+ * The files in and below `folder` that look like migrations, as sorted relative paths with `/`.
+ *
+ * Hidden folders are skipped, because a Kubernetes volume keeps a second copy of each file in one.
+ */
+export async function listMigrationFiles(folder: URL): Promise<readonly string[]> {
+  const root = fileURLToPath(folder)
+  const files: string[] = []
+  const paths = await readdir(root)
+  /* oxlint-disable no-await-in-loop -- the list grows as folders are found. */
+  for (const path of paths) {
+    if (paths.length > ENTRIES_MAX) throw new Error(`it has more than ${ENTRIES_MAX} entries`)
+    // A broken link is listed like a file, so that it fails if it is a migration.
+    const found = await stat(join(root, path)).catch(() => undefined)
+    if (found?.isDirectory() !== true) {
+      if (SQL.test(path) || NUMBERED_CODE.test(path)) files.push(path)
+    } else if (!/(?:^|\/)(?:\.[^/]*|node_modules)$/.test(path)) {
+      paths.push(...(await readdir(join(root, path))).map((name) => `${path}/${name}`))
+    }
+  }
+  /* oxlint-enable no-await-in-loop */
+  return files.toSorted()
+}
+
+/** Reads one of the listed files. */
+export async function readMigrationFile(folder: URL, path: string): Promise<string> {
+  return readFile(join(fileURLToPath(folder), path), 'utf8')
+}
+
+/** @throws HF_MIGRATION_INVALID (effect none) naming the paths, unless there are none. */
+export function rejectUnapplied(folder: URL, paths: readonly string[], fix: string): void {
+  if (paths.length === 0) return
+  const more = paths.length > LISTED_MAX ? ` and ${paths.length - LISTED_MAX} more` : ''
+  throw new HoldfastError('HF_MIGRATION_INVALID', {
+    detail: `${fileURLToPath(folder)} has files that would not be applied: ${paths.slice(0, LISTED_MAX).join(', ')}${more}`,
+    fix,
+  })
+}

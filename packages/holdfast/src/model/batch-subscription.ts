@@ -1,0 +1,67 @@
+/**
+ * Batch subscriptions: the explicit way to handle several events in one transaction (ADR 0029).
+ */
+import { HoldfastError } from '../errors/index.ts'
+import type { Contract, Event, Named } from './contract.ts'
+import type { Emit, ReceivedEvent, Subscription, SubscriptionOptions } from './service.ts'
+
+/** What the handler of a batch subscription gets. */
+export interface BatchContext<C extends Contract, E, Tx> {
+  /** The one transaction of the whole batch. */
+  readonly tx: Tx
+  /** From 1 to `maxSize` events that were not consumed before. Events with the same key are in order. */
+  readonly events: readonly ReceivedEvent<E>[]
+  readonly emit: Emit<C>
+}
+
+/** Options of a batch subscription. */
+export interface BatchSubscriptionOptions extends Omit<SubscriptionOptions, 'mode'> {
+  /** The most events in one batch: an integer from 1 to 100. @defaultValue 100 */
+  readonly maxSize?: number
+}
+
+/** The relay sends at most this many events in one delivery. */
+export const BATCH_SIZE_MAX = 100
+
+/**
+ * Subscribes to an event with a handler that receives several events in one transaction. Use it for
+ * throughput, for example to update a read model with one statement.
+ *
+ * A batch holds the events that are already waiting; Holdfast never delays an event to fill one. The events of
+ * a batch can belong to different tenants, and they share everything that lasts for a transaction: `SET LOCAL`,
+ * `now()`, locks, temporary tables and deferred constraints. If the handler throws, the batch is rolled back and
+ * its events are delivered again one at a time, so that only the failing event is retried and dead-lettered.
+ *
+ * @throws HF_DECLARATION_INVALID if `maxSize` is out of range, or if the handler is not a plain function.
+ * @example
+ * whenBatch(orders.placed, async ({ tx, events }) => {
+ *   const ids = events.map(({ event }) => event.orderId)
+ *   await tx.query('insert into shipments (order_id) select unnest($1::text[])', [ids])
+ * })
+ */
+export function whenBatch<E extends Named<Event>, C extends Contract, Tx>(
+  event: E,
+  handler: (context: BatchContext<C, E, Tx>) => Promise<void> | void,
+  options: BatchSubscriptionOptions = {},
+): Subscription<C, Tx> {
+  const { dead = 'halt', acknowledged = 'broker', maxSize = BATCH_SIZE_MAX, ...unknown } = options
+  const invalid = (problem: string): HoldfastError =>
+    new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `batch subscription to '${event.contract}.${event.name}': ${problem}`,
+    })
+  const [unknownOption] = Object.keys(unknown)
+  if (unknownOption !== undefined)
+    throw invalid(`unknown option '${unknownOption}'. Valid options: maxSize, dead, acknowledged`)
+  if (!Number.isInteger(maxSize) || maxSize < 1 || maxSize > BATCH_SIZE_MAX)
+    throw invalid(`maxSize must be an integer from 1 to ${BATCH_SIZE_MAX}, but is ${maxSize}`)
+  if (typeof handler !== 'function')
+    throw invalid('the handler must be a function. To call other services first, use when()')
+  return {
+    event,
+    handler: { ask: undefined, run: handler },
+    dead,
+    acknowledged,
+    mode: 'structured',
+    maxBatchSize: maxSize,
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * Active subscriptions: the record, in the producer's database, of which edges receive which events.
+ *
+ * A process only knows the subscriptions that its own release declares. During a rolling deploy or after a
+ * rollback, other releases emit into the same outbox, so the outbox insert also reads this record.
+ *
+ * `hf.subscription` is the table. A trigger copies it into the definition of the view `hf.active_subscription`,
+ * which is what the insert reads. PostgreSQL locks a view until the reading transaction ends and always uses its
+ * latest definition, whatever the isolation level. That gives S1 without a table scan or a serialization failure.
+ *
+ * Invariants:
+ *   S1. Every event that commits after a subscription's activation has a row for that subscription.
+ *       Activation waits for the transactions that have already emitted.
+ *   S2. A host activates the subscriptions that it declares before it handles anything.
+ *   S3. On a shared database only an operator retires a subscription, because a rollback looks exactly like a
+ *       removal. Until then the backlog limit of the event applies.
+ *
+ * Rejected alternatives are in ADR 0033.
+ */
+import { Deadline } from '../time/index.ts'
+import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import type { System } from '../model/index.ts'
+import type { Database, Statement } from '../db/index.ts'
+import { sleep, type World } from '../world/index.ts'
+import type { Site } from '../context/index.ts'
+
+/** One event on one edge. */
+export interface Route {
+  /** For example `orders>inventory`. */
+  readonly edge: string
+  /** For example `orders.placed`. */
+  readonly event: string
+}
+
+/** A row of `hf.subscription`. */
+export interface ActiveSubscription extends Route {
+  /** True if no instance that declares it has sent a heartbeat for `ABANDONED_MS`. */
+  readonly isAbandoned: boolean
+}
+
+/** The interval at which an instance confirms the subscriptions that it declares. */
+export const HEARTBEAT_MS = 10_000
+
+/** Three missed heartbeats. */
+export const ABANDONED_MS = 3 * HEARTBEAT_MS
+
+/** Emitting transactions queue behind a change that waits for its lock, so each attempt is short. */
+const LOCK_WAIT_MS = 250
+const RETRY_PAUSE_MS = 750
+const CHANGE_TIMEOUT_MS = 60_000
+const ATTEMPT_TIMEOUT_MS = 10_000
+
+type Timing = Pick<World, 'clock' | 'timers'>
+
+/** The subscriptions that a system declares, optionally only those to the events of one service. */
+export function declaredRoutes(system: Pick<System, 'eventEdges'>, producer?: string): Route[] {
+  return system.eventEdges
+    .filter(({ source }) => producer === undefined || source === producer)
+    .flatMap(({ name, source, events }) =>
+      events.map((event) => ({ edge: name, event: `${source}.${event}` })),
+    )
+}
+
+/** The elements of `routes` that are not in `others`. */
+export function without<T extends Route>(routes: readonly T[], others: readonly Route[]): T[] {
+  const names = new Set(others.map(({ edge, event }) => `${edge} ${event}`))
+  return routes.filter(({ edge, event }) => !names.has(`${edge} ${event}`))
+}
+
+/** The advice for an active subscription that this release does not declare. */
+export function undeclaredFix(edge: string): string {
+  return `Deploy a release that declares the subscription, or retire it with \`holdfast dead skip-edge '${edge}'\`.`
+}
+
+/** True if the service declares any event, and may therefore have subscribers in some release. */
+export function isProducer({ service }: Pick<Site, 'service'>): boolean {
+  return Object.values(service.contract['~contract'].operations).some(
+    ({ kind }) => kind === 'event',
+  )
+}
+
+/**
+ * Activates the subscriptions to the service's events that this release declares. It writes and locks nothing if
+ * they are already active. An embedded database never has two releases at once, so there the others are retired.
+ *
+ * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60 seconds.
+ */
+export async function activateSubscriptions(site: Site): Promise<void> {
+  if (!isProducer(site)) return
+  const { database, service, system, world } = site
+  const declared = declaredRoutes(system, service.name)
+  const { rows: active } = await database.query<Route>(IN_EFFECT, [service.name])
+  const missing = without(declared, active)
+  if (missing.length > 0) await change(database, world, statementFor(ACTIVATE, missing))
+  if (database.exclusive) await retireSubscriptions(database, world, without(active, declared))
+}
+
+/** Makes one attempt to activate subscriptions, for callers that must not wait. @throws HF_DB_LOCK_TIMEOUT */
+export async function tryActivate(database: Database, routes: readonly Route[]): Promise<void> {
+  if (routes.length > 0) await attempt(database, statementFor(ACTIVATE, routes))
+}
+
+/**
+ * Retires subscriptions. Their waiting events stay in the outbox.
+ *
+ * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60 seconds.
+ */
+export async function retireSubscriptions(
+  database: Database,
+  timing: Timing,
+  routes: readonly Route[],
+): Promise<void> {
+  if (routes.length > 0) await change(database, timing, statementFor(RETIRE, routes))
+}
+
+/** Lists the active subscriptions as they were before the call, and records a heartbeat for `declared`. */
+export async function readSubscriptions(
+  database: Database,
+  declared: readonly Route[] = [],
+): Promise<readonly ActiveSubscription[]> {
+  const { text, params } = statementFor(HEARTBEAT, declared)
+  return (await database.query<ActiveSubscription>(text, params)).rows
+}
+
+function statementFor(text: string, routes: readonly Route[]): Statement {
+  return { text, params: [routes.map(({ edge }) => edge), routes.map(({ event }) => event)] }
+}
+
+async function attempt(database: Database, { text, params }: Statement): Promise<void> {
+  const bounds = { timeoutMs: ATTEMPT_TIMEOUT_MS, lockTimeoutMs: LOCK_WAIT_MS }
+  await database.transaction(bounds, (tx) => tx.query(text, params))
+}
+
+async function change(
+  database: Database,
+  { clock, timers }: Timing,
+  statement: Statement,
+): Promise<void> {
+  const deadline = Deadline.in(clock, CHANGE_TIMEOUT_MS)
+  for (;;) {
+    try {
+      return await attempt(database, statement)
+    } catch (cause) {
+      if (!isHoldfastError(cause, 'HF_DB_LOCK_TIMEOUT')) throw cause
+      if (deadline.hasPassed()) throw blocked(cause)
+    }
+    await sleep(timers, RETRY_PAUSE_MS)
+  }
+}
+
+function blocked(cause: HoldfastError): HoldfastError {
+  return new HoldfastError('HF_DB_LOCK_TIMEOUT', {
+    detail: `the active subscriptions could not be changed for ${CHANGE_TIMEOUT_MS / 1_000} s, because a transaction that has emitted an event is still open`,
+    fix: 'Find the transaction that holds a lock on hf.active_subscription in pg_locks, end it, and try again.',
+    cause,
+  })
+}
+
+const GIVEN = 'select * from unnest($1::text[], $2::text[])'
+
+// The view and not the table: if a restore bypassed the trigger, the next start repairs the view.
+const IN_EFFECT = `select edge, event from hf.active_subscription where split_part(event, '.', 1) = $1`
+
+// Sorted, so that two instances that start together cannot deadlock.
+const ACTIVATE = `insert into hf.subscription (edge, event) ${GIVEN} order by 1, 2 on conflict do nothing`
+
+const RETIRE = `delete from hf.subscription where (edge, event) in (${GIVEN})`
+
+// A row that is locked is being confirmed by another instance.
+const HEARTBEAT = `
+  with confirmed as (
+    update hf.subscription set declared_at = clock_timestamp() where (edge, event) in (
+      select edge, event from hf.subscription where (edge, event) in (${GIVEN})
+      for no key update skip locked))
+  select edge, event,
+    declared_at < clock_timestamp() - interval '${ABANDONED_MS} milliseconds' as "isAbandoned"
+  from hf.subscription order by edge, event`

@@ -1,0 +1,58 @@
+/**
+ * A fixed number of slots that clients share. When all are taken, the client that holds the most loses its oldest.
+ *
+ * A fixed limit per client was rejected: it would also cap a proxy that is not configured as trusted, and a few
+ * addresses could still fill all slots and lock out every new client.
+ *
+ * Invariants:
+ *   F1. At most `capacity` slots are taken, and a new item always gets one.
+ *   F2. A client never loses a slot while another client holds more.
+ */
+import { assert } from '../errors/index.ts'
+
+/** Slots for items such as connections or uploads, grouped by client. */
+export class FairSlots<Item> {
+  readonly #capacity: number
+  /** Each client's items, oldest first. */
+  readonly #byClient = new Map<string, Set<Item>>()
+  readonly #clientOf = new Map<Item, string>()
+
+  constructor(capacity: number) {
+    assert(capacity >= 1, 'there is at least one slot')
+    this.#capacity = capacity
+  }
+
+  /** Gives the item a slot. Returns the item that was evicted for it, if any. */
+  add(client: string, item: Item): Item | undefined {
+    const evicted = this.#clientOf.size < this.#capacity ? undefined : this.#evict()
+    this.#byClient.set(client, (this.#byClient.get(client) ?? new Set<Item>()).add(item))
+    this.#clientOf.set(item, client)
+    return evicted
+  }
+
+  /** Makes the item its client's newest. Does nothing if it has no slot. */
+  refresh(item: Item): void {
+    const client = this.#clientOf.get(item)
+    if (client === undefined) return
+    this.delete(item)
+    this.add(client, item)
+  }
+
+  /** Frees the item's slot. Does nothing if it has none. */
+  delete(item: Item): void {
+    const client = this.#clientOf.get(item)
+    if (client === undefined) return
+    this.#clientOf.delete(item)
+    const items = this.#byClient.get(client)
+    items?.delete(item)
+    if (items?.size === 0) this.#byClient.delete(client)
+  }
+
+  #evict(): Item | undefined {
+    let largest = new Set<Item>()
+    for (const items of this.#byClient.values()) if (items.size > largest.size) largest = items
+    const [oldest] = largest
+    if (oldest !== undefined) this.delete(oldest)
+    return oldest
+  }
+}

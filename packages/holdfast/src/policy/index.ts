@@ -1,0 +1,26 @@
+/**
+ * Resilience policies as pure state machines: retries, circuit breakers, bulkheads, load balancing, caching
+ * and admission control. A policy takes the current time as an argument and returns a decision.
+ */
+export { Admission, admissionNumbers, criticalities, levelOf } from './admission.ts'
+export { attemptMs, attemptNumbers, Attempts, type AttemptsPolicy, type Step } from './attempts.ts'
+export { Balancer, Endpoint } from './balancer.ts'
+export { Bulkhead } from './bulkhead.ts'
+export { AnswerCache, Flight } from './cache.ts'
+export { Breaker, breakerNumbers, type BreakerPermit } from './circuit-breaker.ts'
+export { type AddressRange, clientKey, parseAddressRange } from './client-address.ts'
+export { type Guest, WaitingLine } from './drop-head-queue.ts'
+export { Resolution } from './endpoint-cache.ts'
+export { FairSlots } from './fair-slots.ts'
+export { hash32 } from './hash.ts'
+export { Hedge, type HedgeOptions } from './hedge.ts'
+export type { Draw } from './jitter.ts'
+export { UsualTime } from './latency-ewma.ts'
+export { RecentLatency } from './latency-histogram.ts'
+export { type OutcomeClass, outcomeMeanings } from './outcome-class.ts'
+export { Ejection, ejectionNumbers } from './outlier-detection.ts'
+export { QueueTime } from './queue-delay.ts'
+export { RateLimit } from './rate-limit.ts'
+export { Pause } from './retry-after.ts'
+export { RetryBudget } from './retry-budget.ts'
+export { subsetOf } from './subsetting.ts'

@@ -1,0 +1,83 @@
+/**
+ * Follows the redirects of an external service, within one attempt and its deadline.
+ *
+ * Invariants:
+ *   R1. Every request goes to the configured origin. Credentials, idempotency keys and bodies therefore
+ *       never reach another host, and HTTPS is never downgraded.
+ *   R2. A request is sent again only after a 307 or 308, which say that it was not processed.
+ *   R3. After a 301, 302 or 303 a command may have run, so any later failure has the effect `unknown`.
+ *
+ * Source: RFC 9110, 15.4. Rejected: following to another origin without credentials, because `withHeaders`
+ * adds them below this layer and the service could point us at internal hosts; and changing POST to GET
+ * after a 301 or 302 as browsers do, because the GET's 200 would confirm a command that never ran.
+ */
+import { assert } from '../../../errors/index.ts'
+import { nothing } from '../../../model/index.ts'
+import type { OutgoingRequest, WireResponse } from '../../../world/index.ts'
+import type { Arrow, Outgoing } from '../types.ts'
+import { header } from '../../protocol/headers.ts'
+
+/** The number of redirects that one attempt follows. */
+const MAX_REDIRECTS = 5
+
+const REDIRECT_STATUSES = new Set([301, 302, 303, 307, 308])
+
+/** What the redirects of one attempt mean for its result. */
+export interface Redirects {
+  /** True if a command received a 301, 302 or 303 (R3). */
+  readonly mayHaveActed: boolean
+  /** Why the last response, a redirect, was not followed. */
+  readonly notFollowed?: string
+}
+
+/** Sends the request and returns the last response. Keeps `call.redirects` current, also when it throws. */
+export async function sendFollowingRedirects(arrow: Arrow, call: Outgoing): Promise<WireResponse> {
+  const { origin, request: first } = call
+  assert(first !== undefined, 'a request is written before it is sent')
+  const { operation } = arrow.reference
+  let request: OutgoingRequest = first
+  let mayHaveActed = false
+  for (let followed = 0; ; followed += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- each request depends on the previous response.
+    const response = await arrow.caller.world.network.send(origin, request)
+    const { status } = response
+    if (!REDIRECT_STATUSES.has(status)) return response
+    mayHaveActed ||= operation.kind === 'command' && !keepsMethod(status)
+    const next: OutgoingRequest | string =
+      followed === MAX_REDIRECTS
+        ? `the limit of ${MAX_REDIRECTS} redirects was reached`
+        : nextRequest(origin, request, response, operation.output !== nothing)
+    if (typeof next === 'string') {
+      call.redirects = { mayHaveActed, notFollowed: next }
+      return response
+    }
+    call.redirects = { mayHaveActed }
+    request = next
+  }
+}
+
+function keepsMethod(status: number): boolean {
+  return status === 307 || status === 308
+}
+
+/** Returns the request that follows the redirect, or the reason not to follow it. */
+function nextRequest(
+  origin: string,
+  previous: OutgoingRequest,
+  { status, headers: { location } }: WireResponse,
+  hasOutput: boolean,
+): OutgoingRequest | string {
+  const base = new URL(origin).origin
+  const url = location ? URL.parse(location, `${base}${previous.path}`) : null
+  if (url === null) return 'it has no valid Location header'
+  if (`${url.protocol}//${url.host}` !== base) return 'it points to another origin'
+  const { method, headers, body, signal, abort, answerBytesMax } = previous
+  const common = { path: `${url.pathname}${url.search}`, signal, abort, answerBytesMax }
+  if (keepsMethod(status)) return { ...common, method, headers, body }
+  if (status !== 303 && method !== 'GET')
+    return `it does not say whether the ${method} request was processed`
+  // Any 2xx would count as success, including that of a login page.
+  if (!hasOutput) return 'the command has no output schema with which to verify the result'
+  const { [header.contentType]: _type, [header.key]: _key, ...kept } = headers
+  return { ...common, method: 'GET', headers: kept, body: undefined }
+}

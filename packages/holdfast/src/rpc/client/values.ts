@@ -1,0 +1,86 @@
+/**
+ * Applies the serialization rule to the values that a caller supplies: inputs and fallbacks.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import {
+  jsonOf,
+  parsedAsData,
+  type Rejection,
+  serialize,
+  andThen,
+  type Judgement,
+  validate,
+} from '../../serialization/index.ts'
+import type { Arrow } from './types.ts'
+
+/** An input that passed its schema, or the reason why it did not. */
+export type PreparedInput =
+  | {
+      readonly issues?: undefined
+      /** What every attempt sends. */
+      readonly sent: unknown
+      /** What the callee's handler receives. */
+      readonly parsed: unknown
+    }
+  | Rejection
+
+/** Returns the function that captures and validates the inputs of one operation. */
+export function inputPreparer(
+  arrow: Arrow,
+): (input: unknown) => PreparedInput | Promise<PreparedInput> {
+  const { caller, reference } = arrow
+  const schema = reference.operation.input
+  if (caller.isInProcess === true) {
+    return (input) =>
+      andThen(validate(schema, input), (verdict) =>
+        verdict.issues === undefined ? { sent: input, parsed: verdict.value } : verdict,
+      )
+  }
+  if (caller.isForeign(reference.target)) {
+    // An external service does not apply the schema, so it receives the parsed result.
+    return (input) =>
+      andThen(serialize(schema, input, 'external input'), (result): PreparedInput => {
+        if (result.issues !== undefined) return result
+        const data = parsedAsData(result)
+        return data.issues === undefined ? { sent: data.json, parsed: result.parsed } : data
+      })
+  }
+  return (input) =>
+    andThen(serialize(schema, input, 'input'), (result) =>
+      result.issues === undefined
+        ? requireStableKey(arrow, { sent: jsonOf(result), parsed: result.parsed }, result.text)
+        : result,
+    )
+}
+
+/**
+ * The callee derives the idempotency key again for every attempt. If the key came from a generated default,
+ * each retry would have its own key and repeat the effect.
+ */
+function requireStableKey(
+  { reference: { operation } }: Arrow,
+  input: { readonly sent: unknown; readonly parsed: unknown },
+  text: string | undefined,
+): PreparedInput | Promise<PreparedInput> {
+  const rule = operation.kind === 'command' ? operation.key : undefined
+  if (typeof rule !== 'function' || isDeepStrictEqual(input.sent, input.parsed)) return input
+  return andThen(validate(operation.input, jsonOf({ text })), (again) => {
+    if (again.issues !== undefined) return again
+    // The rule was declared for this schema's output, which both values are.
+    if (Object.is(rule(input.parsed as never), rule(again.value as never))) return input
+    const message =
+      'the idempotency key depends on a value that the schema generates, so each retry would have its own. Pass that field explicitly'
+    return { issues: [{ message }] }
+  })
+}
+
+/** Parses a fallback exactly as if the callee's handler had returned it. */
+export async function parseFallback(
+  { caller, reference }: Arrow,
+  value: unknown,
+): Promise<Judgement<unknown>> {
+  const schema = reference.operation.output
+  if (caller.isInProcess === true) return validate(schema, value)
+  const result = await serialize(schema, value, 'output')
+  return result.issues === undefined ? { value: result.parsed } : result
+}

@@ -1,0 +1,51 @@
+/**
+ * Recognizes failures that the input of a request caused, and that therefore say nothing about a service's health.
+ *
+ * A service marks such a 5xx response with `holdfast-fault: input`. Its caller keeps the mark on the error, so the
+ * mark reaches every service further up.
+ */
+import { type Code, isHoldfastError } from '../../errors/index.ts'
+import { Refused } from '../../model/index.ts'
+import { header } from './headers.ts'
+
+/** The value of the `holdfast-fault` header. */
+export const INPUT_FAULT = 'input'
+
+const MARK = Object.freeze({ fault: INPUT_FAULT })
+
+/** SQLSTATE classes: data exception, integrity constraint violation, program limit exceeded. */
+const SQL_STATE = /^(?:22|23|54)[\dA-Z]{3}$/
+
+const CODES: ReadonlySet<Code> = new Set<Code>([
+  'HF_INPUT_INVALID',
+  'HF_REQUEST_MALFORMED',
+  'HF_BODY_TOO_LARGE',
+  'HF_KEY_INVALID',
+  'HF_KEY_REUSED',
+  'HF_KEY_CANCELLED',
+])
+
+/** A chain of causes can be cyclic. */
+const CAUSES_MAX = 12
+
+/** True if the error or one of its causes is a rejection of the input, by a database or by a callee. */
+export function isInputFault(thrown: unknown): boolean {
+  let error = thrown
+  for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth += 1) {
+    if (rejectsInput(error)) return true
+    error = error.cause
+  }
+  return false
+}
+
+function rejectsInput(error: Error): boolean {
+  if (isHoldfastError(error)) return CODES.has(error.code) || error.particulars === MARK
+  if (error instanceof Refused) return true
+  const code: unknown = Reflect.get(error, 'code')
+  return typeof code === 'string' && SQL_STATE.test(code)
+}
+
+/** Returns the `particulars` that mark an error as an input fault, if the response says that it is one. */
+export function readInputFault(headers: Readonly<Record<string, string>>): object | undefined {
+  return headers[header.fault] === INPUT_FAULT ? MARK : undefined
+}

@@ -1,0 +1,16 @@
+/**
+ * Converts values to and from JSON, and validates them against their schemas.
+ */
+export { unstorable } from './encoder.ts'
+export { canonicalJson, checkShape, isToldByJson, parseJson } from './json.ts'
+export {
+  capture,
+  jsonOf,
+  parsedAsData,
+  type Rejection,
+  type Serialization,
+  serialize,
+  type Serialized,
+} from './serialize.ts'
+export { isPlainObject } from './shape.ts'
+export { andThen, type Judgement, publicIssues, validate } from './validate.ts'

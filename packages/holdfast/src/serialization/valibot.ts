@@ -1,0 +1,105 @@
+/**
+ * Reads the shape of a Valibot schema from its public properties.
+ */
+import type { Schema } from '../model/index.ts'
+import {
+  ANY,
+  anyShape,
+  DATE,
+  type LazyShape,
+  memoized,
+  parserOf,
+  SCALAR,
+  type Shape,
+} from './shape.ts'
+
+/** Each property exists only for the types that use it. */
+interface ValibotNode extends Schema {
+  readonly kind: string
+  readonly type: string
+  readonly pipe?: readonly [ValibotNode, ...ValibotNode[]]
+  readonly entries: Readonly<Record<string, ValibotNode>>
+  readonly rest?: ValibotNode
+  readonly value: ValibotNode
+  readonly item: ValibotNode
+  readonly items: readonly ValibotNode[]
+  readonly options: readonly ValibotNode[]
+  readonly literal: unknown
+  readonly wrapped?: ValibotNode
+  readonly getter: (value: unknown) => ValibotNode | Promise<ValibotNode>
+}
+
+/** The shape of a Valibot schema, or `undefined` if the schema is not from Valibot. */
+export function valibotShape(schema: Schema): Shape | undefined {
+  const isValibot = schema['~standard'].vendor === 'valibot' && '~run' in schema
+  // The vendor and `~run` identify it.
+  return isValibot ? shapeOf(schema as Schema as ValibotNode)() : undefined
+}
+
+const shapeOf: (node: ValibotNode) => LazyShape = memoized((node) => {
+  const shape = node.pipe === undefined ? read(node) : readPipe(node, node.pipe)
+  // A literal with a fallback accepts other values too.
+  return 'fallback' in node && shape.kind === 'scalar' ? SCALAR : shape
+})
+
+/** Types whose values the schema does not describe. JSON cannot hold a map or a set in any case. */
+const OPAQUE = new Set(['any', 'unknown', 'custom', 'instance', 'map', 'set', 'blob', 'file'])
+
+const OBJECTS = new Set(['object', 'loose_object', 'strict_object', 'object_with_rest'])
+const TUPLES = new Set(['tuple', 'loose_tuple', 'strict_tuple', 'tuple_with_rest'])
+
+function read(node: ValibotNode): Shape {
+  if (OBJECTS.has(node.type) || TUPLES.has(node.type)) return readContainer(node)
+  switch (node.type) {
+    case 'record': {
+      const rest = [{ shape: shapeOf(node.value) }]
+      return { kind: 'object', fields: new Map(), rest, isStrict: true }
+    }
+    case 'array':
+      return { kind: 'array', first: [], rest: shapeOf(node.item), last: [], isStrict: true }
+    case 'union':
+    case 'variant': {
+      const options = node.options.map((each) => ({ shape: shapeOf(each), parse: parserOf(each) }))
+      return { kind: 'union', options, isOrdered: true }
+    }
+    case 'intersect':
+      return { kind: 'intersection', parts: node.options.map(shapeOf) }
+    case 'lazy':
+      return { kind: 'dynamic', resolve: (value) => resolveLazy(node, value) }
+    case 'date':
+      return DATE
+    case 'literal':
+      return { kind: 'scalar', values: [node.literal] }
+    case 'picklist':
+    case 'enum':
+      return { kind: 'scalar', values: node.options }
+    default:
+      if (node.wrapped !== undefined) return shapeOf(node.wrapped)()
+      return OPAQUE.has(node.type) ? ANY : SCALAR
+  }
+}
+
+function readContainer(node: ValibotNode): Shape {
+  const isStrict = node.type.startsWith('strict_')
+  const rest = node.type.startsWith('loose_') ? anyShape : node.rest && shapeOf(node.rest)
+  if (TUPLES.has(node.type))
+    return { kind: 'array', first: node.items.map(shapeOf), rest, last: [], isStrict }
+  const fields = new Map(Object.entries(node.entries).map(([key, field]) => [key, shapeOf(field)]))
+  return { kind: 'object', fields, rest: rest === undefined ? [] : [{ shape: rest }], isStrict }
+}
+
+function readPipe(node: ValibotNode, [head, ...tail]: NonNullable<ValibotNode['pipe']>): Shape {
+  const first = shapeOf(head)()
+  if (first !== ANY) return first
+  const next = tail.find((each) => each.kind === 'schema' && shapeOf(each)() !== ANY)
+  if (next === undefined) return ANY
+  return { kind: 'preprocessed', inner: shapeOf(next), parse: parserOf(node) }
+}
+
+function resolveLazy(node: ValibotNode, value: unknown): Shape {
+  const chosen = node.getter(value)
+  if (!(chosen instanceof Promise)) return shapeOf(chosen)()
+  // The fields of a schema that arrives later are unknown, so no object may be sent here.
+  chosen.catch(() => {})
+  return SCALAR
+}

@@ -1,0 +1,32 @@
+/**
+ * Interfaces for the clock, timers, randomness and the network, with their Node.js implementations.
+ *
+ * Runtime code reaches these only through a `World`, so the simulator can replace them.
+ */
+export { ACCEPT_ENCODING, decompress } from './decompress.ts'
+export { FNV_OFFSET_BASIS, fnv1aBytes, fnv1aStep, fnv1aString } from './fnv.ts'
+export type {
+  Abort,
+  AbortListener,
+  Address,
+  IncomingRequest,
+  Listener,
+  OutgoingRequest,
+  Transport,
+  WireHandler,
+  WireResponse,
+} from './network.ts'
+export {
+  afterIfAlive,
+  afterPromises,
+  endOfTurn,
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  nodeWheel,
+  utf8,
+} from './node.ts'
+export { randomHex, randomInteger, uuid } from './random.ts'
+export { isoMoment, momentOf, momentOfHttp, parseTimestamp } from './timestamp.ts'
+export { type Reason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
+export type { Clock, Network, Random, Timers, World } from './world.ts'

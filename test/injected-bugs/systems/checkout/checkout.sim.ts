@@ -1,0 +1,36 @@
+/**
+ * Twelve orders, of which the dearest are declined.
+ */
+import type { Scenario } from 'holdfast-dev/sim'
+
+export const scenario: Scenario = {
+  services: {
+    shop: {
+      entry: new URL('shop.ts', import.meta.url),
+      schema: new URL('shop.sql', import.meta.url),
+    },
+    provider: {
+      entry: new URL('provider.ts', import.meta.url),
+      schema: new URL('provider.sql', import.meta.url),
+    },
+  },
+  load: async (w) =>
+    w.many(12, async (n) => {
+      const body = { id: `o${n}`, cents: 100 * n }
+      await w.request('shop', { method: 'POST', path: '/orders', body })
+    }),
+  always: {
+    'an order is paid for once': async ({ sql }) => {
+      const twice = await sql('provider')`
+        select order_id from payments group by order_id having count(*) > 1`
+      return twice.length === 0
+    },
+  },
+  eventually: {
+    'what is paid for is what the shop holds for paid': async ({ sql }) => {
+      const held = await sql('shop')`select id from orders where status = 'paid' order by id`
+      const paid = await sql('provider')`select order_id as id from payments order by id`
+      return JSON.stringify(held) === JSON.stringify(paid)
+    },
+  },
+}

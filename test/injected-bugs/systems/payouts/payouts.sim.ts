@@ -1,0 +1,27 @@
+/**
+ * Two instances, and ten payouts.
+ */
+import type { Scenario } from 'holdfast-dev/sim'
+
+export const scenario: Scenario = {
+  services: {
+    payouts: {
+      entry: new URL('worker.ts', import.meta.url),
+      schema: new URL('payouts.sql', import.meta.url),
+    },
+  },
+  instances: { payouts: 2 },
+  load: async (w) =>
+    w.many(10, async (n) => {
+      const body = { id: `p${n}`, account: n % 2 === 0 ? 'ada' : 'ben' }
+      await w.request('payouts', { method: 'POST', path: '/payouts', body })
+    }),
+  always: {
+    'everybody has what was paid out': async ({ sql }) => {
+      const wrong = await sql('payouts')`
+        select name from accounts
+        where cents <> (select 100 * count(*) from payouts where account = name and done)`
+      return wrong.length === 0
+    },
+  },
+}

@@ -1,0 +1,26 @@
+/**
+ * Two members, and twenty redemptions.
+ */
+import type { Scenario } from 'holdfast-dev/sim'
+
+export const scenario: Scenario = {
+  services: {
+    shop: {
+      entry: new URL('shop.ts', import.meta.url),
+      schema: new URL('redeem.sql', import.meta.url),
+    },
+  },
+  load: async (w) =>
+    w.many(20, async (n) => {
+      const body = { member: n % 2 === 0 ? 'ada' : 'ben', points: 10 }
+      await w.request('shop', { method: 'POST', path: '/redemptions', body })
+    }),
+  always: {
+    'what was redeemed is gone': async ({ sql }) => {
+      const wrong = await sql('shop')`
+        select id from members m where points <> 1000 -
+          (select coalesce(sum(points), 0) from redemptions where member = m.id)`
+      return wrong.length === 0
+    },
+  },
+}

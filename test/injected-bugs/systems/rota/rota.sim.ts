@@ -1,0 +1,27 @@
+/**
+ * Two doctors who would rather be at home.
+ */
+import type { Scenario } from 'holdfast-dev/sim'
+
+export const scenario: Scenario = {
+  services: {
+    rota: {
+      entry: new URL('rota.ts', import.meta.url),
+      schema: new URL('rota.sql', import.meta.url),
+    },
+  },
+  load: async (w) =>
+    w.many(10, async (n) => {
+      const name = n % 2 === 0 ? 'ada' : 'ben'
+      for (const wish of ['leave', 'return']) {
+        // oxlint-disable-next-line no-await-in-loop -- nobody returns before he has left.
+        await w.request('rota', { method: 'POST', path: `/doctors/${name}/${wish}` })
+      }
+    }),
+  always: {
+    'somebody is on call': async ({ sql }) => {
+      const there = await sql('rota')`select name from doctors where is_on_call`
+      return there.length > 0
+    },
+  },
+}

@@ -1,0 +1,19 @@
+/**
+ * Twenty people buy a ticket each.
+ */
+import type { Scenario } from 'holdfast-dev/sim'
+import { office } from './system.ts'
+
+export const scenario: Scenario = {
+  load: async (w) =>
+    w.many(20, async (n) => {
+      await w.client(office).buy({ id: `t${n}` })
+    }),
+  always: {
+    'no two tickets have one number': async ({ sql }) => {
+      const doubles = await sql('office')`
+        select number from ticket group by number having count(*) > 1`
+      return doubles.length === 0
+    },
+  },
+}
