@@ -1,179 +1,224 @@
 /**
- * The house is tidy: every rule of STYLE.md that is marked [T] holds, and every rule can be broken.
+ * Checks the repository against the rules in ARCHITECTURE.md and STYLE.md.
  *
- * Method: each rule stands in the table with texts that break it and texts that come close and do
- * not. One test asks the house, one asks the rule itself, so that no rule passes by finding nothing.
+ * A rule that finds nothing may simply be broken. So each rule must apply to real files, and has examples that
+ * it must reject and similar examples that it must accept.
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname } from 'node:path/posix'
 import { test } from 'node:test'
-import * as rules from './architecture/rules.ts'
-import { type Source, codeOf, commentsOf, importsOf, read } from './architecture/source.ts'
+import * as determinism from './architecture/determinism.ts'
+import * as imports from './architecture/imports.ts'
+import { DEV, findViolations, type Rule, RUNTIME } from './architecture/rule.ts'
+import { codeOf, commentsOf, importsOf, read, type Source } from './architecture/source.ts'
+import * as style from './architecture/style.ts'
 
-const layers = rules.layersOf(readFileSync('ARCHITECTURE.md', 'utf8'))
-const code = read(
-  'src/**/*.ts',
-  'test/**/*.ts',
-  'examples/**/*.ts',
-  'tools/**/*.ts',
-  'bench/**/*.ts',
+const layers = imports.parseLayers(readFileSync('ARCHITECTURE.md', 'utf8'))
+const repository = read(
+  '{packages/*/src,test,examples,tools,bench,docs}/**/*.{ts,js,mjs,md,sql}',
+  'packages/*/bin/*',
+  '*.md',
+  '.ci/*',
+  '.changeset/*',
 )
-const house = [...code, ...read('*.md', 'docs/**/*.md', '.ci/*', 'bin/*', '.changeset/*')]
 
-/** One file with a good header, so that only what is planted can offend. */
+/** A made-up file with a valid header, so that only the given lines can violate a rule. */
 function file(path: string, ...lines: readonly string[]): Source {
-  return { path, text: ['/**', ' * A file that was planted here.', ' */', ...lines, ''].join('\n') }
+  return { path, text: ['/**', ' * An example file.', ' */', ...lines, ''].join('\n') }
 }
 
-interface Trial {
-  readonly rule: rules.Rule
-  readonly breaks: readonly Source[]
-  readonly keeps: readonly Source[]
+const runtime = (path: string, ...lines: string[]): Source => file(`${RUNTIME}/${path}`, ...lines)
+const dev = (path: string, ...lines: string[]): Source => file(`${DEV}/${path}`, ...lines)
+
+/** One file, or several that are checked together. */
+type Example = Source | readonly Source[]
+
+interface RuleTest {
+  readonly rule: Rule
+  readonly rejects: readonly Example[]
+  readonly accepts: readonly Example[]
 }
 
-const trials: Readonly<Record<string, Trial>> = {
-  'imports point down the layers': {
-    rule: rules.importsPointDown(layers),
-    breaks: [
-      file('src/model/a.ts', "import { host } from '#host'"),
-      file('src/policy/a.ts', "import type { Fact } from '#observe'"),
-      file('src/cli/a.ts', "await import('#nowhere')"),
+const [retiredTerm = ''] = style.RETIRED_TERMS
+
+const ruleTests: Readonly<Record<string, RuleTest>> = {
+  'imports follow the layers': {
+    rule: imports.importsFollowLayers(layers),
+    rejects: [
+      runtime('model/a.ts', "import { x } from '../host/index.ts'"),
+      runtime('outbox/a.ts', "import type { X } from '../execution/index.ts'"),
+      runtime('cli/a.ts', "await import('../unlisted/index.ts')"),
+      runtime('host/a.ts', "import { x } from '../index.ts'"),
+      dev('map/a.ts', "import { x } from '../sim/index.ts'"),
     ],
-    keeps: [
-      file('src/host/a.ts', "export { edge } from '#model'"),
-      file('src/state/a.test.ts', "import { pglite } from '#adapters'"),
-      file('packages/holdfast/src/index.ts', "export { start } from '#cli'"),
-    ],
-  },
-  'every folder of src is drawn in ARCHITECTURE.md and has a door': {
-    rule: rules.foldersAreDrawn(layers),
-    breaks: [file('src/cellar/index.ts'), file('packages/holdfast/src/model/edge.ts')],
-    keeps: [file('packages/holdfast/src/model/index.ts'), file('packages/holdfast/src/index.ts')],
-  },
-  'relative imports stay inside their folder': {
-    rule: rules.relativeImportsStayInside,
-    breaks: [
-      file('src/edge/event/a.ts', "import { edge } from '../../model/edge.ts'"),
-      file('src/edge/a.ts', "import { x } from '../index.ts'"),
-      file('src/edge/a.test.ts', "import { x } from '../state/inbox.ts'"),
-      file('packages/holdfast/src/index.ts', "export { edge } from './model/edge.ts'"),
-    ],
-    keeps: [
-      file('src/edge/event/a.ts', "import { once } from '../once.ts'"),
-      file('src/edge/a.test.ts', "import { x } from '../../test/support/world.ts'"),
-      file('packages/holdfast/src/index.ts', "export { x } from './x.ts'"),
-      file('packages/dev/src/sim.ts', "import { x } from './adapters/pglite.ts'"),
+    accepts: [
+      runtime('host/a.ts', "export { edge } from '../model/index.ts'"),
+      runtime('db/a.test.ts', "import { x } from '../adapters/index.ts'"),
+      runtime('index.ts', "export { x } from './cli/index.ts'"),
+      dev('sim/a.ts', "import { x } from '../map/index.ts'"),
     ],
   },
-  'a door holds named re-exports and no logic': {
-    rule: rules.doorsHoldNoLogic,
-    breaks: [
-      file('src/edge/index.ts', "export * from './once.ts'"),
-      file('src/edge/index.ts', 'export const port = 80'),
-      file('packages/holdfast/src/index.ts', "import './start.ts'"),
-    ],
-    keeps: [file('src/edge/index.ts', 'export {', '  once, // why', "  type A } from './once.ts'")],
+  'every top-level folder is listed in ARCHITECTURE.md': {
+    rule: imports.foldersAreListed(layers),
+    rejects: [runtime('unlisted/index.ts'), dev('model/index.ts')],
+    accepts: [runtime('model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
   },
-  'only the adapters and the CLI import third-party packages, and the map imports dagre': {
-    rule: rules.thirdPartiesStayOutside,
-    breaks: [
-      file('src/edge/a.ts', "import { Pool } from 'undici'"),
-      file('src/observe/a.ts', "const api = await import('@opentelemetry/api')"),
-      file('src/map/a.ts', "import { Pool } from 'undici'"),
-      file('src/edge/a.ts', "import { layout } from '@dagrejs/dagre'"),
+  'a folder is imported only through its index.ts': {
+    rule: imports.foldersAreImportedThroughIndex,
+    rejects: [
+      runtime('rpc/client/a.ts', "import { edge } from '../../model/edge.ts'"),
+      runtime('index.ts', "export { edge } from './model/edge.ts'"),
+      runtime('cli/a.ts', "import { x } from '../adapters/nats/nats.ts'"),
+      dev('cli/a.ts', "import type { X } from '../sim/run.ts'"),
     ],
-    keeps: [
-      file('src/adapters/a.ts', "import { Pool } from 'undici'"),
-      file('src/map/a.ts', "import { layout } from '@dagrejs/dagre'"),
-      file('src/model/a.test.ts', "import { z } from 'zod'"),
-      file('src/model/a.ts', "// import { z } from 'zod'"),
+    accepts: [
+      runtime('rpc/client/a.ts', "import { x } from '../protocol/headers.ts'"),
+      runtime('rpc/client/a.ts', "import { edge } from '../../model/index.ts'"),
+      runtime('node.ts', "export { x } from './adapters/nats/nats.ts'"),
     ],
   },
-  'files, sockets and the process are reached in world, host, adapters and cli only': {
-    rule: rules.ioStaysAtTheEdge,
-    breaks: [
-      file('src/state/a.ts', "import { readFileSync } from 'node:fs'"),
-      file('src/state/a.ts', 'const url = process.env.DATABASE_URL'),
-      file('src/edge/a.ts', 'await fetch(url)'),
-      file('src/model/a.ts', 'console.log(edge)'),
-      file('src/model/a.ts', 'const line = `${process.pid}`'),
+  'an index.ts contains only named re-exports': {
+    rule: imports.indexFilesOnlyReExport,
+    rejects: [
+      runtime('rpc/index.ts', "export * from './a.ts'"),
+      dev('map/index.ts', 'export const port = 80'),
+      runtime('index.ts', "import './start.ts'"),
     ],
-    keeps: [
-      file('src/host/a.ts', "import { readFileSync } from 'node:fs'"),
-      file(
-        'src/state/a.ts',
-        "import { createHash } from 'node:crypto'",
-        'work.process.stop()',
-        'process.name',
-      ),
-      file('src/state/a.ts', '// Unlike process.env, this does not change.', "say('fetch(url)')"),
+    accepts: [runtime('rpc/index.ts', 'export {', '  a, // why', "  type A } from './a.ts'")],
+  },
+  'the runtime never imports holdfast-dev, which uses only two of its entry points': {
+    rule: imports.packagesStaySeparate,
+    rejects: [
+      runtime('cli/a.ts', "import type { X } from 'holdfast-dev/sim'"),
+      runtime('cli/a.ts', "import { x } from '../../../dev/src/sim/index.ts'"),
+      dev('sim/a.ts', "import { x } from '../../../holdfast/src/model/index.ts'"),
+      dev('sim/a.ts', "import { serve } from 'holdfast/node'"),
+    ],
+    accepts: [
+      dev('sim/a.ts', "import { edge } from 'holdfast'", "import { x } from 'holdfast/internal'"),
+      runtime('rpc/a.test.ts', "import { simulate } from 'holdfast-dev/sim'"),
+    ],
+  },
+  'the runtime imports third-party packages only in adapters and cli': {
+    rule: imports.thirdPartyImportsStayInAdapters,
+    rejects: [
+      runtime('rpc/a.ts', "import { Pool } from 'undici'"),
+      runtime('telemetry/a.ts', "const api = await import('@opentelemetry/api')"),
+    ],
+    accepts: [
+      runtime('adapters/a.ts', "import { Pool } from 'undici'"),
+      runtime('model/a.test.ts', "import { z } from 'zod'"),
+      runtime('model/a.ts', "// import { z } from 'zod'"),
+      dev('map/a.ts', "import { layout } from '@dagrejs/dagre'"),
+    ],
+  },
+  'there are no import cycles, including type-only ones': {
+    rule: imports.importsHaveNoCycles,
+    rejects: [
+      [
+        dev('sim/a.ts', "import { b } from './b.ts'"),
+        dev('sim/b.ts', "export { c } from './c.ts'"),
+        dev('sim/c.ts', "import type { A } from './a.ts'"),
+      ],
+    ],
+    accepts: [
+      [
+        dev('sim/a.ts', "import { b } from './b.ts'", "import { c } from './c.ts'"),
+        dev('sim/b.ts', "import { c } from './c.ts'"),
+        dev('sim/c.ts'),
+      ],
+    ],
+  },
+  'only designated folders use files, sockets and the process': {
+    rule: determinism.ioStaysInIoFolders,
+    rejects: [
+      runtime('db/a.ts', "import { readFileSync } from 'node:fs'"),
+      runtime('db/a.ts', 'const url = process.env.DATABASE_URL'),
+      runtime('rpc/a.ts', 'await fetch(url)'),
+      runtime('model/a.ts', 'const line = `${process.pid}`'),
+      dev('sim/a.ts', 'console.log(edge)'),
+    ],
+    accepts: [
+      runtime('host/a.ts', "import { readFileSync } from 'node:fs'"),
+      runtime('db/a.ts', "import { createHash } from 'node:crypto'", 'work.process.stop()'),
+      runtime('db/a.ts', '// Unlike process.env, this does not change.', "log('fetch(url)')"),
+      dev('sim/a.ts', 'process.name'),
     ],
   },
   'time, timers and randomness come from the World': {
-    rule: rules.timeAndChanceComeFromTheWorld,
-    breaks: [
-      file('src/edge/a.ts', 'const at = Date.now()'),
-      file('src/edge/a.ts', 'const at = new Date(0)'),
-      file('src/policy/a.ts', 'setTimeout(run, 5)'),
-      file('src/policy/a.ts', 'const draw = Math.random'),
-      file('src/edge/a.ts', 'const signal = AbortSignal.timeout(5)'),
-      file('src/edge/a.ts', 'const id = `${crypto.randomUUID()}`'),
+    rule: determinism.timeAndRandomnessComeFromWorld,
+    rejects: [
+      runtime('rpc/a.ts', 'const at = Date.now()'),
+      runtime('rpc/a.ts', 'const at = new Date(0)'),
+      runtime('policy/a.ts', 'setTimeout(run, 5)'),
+      runtime('rpc/a.ts', 'const signal = AbortSignal.timeout(5)'),
+      runtime('rpc/a.ts', 'const id = `${crypto.randomUUID()}`'),
+      dev('map/a.ts', 'const random = Math.random'),
     ],
-    keeps: [
-      file('src/world/a.ts', 'const at = Date.now()'),
-      file('src/sim/a.ts', 'globalThis.setTimeout = later'),
-      file('src/edge/a.ts', '/* not Date.now() */ const re = /Date.now()/', "say('Math.random')"),
+    accepts: [
+      runtime('world/a.ts', 'const at = Date.now()'),
+      runtime('rpc/a.ts', '/* not Date.now() */ const re = /Date.now()/', "log('Math.random')"),
+      dev('sim/a.ts', 'globalThis.setTimeout = later'),
     ],
   },
-  'tests own their time and their network': {
-    rule: rules.testsNeverSleep,
-    breaks: [
-      file('src/edge/a.test.ts', 'await new Promise((resolve) => setTimeout(resolve, 50))'),
+  'unit tests use no real timers or sockets': {
+    rule: determinism.testsUseNoRealTimeOrNetwork,
+    rejects: [
+      runtime('rpc/a.test.ts', 'await new Promise((resolve) => setTimeout(resolve, 50))'),
       file('test/failures/a.test.ts', "import { setTimeout } from 'node:timers/promises'"),
       file('test/a.test.ts', "import { createServer } from 'node:http'"),
     ],
-    keeps: [
+    accepts: [
       file('test/chaos/a.test.ts', 'setTimeout(kill, 50)'),
       file('test/conformance/a.test.ts', "import { createServer } from 'node:http'"),
-      file('src/edge/a.test.ts', 'world.timers.after(50, run)'),
+      runtime('rpc/a.test.ts', 'world.timers.after(50, run)'),
       file('test/a.test.ts', "import { setImmediate } from 'node:timers/promises'"),
     ],
   },
-  'a hook around each test stands inside a suite': {
-    rule: rules.hooksStandInsideASuite,
-    breaks: [file('test/a.test.ts', 'beforeEach(() => clear())')],
-    keeps: [file('test/a.test.ts', "describe('a', () => {", '  beforeEach(() => clear())', '})')],
+  'beforeEach and afterEach are inside a suite': {
+    rule: determinism.hooksAreInsideSuites,
+    rejects: [file('test/a.test.ts', 'beforeEach(() => clear())')],
+    accepts: [file('test/a.test.ts', "describe('a', () => {", '  beforeEach(() => clear())', '})')],
   },
-  'a source file opens with what it promises': {
-    rule: rules.filesOpenWithAPromise,
-    breaks: [
-      { path: 'src/edge/a.ts', text: "import { x } from './x.ts'\n" },
-      { path: 'src/edge/a.ts', text: '/** Edge */\nexport const x = 1\n' },
-      { path: 'src/edge/a.ts', text: '// A file that was planted here.\n' },
+  'there is at most one retired term per 1,000 lines': {
+    rule: style.retiredTermsAreRare,
+    rejects: [
+      file('docs/a.md', `The ${retiredTerm}.`),
+      runtime('rpc/a.ts', `const ${retiredTerm}Count = 1`),
+      runtime(`rpc/${retiredTerm}.ts`),
+      file('docs/a.md', retiredTerm, retiredTerm, '\n'.repeat(1_900)),
     ],
-    keeps: [file('src/edge/a.ts'), { path: 'src/edge/a.test.ts', text: 'test()\n' }],
+    accepts: [
+      file('docs/a.md', `x${retiredTerm}`),
+      file('docs/a.md', retiredTerm, '\n'.repeat(1_000)),
+    ],
   },
-  'every export says in a sentence what it gives': {
-    rule: rules.exportsAreExplained,
-    breaks: [
-      file('src/edge/a.ts', '', 'const y = 1', 'export function x(): void {}'),
-      file('src/edge/a.ts', '', '/** X */', 'export interface X {}'),
-      file('src/edge/a.ts', '/** What x gives. */', 'const y = 1', 'export class X {}'),
+  'a source file starts with a header comment': {
+    rule: style.filesHaveHeaders,
+    rejects: [
+      { path: `${RUNTIME}/rpc/a.ts`, text: "import { x } from './x.ts'\n" },
+      { path: `${RUNTIME}/rpc/a.ts`, text: '/** Edge */\nexport const x = 1\n' },
+      { path: `${DEV}/map/a.ts`, text: '// An example file.\n' },
     ],
-    keeps: [
-      file('src/edge/a.ts', 'export const x = 1'),
-      file('src/edge/a.ts', '/** Listens here. @throws HF_X */', 'export const x = 1'),
-      file(
-        'src/edge/a.ts',
-        '/** Gives x to all. */',
-        'export async function x(): void',
-        'export function x(): void {}',
-      ),
-      file(
-        'src/edge/a.ts',
+    accepts: [runtime('rpc/a.ts'), { path: `${RUNTIME}/rpc/a.test.ts`, text: 'test()\n' }],
+  },
+  'every export is documented': {
+    rule: style.exportsAreDocumented,
+    rejects: [
+      runtime('rpc/a.ts', '', 'const y = 1', 'export function x(): void {}'),
+      runtime('rpc/a.ts', '', '/** X */', 'export interface X {}'),
+      dev('map/a.ts', '/** Describes y. */', 'const y = 1', 'export class X {}'),
+    ],
+    accepts: [
+      runtime('rpc/a.ts', 'export const x = 1'),
+      runtime('rpc/a.ts', '/** The port. @throws HF_X */', 'export const x = 1'),
+      runtime('rpc/a.ts', '/** Does x. */', 'export function x(): void', 'export function x() {}'),
+      runtime(
+        'rpc/a.ts',
         '/**',
-        ' * Gives x',
-        ' * to all.',
+        ' * Two',
+        ' * lines.',
         ' *',
         ' * @see y',
         ' */',
@@ -181,64 +226,55 @@ const trials: Readonly<Record<string, Trial>> = {
       ),
     ],
   },
-  'nothing is left unfinished': {
-    rule: rules.nothingIsUnfinished,
-    breaks: [file('src/edge/a.ts', '// FIXME'), file('test/a.ts', 'x() // TODO: finish')],
-    keeps: [file('src/edge/a.ts', '// TODO #12: shorter', "say('FIXME')")],
+  'a comment about unfinished work cites an issue': {
+    rule: style.unfinishedWorkCitesAnIssue,
+    rejects: [runtime('rpc/a.ts', '// FIXME'), file('test/a.ts', 'x() // TODO: finish')],
+    accepts: [runtime('rpc/a.ts', '// TODO #12: shorter', "log('FIXME')")],
   },
-  'every export has a name': {
-    rule: rules.exportsHaveNames,
-    breaks: [
-      file('test/a.ts', 'export default x'),
-      file('src/edge/a.ts', 'export { x as default }'),
-    ],
-    keeps: [file('src/edge/a.ts', '// export default is banned', 'export const standard = 1')],
+  'there are no default exports': {
+    rule: style.exportsAreNamed,
+    rejects: [file('test/a.ts', 'export default x'), dev('map/a.ts', 'export { x as default }')],
+    accepts: [runtime('rpc/a.ts', '// export default is banned', 'export const standard = 1')],
   },
-  'a file is named after its idea': {
-    rule: rules.filesAreNamedAfterAnIdea,
-    breaks: [
-      file('src/edge/utils.ts'),
-      file('test/helpers/a.ts'),
-      file('src/edge/pool-manager.ts'),
-    ],
-    keeps: [
-      file('src/edge/commonality.ts'),
-      file('packages/holdfast/src/execution/idempotent-transaction.ts'),
-      file('docs/failures/shared-database.md'),
-    ],
+  'a file is named after what it contains': {
+    rule: style.fileNamesAreSpecific,
+    rejects: [runtime('rpc/utils.ts'), file('test/helpers/a.ts'), runtime('db/pool-manager.ts')],
+    accepts: [runtime('rpc/commonality.ts'), file('docs/failures/shared-database.md')],
   },
-  'no text knows the machine on which it was written': {
-    rule: rules.textsKnowNoMachine,
-    breaks: [
+  "no file contains a path of its author's machine": {
+    rule: style.pathsArePortable,
+    rejects: [
       file('docs/a.md', ['see ', 'root', 'notes'].join('/')),
-      file('src/edge/a.ts', ["const at = '", 'tmp', "x'"].join('/')),
+      runtime('rpc/a.ts', ["const at = '", 'tmp', "x'"].join('/')),
     ],
-    keeps: [file('docs/a.md', 'a net/work/path', 'rm /tmp/x')],
+    accepts: [file('docs/a.md', 'a net/work/path', 'rm /tmp/x')],
   },
 }
 
-for (const [sentence, { rule, breaks, keeps }] of Object.entries(trials)) {
-  test(sentence, () => {
-    assert.equal(rule(house).join('\n'), '')
+for (const [name, { rule, rejects, accepts }] of Object.entries(ruleTests)) {
+  test(name, () => {
+    assert.equal(findViolations(rule, repository).join('\n'), '')
   })
 
-  test(`what breaks it is found: ${sentence}`, () => {
-    for (const each of breaks) assert.notDeepEqual(rule([each]), [], `passed: ${each.text}`)
-    for (const each of keeps) assert.deepEqual(rule([each]), [], `offended: ${each.text}`)
+  test(`the rule applies to real files and can fail: ${name}`, () => {
+    const folders = new Set(repository.filter(rule.appliesTo).map(({ path }) => dirname(path)))
+    assert.ok(folders.size >= 10, `The rule applies to files in only ${folders.size} folders.`)
+    for (const example of rejects)
+      assert.notDeepEqual(findViolations(rule, [example].flat()), [], JSON.stringify(example))
+    for (const example of accepts) assert.deepEqual(findViolations(rule, [example].flat()), [])
   })
 }
 
-test('the drawing of the layers has all of them, from errors to cli', () => {
-  assert.equal(layers.get('errors'), 0)
-  assert.equal(layers.get('check'), layers.get('policy'))
-  assert.equal(Math.max(...layers.values()), layers.get('cli'))
+test('ARCHITECTURE.md lists the layers of both packages, and each of them exists', () => {
+  assert.equal(layers.get(`${RUNTIME}/errors`), 0)
+  assert.equal(layers.get(`${DEV}/check`), 0)
+  assert.deepEqual(
+    [...layers.keys()].filter((folder) => !existsSync(folder)),
+    [],
+  )
 })
 
-test('the house that is asked is not empty', () => {
-  assert.ok(code.length > 50, `only ${code.length} files were found`)
-})
-
-test('a text is seen as code, as comments and as imports without losing its lines', () => {
+test('code, comments and imports are extracted without changing positions', () => {
   const text = [
     "import { a } from './a.ts' // from './b.ts'",
     'const re = /[/\'"]/g, half = total / 2 / n',

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { standaloneCaller } from '../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../packages/holdfast/src/rpc/index.ts'
 import { HoldfastError } from '../packages/holdfast/src/errors/index.ts'
 import type { Call } from '../packages/holdfast/src/model/index.ts'
 import {
@@ -18,13 +18,13 @@ import {
 import { ManualNetwork } from './support/manual-world.ts'
 import { pay } from './support/payments.ts'
 import { charge, paymentsShop } from './support/payments-shop.ts'
-import type { Served } from './support/served.ts'
+import type { TestServer } from './support/served.ts'
 
 const ORIGIN = 'http://payments:1'
 
 /** Payments behind a network that loses the first answer. */
 async function losing(): Promise<{
-  readonly shop: Served
+  readonly shop: TestServer
   readonly call: Call
   readonly network: ManualNetwork
 }> {
@@ -35,12 +35,12 @@ async function losing(): Promise<{
     const answer = await shop.handle(request)
     answers += 1
     if (answers > 1) return answer
-    throw new HoldfastError('HF_CALL_LOST', { detail: 'the answer was lost' })
+    throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'the answer was lost' })
   })
   // A roll of 0 makes every pause 0 ms long: no test waits.
   const random = { float: () => 0, bytes: (length: number) => nodeRandom.bytes(length) }
   const world: World = { clock: nodeClock, timers: nodeTimers, random, network }
-  return { shop, network, call: standaloneCaller({ world, resolve: () => ORIGIN }) }
+  return { shop, network, call: createClient({ world, resolve: () => ORIGIN }) }
 }
 
 test('without an edge, whoever sends again after a lost answer charges the card twice', async () => {
@@ -52,13 +52,13 @@ test('without an edge, whoever sends again after a lost answer charges the card 
       headers: { 'content-type': 'application/json', 'idempotency-key': key },
       body: new TextEncoder().encode(JSON.stringify(charge)),
       signal: new AbortController().signal,
-      answerBytesMax: 1_000,
+      responseBytesMax: 1_000,
     })
 
   await assert.rejects(send('try-1'))
   await send('try-2')
 
-  assert.equal(await shop.number('select count(*) from charge'), 2)
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 2)
 })
 
 test('over an edge, a lost answer does not charge the card twice, and the caller gets the answer', async () => {
@@ -66,9 +66,9 @@ test('over an edge, a lost answer does not charge the card twice, and the caller
 
   const answer = await call.outcome(pay.authorize, charge)
 
-  assert.deepEqual(answer, { kind: 'done', value: { authId: 'a1' }, degraded: false })
-  assert.equal(await shop.number('select count(*) from charge'), 1)
-  const replays = shop.facts.map((each) => each.fact === 'served' && each.replayed)
+  assert.deepEqual(answer, { kind: 'ok', value: { authId: 'a1' }, degraded: false })
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 1)
+  const replays = shop.telemetry.map((each) => each.type === 'request.completed' && each.replayed)
   assert.deepEqual(replays, [false, true])
 })
 
@@ -81,7 +81,7 @@ test('over an edge, a lost refusal is the same refusal when it is asked for agai
     kind: 'refused',
     refusal: { code: 'declined', data: { reason: 'over the limit' } },
   })
-  assert.equal(await shop.number('select count(*) from charge'), 0)
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
 })
 
 test('over an edge, a command without a key ends as unknown rather than being repeated', async () => {
@@ -90,5 +90,5 @@ test('over an edge, a command without a key ends as unknown rather than being re
   const answer = await call.outcome(pay.ping, {})
 
   assert.equal(answer.kind, 'unknown')
-  assert.equal(await shop.number('select count(*) from ping'), 1)
+  assert.equal(await shop.queryNumber('select count(*) from ping'), 1)
 })

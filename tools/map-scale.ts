@@ -1,22 +1,27 @@
 /**
- * `node --conditions=holdfast-src tools/map-scale.ts [file.svg]`: the map of a large company, measured.
+ * Measures how the map scales to a large system. Usage: `node --conditions=holdfast-src
+ * tools/map-scale.ts [file.svg]`.
  *
- * A thousand services of 24 teams, about five thousand calls between them, most within a team. Prints
- * the CPU time of the arithmetic, the text and the drawing, and the most memory; exits with 1 if
- * arithmetic and text take more than 2 s of it, or all together more than 500 MB.
+ * The system has 1,000 services in 24 teams and about 5,000 call edges, most of them within a team.
+ * The script prints the CPU time for analysis, text and SVG rendering, and the peak memory. It
+ * exits with status 1 if analysis and text take more than 2 s of CPU time, or if memory exceeds 500
+ * MB.
  */
 import { writeFileSync } from 'node:fs'
-import { mapOf, svgOf, textOf } from '../packages/dev/src/map/index.ts'
+import { buildMap, renderSvg, renderText } from '../packages/dev/src/map/index.ts'
 import type { System } from '../packages/holdfast/src/model/index.ts'
 import { diceFrom } from '../packages/dev/src/map/prng.ts'
-import { type Plan, planned } from '../test/support/map-systems.ts'
+import { type Plan, buildSystem } from '../test/support/map-systems.ts'
 
 const SERVICES = 1_000
 const TEAMS = 24
 const CPU_MS_MAX = 2_000
 const MEGABYTES_MAX = 500
 
-/** Services that call others after them: eight nearby ones, and now and then one far away. */
+/**
+ * Generates a system in which each service calls up to eight nearby later services, and
+ * occasionally a distant one.
+ */
 function company(): System {
   const dice = diceFrom(7)
   const teamOf = (index: number): number => Math.floor((index * TEAMS) / SERVICES)
@@ -29,7 +34,7 @@ function company(): System {
       const far = dice() < 0.15 ? [below(index, 120)] : []
       const targets = [...near, ...far].filter((each) => each < SERVICES)
       const service = {
-        calls: Object.fromEntries(targets.map((each) => [`s${each}`, { retry: 2 as const }])),
+        calls: Object.fromEntries(targets.map((each) => [`s${each}`, { maxAttempts: 2 as const }])),
         hears: index % 9 === 8 ? [`s${index - 1}`] : [],
         team: `t${teamOf(index)}`,
         ...(index % 10 === 0 ? { route: `GET /s${index}` as const } : {}),
@@ -37,7 +42,7 @@ function company(): System {
       return [`s${index}`, service]
     }),
   )
-  return planned(plan)
+  return buildSystem(plan)
 }
 
 function cpuMs(since: NodeJS.CpuUsage): number {
@@ -47,17 +52,17 @@ function cpuMs(since: NodeJS.CpuUsage): number {
 
 const system = company()
 const began = process.cpuUsage()
-const map = mapOf(system)
-const lines = textOf(map)
+const map = buildMap(system)
+const lines = renderText(map)
 const toldMs = cpuMs(began)
-const svg = svgOf(map)
+const svg = renderSvg(map)
 const drawnMs = cpuMs(began)
 const megabytes = process.resourceUsage().maxRSS / 1_024
 
 process.stdout.write(
   `${map.graph.services.length} services, ${map.calls.length} calls, ${map.paths.length} paths: ` +
-    `arithmetic and ${lines.length} lines of text ${toldMs.toFixed(0)} ms of CPU, ` +
-    `drawing ${(drawnMs - toldMs).toFixed(0)} ms, at most ${megabytes.toFixed(0)} MB in all\n`,
+    `analysis and ${lines.length} lines of text ${toldMs.toFixed(0)} ms of CPU, ` +
+    `SVG ${(drawnMs - toldMs).toFixed(0)} ms, peak memory ${megabytes.toFixed(0)} MB\n`,
 )
 const [, , file] = process.argv
 if (file !== undefined) writeFileSync(file, svg)

@@ -1,17 +1,17 @@
 /**
- * `npm run docs:map`, second half: under each example of an edge option stands the line that the map
- * draws for it, so that the documentation shows what the code becomes.
+ * Adds the map's output below each example in the TSDoc of the edge options. It runs as part of
+ * `npm run docs:map`.
  *
- * Promise: the line is that of the declaration above it, drawn by the map, and not written by hand.
+ * Each line is rendered from the declaration above it, so it always shows what that example does.
  */
 import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
-import { mapOf, textOf } from '../packages/dev/src/map/index.ts'
+import { buildMap, renderText } from '../packages/dev/src/map/index.ts'
 import {
   contract,
   type Edge,
   edge,
-  foreign,
+  external,
   service,
   sql,
   system,
@@ -21,13 +21,13 @@ import { payments } from '../test/support/payments.ts'
 const PAGE = 'packages/holdfast/src/model/edge.ts'
 const WIDTH_MAX = 100
 
-/** The source of the edge options by its path, every example with its line. */
+/** Returns the updated source of the edge options, keyed by its path. */
 export function optionPages(): Readonly<Record<string, string>> {
   const text = readFileSync(PAGE, 'utf8')
   return { [PAGE]: withLines(text) }
 }
 
-/** The text with a fresh line under each example that declares an edge to `payments`. */
+/** Regenerates the map line below each example that declares an edge to `payments`. */
 export function withLines(text: string): string {
   return text.replaceAll(
     /^( *\* )(edge\(payments, .*\))\n(?: *\* \/\/ .*\n)*/gm,
@@ -38,21 +38,24 @@ export function withLines(text: string): string {
   )
 }
 
-/** What the map draws for a declaration: the operation that it names, or `authorize`. */
+/**
+ * Renders the map line for the operation that a declaration names, or for `authorize` if it names
+ * none.
+ */
 function lineOf(code: string): string {
-  // What `edge` was given to make is an edge, or it has thrown.
+  // `code` is a call to `edge()`, which either returns an edge or throws.
   const pay = runInNewContext(code, { edge, payments }) as Edge
   const [, operation = 'authorize'] = /ops: \{ (\w+):/.exec(code) ?? []
   const orders = service(contract('orders', {}), sql({ migrations: new URL('file:///orders/') }), {
     uses: [pay],
-    handle: {},
+    handlers: {},
   })
-  const shop = system('shop', { services: [orders], foreign: [foreign(payments)] })
-  const line = textOf(mapOf(shop)).find((each) => each.includes(`==${operation}==>`)) ?? ''
+  const shop = system('shop', { services: [orders], external: [external(payments)] })
+  const line = renderText(buildMap(shop)).find((each) => each.includes(`==${operation}==>`)) ?? ''
   return line.trim().replaceAll(/ {2,}/g, ' ')
 }
 
-/** The parts of a line that fit, each on lines of its own from the second on. */
+/** Wraps a line at semicolons to fit `width`, and indents the continuation lines. */
 function wrapped(line: string, width: number): readonly string[] {
   const lines: string[] = []
   for (const part of line.split('; ')) {

@@ -5,8 +5,8 @@
  */
 import { z } from 'zod'
 import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { contract, edge, query, service, system } from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
@@ -21,18 +21,18 @@ const echo = contract('echo', {
 /** Starts the server and returns its port. */
 export async function startEchoServer(): Promise<number> {
   const echoService = service(echo, noMigrations, {
-    handle: {
+    handlers: {
       call: ({ input }) => ({ ok: true, id: input.id, n: input.n + 1, count: input.items.length }),
     },
   })
   const world = nodeWorld(httpNetwork())
-  const { handle } = server({
+  const { handle } = createServiceServer({
     service: echoService,
     system: system('bench', { services: [echoService] }),
     world,
     database: noopDatabase,
     resolve: () => '',
-    observe: () => {},
+    onTelemetry: () => {},
     wake: () => {},
   })
   const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, handle)
@@ -45,9 +45,9 @@ export function echoClient(port: string, transport: 'http' | 'mux'): () => Promi
     deadline: '5s',
     concurrency: 256,
     transport,
-    ops: { call: { retry: 2 } },
+    ops: { call: { maxAttempts: 2 } },
   })
-  const call = standaloneCaller({
+  const call = createClient({
     world: nodeWorld(httpNetwork()),
     resolve: () => `http://127.0.0.1:${port}`,
     name: 'bench',

@@ -5,8 +5,8 @@ import {
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
-import { hostService } from '../../packages/holdfast/src/host/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
+import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   command,
   contract,
@@ -21,26 +21,26 @@ const bank = contract('bank', {
   transfer: command({
     input: z.object({ id: z.string(), source: z.int(), target: z.int(), cents: z.int() }),
     output: z.object({ balance: z.int() }),
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
   }),
 })
 
 /** Starts the server and returns its port. */
 export async function startTransferServer(url: string): Promise<number> {
   const bankService = service(bank, noMigrations, {
-    handle: {
+    handlers: {
       transfer: ({ tx, input }) => transfer((text, values) => tx.query(text, values), input),
     },
   })
   const world = nodeWorld(httpNetwork())
-  const host = hostService({
+  const host = createServiceHost({
     service: bankService,
     system: system('bench', { services: [bankService] }),
     world,
-    connections: connectPostgres({ url, sessionsMax: 16 }),
+    connections: connectPostgres({ url, poolSize: 16 }),
     migrations: [{ number: 1, name: 'tables', sql: SCHEMA }],
     resolve: () => '',
-    observe: () => {},
+    onTelemetry: () => {},
   })
   await host.start()
   const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
@@ -53,9 +53,9 @@ export function transferClient(port: string): () => Promise<unknown> {
     deadline: '5s',
     concurrency: 256,
     transport: 'http',
-    ops: { transfer: { retry: 2 } },
+    ops: { transfer: { maxAttempts: 2 } },
   })
-  const call = standaloneCaller({
+  const call = createClient({
     world: nodeWorld(httpNetwork()),
     resolve: () => `http://127.0.0.1:${port}`,
     name: 'bench',

@@ -13,8 +13,8 @@ import {
   service,
   type SqlExecutor,
   system,
-  when,
-  whenBatch,
+  subscribe,
+  subscribeBatch,
 } from '../../packages/holdfast/src/model/index.ts'
 import { createServiceStarter, noMigrations, post } from '../method/services.ts'
 import { ORDERS_TABLE, PRODUCERS, SHIPMENTS_TABLE, type StartPipeline } from './pipeline.ts'
@@ -23,8 +23,8 @@ const Order = z.object({ orderId: z.string() })
 
 const orders = contract('orders', {
   place: command({ input: Order }),
-  placeOnce: command({ input: Order, key: ({ orderId }) => orderId }),
-  placed: event({ payload: Order, key: ({ orderId }) => orderId }),
+  placeOnce: command({ input: Order, idempotencyKey: ({ orderId }) => orderId }),
+  placed: event({ payload: Order, orderingKey: ({ orderId }) => orderId }),
 })
 
 interface PlaceContext {
@@ -38,7 +38,7 @@ const place = async ({ tx, input, emit }: PlaceContext): Promise<void> => {
   emit.placed(input)
 }
 
-const ordersService = service(orders, noMigrations, { handle: { place, placeOnce: place } })
+const ordersService = service(orders, noMigrations, { handlers: { place, placeOnce: place } })
 
 const shipments = contract('shipments', {})
 
@@ -47,18 +47,18 @@ const orderIdByEventId = new Map<string, string>()
 
 const consumers = {
   single: service(shipments, noMigrations, {
-    handle: {},
-    when: [
-      when(orders.placed, async ({ tx, event: order, id }) => {
+    handlers: {},
+    subscriptions: [
+      subscribe(orders.placed, async ({ tx, event: order, id }) => {
         orderIdByEventId.set(id, order.orderId)
         await tx.query('insert into shipments values ($1)', [order.orderId])
       }),
     ],
   }),
   batch: service(shipments, noMigrations, {
-    handle: {},
-    when: [
-      whenBatch(orders.placed, async ({ tx, events }) => {
+    handlers: {},
+    subscriptions: [
+      subscribeBatch(orders.placed, async ({ tx, events }) => {
         for (const { id, event: order } of events) orderIdByEventId.set(id, order.orderId)
         const orderIds = events.map(({ event: order }) => order.orderId)
         await tx.query('insert into shipments select unnest($1::text[])', [orderIds])

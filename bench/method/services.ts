@@ -5,14 +5,14 @@ import {
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { hostService, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   type Rows,
   type Service,
   sql,
   type System,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { Observe } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryListener } from '../../packages/holdfast/src/telemetry/index.ts'
 import type { Database, Transaction } from '../../packages/holdfast/src/db/index.ts'
 
 const POST_ATTEMPTS_MAX = 50
@@ -54,20 +54,20 @@ export function createServiceStarter({
 }: ServiceStarterOptions): (service: Service, url: string, schema: string) => Promise<ServiceHost> {
   const world = nodeWorld(httpNetwork())
   const origins = new Map<string, string>()
-  const observe: Observe = (event) => {
-    if (event.fact === 'consumed' && !event.duplicate) onConsumed(event.id)
+  const onTelemetry: TelemetryListener = (event) => {
+    if (event.type === 'event.consumed' && !event.duplicate) onConsumed(event.id)
     // Failures distort the measurement, so they must be visible.
-    if (event.fact === 'failed' || event.fact === 'undelivered') console.error(event)
+    if (event.type === 'error' || event.type === 'event.delivery_failed') console.error(event)
   }
   return async (service, url, schema) => {
-    const host = hostService({
+    const host = createServiceHost({
       service,
       system,
       world,
-      connections: connectPostgres({ url, sessionsMax: poolSize }),
+      connections: connectPostgres({ url, poolSize }),
       migrations: [{ number: 1, name: 'tables', sql: schema }],
       resolve: (name) => origins.get(name) ?? '',
-      observe,
+      onTelemetry,
     })
     await host.start()
     if (service.subscriptions.length > 0) {

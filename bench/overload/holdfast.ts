@@ -3,8 +3,8 @@
  * either waits 10 ms for a fake database or computes for 10 ms.
  */
 import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
+import { createClient as createHoldfastClient } from '../../packages/holdfast/src/rpc/index.ts'
 import {
   contract,
   edge,
@@ -17,10 +17,10 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import {
   type Connection,
-  type Connections,
+  type ConnectionPool,
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
-import type { Observe } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryListener } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
   nodeTimers,
   sleep,
@@ -40,7 +40,7 @@ const anything: Schema<{ ok: boolean }> = {
 }
 
 const slow = contract('slow', { work: query({ input: anything, output: anything }) })
-const toSlow = edge(slow, { deadline: '200ms', ops: { work: { retry: 2 } } })
+const toSlow = edge(slow, { deadline: '200ms', ops: { work: { maxAttempts: 2 } } })
 
 /** The pool size of the CPU-bound service. */
 const POOL_SIZE = 10
@@ -61,22 +61,22 @@ export async function startHoldfastServer(
 export function createHandler(world: World, capacity: number, timers: Timers): WireHandler {
   const usesCpu = isCpuBound(capacity)
   const slowService = service(slow, sql({ migrations: new URL('file:///unused/') }), {
-    handle: {
-      work: async ({ db }) => {
+    handlers: {
+      work: async ({ tx }) => {
         if (usesCpu) compute()
-        else await db.query('work')
+        else await tx.query('work')
         return { ok: true }
       },
     },
   })
   const connections = new SlowConnections(usesCpu ? POOL_SIZE : concurrencyFor(capacity), timers)
-  const { handle } = server({
+  const { handle } = createServiceServer({
     service: slowService,
     system: system('bench', { services: [slowService] }),
     world,
     database: openDatabase(connections, world),
     resolve: () => '',
-    observe: () => {},
+    onTelemetry: () => {},
     wake: () => {},
   })
   return handle
@@ -88,7 +88,7 @@ export function holdfastClient(
   onAttempts: (attempts: number) => void,
 ): () => Promise<unknown> {
   return createClient(nodeWorld(httpNetwork()), `http://127.0.0.1:${port}`, (event) => {
-    if (event.fact === 'called') onAttempts(event.attempts)
+    if (event.type === 'call.completed') onAttempts(event.attempts)
   })
 }
 
@@ -96,14 +96,14 @@ export function holdfastClient(
 export function createClient(
   world: World,
   origin: string,
-  observe: Observe,
+  onTelemetry: TelemetryListener,
 ): () => Promise<unknown> {
-  const call = standaloneCaller({ world, resolve: () => origin, observe, name: 'bench' })
+  const call = createHoldfastClient({ world, resolve: () => origin, onTelemetry, name: 'bench' })
   return () => call(toSlow.work, { ok: true })
 }
 
 /** A fake connection pool. The statement `work` takes 10 ms and all others return immediately. */
-class SlowConnections implements Connections {
+class SlowConnections implements ConnectionPool {
   readonly exclusive = true
   readonly #timers: Timers
   readonly #waiting: (() => void)[] = []

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Network, WireResponse, World } from '../../packages/holdfast/src/world/index.ts'
 import { EventLoop, type Pauses, VirtualTime } from '../../test/support/event-loop.ts'
-import { seeded } from '../../test/support/queueing.ts'
+import { seededRandom } from '../../test/support/queueing.ts'
 import { createClient, createHandler } from './holdfast.ts'
 import { DEADLINE_MS } from './goodput.ts'
 import { WORK_MS } from './load.ts'
@@ -40,8 +40,8 @@ interface Load {
 
 async function runOverload({ capacity, factor, pauseMs, seed }: Load): Promise<Result> {
   const time = new VirtualTime()
-  const nextFloat = seeded(seed)
-  const pauses = (n: number): Pauses => ({ perSecond: 3, ms: pauseMs, draw: seeded(seed + n) })
+  const nextFloat = seededRandom(seed)
+  const pauses = (n: number): Pauses => ({ perSecond: 3, ms: pauseMs, random: seededRandom(seed + n) })
   const [caller, callee] = [time.process(pauses(100)), time.process(pauses(200))]
   const createWorld = ({ timers }: EventLoop, network: Network): World => {
     const random = { float: nextFloat, bytes: (length: number) => bytes(length, nextFloat) }
@@ -53,7 +53,7 @@ async function runOverload({ capacity, factor, pauseMs, seed }: Load): Promise<R
     createWorld(caller, connect(caller, callee, handle)),
     'http://slow',
     (event) => {
-      if (event.fact !== 'called' || event.code === undefined) return
+      if (event.type !== 'call.completed' || event.code === undefined) return
       failed.set(event.code, (failed.get(event.code) ?? 0) + 1)
     },
   )
@@ -70,7 +70,7 @@ async function runOverload({ capacity, factor, pauseMs, seed }: Load): Promise<R
       dueMs -= (Math.log(1 - nextFloat()) * 1_000) / (factor * capacity)
     ) {
       const atMs = dueMs
-      caller.arrives(0, CALL_MS, () => void arrive(atMs).catch(() => undefined))
+      caller.scheduleArrival(0, CALL_MS, () => void arrive(atMs).catch(() => undefined))
     }
     if (time.nowMs < END_MS) caller.timers.after(1, offer)
   }
@@ -79,11 +79,11 @@ async function runOverload({ capacity, factor, pauseMs, seed }: Load): Promise<R
   }
   caller.timers.after(0, () => void warm())
   caller.timers.after(WARM_MS, offer)
-  await time.pass(MEASURE_FROM_MS)
+  await time.runUntil(MEASURE_FROM_MS)
   const before = callee.pausedMs
-  await time.pass(END_MS)
+  await time.runUntil(END_MS)
   const workingMs = END_MS - MEASURE_FROM_MS - (callee.pausedMs - before)
-  await time.pass(END_MS + 2 * DEADLINE_MS)
+  await time.runUntil(END_MS + 2 * DEADLINE_MS)
   const maxResponses = (capacity * workingMs) / 1_000
   return { goodputRatio: timely / maxResponses, failed }
 }
@@ -106,16 +106,16 @@ function connect(
       return new Promise<WireResponse>((resolve, reject) => {
         const disconnect = new AbortController()
         const onAbort = (): void => {
-          callee.arrives(LATENCY_MS, 0, () => disconnect.abort())
-          reject(new HoldfastError('HF_CALL_LOST', { detail: 'aborted', cause: signal.reason }))
+          callee.scheduleArrival(LATENCY_MS, 0, () => disconnect.abort())
+          reject(new HoldfastError('HF_CONNECTION_LOST', { detail: 'aborted', cause: signal.reason }))
         }
         signal.addEventListener('abort', onAbort, { once: true })
         const onResponse = (response: WireResponse): void =>
-          caller.arrives(LATENCY_MS, RESPONSE_MS, () => {
+          caller.scheduleArrival(LATENCY_MS, RESPONSE_MS, () => {
             signal.removeEventListener('abort', onAbort)
             resolve(response)
           })
-        callee.arrives(LATENCY_MS, REQUEST_MS, () => {
+        callee.scheduleArrival(LATENCY_MS, REQUEST_MS, () => {
           void handle({ method, path, headers, readBody, signal: disconnect.signal }).then(
             onResponse,
           )

@@ -2,12 +2,12 @@
  * A complete Holdfast client call over a network that responds immediately. In addition to the policies, it includes
  * tracing, headers and telemetry, but no payload or sockets.
  */
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { contract, edge, query, type Schema } from '../../packages/holdfast/src/model/index.ts'
 import {
   nodeClock,
   nodeRandom,
-  nodeWheel,
+  createNodeTimerWheel,
   type WireResponse,
 } from '../../packages/holdfast/src/world/index.ts'
 
@@ -21,17 +21,17 @@ const noop = contract('noop', { call: query({ input: noPayload, output: noPayloa
 const toNoop = edge(noop, {
   deadline: '1s',
   concurrency: { inFlight: 32 },
-  ops: { call: { retry: 2, breaker: {} } },
+  ops: { call: { maxAttempts: 2, breaker: {} } },
 })
 
 const emptyResponse: WireResponse = { status: 204, headers: {}, body: new Uint8Array() }
 
 /** Returns a function that makes one call. */
 export function edgeClient(): () => Promise<unknown> {
-  const call = standaloneCaller({
+  const call = createClient({
     world: {
       clock: nodeClock,
-      timers: nodeWheel(),
+      timers: createNodeTimerWheel(),
       random: nodeRandom,
       network: {
         send: async () => emptyResponse,

@@ -5,20 +5,20 @@
  * scheduler only after a failure, and all deadlines share one timer wheel.
  */
 import {
-  attemptMs,
-  Attempts,
+  attemptTimeoutMs,
+  AttemptScheduler,
   type AttemptsPolicy,
-  Breaker,
+  CircuitBreaker,
   type BreakerPermit,
   Bulkhead,
   RetryBudget,
-  type Step,
+  type AttemptStep,
 } from '../../packages/holdfast/src/policy/index.ts'
-import type { Armed, Due } from '../../packages/holdfast/src/world/world.ts'
+import type { TimerHandle, TimerCallback } from '../../packages/holdfast/src/world/world.ts'
 import {
   nodeClock,
   nodeRandom,
-  nodeWheel,
+  createNodeTimerWheel,
   timerAt,
   type Timers,
 } from '../../packages/holdfast/src/world/index.ts'
@@ -31,7 +31,7 @@ const random = (): number => nodeRandom.float()
 interface Policies<T> {
   readonly run: () => Promise<T>
   readonly timers: Timers
-  readonly breaker: Breaker
+  readonly breaker: CircuitBreaker
   readonly bulkhead: Bulkhead<object>
   readonly policy: AttemptsPolicy
 }
@@ -41,26 +41,26 @@ export function withPolicies<T>(run: () => Promise<T>): () => Promise<T> {
   const budget = new RetryBudget({}, nodeClock.monotonicMs())
   const policies: Policies<T> = {
     run,
-    timers: nodeWheel(),
-    breaker: new Breaker(),
+    timers: createNodeTimerWheel(),
+    breaker: new CircuitBreaker(),
     bulkhead: new Bulkhead({ inFlightMax: 32 }),
-    policy: { attemptsMax: ATTEMPTS_MAX, hasSameEffect: true, budget },
+    policy: { attemptsMax: ATTEMPTS_MAX, isIdempotent: true, budget },
   }
   return () => new Call(policies).begin()
 }
 
 /** One call, which consists of sequential attempts. */
-class Call<T> implements Due {
+class Call<T> implements TimerCallback {
   readonly #policies: Policies<T>
   #resolve: (value: T) => void = () => {}
   #reject: (error: unknown) => void = () => {}
   readonly #startMs: number = nodeClock.monotonicMs()
   /** Created after the first failure. */
-  #attempts: Attempts | undefined
+  #attempts: AttemptScheduler | undefined
   /** The attempt in flight, or 0 between attempts. Results of earlier attempts are ignored. */
   #attempt = 0
   #permit: BreakerPermit | undefined
-  #timer: Armed | undefined
+  #timer: TimerHandle | undefined
 
   constructor(policies: Policies<T>) {
     this.#policies = policies
@@ -71,7 +71,7 @@ class Call<T> implements Due {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
-      if (bulkhead.tryEnter()) this.#send(1, this.#startMs, attemptMs(policy, 1, DEADLINE_MS))
+      if (bulkhead.tryEnter()) this.#send(1, this.#startMs, attemptTimeoutMs(policy, 1, DEADLINE_MS))
       else reject(new Error('full'))
     })
   }
@@ -104,7 +104,7 @@ class Call<T> implements Due {
     if (attempt !== this.#attempt) return
     const nowMs = this.#finishAttempt('failure')
     this.#attempts ??= this.#createScheduler()
-    this.#applyStep(this.#attempts.ended({ attempt, class: 'ambiguous' }, nowMs, random), error)
+    this.#applyStep(this.#attempts.onAttemptEnd({ attempt, class: 'ambiguous' }, nowMs, random), error)
   }
 
   /** Cancels the timer and reports the result to the circuit breaker. Returns the current time. */
@@ -117,18 +117,18 @@ class Call<T> implements Due {
     return nowMs
   }
 
-  #createScheduler(): Attempts {
-    const attempts = new Attempts(this.#policies.policy, this.#startMs + DEADLINE_MS)
+  #createScheduler(): AttemptScheduler {
+    const attempts = new AttemptScheduler(this.#policies.policy, this.#startMs + DEADLINE_MS)
     attempts.begin(this.#startMs)
     return attempts
   }
 
-  #applyStep(step: Step | undefined, error: unknown): void {
+  #applyStep(step: AttemptStep | undefined, error: unknown): void {
     const nowMs = nodeClock.monotonicMs()
     if (step?.step === 'send') return this.#send(step.attempt, nowMs, step.timeoutMs)
     if (step?.step === 'wait') {
       const onBackoffEnd = (): void =>
-        this.#applyStep(this.#attempts?.waitOver(nodeClock.monotonicMs()), error)
+        this.#applyStep(this.#attempts?.onWaitElapsed(nodeClock.monotonicMs()), error)
       this.#policies.timers.after(step.delayMs, onBackoffEnd)
       return
     }

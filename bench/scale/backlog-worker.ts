@@ -3,7 +3,7 @@
  * Arguments: the number of rows, and the URLs of the source and target databases.
  */
 import { randomInt, randomUUID } from 'node:crypto'
-import { isoMoment, nodeClock } from '../../packages/holdfast/src/world/index.ts'
+import { formatTimestamp, nodeClock } from '../../packages/holdfast/src/world/index.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import type { Sample } from '../method/benchmark.ts'
 import { serve } from '../method/child.ts'
@@ -22,7 +22,7 @@ const EVENT_HEADERS = {
   event: 'orders.placed',
   traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
   // The relay does not deliver expired events, so the time must be current.
-  time: isoMoment(nodeClock.wallMs()),
+  time: formatTimestamp(nodeClock.wallMs()),
 }
 
 const [, , rowCount = '', sourceUrl = '', targetUrl = ''] = process.argv
@@ -79,7 +79,7 @@ async function sendCommand(): Promise<void> {
 
 async function fillOutbox(count: number): Promise<void> {
   await source.query(
-    `insert into hf.outbox (edge, part, id, key, body, head)
+    `insert into hf.outbox (edge, partition, id, key, payload, headers)
      select 'orders>shipments0', n % 4, gen_random_uuid()::text, 'k' || n, '{"orderId":"o"}', $2::jsonb
      from (select generate_series(1, $1::int) as n) as numbers`,
     [count, JSON.stringify(EVENT_HEADERS)],
@@ -91,8 +91,8 @@ async function fillOutbox(count: number): Promise<void> {
 async function fillInbox(): Promise<void> {
   await sendCommand()
   await target.query(
-    `insert into hf.inbox (scope, id, status, reply)
-     select scope, $1 + generate_series(1, $2::int), status, reply from hf.inbox`,
+    `insert into hf.inbox (scope, id, status, response)
+     select scope, $1 + generate_series(1, $2::int), status, response from hf.inbox`,
     [FIRST_KEY, rows],
   )
   await target.query('vacuum analyze hf.inbox')

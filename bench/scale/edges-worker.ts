@@ -4,9 +4,9 @@
  */
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { z } from 'zod'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
-import { mapOf } from '../../packages/dev/src/map/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
+import { buildMap } from '../../packages/dev/src/map/index.ts'
 import {
   command,
   contract,
@@ -16,12 +16,12 @@ import {
   type Schema,
   service,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import {
   nodeClock,
   nodeRandom,
-  nodeWheel,
+  createNodeTimerWheel,
   type WireResponse,
 } from '../../packages/holdfast/src/world/index.ts'
 import type { Sample } from '../method/benchmark.ts'
@@ -53,16 +53,16 @@ const leaves = Array.from({ length: edgeCount }, (_, index) => {
   const subscribed = index === Math.floor(edgeCount / 2) ? hub.placed : hub.canceled
   return {
     leafService: service(leaf, noMigrations, {
-      handle: { get: async () => undefined },
-      when: [when(subscribed, async () => {})],
+      handlers: { get: async () => undefined },
+      subscriptions: [subscribe(subscribed, async () => {})],
     }),
-    toLeaf: edge(leaf, { deadline: '1s', ops: { get: { retry: 2, breaker: {} } } }),
+    toLeaf: edge(leaf, { deadline: '1s', ops: { get: { maxAttempts: 2, breaker: {} } } }),
   }
 })
 const edges = leaves.map(({ toLeaf }) => toLeaf)
 const hubService = service(hub, noMigrations, {
   uses: edges,
-  handle: { place: async ({ input, emit }) => emit.placed(input) },
+  handlers: { place: async ({ input, emit }) => emit.placed(input) },
 })
 const star = system('star', {
   services: [hubService, ...leaves.map(({ leafService }) => leafService)],
@@ -71,23 +71,23 @@ const star = system('star', {
 const emptyResponse: WireResponse = { status: 204, headers: {}, body: new Uint8Array() }
 const world = {
   clock: nodeClock,
-  timers: nodeWheel(),
+  timers: createNodeTimerWheel(),
   random: nodeRandom,
   network: {
     send: async () => emptyResponse,
     listen: () => Promise.reject(new Error('This network cannot listen.')),
   },
 }
-const hubServer = server({
+const hubServer = createServiceServer({
   service: hubService,
   system: star,
   world,
   database: noopDatabase,
   resolve: () => '',
-  observe: () => {},
+  onTelemetry: () => {},
   wake: () => {},
 })
-const call = standaloneCaller({ world, resolve: () => 'http://leaf:1', name: 'hub' })
+const call = createClient({ world, resolve: () => 'http://leaf:1', name: 'hub' })
 
 for (let n = 0; n < WARM_UP_SAMPLES; n += 1) await sample()
 serve({ sample })
@@ -99,7 +99,7 @@ async function sample(): Promise<Sample> {
       const toLeaf = edges[n % edgeCount]
       if (toLeaf !== undefined) await call(toLeaf.get, undefined)
     }),
-    mapUs: (await cpuUsPerRun(MAPPED_EDGES / edgeCount, async () => mapOf(star))) / edgeCount,
+    mapUs: (await cpuUsPerRun(MAPPED_EDGES / edgeCount, async () => buildMap(star))) / edgeCount,
   }
 }
 

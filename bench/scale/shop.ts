@@ -8,7 +8,7 @@ import {
   type Service,
   service,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import { EventCounter } from '../events/counter.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
@@ -21,11 +21,11 @@ const Order = z.object({ orderId: z.string() })
 
 const orders = contract('orders', {
   place: command({ input: z.array(z.string()) }),
-  placed: event({ payload: Order, key: ({ orderId }) => orderId }),
+  placed: event({ payload: Order, orderingKey: ({ orderId }) => orderId }),
 })
 
 const ordersService = service(orders, noMigrations, {
-  handle: {
+  handlers: {
     place: async ({ input, emit }) => {
       for (const orderId of input) emit.placed({ orderId })
     },
@@ -58,16 +58,16 @@ export async function startShop(source: string, targets: readonly string[]): Pro
 
 function subscriber(index: number): Service {
   const shipments = contract(`shipments${index}`, {
-    note: command({ input: Order, key: ({ orderId }) => orderId }),
+    note: command({ input: Order, idempotencyKey: ({ orderId }) => orderId }),
   })
   return service(shipments, noMigrations, {
-    handle: {
+    handlers: {
       note: async ({ tx, input }) => {
         await tx.query(NOTE, [input.orderId])
       },
     },
-    when: [
-      when(orders.placed, async ({ tx, event: order }) => {
+    subscriptions: [
+      subscribe(orders.placed, async ({ tx, event: order }) => {
         await tx.query(NOTE, [order.orderId])
       }),
     ],

@@ -4,7 +4,7 @@ import type { System } from '../../packages/holdfast/src/model/index.ts'
 import {
   simulate,
   type SimulateOptions,
-  type SimulateWith,
+  type SimulateOptionsWithEngine,
 } from '../../packages/dev/src/sim/index.ts'
 
 /** The real clock, captured before a simulation replaces it. */
@@ -34,7 +34,7 @@ export async function simulateMetered(
 }
 
 /** Opens a database whose statements and snapshot restores are timed. Both run synchronously. */
-const openMetered: SimulateWith['postgres'] = async (options) => {
+const openMetered: SimulateOptionsWithEngine['postgres'] = async (options) => {
   const database = await openPgliteMemory(options)
   return Object.assign(database, {
     query: metered(database.query.bind(database)),

@@ -3,7 +3,7 @@
  * Environment: `DATABASE_URL`. Sends its port to the parent process.
  */
 import { contract, query, type Schema, service, sql, system } from 'holdfast'
-import { connectPostgres, hostService, httpNetwork, nodeWorld } from 'holdfast/node'
+import { connectPostgres, createServiceHost, httpNetwork, nodeWorld } from 'holdfast/node'
 
 /** Accepts any value. The peers do not validate either, and a schema library would add its own startup time. */
 const anything: Schema<{ hello: string }> = {
@@ -19,23 +19,23 @@ const greetings = contract('greetings', {
 })
 
 const greeter = service(greetings, sql({ migrations: new URL('file:///unused/') }), {
-  handle: {
-    hello: async ({ db }) => {
-      const { rows } = await db.query<{ hello: string }>('select $1::text as hello', ['world'])
+  handlers: {
+    hello: async ({ tx }) => {
+      const { rows } = await tx.query<{ hello: string }>('select $1::text as hello', ['world'])
       return rows[0] ?? { hello: '' }
     },
   },
 })
 
 const world = nodeWorld(httpNetwork())
-const host = hostService({
+const host = createServiceHost({
   service: greeter,
   system: system('bench', { services: [greeter] }),
   world,
   connections: connectPostgres({ url: process.env['DATABASE_URL'] ?? '' }),
   migrations: [],
   resolve: () => '',
-  observe: () => {},
+  onTelemetry: () => {},
 })
 await host.start()
 const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { edge } from 'holdfast'
-import { httpNetwork, nodeWorld, standaloneCaller } from 'holdfast/node'
+import { httpNetwork, nodeWorld, createClient } from 'holdfast/node'
 import { parcels } from './parcels.ts'
 import type { Shipping } from './shipping.ts'
 
@@ -15,30 +15,30 @@ export const carrier = edge(parcels, {
   deadline: '2s',
   concurrency: { inFlight: 16, queue: 32 },
   ops: {
-    quote: { deadline: '400ms', cache: { fresh: '1s' }, fallback: { cents: 990, days: null } },
-    ship: { retry: 3 },
+    quote: { deadline: '400ms', cache: { maxAge: '1s' }, fallback: { cents: 990, days: null } },
+    ship: { maxAttempts: 3 },
   },
 })
 
 /** `close` ends the connections to the carrier. */
 export function shippingOverAnEdge(origin: string): Shipping & { close(): Promise<void> } {
   const network = httpNetwork()
-  const call = standaloneCaller({
+  const call = createClient({
     world: nodeWorld(network),
     resolve: () => origin,
     name: 'shop',
-    foreign: ['parcels'],
+    external: ['parcels'],
   })
   return {
     async price(postcode, grams, signal) {
       const outcome = await call.outcome(carrier.quote, { postcode, grams }, { signal })
-      if (outcome.kind === 'done') return { cents: outcome.value.cents, isGuess: outcome.degraded }
+      if (outcome.kind === 'ok') return { cents: outcome.value.cents, isGuess: outcome.degraded }
       assert(outcome.kind !== 'refused', 'the contract of the carrier has no refusals')
       throw outcome.error
     },
     // One order is one parcel, however often this is asked: the order names the intent.
     ship: async (shipment, signal) =>
-      call(carrier.ship, shipment, { key: `parcel-${shipment.orderId}`, signal }),
+      call(carrier.ship, shipment, { idempotencyKey: `parcel-${shipment.orderId}`, signal }),
     close: async () => network.close(),
   }
 }

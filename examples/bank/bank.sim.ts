@@ -1,7 +1,7 @@
 /**
  * Two customers empty one account, again and again, in a hostile world.
  */
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { bank } from './contract.ts'
 
 const TRANSFERS = 30
@@ -13,9 +13,9 @@ export const scenario: Scenario = {
   // What one process keeps in its memory, a lock or a balance, the other does not know.
   instances: { bank: [1, 2] },
 
-  load: async (w) => {
+  workload: async (w) => {
     acknowledged = new Set()
-    await w.many(TRANSFERS, (n) => transfer(w, n))
+    await w.concurrently(TRANSFERS, (n) => transfer(w, n))
   },
 
   always: {
@@ -29,7 +29,7 @@ export const scenario: Scenario = {
     },
   },
 
-  settled: {
+  finally: {
     'every acknowledged transfer is booked': async ({ sql }) => {
       const booked = new Set((await sql('bank')`select id from transfers`).map((row) => row['id']))
       return [...acknowledged].every((id) => booked.has(id))
@@ -45,12 +45,12 @@ export const scenario: Scenario = {
 }
 
 /** Insists until the bank has answered: with one id, that is safe. */
-async function transfer(w: Load, n: number): Promise<void> {
+async function transfer(w: WorkloadContext, n: number): Promise<void> {
   const id = `t${n}`
   const source = w.random.pick<'ada' | 'ben' | 'cleo'>(['ada', 'ben', 'cleo'])
   const target = source === 'ada' ? 'ben' : 'ada'
   const cents = 100 + w.random.integer(400)
   const ordered = { id, source, target, cents } as const
-  const { kind } = await w.insist(() => w.client(bank).transfer.outcome(ordered))
-  if (kind === 'done') acknowledged.add(id)
+  const { kind } = await w.retryUntilResolved(() => w.client(bank).transfer.outcome(ordered))
+  if (kind === 'ok') acknowledged.add(id)
 }

@@ -18,7 +18,7 @@ export const bank = contract('bank', {
     input: Transfer,
     output: z.object({ id: z.string() }),
     refuses: { tooPoor: z.object({ source: account }) },
-    key: (transfer) => transfer.id,
+    idempotencyKey: (transfer) => transfer.id,
     http: { route: 'POST /transfers' },
   }),
 

@@ -14,7 +14,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 /** The bank, with its way of booking a transfer. */
 export function bankThat(book: Book): Service {
   return service(bank, database, {
-    handle: {
+    handlers: {
       transfer: async ({ tx, input, refuse }) => {
         const { id, source, target, cents } = input
         if (!(await book(tx, input))) return refuse.tooPoor({ source })
@@ -25,8 +25,8 @@ export function bankThat(book: Book): Service {
         return { id }
       },
 
-      balance: async ({ db, input }) => {
-        const { rows } = await db.query<{ cents: number }>(
+      balance: async ({ tx, input }) => {
+        const { rows } = await tx.query<{ cents: number }>(
           'select cents from accounts where id = $1',
           [input.account],
         )

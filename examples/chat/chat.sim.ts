@@ -4,7 +4,7 @@
  * Each reads, answers what stands last or begins anew, and reads again. A message is written with one id
  * until it is known to be written, so nothing is said twice.
  */
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { berlin, lima, type Message, tokyo } from './contract.ts'
 
 const PEOPLE = 9
@@ -14,9 +14,9 @@ const MESSAGES = 3
 let talk = { said: new Set<string>(), confusing: '' }
 
 export const scenario: Scenario = {
-  load: async (w) => {
+  workload: async (w) => {
     talk = { said: new Set(), confusing: '' }
-    await w.many(PEOPLE, async (n) => {
+    await w.concurrently(PEOPLE, async (n) => {
       for (let message = 0; message < MESSAGES; message += 1) {
         // oxlint-disable-next-line no-await-in-loop -- a person says one thing after another.
         await answer(w, n, `p${n}-${message}`)
@@ -30,7 +30,7 @@ export const scenario: Scenario = {
     },
   },
 
-  settled: {
+  finally: {
     'what was said is shown everywhere, in one order': async ({ sql }) => {
       const shown = await Promise.all(
         ['berlin', 'lima', 'tokyo'].map(async (site) => {
@@ -55,17 +55,17 @@ export const scenario: Scenario = {
 }
 
 /** Reads, and answers what stands last, at least every other time. */
-async function answer(w: Load, n: number, id: string): Promise<void> {
+async function answer(w: WorkloadContext, n: number, id: string): Promise<void> {
   const answers = (await read(w, n)).at(w.random.integer(2) - 1)?.id ?? null
   const message = { id, author: `p${n}`, words: `${id} answers ${answers ?? 'nobody'}`, answers }
-  const { kind } = await w.insist(() => siteOf(w, n).write.outcome(message))
-  if (kind === 'done') talk.said.add(id)
+  const { kind } = await w.retryUntilResolved(() => siteOf(w, n).write.outcome(message))
+  if (kind === 'ok') talk.said.add(id)
   await read(w, n)
 }
 
-async function read(w: Load, n: number): Promise<readonly Message[]> {
+async function read(w: WorkloadContext, n: number): Promise<readonly Message[]> {
   const outcome = await siteOf(w, n).read.outcome({})
-  const messages = outcome.kind === 'done' ? outcome.value.messages : []
+  const messages = outcome.kind === 'ok' ? outcome.value.messages : []
   const seen = new Set<string>()
   for (const { id, answers } of messages) {
     if (answers !== null && !seen.has(answers)) talk.confusing = `${id} stands before ${answers}`
@@ -75,6 +75,6 @@ async function read(w: Load, n: number): Promise<readonly Message[]> {
 }
 
 /** A person stays in one place. */
-function siteOf(w: Load, n: number) {
+function siteOf(w: WorkloadContext, n: number) {
   return w.client([berlin, lima, tokyo][n % 3] ?? berlin)
 }

@@ -21,7 +21,7 @@ const site = {
     input: Written,
     output: z.object({ stamp: z.int() }),
     refuses: { unknownMessage: z.object({ answers: z.string() }) },
-    key: (message) => message.id,
+    idempotencyKey: (message) => message.id,
     http: { route: 'POST /messages' },
   }),
 
@@ -32,7 +32,7 @@ const site = {
     http: { route: 'GET /messages' },
   }),
 
-  written: event({ payload: Message, key: (message) => message.author }),
+  written: event({ payload: Message, orderingKey: (message) => message.author }),
 }
 
 export type Message = z.infer<typeof Message>

@@ -4,7 +4,7 @@
  * Writing asks nobody, so a site works for as long as it is cut off; the others hear of it when the
  * way is mended (`messages.ts` says what they do with it).
  */
-import { type Service, service, sql, when } from 'holdfast'
+import { type Service, service, sql, subscribe } from 'holdfast'
 import type { berlin } from './contract.ts'
 import { isShown, keep, nextStamp, shown } from './messages.ts'
 
@@ -23,7 +23,7 @@ const database = sql({
 /** The service of one site, which hears of the others. */
 export function siteService(own: Site, others: readonly Site[]): Service {
   return service(own, database, {
-    handle: {
+    handlers: {
       write: async ({ tx, input, emit, refuse }) => {
         const { answers } = input
         if (answers !== null && !(await isShown(tx, answers))) {
@@ -35,9 +35,9 @@ export function siteService(own: Site, others: readonly Site[]): Service {
         return { stamp: message.stamp }
       },
 
-      read: async ({ db }) => ({ messages: await shown(db) }),
+      read: async ({ tx }) => ({ messages: await shown(tx) }),
     },
 
-    when: others.map((other) => when(other.written, ({ tx, event }) => keep(tx, event))),
+    subscriptions: others.map((other) => subscribe(other.written, ({ tx, event }) => keep(tx, event))),
   })
 }

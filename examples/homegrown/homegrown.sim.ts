@@ -4,7 +4,7 @@
  * The three services know nothing of Holdfast; this file is all that the simulation needs.
  */
 import assert from 'node:assert/strict'
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 
 const CUSTOMERS = 12
 const TRIES_MAX = 100
@@ -15,7 +15,7 @@ let acknowledged = new Set<string>()
 /** The scenario, for these files. */
 export function withServices(entries: { readonly orders: URL; readonly payments: URL }): Scenario {
   return {
-    services: {
+    programs: {
       orders: {
         entry: entries.orders,
         schema: new URL('schema/orders.sql', import.meta.url),
@@ -34,11 +34,11 @@ export function withServices(entries: { readonly orders: URL; readonly payments:
 
     instances: { orders: [1, 2] },
     // Who waits for an answer without a limit waits longer than this.
-    calm: '2m',
+    recoveryTimeout: '2m',
 
-    load: async (w) => {
+    workload: async (w) => {
       acknowledged = new Set()
-      await w.many(CUSTOMERS, (n) => order(w, n))
+      await w.concurrently(CUSTOMERS, (n) => order(w, n))
     },
 
     always: {
@@ -73,7 +73,7 @@ export const scenario: Scenario = withServices({
 })
 
 /** Insists until there is an answer: with one key, that should be safe. */
-async function order(w: Load, n: number): Promise<void> {
+async function order(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const orderId = await tryToOrder(w, n)
@@ -86,7 +86,7 @@ async function order(w: Load, n: number): Promise<void> {
   }
 }
 
-async function tryToOrder(w: Load, n: number): Promise<string | undefined> {
+async function tryToOrder(w: WorkloadContext, n: number): Promise<string | undefined> {
   const request = {
     method: 'POST',
     path: '/orders',
@@ -100,7 +100,7 @@ async function tryToOrder(w: Load, n: number): Promise<string | undefined> {
 }
 
 /** An answer may arrive spoilt: then there is none. */
-function orderIdIn(answer: Awaited<ReturnType<Load['request']>>): string | undefined {
+function orderIdIn(answer: Awaited<ReturnType<WorkloadContext['request']>>): string | undefined {
   try {
     return (answer.json() as { orderId: string }).orderId
   } catch {

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 
 interface Report {
   readonly violations: readonly { readonly check: string; readonly detail: string }[]
-  readonly told?: { readonly story: readonly string[] }
+  readonly failureReport?: { readonly summary: readonly string[] }
 }
 
 const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
@@ -36,7 +36,7 @@ async function simulated(folder: string): Promise<Report> {
 }
 
 test('the simulation finds each bug of the afternoon, and says on which edge it lies', async () => {
-  const { violations, told } = await simulated('.')
+  const { violations, failureReport } = await simulated('.')
 
   const found = new Map(violations.map(({ check, detail }) => [check, detail]))
   assert.match(
@@ -45,7 +45,7 @@ test('the simulation finds each bug of the afternoon, and says on which edge it 
   )
   assert.match(found.get('no order is charged twice') ?? '', /has \d charges/)
   assert.match(found.get('every acknowledged order is charged') ?? '', /was never charged/)
-  assert.match(told?.story.join(' ') ?? '', /orders/)
+  assert.match(failureReport?.summary.join(' ') ?? '', /orders/)
 })
 
 test('the files that were put right survive the same worlds', async () => {

@@ -5,7 +5,7 @@
  * twice at once, with one key. Nobody gives up: whoever gets no answer asks again, with the same key.
  * Meanwhile messages are lost and doubled, services crash, and the provider has an ordinary day.
  */
-import type { Load, Look, SimulateOptions } from 'holdfast-dev/sim'
+import type { WorkloadContext, CheckContext, SimulateOptions } from 'holdfast-dev/sim'
 import { basket } from './basket.ts'
 import { inventory } from './inventory/contract.ts'
 import { orders } from './orders/contract.ts'
@@ -26,16 +26,16 @@ let books = new Books([], () => undefined)
 export const scenario: SimulateOptions = {
   instances: { orders: [1, 2] },
 
-  foreign: {
+  stubs: {
     provider: (machine) => {
-      books = machine.kept('books', () => new Books([], () => undefined))
+      books = machine.persistent('books', () => new Books([], () => undefined))
       return { fetch: simulatedProvider(books) }
     },
   },
 
-  load: async (w) => {
+  workload: async (w) => {
     promised = new Map()
-    await Promise.all([w.many(PLACINGS, (n) => place(w, n % ORDERS)), w.many(2, () => deliver(w))])
+    await Promise.all([w.concurrently(PLACINGS, (n) => place(w, n % ORDERS)), w.concurrently(2, () => deliver(w))])
   },
 
   always: {
@@ -60,7 +60,7 @@ export const scenario: SimulateOptions = {
     },
   },
 
-  settled: {
+  finally: {
     'one key is one order, and it is there': async ({ sql }) => {
       const rows = await sql('orders')`select order_id from orders`
       const placed = new Set(rows.map((row) => row['order_id']))
@@ -106,21 +106,21 @@ export const scenario: SimulateOptions = {
 }
 
 /** Places the n-th order; its key is its number. */
-async function place(w: Load, n: number): Promise<void> {
-  const key = `order-${n}`
-  const placed = await w.insist(
-    () => w.client(orders).place.outcome(basket(n), { key }),
+async function place(w: WorkloadContext, n: number): Promise<void> {
+  const idempotencyKey = `order-${n}`
+  const placed = await w.retryUntilResolved(
+    () => w.client(orders).place.outcome(basket(n), { idempotencyKey }),
     BETWEEN_TRIES,
   )
   if (placed.kind === 'refused') throw new Error('a good order was refused')
-  promised.set(key, new Set(promised.get(key)).add(placed.value.orderId))
+  promised.set(idempotencyKey, new Set(promised.get(idempotencyKey)).add(placed.value.orderId))
 }
 
 /** Two drivers bring the same plums: one key, one delivery. */
-async function deliver(w: Load): Promise<void> {
+async function deliver(w: WorkloadContext): Promise<void> {
   const plums = { sku: 'plum', quantity: 7 }
-  await w.insist(
-    () => w.client(inventory).restock.outcome(plums, { key: 'delivery-1' }),
+  await w.retryUntilResolved(
+    () => w.client(inventory).restock.outcome(plums, { idempotencyKey: 'delivery-1' }),
     BETWEEN_TRIES,
   )
 }
@@ -131,12 +131,12 @@ function takenByProvider(): string[] {
   return charged.map(({ orderId, cents }) => `${orderId} ${cents}`)
 }
 
-async function booked(look: Look): Promise<string[]> {
+async function booked(look: CheckContext): Promise<string[]> {
   return lines(look, 'ledger', `from entries where account = 'cash'`)
 }
 
 /** `order cents` for each row. */
-async function lines({ sql }: Look, service: string, from: string): Promise<string[]> {
+async function lines({ sql }: CheckContext, service: string, from: string): Promise<string[]> {
   const rows = await sql(service, `select order_id || ' ' || cents as line ${from}`)
   return rows.map((row) => String(row['line']))
 }

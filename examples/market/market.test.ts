@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulate, type ForeignProgram } from 'holdfast-dev/sim'
+import { simulate, type Stub } from 'holdfast-dev/sim'
 import { scenario } from './market.sim.ts'
 import { market } from './system.ts'
 
@@ -18,8 +18,8 @@ test('a provider that forgets its keys charges a card twice, and the simulation 
   const result = await simulate(market, {
     ...scenario,
     seeds: 3,
-    faults: ['lost-answer', 'duplicate'],
-    foreign: { provider: forgetful },
+    faults: ['response-loss', 'duplicate'],
+    stubs: { provider: forgetful },
   })
 
   const broken = new Set(result.violations.map(({ check }) => check))
@@ -27,8 +27,8 @@ test('a provider that forgets its keys charges a card twice, and the simulation 
 })
 
 /** The scenario's provider, except that it does not see the keys. */
-const forgetful: ForeignProgram = (machine) => {
-  const honest = scenario.foreign?.['provider']?.(machine)
+const forgetful: Stub = (machine) => {
+  const honest = scenario.stubs?.['provider']?.(machine)
   assert.ok(typeof honest === 'object', 'the provider of the scenario speaks fetch')
   return {
     fetch: (request) => {

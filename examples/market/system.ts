@@ -13,7 +13,7 @@
  * change that it tells of, delivered at least once, in order per order, its effect committed once.
  * No box waits for another while it holds a transaction.
  */
-import { foreign, system } from 'holdfast'
+import { external, system } from 'holdfast'
 import { inventoryService } from './inventory/service.ts'
 import { ledgerService } from './ledger/service.ts'
 import { ordersService } from './orders/service.ts'
@@ -22,5 +22,5 @@ import { provider } from './provider/contract.ts'
 
 export const market = system('market', {
   services: [ordersService, inventoryService, paymentsService, ledgerService],
-  foreign: [foreign(provider, { standIn: new URL('./provider/main.ts', import.meta.url) })],
+  external: [external(provider, { stub: new URL('./provider/main.ts', import.meta.url) })],
 })

@@ -1,22 +1,24 @@
 /**
- * The sources of the house as text, and three ways to look at a text: its code, its comments, its
- * imports.
+ * Reads source files and extracts their code, comments and imports.
  *
- * Intuition: a rule about code must not trip over a word in a comment, and a rule about comments
- * must not trip over a string. So the text is blanked out, never cut: lines keep their numbers.
+ * A rule about code must ignore comments, and a rule about comments must ignore strings. Ignored
+ * text is replaced by spaces, so line numbers do not change.
  *
- * Rejected: a parser. TypeScript 7 has no JavaScript API, and a second parser would be one more
- * grammar to trust. The one thing that is not seen is code in a template inside a template.
+ * This uses regular expressions because TypeScript 7 has no JavaScript API. It does not see code in
+ * a template literal that is nested in another.
  */
 import { globSync, readFileSync } from 'node:fs'
 
-/** One file: its path from the root of the repository, and what it says. */
+/** A file's path, relative to the repository, and its contents. */
 export interface Source {
   readonly path: string
   readonly text: string
 }
 
-/** The files that match, in the order of their paths. Working directory: the repository. */
+/**
+ * Reads the files that match the patterns, sorted by path. The working directory must be the
+ * repository.
+ */
 export function read(...patterns: readonly string[]): readonly Source[] {
   return globSync(patterns, { exclude: ['**/node_modules/**'] })
     .map((path) => path.replaceAll('\\', '/'))
@@ -27,21 +29,21 @@ export function read(...patterns: readonly string[]): readonly Source[] {
 const COMMENT = String.raw`\/\*[\s\S]*?\*\/|\/\/[^\n]*`
 const QUOTED = String.raw`'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"`
 const TEMPLATE = String.raw`${'`'}(?:\\[\s\S]|[^${'`'}\\])*${'`'}`
-// A slash begins a regular expression only where no operand stands before it.
+// A slash starts a regular expression only if it does not follow an operand.
 const PATTERN = String.raw`(?<=(?:[(,=:[!&|?{};>\n]|\breturn)\s*)\/(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n[*])(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n[])*\/[dgimsuvy]*`
 const TOKEN = new RegExp([COMMENT, QUOTED, TEMPLATE, PATTERN].join('|'), 'g')
 
-/** The code: comments, strings and patterns are blank. */
+/** The text with comments, strings and regular expressions blanked out. */
 export function codeOf(text: string): string {
-  return text.replace(TOKEN, (token) => (token.startsWith('`') ? holes(token) : blank(token)))
+  return text.replace(TOKEN, (token) => (token.startsWith('`') ? keepExpressions(token) : blank(token)))
 }
 
-/** The code and its strings: only comments are blank. */
+/** The text with only comments blanked out. */
 export function statementsOf(text: string): string {
   return text.replace(TOKEN, (token) => (isComment(token) ? blank(token) : token))
 }
 
-/** The comments: everything else is blank. */
+/** The text with everything except comments blanked out. */
 export function commentsOf(text: string): string {
   const parts: string[] = []
   let end = 0
@@ -52,7 +54,7 @@ export function commentsOf(text: string): string {
   return parts.join('') + blank(text.slice(end))
 }
 
-/** What a file imports or re-exports, statically or not; a string that looks like it is none. */
+/** The specifiers of a file's static imports, dynamic imports and re-exports. */
 export function importsOf(text: string): readonly string[] {
   const statements = statementsOf(text)
   return [...codeOf(text).matchAll(/\b(?:from|import)\b/g)].flatMap(({ index }) => {
@@ -61,7 +63,7 @@ export function importsOf(text: string): readonly string[] {
   })
 }
 
-/** The line, from 1, on which the position stands. */
+/** The line number of a position, starting at 1. */
 export function lineAt(text: string, position: number): number {
   return text.slice(0, position).split('\n').length
 }
@@ -74,8 +76,8 @@ function blank(text: string): string {
   return text.replaceAll(/[^\n]/g, ' ')
 }
 
-/** A template is text with code in its holes: `${…}` stays, the rest is blank. */
-function holes(template: string): string {
+/** Blanks out a template literal, except for its `${…}` expressions. */
+function keepExpressions(template: string): string {
   const parts = template.split(/(\$\{[^}]*\})/)
   return parts.map((part, index) => (index % 2 === 1 ? part : blank(part))).join('')
 }

@@ -81,7 +81,7 @@ suite('over HTTP', () => {
       /HF_INPUT_INVALID.*quantity/s,
       async () => post('{"sku":"apple","quantity":"two"}'),
     ],
-    ['a missing key', 400, /HF_KEY_MISSING/, async () => post(JSON.stringify(order), json)],
+    ['a missing key', 400, /HF_IDEMPOTENCY_KEY_MISSING/, async () => post(JSON.stringify(order), json)],
     ['an unknown operation', 404, /HF_OPERATION_UNKNOWN/, async () => post('{}', json, '/nothing')],
     [
       'a text body',
@@ -108,7 +108,7 @@ suite('over HTTP', () => {
 
     assert.equal(first.status, 202)
     assert.equal(other.status, 422)
-    assertClear(other.text, 'HF_KEY_REUSED')
+    assertClear(other.text, 'HF_IDEMPOTENCY_KEY_MISMATCH')
     assert.equal(again.text, first.text, 'replayed byte for byte')
   })
 

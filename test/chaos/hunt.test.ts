@@ -46,21 +46,21 @@ async function interrupted(
 }
 
 test('a hunt without a terminal tells how far it is, and Ctrl-C ends it with a summary', async () => {
-  const hunt = ['--hunt', '30m', '--first', '1', '--workers', '2']
+  const hunt = ['--duration', '30m', '--seed', '1', '--workers', '2']
 
   const { code, told, summary } = await interrupted('examples/bank', ...hunt)
 
-  assert.match(told, /^\d+ seeds, [\d.]+ a second, \d+ faults covered, none failed, \d+ s left/)
-  assert.match(summary, /^[1-9]\d* seeds, /)
+  assert.match(told, /^\d+ seeds, [\d.]+ seeds\/s, \d+ faults covered, none failed, \d+ s left/)
+  assert.match(summary, /^[1-9]\d* seeds?, /)
   assert.match(summary, /no violation/)
   assert.equal(code, 130, 'a shell does not go on as if all had been tried')
 })
 
 test('a hunt that was told no seed begins anywhere, and what it found outweighs Ctrl-C', async () => {
-  const hunt = ['--hunt', '30m', '--workers', '1']
+  const hunt = ['--duration', '30m', '--workers', '1']
 
   const { code, summary } = await interrupted('test/sim/hoarder/hoarder.sim.ts', ...hunt)
 
   assert.equal(code, 1)
-  assert.match(summary, /seeds?: [2-9]\d{3}|seeds?: \d{5}/)
+  assert.match(summary, /seeds? \([2-9]\d{3}|seeds? \(\d{5}/)
 })

@@ -98,7 +98,7 @@ async function settled(market: Market, acknowledged: readonly Acknowledged[]): P
 
 /** Whoever was told to come back later comes back later: that says nothing about the order. */
 function isShed({ code }: Readonly<Record<string, unknown>>): boolean {
-  return code === 'HF_OVERLOADED' || code === 'HF_DEADLINE_EXHAUSTED'
+  return code === 'HF_OVERLOADED' || code === 'HF_DEADLINE_EXPIRED'
 }
 
 async function compare(
@@ -159,7 +159,7 @@ function sum(all: readonly { readonly cents: number }[]): number {
 
 async function compareEvents(market: Market, orders: number): Promise<void> {
   for (const { name } of system.services) {
-    const left = await rows(market, name, `select edge, id, attempts, error from hf.outbox`)
+    const left = await rows(market, name, `select edge, id, attempts, last_error as error from hf.outbox`)
     assert.deepEqual(left, [], `the outbox of ${name} is empty`)
   }
   const consumed = await rows<{ count: string }>(

@@ -16,8 +16,8 @@ import { subscribe } from 'node:diagnostics_channel'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Bulkhead, Pause } from '../../packages/holdfast/src/policy/index.ts'
-import { Gate } from '../../packages/holdfast/src/rpc/server/drain.ts'
+import { Bulkhead, RetryAfterHold } from '../../packages/holdfast/src/policy/index.ts'
+import { DrainState } from '../../packages/holdfast/src/rpc/server/drain.ts'
 
 /** How long a socket may take to close that was told to, in ms. */
 const CLOSE_MS_MAX = 5_000
@@ -88,15 +88,15 @@ function watch(into: string): void {
   }
   subscribe('net.client.socket', opened)
   subscribe('net.server.socket', opened)
-  const gates = instancesBy(Gate.prototype, 'enter')
+  const gates = instancesBy(DrainState.prototype, 'enter')
   const bulkheads = instancesBy(Bulkhead.prototype, 'tryEnter')
-  const pauses = instancesBy(Pause.prototype, 'tryWait')
+  const pauses = instancesBy(RetryAfterHold.prototype, 'tryWait')
   // By the first `beforeExit` the loop is empty; a process that somebody ends never comes here.
   process.once('beforeExit', () => {
     const left: LeftBehind = {
       keepsAlive: held(),
       sockets: sockets.size,
-      inside: sum([...gates].map((gate) => gate.inside)),
+      inside: sum([...gates].map((gate) => gate.inFlight)),
       permits: sum([
         ...[...bulkheads].map((each) => each.inFlight()),
         ...[...pauses].map((each) => each.waiting()),

@@ -17,7 +17,7 @@ import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 import type { Acknowledgement } from '../../packages/holdfast/src/model/index.ts'
 import { nats } from '../../packages/holdfast/src/adapters/nats/nats.ts'
-import { byKey, Rig, soon } from '../support/broker-rig.ts'
+import { byKey, Rig, waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { NatsCluster, natsVersion } from '../support/nats-server.ts'
 import { held, nothingLeftSince } from './left-behind.ts'
@@ -60,10 +60,10 @@ for (const acknowledged of ['broker', 'end-to-end'] as const) {
   })
 }
 
-async function startRig({ urls }: NatsCluster, acknowledged: Acknowledgement): Promise<Rig> {
-  const brokerOf = nats({ servers: urls, replicas: 3, prefix: acknowledged, bytesMax: 33_554_432 })
+async function startRig({ urls }: NatsCluster, ack: Acknowledgement): Promise<Rig> {
+  const createBroker = nats({ servers: urls, replicas: 3, prefix: ack, bytesMax: 33_554_432 })
   const idle = { kept: async () => 0, interrupt: async () => {} }
-  return Rig.start(() => ({ brokerOf, ...idle }), { acknowledged })
+  return Rig.start(() => ({ createBroker, ...idle }), { ack })
 }
 
 /** An emitter that never rests. */
@@ -100,7 +100,7 @@ class Load {
 
   /** Where those are that were not seen. */
   async #whereabouts(): Promise<string> {
-    const waiting = await this.#rig.waiting()
+    const waiting = await this.#rig.outboxRows()
     const seen = byKey(await this.#rig.seen())
     const lines = Array.from({ length: KEYS }, (_, at) => {
       const found = new Set(seen[`k${at}`])
@@ -112,7 +112,7 @@ class Load {
     return [
       ...lines,
       `${waiting.length} wait in the outbox: ${JSON.stringify(waiting.slice(0, 6))}`,
-      `${(await this.#rig.dead()).length} are dead`,
+      `${(await this.#rig.deadLetters()).length} are dead`,
     ].join('\n')
   }
 
@@ -120,20 +120,20 @@ class Load {
   async compare(): Promise<string> {
     const all = KEYS * this.#emitted
     const isSeen = async (): Promise<boolean> => {
-      await this.#rig.hurry()
+      await this.#rig.retryNow()
       return (await this.#rig.count()) >= all
     }
-    await soon(`${all} events are seen`, isSeen, SETTLE_MS_MAX).catch(async (error: unknown) => {
+    await waitUntil(`${all} events are seen`, isSeen, SETTLE_MS_MAX).catch(async (error: unknown) => {
       throw new Error(await this.#whereabouts(), { cause: error })
     })
     const seen = byKey(await this.#rig.seen())
     const wanted = Array.from({ length: this.#emitted }, (_, at) => at + 1)
     for (let key = 0; key < KEYS; key += 1) assert.deepEqual(seen[`k${key}`], wanted)
-    assert.deepEqual(await this.#rig.dead(), [])
-    await soon('the outbox is empty', async () => (await this.#rig.waiting()).length === 0)
-    const retries = this.#rig.orders.facts.filter(({ fact }) => fact === 'undelivered').length
-    const doubles = this.#rig.inventory.facts.filter(
-      (each) => each.fact === 'consumed' && each.duplicate,
+    assert.deepEqual(await this.#rig.deadLetters(), [])
+    await waitUntil('the outbox is empty', async () => (await this.#rig.outboxRows()).length === 0)
+    const retries = this.#rig.orders.telemetry.filter(({ type }) => type === 'event.delivery_failed').length
+    const doubles = this.#rig.inventory.telemetry.filter(
+      (each) => each.type === 'event.consumed' && each.duplicate,
     ).length
     return `${all} events, each once and in order; ${retries} failed deliveries, ${doubles} duplicates swallowed`
   }
@@ -171,7 +171,7 @@ async function harm(cluster: NatsCluster, stream: string): Promise<void> {
 /** The leader of the stream, once each of its replicas has all of it. */
 async function caughtUp({ urls }: NatsCluster, stream: string): Promise<string> {
   let found = ''
-  await soon(
+  await waitUntil(
     `the replicas of ${stream} have caught up`,
     async () => {
       const servers = urls.map((each) => each.slice(7))

@@ -25,7 +25,7 @@ test('output that a full disk cut off is no success', () => {
 
   closeSync(disk)
   assert.equal(status, 3)
-  assert.match(stderr, /^what was printed is not complete: ENOSPC.*\n$/)
+  assert.match(stderr, /^the output is incomplete: ENOSPC.*\n$/)
 })
 
 test('nor is it an accident where nobody can be told of it', () => {

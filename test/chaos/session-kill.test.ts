@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { sessionRequest } from '../support/session-pair.ts'
+import { muxRequest } from '../support/session-pair.ts'
 import { held, nothingLeftSince } from './left-behind.ts'
 
 const PROGRAM = fileURLToPath(new URL('./session-process.ts', import.meta.url))
@@ -24,7 +24,7 @@ test('a callee that is killed loses the calls under way, with unknown effect, an
   try {
     const [{ origin }] = await once(callee, 'message')
     const send = (path: string) =>
-      network.send(String(origin), sessionRequest({ path, transport: 'mux' }))
+      network.send(String(origin), muxRequest({ path, transport: 'mux' }))
     assert.equal((await send('/quick')).status, 200)
     const waiting = Promise.allSettled(Array.from({ length: CALLS }, () => send('/slow')))
     let began = 0
@@ -36,7 +36,7 @@ test('a callee that is killed loses the calls under way, with unknown effect, an
     callee.kill('SIGKILL')
 
     for (const each of await waiting) {
-      assert.ok(each.status === 'rejected' && isHoldfastError(each.reason, 'HF_CALL_LOST'))
+      assert.ok(each.status === 'rejected' && isHoldfastError(each.reason, 'HF_CONNECTION_LOST'))
       assert.equal(each.reason.effect, 'unknown')
     }
     await assert.rejects(send('/quick'), (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))

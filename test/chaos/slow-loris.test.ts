@@ -13,8 +13,8 @@ import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import type { Listener, Transport } from '../../packages/holdfast/src/world/index.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
-import type { Served } from '../support/served.ts'
-import { framesIn, frameOf, headed, settingsFrame } from '../support/session-bytes.ts'
+import type { TestServer } from '../support/served.ts'
+import { parseFrames, encodeFrame, encodeMessage, settingsFrame } from '../support/session-bytes.ts'
 import { held, nothingLeftSince } from './left-behind.ts'
 
 const SLOW = 20
@@ -41,7 +41,7 @@ const median = (tooks: readonly number[]): number =>
 suite('a service among twenty slow bodies and twenty slow heads', () => {
   const network = httpNetwork()
   let then: readonly string[]
-  let shop: Served
+  let shop: TestServer
   let listener: Listener
   const open = new Set<Socket>()
   before(async () => {
@@ -89,7 +89,7 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
         body: Buffer.from('{"orderId":"o1","cents":500}'),
         transport,
         signal: AbortSignal.timeout(2_000),
-        answerBytesMax: 10_000,
+        responseBytesMax: 10_000,
       })
       assert.equal(answer.status, 201, Buffer.from(answer.body).toString())
       tooks.push(performance.now() - sinceMs)
@@ -108,8 +108,8 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
   }
 
   function exhausted(): number {
-    return shop.facts.filter(
-      (fact) => fact.fact === 'served' && fact.code === 'HF_DEADLINE_EXHAUSTED',
+    return shop.telemetry.filter(
+      (fact) => fact.type === 'request.completed' && fact.code === 'HF_DEADLINE_EXPIRED',
     ).length
   }
 
@@ -128,7 +128,7 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
     const headsMs = performance.now() - beganMs
 
     assert.ok(besideMs < 3 * aloneMs + 20, `${besideMs} ms, and ${aloneMs} ms without them`)
-    for (const each of bodies) assert.match(textOf(each), /^HTTP\/1\.1 504 .*DEADLINE_EXHAUSTED/s)
+    for (const each of bodies) assert.match(textOf(each), /^HTTP\/1\.1 504 .*DEADLINE_EXPIRED/s)
     for (const each of heads) assert.match(textOf(each), /^HTTP\/1\.1 408 .*REQUEST_MALFORMED/s)
     assert.ok(bodiesMs < DEADLINE_MS + 5_000, `the bodies held a connection for ${bodiesMs} ms`)
     assert.ok(headsMs < HEAD_MS_MAX, `the heads held a connection for ${headsMs} ms`)
@@ -141,11 +141,11 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
     const aloneMs = median(await honest('mux', 1_000))
     const upgrade =
       'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n'
-    const head = headed(`POST\n/payments/authorize\nAapplication/json\nB${DEADLINE_MS}`)
+    const head = encodeMessage(`POST\n/payments/authorize\nAapplication/json\nB${DEADLINE_MS}`)
     const bodies = many(() =>
-      drips([upgrade, settingsFrame, frameOf(2, 1, head)], () => frameOf(4, 1, 'a')),
+      drips([upgrade, settingsFrame, encodeFrame(2, 1, head)], () => encodeFrame(4, 1, 'a')),
     )
-    const rest = frameOf(2, 1, head)
+    const rest = encodeFrame(2, 1, head)
     let sent = 0
     const heads = many(() => {
       return drips([upgrade, settingsFrame], () => rest.subarray(sent++ % 8, (sent % 8) + 1))
@@ -157,9 +157,9 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
     assert.ok(besideMs < 3 * aloneMs + 20, `${besideMs} ms, and ${aloneMs} ms without them`)
     for (const { received } of bodies) {
       const bytes = Buffer.concat(received)
-      const frames = framesIn(bytes.subarray(bytes.indexOf('\r\n\r\n') + 4))
+      const frames = parseFrames(bytes.subarray(bytes.indexOf('\r\n\r\n') + 4))
       const answer = frames.find(({ type, stream }) => (type & 0x7f) === 3 && stream === 1)
-      assert.match(answer?.payload.toString('latin1') ?? '', /504.*HF_DEADLINE_EXHAUSTED/s)
+      assert.match(answer?.payload.toString('latin1') ?? '', /504.*HF_DEADLINE_EXPIRED/s)
     }
     assert.equal(exhausted() - earlier, SLOW)
     for (const each of [...bodies, ...heads]) each.end()

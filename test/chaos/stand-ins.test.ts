@@ -11,9 +11,9 @@ import { after, before, suite, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { readConfig } from '../../packages/holdfast/src/host/index.ts'
-import { contract, foreign, system } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
-import { startStandIns } from '../../packages/dev/src/cli/dev/stubs.ts'
+import { contract, external, system } from '../../packages/holdfast/src/model/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
+import { startStubs } from '../../packages/dev/src/cli/dev/stubs.ts'
 import { freePorts } from '../support/free-ports.ts'
 
 const PROGRAM = `
@@ -27,8 +27,8 @@ suite('stand-ins', () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-stand-ins-'))
   const program = join(folder, 'bank.mjs')
   const { execArgv } = process
-  const standIn = pathToFileURL(program)
-  const [bank, post] = ['bank', 'post'].map((name) => foreign(contract(name, {}), { standIn }))
+  const stub = pathToFileURL(program)
+  const [bank, post] = ['bank', 'post'].map((name) => external(contract(name, {}), { stub }))
 
   before(() => {
     writeFileSync(program, PROGRAM)
@@ -43,10 +43,10 @@ suite('stand-ins', () => {
 
   test('Ctrl-C does not reach them: they answer until everything is drained', async () => {
     assert.ok(bank)
-    const shop = system('shop', { services: [], foreign: [bank] })
+    const shop = system('shop', { services: [], external: [bank] })
     const config = readConfig({ PORT: String(await freePorts(2)) }, shop)
 
-    const standIns = await startStandIns(shop, config, () => {})
+    const standIns = await startStubs(shop, config, () => {})
 
     try {
       assert.equal(await answerOf(standIns.variables['HOLDFAST_URL_BANK'] ?? ''), 'alone')
@@ -65,10 +65,10 @@ suite('stand-ins', () => {
       server.listen(Number(process.env.PORT), process.env.HOST)
       process.once('SIGTERM', () => server.close())`,
     )
-    const teller = foreign(contract('teller', {}), { standIn: pathToFileURL(polite) })
-    const shop = system('shop', { services: [], foreign: [teller] })
+    const teller = external(contract('teller', {}), { stub: pathToFileURL(polite) })
+    const shop = system('shop', { services: [], external: [teller] })
     const config = readConfig({ PORT: String(await freePorts(2)) }, shop)
-    const standIns = await startStandIns(shop, config, () => {})
+    const standIns = await startStubs(shop, config, () => {})
     const id = Number(await answerOf(standIns.variables['HOLDFAST_URL_TELLER'] ?? ''))
 
     standIns.stop()
@@ -78,12 +78,12 @@ suite('stand-ins', () => {
 
   test('none is started if the port of one is taken: nobody would end the others', async () => {
     assert.ok(bank && post)
-    const shop = system('shop', { services: [], foreign: [bank, post] })
+    const shop = system('shop', { services: [], external: [bank, post] })
     const first = await freePorts(3)
     const taken = createServer().listen(first + 2, '127.0.0.1')
-    const facts: Fact[] = []
+    const facts: TelemetryEvent[] = []
 
-    const started = startStandIns(shop, readConfig({ PORT: String(first) }, shop), (fact) =>
+    const started = startStubs(shop, readConfig({ PORT: String(first) }, shop), (fact) =>
       facts.push(fact),
     )
 

@@ -12,26 +12,26 @@
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { incoming } from '../../packages/holdfast/src/rpc/server/server-pipeline.ts'
-import { outgoing } from '../../packages/holdfast/src/rpc/client/client-pipeline.ts'
+import { serverStages } from '../../packages/holdfast/src/rpc/server/server-pipeline.ts'
+import { clientStages } from '../../packages/holdfast/src/rpc/client/client-pipeline.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { System } from '../../packages/holdfast/src/model/index.ts'
 import { type IncomingRequest, nodeClock } from '../../packages/holdfast/src/world/index.ts'
-import type { Entrance, Step as Hop } from '../../packages/holdfast/src/rpc/server/types.ts'
-import type { Arrow, Asking, Outgoing } from '../../packages/holdfast/src/rpc/client/types.ts'
-import { Ledger } from '../../packages/dev/src/sim/monitors/monitors.ts'
+import type { ServerContext, Interceptor as Hop } from '../../packages/holdfast/src/rpc/server/types.ts'
+import type { EdgeRuntime, AsyncStage, CallContext } from '../../packages/holdfast/src/rpc/client/types.ts'
+import { Monitors } from '../../packages/dev/src/sim/monitors/monitors.ts'
 import type {
-  Breach,
-  Named,
-  Party,
-  Sight,
+  MonitorViolation,
+  InstanceIdentity,
+  Participant,
+  ObservedMessage,
 } from '../../packages/dev/src/sim/monitors/observed-message.ts'
 
 /** Node's timers may ring so much too early, in ms. */
 const EARLY_MS = 1
 
 /** One line of the file. */
-type Line = { readonly used: string } | { readonly broken: Breach }
+type Line = { readonly used: string } | { readonly broken: MonitorViolation }
 
 /** Asserts that the arrows of these processes broke no rule, and gives the names of those that were used. */
 export function nothingBroken(file: string): ReadonlySet<string> {
@@ -45,9 +45,9 @@ export function nothingBroken(file: string): ReadonlySet<string> {
 }
 
 /** A service of this process, at the moment of the message that is looked at. */
-class Resident implements Party {
-  readonly process: Named
-  readonly world: Party['world'] = { clock: { monotonicMs: () => this.#nowMs } }
+class Resident implements Participant {
+  readonly process: InstanceIdentity
+  readonly world: Participant['world'] = { clock: { monotonicMs: () => this.#nowMs } }
   #nowMs = 0
 
   constructor(service: string) {
@@ -65,25 +65,25 @@ class Watch {
   readonly #file: string
   readonly #residents = new Map<string, Resident>()
   readonly #used = new Set<string>()
-  #ledger: Ledger | undefined
+  #ledger: Monitors | undefined
 
   constructor(file: string) {
     this.#file = file
   }
 
   /** A process runs one system, and is told which before anything is sent. */
-  ledgerOf(system: System): Ledger {
-    const breached = (broken: Breach): void => this.#write({ broken })
-    this.#ledger ??= new Ledger({
+  ledgerOf(system: System): Monitors {
+    const onViolation = (broken: MonitorViolation): void => this.#write({ broken })
+    this.#ledger ??= new Monitors({
       system,
-      older: undefined,
+      previousVersion: undefined,
       nowMs: () => nodeClock.monotonicMs(),
-      breached,
+      onViolation,
     })
     return this.#ledger
   }
 
-  get ledger(): Ledger {
+  get ledger(): Monitors {
     assert(this.#ledger, 'a service calls others once it is there')
     return this.#ledger
   }
@@ -111,62 +111,62 @@ function heardMs(): number {
 }
 
 /** The last stage before the network, and what it hands over and hears. */
-function watchedTransport(plain: Asking, arrow: Arrow, watch: Watch): Asking {
-  const { caller, reference, neighbour } = arrow
+function watchedTransport(plain: AsyncStage, arrow: EdgeRuntime, watch: Watch): AsyncStage {
+  const { caller, reference, upstream } = arrow
   const { target: service } = reference
-  const sight = (call: Outgoing, nowMs: number): Sight => {
+  const sight = (call: CallContext, nowMs: number): ObservedMessage => {
     assert(call.request, 'a request is written before it is sent')
     // Where there is no other instance, "elsewhere" is no way out.
-    const target = { service, name: neighbour.hasChoice ? call.origin : service }
+    const target = { service, name: upstream.hasChoice ? call.origin : service }
     return { from: watch.resident(caller.name).at(nowMs), target, request: call.request }
   }
   return {
-    ask: (call) => {
+    start: (call) => {
       watch.used(`${caller.name}>${service}`)
       // Its time was measured then.
-      watch.ledger.sent(sight(call, call.nowMs))
-      return plain.ask(call)
+      watch.ledger.onSend(sight(call, call.nowMs))
+      return plain.start(call)
     },
-    heard: (call, answer) => {
-      watch.ledger.ended(sight(call, heardMs()), answer)
-      return plain.heard(call, answer)
+    onResolved: (call, answer) => {
+      watch.ledger.onCallEnd(sight(call, heardMs()), answer)
+      return plain.onResolved(call, answer)
     },
-    unheard: (call, error) => {
-      const code = isHoldfastError(error) ? error.code : 'HF_CALL_LOST'
-      watch.ledger.ended(sight(call, heardMs()), code)
-      return plain.unheard(call, error)
+    onRejected: (call, error) => {
+      const code = isHoldfastError(error) ? error.code : 'HF_CONNECTION_LOST'
+      watch.ledger.onCallEnd(sight(call, heardMs()), code)
+      return plain.onRejected(call, error)
     },
   }
 }
 
 /** The first hop behind the network, and what passes it in both directions. */
-function watchedEntrance(plain: Hop, { site }: Entrance, watch: Watch): Hop {
-  const ledger = watch.ledgerOf(site.system)
-  const { name } = site.service
-  const { observe } = site
-  const heard = (fact: Parameters<typeof observe>[0]): void => {
-    ledger.heard(fact)
-    observe(fact)
+function watchedEntrance(plain: Hop, { serviceContext }: ServerContext, watch: Watch): Hop {
+  const ledger = watch.ledgerOf(serviceContext.system)
+  const { name } = serviceContext.service
+  const { onTelemetry } = serviceContext
+  const heard = (fact: Parameters<typeof onTelemetry>[0]): void => {
+    ledger.onTelemetry(fact)
+    onTelemetry(fact)
   }
-  Object.assign(site, { observe: heard })
-  const sight = (request: IncomingRequest, caller: string, body?: Uint8Array): Sight => {
+  Object.assign(serviceContext, { onTelemetry: heard })
+  const sight = (request: IncomingRequest, caller: string, body?: Uint8Array): ObservedMessage => {
     const { method, path, headers } = request
     const target = { name, service: name }
     return { from: watch.resident(caller), target, request: { method, path, headers, body } }
   }
-  const served = (seen: Sight): void =>
-    ledger.served(seen, watch.resident(name).at(nodeClock.monotonicMs()))
+  const served = (seen: ObservedMessage): void =>
+    ledger.onServe(seen, watch.resident(name).at(nodeClock.monotonicMs()))
   return {
     ...plain,
-    pass: (arrived) => {
+    onRequest: (arrived) => {
       const { request, caller, route } = arrived
       if (route.kind === 'events') onceRead(request, (body) => served(sight(request, caller, body)))
       else served(sight(request, caller))
-      return plain.pass?.(arrived)
+      return plain.onRequest?.(arrived)
     },
-    back: (arrived, reply, nowMs) => {
-      if (reply !== undefined) ledger.answered(sight(arrived.request, arrived.caller), reply)
-      plain.back?.(arrived, reply, nowMs)
+    onResponse: (arrived, reply, nowMs) => {
+      if (reply !== undefined) ledger.onResponse(sight(arrived.request, arrived.caller), reply)
+      plain.onResponse?.(arrived, reply, nowMs)
     },
   }
 }
@@ -187,20 +187,20 @@ function onceRead(request: IncomingRequest, tell: (body: Uint8Array) => void): v
 
 function watchArrows(file: string): void {
   const watch = new Watch(file)
-  const transport = outgoing.find(({ name }) => name === 'transport')
-  const entrance = incoming[0]
+  const transport = clientStages.find(({ name }) => name === 'transport')
+  const entrance = serverStages[0]
   assert(transport && entrance)
-  const { stage } = transport
-  const { step } = entrance
+  const { create } = transport
+  const { create: step } = entrance
   Object.assign(transport, {
-    stage: (arrow: Arrow) => {
-      const plain = stage(arrow)
-      assert(plain !== undefined && 'ask' in plain)
+    create: (arrow: EdgeRuntime) => {
+      const plain = create(arrow)
+      assert(plain !== undefined && 'start' in plain)
       return watchedTransport(plain, arrow, watch)
     },
   })
   Object.assign(entrance, {
-    step: (given: Entrance) => watchedEntrance(step(given) ?? {}, given, watch),
+    step: (given: ServerContext) => watchedEntrance(step(given) ?? {}, given, watch),
   })
 }
 

@@ -8,7 +8,7 @@ import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { OutgoingRequest, WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
-import { sessionRequest } from '../support/session-pair.ts'
+import { muxRequest } from '../support/session-pair.ts'
 
 const http = httpNetwork()
 after(() => http.close())
@@ -25,7 +25,7 @@ for (const transport of ['http', 'mux'] as const) {
       return silent.promise
     })
     const asking = (path: string): OutgoingRequest => ({
-      ...sessionRequest({ transport, path, abort: away.signal }),
+      ...muxRequest({ transport, path, abort: away.signal }),
       get signal() {
         return assert.fail('no signal is needed')
       },
@@ -35,7 +35,7 @@ for (const transport of ['http', 'mux'] as const) {
     const slow = http.send(place.origin, asking('/slow'))
 
     assert.equal(status, 200)
-    await assert.rejects(slow, (error) => isHoldfastError(error, 'HF_CALL_LOST'))
+    await assert.rejects(slow, (error) => isHoldfastError(error, 'HF_CONNECTION_LOST'))
     const late = http.send(place.origin, asking('/quick'))
     await assert.rejects(late, (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))
     silent.resolve(answered)

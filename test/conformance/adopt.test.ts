@@ -12,7 +12,7 @@ import { shippingOverAnEdge } from '../../examples/adopt/over-an-edge.ts'
 import { shippingOverFetch } from '../../examples/adopt/over-fetch.ts'
 import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
-import { foreignContractOf } from '../../packages/dev/src/codegen/index.ts'
+import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
 
 /** Longer than any deadline of the arrow; who has no answer by then has waited too long. */
 const PATIENCE_MS = 1_500
@@ -131,13 +131,13 @@ test('the contract of the carrier is what `holdfast import openapi` writes', () 
   const document: unknown = JSON.parse(
     readFileSync(new URL('../../examples/adopt/parcels.openapi.json', import.meta.url), 'utf8'),
   )
-  const made = foreignContractOf(document, 'parcels')
+  const made = importOpenApi(document, 'parcels')
   const kept = readFileSync(new URL('../../examples/adopt/parcels.ts', import.meta.url), 'utf8')
 
   assert.ok(typeof made === 'object')
   assert.equal(bare(kept), bare(made.text))
-  assert.deepEqual(made.leftOut, [
-    'PATCH /parcels/{id}/label: left out: a contract has no route of this method',
+  assert.deepEqual(made.warnings, [
+    'PATCH /parcels/{id}/label: skipped: contracts do not support this method',
   ])
 })
 

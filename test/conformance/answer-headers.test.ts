@@ -11,11 +11,11 @@ import { pglite } from '../support/databases.ts'
 import { paymentsService, paymentsSystem, paymentsTables } from '../support/payments.ts'
 import { charge } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
-import { served, withTables } from '../support/served.ts'
-import { sessionRequest } from '../support/session-pair.ts'
+import { createTestServer, createDatabaseWithTables } from '../support/served.ts'
+import { muxRequest } from '../support/session-pair.ts'
 
 const http = httpNetwork()
-const database = await withTables(pglite, paymentsTables)
+const database = await createDatabaseWithTables(pglite, paymentsTables)
 after(async () => {
   await http.close()
   await database.close()
@@ -28,7 +28,7 @@ async function asked(
   times: number,
 ): Promise<WireResponse[]> {
   const service = { ...paymentsService(), ...declared }
-  const { handle } = served(database, { service, system: paymentsSystem(service) })
+  const { handle } = createTestServer(database, { service, system: paymentsSystem(service) })
   const place = await http.listen({ host: HOST, port: 0 }, handle)
   const answers: WireResponse[] = []
   for (let count = 0; count < times; count += 1) {
@@ -37,14 +37,14 @@ async function asked(
     )
     const headers = { 'content-type': 'application/json', 'holdfast-caller': 'shop' }
     // oxlint-disable-next-line no-await-in-loop -- one after the other.
-    answers.push(await http.send(place.origin, sessionRequest({ transport, headers, body })))
+    answers.push(await http.send(place.origin, muxRequest({ transport, headers, body })))
   }
   await place.close()
   return answers
 }
 
 /** One more in a hundred seconds, so that no time of this test is worth one. */
-const quota = { perSecond: 0.01, burst: 2, isShared: false }
+const quota = { perSecond: 0.01, burst: 2, scope: 'instance' } as const
 
 for (const transport of ['http', 'mux'] as const) {
   test(`${transport}: a caller hears what is left of his quota, also when he is refused`, async () => {
@@ -63,7 +63,7 @@ for (const transport of ['http', 'mux'] as const) {
   })
 
   test(`${transport}: where it is declared, an answer says how long it waited and how long it took`, async () => {
-    const [answer] = await asked({ tellsTiming: true }, transport, 1)
+    const [answer] = await asked({ serverTiming: true }, transport, 1)
 
     const said = answer?.headers['server-timing'] ?? ''
     const [, queueMs, handlerMs] =

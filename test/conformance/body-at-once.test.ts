@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
-import { sessionRequest } from '../support/session-pair.ts'
+import { muxRequest } from '../support/session-pair.ts'
 
 const http = httpNetwork()
 after(() => http.close())
@@ -23,7 +23,7 @@ for (const transport of ['http', 'mux'] as const) {
       // oxlint-disable-next-line no-await-in-loop -- the second goes over the same connection.
       const { body } = await http.send(
         place.origin,
-        sessionRequest({ transport, body: Buffer.from(text) }),
+        muxRequest({ transport, body: Buffer.from(text) }),
       )
       assert.equal(Buffer.from(body).toString(), text)
     }

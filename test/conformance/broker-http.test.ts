@@ -9,10 +9,10 @@ import { brokerSuite } from './broker-suite.ts'
 for (const mode of ['structured', 'binary'] as const) {
   brokerSuite({
     name: `HTTP push, ${mode}`,
-    wants: { mode },
+    wants: { contentMode: mode },
     carrierOf: (rig) => ({
-      brokerOf: httpPush,
-      kept: async () => 0,
+      createBroker: httpPush,
+      countStored: async () => 0,
       interrupt: async () => {
         rig.isReachable = false
         await pause(300)

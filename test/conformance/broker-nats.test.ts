@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { jetstreamManager } from '@nats-io/jetstream'
 import { connect } from '@nats-io/transport-node'
 import { nats } from '../../packages/holdfast/src/adapters/nats/nats.ts'
-import type { Carrier } from '../support/broker-rig.ts'
+import type { TestBroker } from '../support/broker-rig.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 import { brokerSuite, KEPT_MAX } from './broker-suite.ts'
 
@@ -19,14 +19,14 @@ before(async () => {
 
 after(async () => cluster?.stop())
 
-function carrier(): Carrier {
+function carrier(): TestBroker {
   rigs += 1
   const prefix = `rig${rigs}`
   const [server] = cluster?.servers ?? []
   const servers = cluster?.urls ?? []
   return {
-    brokerOf: nats({ servers, prefix, messagesMax: KEPT_MAX, bytesMax: 16_777_216 }),
-    kept: async () => {
+    createBroker: nats({ servers, prefix, messagesMax: KEPT_MAX, bytesMax: 16_777_216 }),
+    countStored: async () => {
       const connection = await connect({ servers: servers.map((each) => each.slice(7)) })
       const manager = await jetstreamManager(connection)
       const { state } = await manager.streams.info(`${prefix}-orders-inventory`)
@@ -45,7 +45,7 @@ function carrier(): Carrier {
 for (const acknowledged of ['broker', 'end-to-end'] as const) {
   brokerSuite({
     name: `NATS, ${acknowledged}`,
-    wants: { acknowledged },
+    wants: { ack: acknowledged },
     carrierOf: carrier,
   })
 }

@@ -6,16 +6,16 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { Taken } from '../../packages/holdfast/src/messaging/index.ts'
+import type { ReceivedMessage } from '../../packages/holdfast/src/messaging/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import {
-  type Answer,
+  type RedisReply,
   RedisConnection,
-  textOf,
+  replyToString,
 } from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { RedisQueues } from '../../packages/holdfast/src/adapters/redis/queues.ts'
 import { redis } from '../../packages/holdfast/src/adapters/redis/redis.ts'
-import { type Carrier, EDGE, failureOfStart } from '../support/broker-rig.ts'
+import { type TestBroker, EDGE, failureOfStart } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { RedisServer } from '../support/redis-server.ts'
 import { brokerSuite, KEPT_MAX } from './broker-suite.ts'
@@ -34,14 +34,14 @@ before(async () => {
 
 after(async () => server?.stop())
 
-function carrier(): Carrier {
+function carrier(): TestBroker {
   rigs += 1
   const prefix = `rig${rigs}`
   return {
-    brokerOf: redis({ url: server?.url ?? '', prefix, messagesMax: KEPT_MAX }),
-    kept: async () => {
+    createBroker: redis({ url: server?.url ?? '', prefix, messagesMax: KEPT_MAX }),
+    countStored: async () => {
       const lengths = PARTITIONS.map(async (part) =>
-        server?.ask('XLEN', `${prefix}:${EDGE}:${part}`),
+        server?.command('XLEN', `${prefix}:${EDGE}:${part}`),
       )
       return (await Promise.all(lengths)).reduce<number>((sum, each) => sum + Number(each), 0)
     },
@@ -56,7 +56,7 @@ function carrier(): Carrier {
 for (const acknowledged of ['broker', 'end-to-end'] as const) {
   brokerSuite({
     name: `Redis, ${acknowledged}`,
-    wants: { acknowledged },
+    wants: { ack: acknowledged },
     carrierOf: carrier,
   })
 }
@@ -66,7 +66,7 @@ test('M2, M3: a parcel is in one pair of hands, and comes again before the next'
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: nowhere }
   const [one, other] = [1, 2].map(() => new RedisQueues(world, new URL(server?.url ?? ''), bounds))
   assert.ok(one && other)
-  const queue = { edge: EDGE, part: 0 }
+  const queue = { edge: EDGE, partition: 0 }
   const { signal } = new AbortController()
   try {
     for (const id of ['first', 'second']) {
@@ -76,14 +76,14 @@ test('M2, M3: a parcel is in one pair of hands, and comes again before the next'
 
     const taken = await one.take(queue, 500, signal)
     const meanwhile = await other.take(queue, 100, signal)
-    taken?.again(0)
+    taken?.nack(0)
     const again = await other.take(queue, 5_000, signal)
-    await again?.done()
+    await again?.ack()
     const next = await one.take(queue, 5_000, signal)
 
     assert.equal(meanwhile, undefined)
     assert.deepEqual([taken, again, next].map(bodyOf), ['first', 'first', 'second'])
-    assert.deepEqual([taken?.returns, again?.returns], [0, 1])
+    assert.deepEqual([taken?.redeliveries, again?.redeliveries], [0, 1])
   } finally {
     await Promise.all([one.close(), other.close()])
   }
@@ -91,8 +91,8 @@ test('M2, M3: a parcel is in one pair of hands, and comes again before the next'
 
 test('S2: a server that forgets what it acknowledged is refused by name', async () => {
   const forgetful = [
-    [['--appendonly', 'no'], /forgets at a restart/],
-    [['--maxmemory', '50mb', '--maxmemory-policy', 'allkeys-lru'], /throws away what it keeps/],
+    [['--appendonly', 'no'], /loses acknowledged messages on restart/],
+    [['--maxmemory', '50mb', '--maxmemory-policy', 'allkeys-lru'], /evicts data when it is full/],
   ] as const
   for (const [settings, says] of forgetful) {
     // oxlint-disable no-await-in-loop -- one server after the other.
@@ -100,7 +100,7 @@ test('S2: a server that forgets what it acknowledged is refused by name', async 
     try {
       const failure = await failureOfStart(redis({ url: weak.url }))
 
-      assert.equal(failure.code, 'HF_BROKER_UNFIT')
+      assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
       assert.match(failure.message, says)
     } finally {
       await weak.stop()
@@ -120,23 +120,23 @@ test('a server that is not there is named, and its password is not', async () =>
   assert.throws(() => redis({ url: 'nats://me:hunter2@n0' }), { message: /^(?!.*hunter2)/ })
 })
 
-function bodyOf(taken: Taken | undefined): string {
+function bodyOf(taken: ReceivedMessage | undefined): string {
   return String(Buffer.from(taken?.body ?? []))
 }
 
 test('R2: a server that became a replica is left, and asked for anew', async () => {
   const replica = await RedisServer.start()
   const connection = new RedisConnection(new URL(replica.url))
-  const write = async (): Promise<Answer> => connection.command('SET', 'k', 'v')
+  const write = async (): Promise<RedisReply> => connection.command('SET', 'k', 'v')
   try {
     await write()
     const first = Number(await connection.command('CLIENT', 'ID'))
-    await replica.ask('REPLICAOF', '127.0.0.1', String(await freePorts(1)))
+    await replica.command('REPLICAOF', '127.0.0.1', String(await freePorts(1)))
 
     await assert.rejects(write(), /READONLY/)
 
     assert.ok(Number(await connection.command('CLIENT', 'ID')) > first, 'the same connection')
-    await replica.ask('REPLICAOF', 'NO', 'ONE')
+    await replica.command('REPLICAOF', 'NO', 'ONE')
     assert.equal(await write(), 'OK')
   } finally {
     connection.close()
@@ -168,7 +168,7 @@ test('R2: a server that falls silent is left, though commands go on being writte
     const answered = connection.command('PING').catch(() => connection.command('PING'))
     const answer = await answered.finally(() => clearInterval(writing))
 
-    assert.equal(textOf(answer), 'PONG')
+    assert.equal(replyToString(answer), 'PONG')
   } finally {
     connection.close()
     proxy.close()

@@ -8,15 +8,15 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { redrive } from '../../packages/holdfast/src/messaging/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
 import {
   byKey,
-  type Carrier,
+  type TestBroker,
   EDGE,
-  messageOf,
+  createMessage,
   Rig,
   type RigOptions,
-  soon,
+  waitUntil,
 } from '../support/broker-rig.ts'
 
 /** One broker, for a subscriber who wants one thing of it. */
@@ -24,7 +24,7 @@ export interface Candidate {
   readonly name: string
   readonly wants: SubscriptionOptions
   /** A broker between the two services of the rig, empty. */
-  readonly carrierOf: (rig: Rig) => Carrier
+  readonly carrierOf: (rig: Rig) => TestBroker
 }
 
 const KEYS = ['a', 'b', 'c']
@@ -59,9 +59,9 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
       await within({}, async (rig) => {
         await rig.emit('placed', stepsOf(40))
 
-        await soon('all are seen', async () => (await rig.seen()).length >= 120)
-        await soon('the outbox is empty', async () => (await rig.waiting()).length === 0)
-        await soon('the broker keeps none', async () => (await rig.carrier.kept()) === 0)
+        await waitUntil('all are seen', async () => (await rig.seen()).length >= 120)
+        await waitUntil('the outbox is empty', async () => (await rig.outboxRows()).length === 0)
+        await waitUntil('the broker keeps none', async () => (await rig.testBroker.countStored()) === 0)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(40), b: upTo(40), c: upTo(40) })
       })
     })
@@ -78,52 +78,52 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
         await locked.promise
         try {
           await rig.emit('placed', [{ key: 'a', n: 1 }])
-          await soon(
+          await waitUntil(
             'the handler waits',
             async () => (await database.query(WAITING)).rows.length > 0,
           )
 
-          assert.ok((await rig.waiting()).length + (await rig.carrier.kept()) >= 1)
+          assert.ok((await rig.outboxRows()).length + (await rig.testBroker.countStored()) >= 1)
         } finally {
           gate.resolve()
           await holding
         }
 
-        await soon('it is seen', async () => (await rig.seen()).length === 1)
+        await waitUntil('it is seen', async () => (await rig.seen()).length === 1)
       })
     })
 
     test('a message that is delivered again is swallowed', async () => {
       await within({}, async (rig) => {
-        const broker = rig.carrier.brokerOf(rig.orders)
-        await broker.intake?.start(() => assert.fail('orders hears nothing'))
+        const broker = rig.testBroker.createBroker(rig.orders)
+        await broker.receiver?.start(() => assert.fail('orders hears nothing'))
 
-        await broker.deliver('inventory', messageOf(1, 'a'), 5_000)
-        await broker.deliver('inventory', { ...messageOf(1, 'a'), attempt: 2 }, 5_000)
-        await broker.deliverAll?.('inventory', [messageOf(1, 'a'), messageOf(2, 'a')], 5_000)
-        await broker.deliver('inventory', messageOf(3, 'a'), 5_000)
+        await broker.deliver('inventory', createMessage(1, 'a'), 5_000)
+        await broker.deliver('inventory', { ...createMessage(1, 'a'), attempt: 2 }, 5_000)
+        await broker.deliverAll?.('inventory', [createMessage(1, 'a'), createMessage(2, 'a')], 5_000)
+        await broker.deliver('inventory', createMessage(3, 'a'), 5_000)
 
-        await soon('the last is seen', async () => (await rig.seen()).length >= 3)
+        await waitUntil('the last is seen', async () => (await rig.seen()).length >= 3)
         assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
-        await broker.intake?.close()
+        await broker.receiver?.close()
       })
     })
 
     // Where its word counts, it keeps what nobody has consumed yet, and that can be counted.
-    if (wants.acknowledged === 'broker')
+    if (wants.ack === 'broker')
       test('what is sent to it twice is kept once, if it promises that', async () => {
         await within({}, async (rig) => {
-          await rig.leave()
-          const sender = rig.carrier.brokerOf(rig.orders)
-          await sender.intake?.start(() => assert.fail('orders hears nothing'))
+          await rig.stopConsumer()
+          const sender = rig.testBroker.createBroker(rig.orders)
+          await sender.receiver?.start(() => assert.fail('orders hears nothing'))
 
-          await sender.deliver('inventory', messageOf(1, 'a'), 5_000)
-          await sender.deliver('inventory', messageOf(1, 'a'), 5_000)
+          await sender.deliver('inventory', createMessage(1, 'a'), 5_000)
+          await sender.deliver('inventory', createMessage(1, 'a'), 5_000)
 
-          const kept = await rig.carrier.kept()
-          await sender.intake?.close()
+          const kept = await rig.testBroker.countStored()
+          await sender.receiver?.close()
 
-          assert.equal(kept, sender.promises.dedupeMs > 0 ? 1 : 2)
+          assert.equal(kept, sender.guarantees.dedupeMs > 0 ? 1 : 2)
         })
       })
 
@@ -135,8 +135,8 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
       await within({ consume }, async (rig) => {
         await rig.emit('placed', stepsOf(2))
 
-        await soon('all are seen', async () => {
-          await rig.hurry()
+        await waitUntil('all are seen', async () => {
+          await rig.retryNow()
           return (await rig.seen()).length >= 6
         })
         assert.deepEqual(byKey(await rig.seen()), { a: [1, 2], b: [1, 2], c: [1, 2] })
@@ -150,29 +150,29 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
       }
       await within({ consume }, async (rig) => {
         await rig.emit('placed', stepsOf(3))
-        await soon('it died', async () => {
-          await rig.hurry(11)
-          return (await rig.dead()).length === 1
+        await waitUntil('it died', async () => {
+          await rig.retryNow(11)
+          return (await rig.deadLetters()).length === 1
         })
-        await soon('the others are seen', async () => (await rig.seen()).length >= 7)
+        await waitUntil('the others are seen', async () => (await rig.seen()).length >= 7)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(3), b: [1], c: upTo(3) })
 
         isPoison = false
-        const [dead] = await rig.dead()
+        const [dead] = await rig.deadLetters()
         assert.ok(dead)
         await redrive(dead.database, { id: dead.id }, { by: 'test', reason: 'repaired' })
 
-        await soon('all are seen', async () => (await rig.seen()).length >= 9)
+        await waitUntil('all are seen', async () => (await rig.seen()).length >= 9)
         assert.deepEqual(byKey(await rig.seen())['b'], upTo(3))
       })
     })
 
     test('a message over the limit is refused by name, and what follows it passes', async () => {
       await within({}, async (rig) => {
-        const sender = rig.carrier.brokerOf(rig.orders)
-        await sender.intake?.start(() => assert.fail('orders hears nothing'))
+        const sender = rig.testBroker.createBroker(rig.orders)
+        await sender.receiver?.start(() => assert.fail('orders hears nothing'))
         const huge = {
-          ...messageOf(1, 'a'),
+          ...createMessage(1, 'a'),
           payload: { key: 'a', n: 1, filler: 'x'.repeat(1_100_000) },
         }
 
@@ -180,33 +180,33 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
           sender.deliver('inventory', huge, 5_000),
           (error) => isHoldfastError(error, 'HF_BODY_TOO_LARGE') && error.effect === 'none',
         )
-        await sender.deliver('inventory', messageOf(2, 'a'), 5_000)
+        await sender.deliver('inventory', createMessage(2, 'a'), 5_000)
 
-        await soon('the next is seen', async () => (await rig.count()) === 1)
-        await sender.intake?.close()
+        await waitUntil('the next is seen', async () => (await rig.count()) === 1)
+        await sender.receiver?.close()
       })
     })
 
     test('a broker that fails in the middle of a batch loses and doubles nothing', async () => {
       await within({}, async (rig) => {
         await rig.emit('placed', stepsOf(100))
-        const interrupted = rig.carrier.interrupt()
+        const interrupted = rig.testBroker.interrupt()
         await rig.emit('placed', stepsOf(200).slice(300))
         await interrupted
 
-        await soon('all are seen', async () => (await rig.seen()).length >= 600)
+        await waitUntil('all are seen', async () => (await rig.seen()).length >= 600)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(200), b: upTo(200), c: upTo(200) })
-        assert.deepEqual(await rig.dead(), [])
+        assert.deepEqual(await rig.deadLetters(), [])
       })
     })
 
     test('what a consumer who is away cannot take waits, bounded, and nothing dies', async () => {
       await within({}, async (rig) => {
-        await rig.leave()
+        await rig.stopConsumer()
         const isRefused = (): boolean =>
-          rig.orders.facts.some((each) => each.fact === 'undelivered' && each.edge === EDGE)
+          rig.orders.telemetry.some((each) => each.type === 'event.delivery_failed' && each.edge === EDGE)
         let many = 0
-        await soon('the broker takes no more', async () => {
+        await waitUntil('the broker takes no more', async () => {
           many += 1
           await rig.emit(
             'placed',
@@ -214,14 +214,14 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
           )
           return isRefused()
         })
-        assert.ok((await rig.carrier.kept()) <= KEPT_MAX)
-        assert.ok((await rig.waiting()).length > 0)
+        assert.ok((await rig.testBroker.countStored()) <= KEPT_MAX)
+        assert.ok((await rig.outboxRows()).length > 0)
 
-        await rig.comeBack()
+        await rig.startConsumer()
 
-        await soon('all are seen', async () => (await rig.seen()).length >= 3 * many)
+        await waitUntil('all are seen', async () => (await rig.seen()).length >= 3 * many)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(many), b: upTo(many), c: upTo(many) })
-        assert.deepEqual(await rig.dead(), [])
+        assert.deepEqual(await rig.deadLetters(), [])
       })
     })
   })

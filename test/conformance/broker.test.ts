@@ -17,10 +17,10 @@ import {
   clear,
   eventDatabase,
   eventSystem,
-  incoming,
+  incomingRequest,
   manualWorld,
   type ManualWorld,
-  siteOf,
+  createTestContext,
   type Step,
 } from '../support/event-world.ts'
 
@@ -42,12 +42,12 @@ for (const engine of engines) {
   /** HTTP push to a consumer whose handler ends with `consume`. */
   const push = (consume: (step: Step) => void = () => {}): Broker => {
     const { system, inventory, orders } = eventSystem(consume)
-    const consumer = siteOf({ system, service: inventory }, { world: manualWorld(), database })
+    const consumer = createTestContext({ system, service: inventory }, { world: manualWorld(), database })
     const world = manualWorld({
       send: (_, { body, headers }) =>
-        receive(consumer, incoming(body ?? new Uint8Array(), headers)),
+        receive(consumer, incomingRequest(body ?? new Uint8Array(), headers)),
     })
-    return httpPush(siteOf({ system, service: orders }, { world, database }))
+    return httpPush(createTestContext({ system, service: orders }, { world, database }))
   }
 
   async function seen(): Promise<number[]> {
@@ -84,7 +84,7 @@ for (const engine of engines) {
       assert.equal(failure.effect, 'none')
       assert.match(
         failure.detail,
-        /^RangeError; the log of the service has the details at trace \w+$/,
+        /^RangeError; see the service log for details, under trace \w+$/,
       )
       assert.doesNotMatch(JSON.stringify([failure.message, failure.detail]), /hunter2/)
       assert.deepEqual(await seen(), [])
@@ -109,7 +109,7 @@ for (const engine of engines) {
 
       const failure = await failureOf(push().deliver('inventory', message, 1_000))
 
-      assert.equal(failure.code, 'HF_EVENT_UNKNOWN')
+      assert.equal(failure.code, 'HF_EVENT_NO_SUBSCRIPTION')
     })
 
     test('a payload that breaks the contract is refused with what is wrong', async () => {
@@ -127,7 +127,7 @@ const over = (world: ManualWorld): Broker => {
   const { system, orders: service } = eventSystem()
   // No statement is sent in this group.
   const database = undefined as never
-  return httpPush(siteOf({ system, service }, { world, database }))
+  return httpPush(createTestContext({ system, service }, { world, database }))
 }
 
 describe('HTTP push, without a consumer', () => {
@@ -136,7 +136,7 @@ describe('HTTP push, without a consumer', () => {
       send: (_, { signal }) =>
         new Promise((_resolve, reject) => {
           signal.addEventListener('abort', () =>
-            reject(new HoldfastError('HF_CALL_LOST', { detail: 'aborted' })),
+            reject(new HoldfastError('HF_CONNECTION_LOST', { detail: 'aborted' })),
           )
         }),
     })

@@ -28,7 +28,7 @@ import { kysely } from '../../packages/holdfast/src/adapters/sql-clients/kysely.
 import { openPgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
 import { postgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { engines, type FreshDatabase, pglite } from '../support/databases.ts'
-import { served, withTables } from '../support/served.ts'
+import { createTestServer, createDatabaseWithTables } from '../support/served.ts'
 
 const buyers = pgTable('buyers', { id: serial().primaryKey(), name: text().notNull() })
 
@@ -105,7 +105,7 @@ for (const engine of engines) {
       await using fresh = await engine.fresh()
 
       const joined = await within(fresh, async (executor) => {
-        const tx = declared.over(executor)
+        const tx = declared.wrapExecutor(executor)
         await tx.insert(buyers).values({ name: 'Ada' })
         const [placed] = await tx.insert(orders).values(ORDER).returning()
         assert.deepEqual(placed, { id: 1, ...ORDER })
@@ -119,7 +119,7 @@ for (const engine of engines) {
       await using fresh = await engine.fresh()
 
       const [buyer, counted] = await within(fresh, async (executor) => {
-        const tx = declared.over(executor)
+        const tx = declared.wrapExecutor(executor)
         await tx.insert(buyers).values({ name: 'Ada' })
         await tx.insert(orders).values([ORDER, { ...ORDER, name: 'o2' }])
         return [
@@ -138,7 +138,7 @@ for (const engine of engines) {
       await using fresh = await engine.fresh()
 
       const [kept, found, none] = await within(fresh, async (executor) => {
-        const tx = postgresJs({ migrations }).over(executor)
+        const tx = postgresJs({ migrations }).wrapExecutor(executor)
         const evil = "'); drop table buyers; --"
         const adding = tx`insert into buyers (name) values (${evil}), (${'Ada'})`
         const { count } = await adding
@@ -156,10 +156,10 @@ for (const engine of engines) {
 
       const attempts = within(fresh, async (executor) => {
         await assert.rejects(
-          declared.over(executor).transaction(async () => {}),
+          declared.wrapExecutor(executor).transaction(async () => {}),
           isRefused,
         )
-        const inKysely = kysely<Tables>({ migrations }).over(executor)
+        const inKysely = kysely<Tables>({ migrations }).wrapExecutor(executor)
         await assert.rejects(
           inKysely.transaction().execute(async () => {}),
           isRefused,
@@ -179,7 +179,7 @@ test('D3: the database of the simulation gives cells, too, and moments as Postgr
   const { rows } = memory.query(
     `select 1 as id, 2 as id, '2026-03-01'::date as day, true as yes`,
     [],
-    'cells',
+    'array',
   )
 
   assert.deepEqual(rows, [[1, 2, '2026-03-01', true]])
@@ -194,7 +194,7 @@ async function shopWith(conflicts: number) {
   const shop = contract('shop', { join: command({ input: z.object({}) }) })
   let runs = 0
   const provider = service(shop, declared, {
-    handle: {
+    handlers: {
       join: async ({ tx }) => {
         runs += 1
         await tx.insert(buyers).values({ name: `run ${runs}` })
@@ -203,8 +203,8 @@ async function shopWith(conflicts: number) {
       },
     },
   })
-  const database = await withTables(pglite, TABLES)
-  return served(database, { service: provider, system: system('s', { services: [provider] }) })
+  const database = await createDatabaseWithTables(pglite, TABLES)
+  return createTestServer(database, { service: provider, system: system('s', { services: [provider] }) })
 }
 
 test('a conflict that Drizzle wraps into an error of its own is repeated, and told by its name', async () => {
@@ -213,7 +213,7 @@ test('a conflict that Drizzle wraps into an error of its own is repeated, and to
   const joined = await seldom.send({ path: '/shop/join', body: {} })
   const refused = await always.send({ path: '/shop/join', body: {} })
 
-  assert.deepEqual([joined.status, await seldom.number('select count(*) from buyers')], [200, 1])
+  assert.deepEqual([joined.status, await seldom.queryNumber('select count(*) from buyers')], [200, 1])
   assert.deepEqual([refused.status, refused.json['code']], [409, 'HF_DB_CONFLICT'])
   await Promise.all([seldom.database.close(), always.database.close()])
 })

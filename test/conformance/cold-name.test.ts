@@ -8,7 +8,7 @@ import { createServer } from 'node:http'
 import { syncBuiltinESMExports } from 'node:module'
 import { mock, test } from 'node:test'
 import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { edge } from '../../packages/holdfast/src/model/index.ts'
 import { payments } from '../support/payments.ts'
 
@@ -22,10 +22,10 @@ test('fifty cold calls are one lookup', async () => {
   const lookups = mock.method(dns, 'lookup')
   syncBuiltinESMExports()
   const network = httpNetwork()
-  const call = standaloneCaller({
+  const call = createClient({
     world: nodeWorld(network),
     resolve: () => `http://localhost:${port}`,
-    foreign: ['payments'],
+    external: ['payments'],
   })
   const wide = edge(payments, { deadline: '5s', concurrency: 100 })
 

@@ -10,21 +10,21 @@ import { after, test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
-import { HOST, raw } from '../support/raw-socket.ts'
-import { sessionRequest } from '../support/session-pair.ts'
+import { HOST, startRawServer } from '../support/raw-socket.ts'
+import { muxRequest } from '../support/session-pair.ts'
 
 const http = httpNetwork()
 after(() => http.close())
 
 const ask = (origin: string): Promise<WireResponse> =>
-  http.send(origin, sessionRequest({ transport: 'http' }))
+  http.send(origin, muxRequest({ transport: 'http' }))
 
 /** A callee that answers each request with this text; gives how many connections it had. */
 async function answering(
   text: string,
 ): Promise<AsyncDisposable & { readonly origin: string; connections(): number }> {
   let connections = 0
-  const place = await raw((socket) => {
+  const place = await startRawServer((socket) => {
     connections += 1
     socket.on('data', () => socket.write(text))
   })
@@ -56,7 +56,7 @@ for (const [name, text] of [
   })
 
 test('where nobody listens, those who wait behind all connections are told, too', async () => {
-  const { origin, [Symbol.asyncDispose]: close } = await raw(() => undefined)
+  const { origin, [Symbol.asyncDispose]: close } = await startRawServer(() => undefined)
   await close()
 
   const ended = await Promise.allSettled(Array.from({ length: 200 }, () => ask(origin)))
@@ -67,7 +67,7 @@ test('where nobody listens, those who wait behind all connections are told, too'
 
 test('an origin of https is greeted with TLS; who cannot do it was sent nothing', async () => {
   const { promise: greeting, resolve } = Promise.withResolvers<Buffer>()
-  await using place = await raw((socket: Socket) =>
+  await using place = await startRawServer((socket: Socket) =>
     socket.once('data', (chunk: Buffer) => {
       resolve(chunk)
       socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')

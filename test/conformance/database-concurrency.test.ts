@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Code, isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
-import { claim, keepReply, prior } from '../../packages/holdfast/src/execution/inbox.ts'
+import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl, postgres } from '../support/databases.ts'
@@ -199,7 +199,7 @@ onPostgres('a server that refuses writes loses the connection that said so', asy
 })
 
 test('postgres: more callers than sessions wait their turn, and only for as long as they may', async () => {
-  const connections = connectPostgres({ url: await freshPostgresUrl(), sessionsMax: 1 })
+  const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = openDatabase(connections, world)
   const [begun, done] = [gate(), gate()]
   const holder = database.transaction(bounds, async (tx) => {
@@ -237,9 +237,9 @@ test('postgres: a wrong password, a missing database and a dead port are told ap
   assert.match(await detailOf((at) => (at.password = 'hunter2')), /password.*28P01/)
   assert.match(
     await detailOf((at) => (at.pathname = '/nowhere')),
-    /no database of this name.*3D000/,
+    /database does not exist.*3D000/,
   )
-  assert.match(await detailOf((at) => (at.port = '1')), /nobody listens.*ECONNREFUSED/)
+  assert.match(await detailOf((at) => (at.port = '1')), /connection was refused.*ECONNREFUSED/)
   assert.throws(
     () => connectPostgres({ url: 'postgres://u:hunter2@[' }),
     (error) => {
@@ -255,9 +255,9 @@ onPostgres(
     const wanted = { scope: 'call:payments.authorize:orders', id: 'order-1' }
     const attempt = async (): Promise<string> =>
       database.transaction(bounds, async (tx) => {
-        if (!(await claim(tx, wanted))) return (await prior(tx, wanted))?.reply ?? 'nothing'
+        if (!(await claim(tx, wanted))) return (await findRecord(tx, wanted))?.body ?? 'nothing'
         await tx.query('insert into t values (1)')
-        await keepReply(tx, wanted, { status: 200, reply: '{"paid":1}' })
+        await storeResponse(tx, wanted, { status: 200, body: '{"paid":1}' })
         return 'acted'
       })
 

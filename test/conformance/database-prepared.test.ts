@@ -16,7 +16,7 @@ const bounds = { timeoutMs: 5_000 }
 /** Two processes with one session each, and a table `t (a int primary key)`. */
 async function twoProcesses(): Promise<readonly [Database, Database]> {
   const url = await freshPostgresUrl()
-  const open = (): Database => openDatabase(connectPostgres({ url, sessionsMax: 1 }), world)
+  const open = (): Database => openDatabase(connectPostgres({ url, poolSize: 1 }), world)
   const both = [open(), open()] as const
   await both[0].query('create table t (a int primary key)')
   return both

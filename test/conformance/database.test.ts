@@ -1,5 +1,5 @@
 /**
- * The conformance suite of `Connections`, through the `Database` that is laid over it: what every engine
+ * The conformance suite of `ConnectionPool`, through the `Database` that is laid over it: what every engine
  * does alike. What needs two sessions at once is in database-concurrency.test.ts.
  */
 import assert from 'node:assert/strict'
@@ -282,7 +282,7 @@ onEach(
         { text: 'insert into t values ($1)', params: [1] },
         { text: 'select a from t', params: [] },
         { text: 'insert into t values ($1)', params: [2] },
-        { text: 'select array_agg(a order by a) from t', params: [], shape: 'cells' },
+        { text: 'select array_agg(a order by a) from t', params: [], shape: 'array' },
       ]),
     )
 

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { z } from 'zod'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   service,
@@ -17,15 +17,15 @@ import {
   system,
 } from '../../packages/holdfast/src/model/index.ts'
 import { serve } from '../../packages/holdfast/src/adapters/serve.ts'
-import { soon } from '../support/broker-rig.ts'
+import { waitUntil } from '../support/broker-rig.ts'
 
-const till = contract('till', { sell: command({ input: z.object({}), key: 'from-caller' }) })
+const till = contract('till', { sell: command({ input: z.object({}), idempotencyKey: 'from-caller' }) })
 
 test('an instance that is alone takes no connection while it still answers what it has begun', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-drain-'))
   const begun = Promise.withResolvers<void>()
   const paid = Promise.withResolvers<void>()
-  const waits = after(
+  const waits = withPrepare(
     async () => {
       begun.resolve()
       await paid.promise
@@ -33,7 +33,7 @@ test('an instance that is alone takes no connection while it still answers what 
     () => undefined,
   )
   const own = service(till, sql({ migrations: pathToFileURL(`${folder}/`) }), {
-    handle: { sell: waits },
+    handlers: { sell: waits },
   })
   const environment = { PORT: '0', HOLDFAST_DIR: folder }
   const running = await serve(system('till', { services: [own] }), { environment })
@@ -51,7 +51,7 @@ test('an instance that is alone takes no connection while it still answers what 
       () => false,
       () => true,
     )
-  await soon('nobody is let in', isRefused, 10_000)
+  await waitUntil('nobody is let in', isRefused, 10_000)
 
   assert.ok(!isOver)
   paid.resolve()

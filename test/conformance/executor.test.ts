@@ -5,16 +5,16 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import postgres from 'postgres'
-import { cancelIn, onceIn, outboxOf } from '../../packages/holdfast/src/execution/index.ts'
+import { cancelKey, runOnce, outboxOf } from '../../packages/holdfast/src/execution/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { BacklogBound } from '../../packages/holdfast/src/model/contract.ts'
+import type { BacklogOptions } from '../../packages/holdfast/src/model/contract.ts'
 import {
   contract,
   event,
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
@@ -22,7 +22,7 @@ import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventSystem, manualWorld, orders } from '../support/event-world.ts'
-import { lendingLibraries } from '../support/lending-libraries.ts'
+import { openSqlLibraries } from '../support/lending-libraries.ts'
 
 const url = await freshPostgresUrl()
 const holdfast = openDatabase(connectPostgres({ url }), {
@@ -36,15 +36,15 @@ after(() => holdfast.close())
 const outbox = outboxOf(orders, { system: eventSystem().system, world: manualWorld() })
 
 /** Orders that mail may owe so much, and the time that its measurements follow. */
-function bounded(backlog: BacklogBound) {
+function bounded(backlog: BacklogOptions) {
   const db = sql({ migrations: new URL('file:///nowhere/') })
   const { payload } = orders.placed
   const promised = contract('orders', { placed: event({ payload, backlog }) })
   const mail = service(contract('mail', {}), db, {
-    handle: {},
-    when: [when(promised.placed, () => {})],
+    handlers: {},
+    subscriptions: [subscribe(promised.placed, () => {})],
   })
-  const shop = system('shop', { services: [service(promised, db, { handle: {} }), mail] })
+  const shop = system('shop', { services: [service(promised, db, { handlers: {} }), mail] })
   const world = manualWorld()
   return { world, outbox: outboxOf(promised, { system: shop, world }) }
 }
@@ -53,11 +53,11 @@ const done = async (): Promise<string> => 'done'
 
 const isFull = (error: unknown): boolean => isHoldfastError(error, 'HF_OUTBOX_FULL')
 
-for (const library of await lendingLibraries(url)) {
+for (const library of await openSqlLibraries(url)) {
   const rows = (text: string): Promise<unknown[]> =>
     library.transaction(async (tx) => (await tx.query(text)).rows)
   const emitted = (): Promise<unknown[]> =>
-    rows('select edge, key, body from hf.outbox order by edge, seq')
+    rows('select edge, key, payload as body from hf.outbox order by edge, seq')
 
   describe(`a transaction of ${library.name}`, () => {
     after(() => library.close())
@@ -86,7 +86,7 @@ for (const library of await lendingLibraries(url)) {
         await tx.query('savepoint mine')
         await outbox.noted(tx, { key: '', n: 2 })
         await tx.query('rollback to savepoint mine')
-        await outbox.noted(tx, { key: '', n: 3 }, { after: '1h' })
+        await outbox.noted(tx, { key: '', n: 3 }, { delay: '1h' })
       })
 
       assert.deepEqual(await emitted(), [
@@ -95,10 +95,10 @@ for (const library of await lendingLibraries(url)) {
     })
 
     test('T4: where too much waits already, the transaction that emits is refused', async () => {
-      const { world, outbox: full } = bounded({ events: 2 })
+      const { world, outbox: full } = bounded({ maxEvents: 2 })
       const emit = (): Promise<unknown> =>
         library.transaction((tx) => full.placed(tx, { key: 'a', n: 1 }))
-      await rows(`insert into hf.outbox (edge, part, id, body)
+      await rows(`insert into hf.outbox (edge, partition, id, payload)
         values ('orders>mail', 0, 'by another process', '1')`)
 
       await emit()
@@ -112,7 +112,7 @@ for (const library of await lendingLibraries(url)) {
     })
 
     test('T4: where the contract says shed, it commits and says who misses the event', async () => {
-      const { outbox: full } = bounded({ events: 1, full: 'shed' })
+      const { outbox: full } = bounded({ maxEvents: 1, overflow: 'drop' })
       const emit = (): Promise<unknown> =>
         library.transaction((tx) => full.placed(tx, { key: 'a', n: 1 }))
 
@@ -124,8 +124,8 @@ for (const library of await lendingLibraries(url)) {
       let runs = 0
       const work = async (): Promise<{ n: number }> => ({ n: (runs += 1) })
 
-      const first = await library.transaction((tx) => onceIn(tx, 'charge o1', work))
-      const second = await library.transaction((tx) => onceIn(tx, 'charge o1', work))
+      const first = await library.transaction((tx) => runOnce(tx, 'charge o1', work))
+      const second = await library.transaction((tx) => runOnce(tx, 'charge o1', work))
 
       assert.deepEqual(first, { value: { n: 1 }, isReplayed: false })
       assert.deepEqual(second, { value: { n: 1 }, isReplayed: true })
@@ -133,27 +133,27 @@ for (const library of await lendingLibraries(url)) {
 
     test('T2: work whose transaction was rolled back was never done', async () => {
       const regret = library.transaction(async (tx) => {
-        await onceIn(tx, 'charge o1', async () => 'first')
+        await runOnce(tx, 'charge o1', async () => 'first')
         throw new RangeError('no')
       })
       await assert.rejects(regret, RangeError)
 
-      const again = await library.transaction((tx) => onceIn(tx, 'charge o1', async () => 'second'))
+      const again = await library.transaction((tx) => runOnce(tx, 'charge o1', async () => 'second'))
 
       assert.deepEqual(again, { value: 'second', isReplayed: false })
     })
 
     test('T5: a key that was given up in time does nothing, and one whose work was done stays done', async () => {
-      await library.transaction((tx) => onceIn(tx, 'charge o1', done))
+      await library.transaction((tx) => runOnce(tx, 'charge o1', done))
 
-      const late = await library.transaction((tx) => cancelIn(tx, 'charge o1'))
-      const inTime = await library.transaction((tx) => cancelIn(tx, 'charge o2'))
-      const again = await library.transaction((tx) => cancelIn(tx, 'charge o2'))
+      const late = await library.transaction((tx) => cancelKey(tx, 'charge o1'))
+      const inTime = await library.transaction((tx) => cancelKey(tx, 'charge o2'))
+      const again = await library.transaction((tx) => cancelKey(tx, 'charge o2'))
 
       assert.deepEqual([late, inTime, again], [false, true, true])
       await assert.rejects(
-        library.transaction((tx) => onceIn(tx, 'charge o2', done)),
-        (error) => isHoldfastError(error, 'HF_KEY_CANCELLED'),
+        library.transaction((tx) => runOnce(tx, 'charge o2', done)),
+        (error) => isHoldfastError(error, 'HF_IDEMPOTENCY_KEY_CANCELLED'),
       )
     })
 
@@ -182,7 +182,7 @@ for (const library of await lendingLibraries(url)) {
       })
       assert.ok(y instanceof Uint8Array)
       assert.deepEqual([...y], [0, 255])
-      assert.equal(at instanceof Date ? 'Date' : 'text', library.moments)
+      assert.equal(at instanceof Date ? 'Date' : 'text', library.timestamps)
       assert.equal(new Date(String(at)).getTime(), Date.UTC(2026, 0, 2, 3, 4, 5))
     })
 

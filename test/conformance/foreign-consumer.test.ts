@@ -8,11 +8,11 @@ import assert from 'node:assert/strict'
 import { createServer, type IncomingMessage } from 'node:http'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
-import { httpPush, relay } from '../../packages/holdfast/src/messaging/index.ts'
+import { httpPush, createRelay } from '../../packages/holdfast/src/messaging/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { postgres } from '../support/databases.ts'
-import { emitSteps, eventDatabase, eventSystem, siteOf } from '../support/event-world.ts'
-import { soon } from '../support/broker-rig.ts'
+import { emitSteps, eventDatabase, eventSystem, createTestContext } from '../support/event-world.ts'
+import { waitUntil } from '../support/broker-rig.ts'
 
 interface Received {
   readonly attributes: Readonly<Record<string, string>>
@@ -61,20 +61,20 @@ test('a plain HTTP server reads each event by the published rules, in order', as
   const database = await eventDatabase(await postgres.fresh())
   const network = httpNetwork()
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network }
-  const { system, orders } = eventSystem(undefined, { mode: 'binary' })
-  const site = {
-    ...siteOf({ system, service: orders }, { world, database }),
+  const { system, orders } = eventSystem(undefined, { contentMode: 'binary' })
+  const serviceContext = {
+    ...createTestContext({ system, service: orders }, { world, database }),
     // Mail is nowhere.
     resolve: (target: string) => (target === 'inventory' ? `http://127.0.0.1:${address.port}` : []),
   }
-  const running = relay(site, httpPush(site))
+  const running = createRelay(serviceContext, httpPush(serviceContext))
   const key = 'a "key", 100 % é 🙂'
   const steps = [1, 2, 3].map((n) => ({ key, n }))
 
   try {
     running.start()
-    await emitSteps(site, 'placed', steps)
-    await soon('all are there', () => received.length === steps.length)
+    await emitSteps(serviceContext, 'placed', steps)
+    await waitUntil('all are there', () => received.length === steps.length)
   } finally {
     await running.stop()
     await network.close()
@@ -88,7 +88,7 @@ test('a plain HTTP server reads each event by the published rules, in order', as
   )
   const [first] = received
   assert.ok(first)
-  const { id, time, traceparent, holdfaststamp, ...attributes } = first.attributes
+  const { id, time, traceparent, holdfasthlc, ...attributes } = first.attributes
   assert.deepEqual(attributes, {
     specversion: '1.0',
     source: '/orders',
@@ -98,7 +98,7 @@ test('a plain HTTP server reads each event by the published rules, in order', as
   })
   assert.match(id ?? '', /^[0-9a-f-]{36}$/)
   assert.ok(Number.isFinite(Date.parse(time ?? '')))
-  assert.match(holdfaststamp ?? '', /^[0-9a-f]{16}$/)
+  assert.match(holdfasthlc ?? '', /^[0-9a-f]{16}$/)
   assert.match(traceparent ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-0\d$/)
   assert.deepEqual([first.type, first.traceparent], ['application/json', traceparent])
 })

@@ -8,13 +8,13 @@ import { connect, type Socket } from 'node:net'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { contract, edge, query, unchecked } from '../../packages/holdfast/src/model/index.ts'
 import type { Listener } from '../../packages/holdfast/src/world/index.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
-import { HOST, raw } from '../support/raw-socket.ts'
-import type { Served } from '../support/served.ts'
+import { HOST, startRawServer } from '../support/raw-socket.ts'
+import type { TestServer } from '../support/served.ts'
 
 const DEADLINE_MS = 400
 /** What a timer may be late on a machine that others use, too. */
@@ -86,7 +86,7 @@ test('who reads a body behind an unanswered request is told when the connection 
 
 suite('a service among hostile callers', () => {
   const network = httpNetwork()
-  let shop: Served
+  let shop: TestServer
   let listener: Listener
 
   before(async () => {
@@ -99,7 +99,7 @@ suite('a service among hostile callers', () => {
   })
 
   /** What one connection received until it ended, and how long that took. */
-  async function sent(write: (socket: Socket) => void): Promise<{ text: string; tookMs: number }> {
+  async function sent(write: (socket: Socket) => void): Promise<{ text: string; durationMs: number }> {
     const beganMs = performance.now()
     const socket = connect(Number(new URL(listener.origin).port), HOST)
     const { promise, resolve } = Promise.withResolvers<void>()
@@ -108,7 +108,7 @@ suite('a service among hostile callers', () => {
     socket.on('error', () => undefined).on('close', () => resolve())
     socket.on('connect', () => write(socket))
     await promise
-    return { text, tookMs: performance.now() - beganMs }
+    return { text, durationMs: performance.now() - beganMs }
   }
 
   test('a bomb of headers is refused, whichever of them are ours', async () => {
@@ -160,7 +160,7 @@ suite('a caller among hostile services', () => {
     {
       deadline: `${DEADLINE_MS}ms`,
       transport: 'http',
-      ops: { ask: { retry: 1 } },
+      ops: { ask: { maxAttempts: 1 } },
     },
   )
   const started = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n'
@@ -168,24 +168,24 @@ suite('a caller among hostile services', () => {
   /** How a call ended, what it took, and how many connections were still open a moment later. */
   async function asked(
     serve: (socket: Socket) => void,
-  ): Promise<{ code: string; kind: string; tookMs: number; open: number }> {
+  ): Promise<{ code: string; kind: string; durationMs: number; open: number }> {
     const open = new Set<Socket>()
-    await using place = await raw((socket) => {
+    await using place = await startRawServer((socket) => {
       open.add(socket)
       socket.once('close', () => open.delete(socket))
       serve(socket)
     })
-    const call = standaloneCaller({ world: nodeWorld(network), resolve: () => place.origin })
+    const call = createClient({ world: nodeWorld(network), resolve: () => place.origin })
     const beganMs = performance.now()
     const outcome = await call.outcome(hasty.ask, {})
-    const tookMs = performance.now() - beganMs
+    const durationMs = performance.now() - beganMs
     for (let turn = 0; turn < 50 && open.size > 0; turn += 1) await sleep(20)
     const code = 'error' in outcome ? outcome.error.code : outcome.kind
-    return { code, kind: outcome.kind, tookMs, open: open.size }
+    return { code, kind: outcome.kind, durationMs, open: open.size }
   }
 
   test('what an answer says twice is read as one list', async () => {
-    await using place = await raw((socket) =>
+    await using place = await startRawServer((socket) =>
       socket.once('data', () =>
         socket.end(`${started}vary: a\r\nvary: b\r\ncontent-length: 0\r\n\r\n`),
       ),
@@ -196,7 +196,7 @@ suite('a caller among hostile services', () => {
       headers: {},
       body: undefined,
       signal: new AbortController().signal,
-      answerBytesMax: 1_000,
+      responseBytesMax: 1_000,
     })
 
     assert.deepEqual(headers, {
@@ -219,7 +219,7 @@ suite('a caller among hostile services', () => {
     ],
     [
       'sends an answer without end',
-      /CALL_LOST|TIMEOUT/,
+      /CONNECTION_LOST|TIMEOUT/,
       (socket) => {
         socket.write(`${started}transfer-encoding: chunked\r\n\r\n`)
         endlessly(socket, `4000\r\n${' '.repeat(0x4000)}\r\n`)
@@ -227,12 +227,12 @@ suite('a caller among hostile services', () => {
     ],
     [
       'announces an answer of a gigabyte',
-      /CALL_LOST|TIMEOUT/,
+      /CONNECTION_LOST|TIMEOUT/,
       (socket) => socket.write(`${started}content-length: 1000000000\r\n\r\n{`),
     ],
     [
       'sends headers without end',
-      /CALL_LOST|TIMEOUT/,
+      /CONNECTION_LOST|TIMEOUT/,
       (socket) => {
         socket.write(started)
         endlessly(socket, `x-more: ${'a'.repeat(1_000)}\r\n`)
@@ -240,7 +240,7 @@ suite('a caller among hostile services', () => {
     ],
     [
       'answers only with "go on"',
-      /CALL_LOST|TIMEOUT/,
+      /CONNECTION_LOST|TIMEOUT/,
       (socket) => endlessly(socket, 'HTTP/1.1 102 Processing\r\n\r\n'),
     ],
   ]
@@ -251,7 +251,7 @@ suite('a caller among hostile services', () => {
 
       assert.match(ended.code, code)
       assert.equal(ended.kind, 'unknown')
-      assert.ok(ended.tookMs < DEADLINE_MS + SLACK_MS, `${Math.round(ended.tookMs)} ms`)
+      assert.ok(ended.durationMs < DEADLINE_MS + SLACK_MS, `${Math.round(ended.durationMs)} ms`)
       assert.equal(ended.open, 0, 'the connection was ended by the caller')
       const grownMb = (process.memoryUsage().rss - rssBefore) / 2 ** 20
       assert.ok(grownMb < 200, `${Math.round(grownMb)} MB more`)

@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { once } from '../../packages/holdfast/src/execution/index.ts'
+import { executeCommand } from '../../packages/holdfast/src/execution/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { claim, keepReply, prior } from '../../packages/holdfast/src/execution/inbox.ts'
+import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { engines } from '../support/databases.ts'
-import { eventDatabase, eventSystem, manualWorld, siteOf } from '../support/event-world.ts'
+import { eventDatabase, eventSystem, manualWorld, createTestContext } from '../support/event-world.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
@@ -20,23 +20,23 @@ for (const engine of engines) {
     const database = openDatabase(fresh, world)
     await migrate(database, [])
     const wanted = { scope: 'call:a.b:c', id: 'k', fingerprint: new Uint8Array([0, 1, 255]) }
-    const reply = '{"b":1,  "a":1.0,"b":2,"é":"🌊"}'
+    const body = '{"b":1,  "a":1.0,"b":2,"é":"🌊"}'
 
     const claimed = await database.transaction(bounds, async (tx) => {
       const isFirst = await claim(tx, wanted)
-      await keepReply(tx, wanted, { status: 201, reply })
+      await storeResponse(tx, wanted, { status: 201, body })
       return isFirst
     })
     const again = await database.transaction(bounds, (tx) => claim(tx, wanted))
 
     assert.deepEqual([claimed, again], [true, false])
-    assert.deepEqual(await prior(database, wanted), {
+    assert.deepEqual(await findRecord(database, wanted), {
       state: 'done',
       fingerprint: Buffer.from([0, 1, 255]),
       status: 201,
-      reply,
+      reply: body,
     })
-    assert.equal(await prior(database, { ...wanted, scope: 'other' }), undefined)
+    assert.equal(await findRecord(database, { ...wanted, scope: 'other' }), undefined)
   })
 
   test(`${engine.name}: I1: a claim whose transaction failed was never made`, async () => {
@@ -51,27 +51,27 @@ for (const engine of engines) {
     })
 
     await assert.rejects(failing, RangeError)
-    assert.equal(await prior(database, wanted), undefined)
+    assert.equal(await findRecord(database, wanted), undefined)
   })
 
   test(`${engine.name}: a key that was cancelled before its command came is never executed`, async () => {
     await using fresh = await engine.fresh()
     const database = await eventDatabase(fresh)
     const { system, orders: service } = eventSystem()
-    const site = siteOf({ system, service }, { world: manualWorld(), database })
+    const serviceContext = createTestContext({ system, service }, { world: manualWorld(), database })
     const claimed = { scope: 'call:orders.touch:c', id: 'k' }
     let runs = 0
-    await database.query(`insert into hf.inbox (scope, id, state) values ($1, $2, 'void')`, [
+    await database.query(`insert into hf.inbox (scope, id, state) values ($1, $2, 'cancelled')`, [
       claimed.scope,
       claimed.id,
     ])
 
-    const late = once(site, { claim: claimed, timeoutMs: 5_000 }, async () => {
+    const late = executeCommand(serviceContext, { claim: claimed, timeoutMs: 5_000 }, async () => {
       runs += 1
-      return { status: 200, reply: '', emissions: [], isRefused: false }
+      return { status: 200, body: '', events: [], isRefused: false }
     })
 
-    await assert.rejects(late, (error) => isHoldfastError(error, 'HF_KEY_CANCELLED'))
+    await assert.rejects(late, (error) => isHoldfastError(error, 'HF_IDEMPOTENCY_KEY_CANCELLED'))
     assert.equal(runs, 0)
   })
 
@@ -86,17 +86,17 @@ for (const engine of engines) {
         throw new RangeError('died')
       },
     }
-    const site = siteOf({ system, service }, { world: manualWorld(), database: dying })
+    const serviceContext = createTestContext({ system, service }, { world: manualWorld(), database: dying })
     const wanted = { scope: 'call:orders.touch:c', id: 'k' }
 
-    const first = once(site, { claim: wanted, timeoutMs: 5_000 }, async (tx) => {
+    const first = executeCommand(serviceContext, { claim: wanted, timeoutMs: 5_000 }, async (tx) => {
       await tx.query(`insert into seen (key, n) values ('k', 1)`)
-      return { status: 201, reply: 'done', emissions: [], isRefused: false }
+      return { status: 201, body: 'done', events: [], isRefused: false }
     })
     await assert.rejects(first, RangeError)
 
-    const kept = await prior(database, wanted)
+    const kept = await findRecord(database, wanted)
     assert.equal((await database.query('select * from seen')).rowCount, 1)
-    assert.deepEqual([kept?.status, kept?.reply], [201, 'done'])
+    assert.deepEqual([kept?.status, kept?.body], [201, 'done'])
   })
 }

@@ -9,11 +9,11 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import pg from 'pg'
 import { openPgliteMemory, type PgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
-import { Stream } from '../../packages/dev/src/sim/prng.ts'
-import { DatabaseActor } from '../../packages/dev/src/sim/database/server-clock.ts'
-import { Engine, type Outcome } from '../../packages/dev/src/sim/database/interleaver.ts'
-import { type Run, runOn } from '../../packages/dev/src/sim/database/execute.ts'
-import { Turn } from '../../packages/dev/src/sim/database/transaction-state.ts'
+import { RandomStream } from '../../packages/dev/src/sim/prng.ts'
+import { DatabaseContext } from '../../packages/dev/src/sim/database/server-clock.ts'
+import { Interleaver, type AttemptOutcome } from '../../packages/dev/src/sim/database/interleaver.ts'
+import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/database/execute.ts'
+import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
@@ -65,7 +65,7 @@ const STATEMENTS: readonly ((pick: Pick) => string)[] = [
 
 /** One transaction, in the engine and on the real server. */
 class Pair {
-  readonly turn = new Turn()
+  readonly turn = new TransactionState()
   readonly #client: pg.Client
   readonly #pick: Pick
   #isOpen = false
@@ -121,7 +121,7 @@ describe('transactions on one session and on many', () => {
   const time = { nowUs: 0 }
   const seen = { answered: 0, waited: 0, deadlocks: 0, lost: 0 }
   let memory: PgliteMemory
-  let run: Run
+  let run: QueryRunner
   let clients: readonly pg.Client[]
   let restore: () => void
 
@@ -133,8 +133,8 @@ describe('transactions on one session and on many', () => {
       await client.query(`set lock_timeout = ${LOCK_MS}`)
     }
     memory = await openPgliteMemory({ isExact: false })
-    const actor = new DatabaseActor('db', 1, time, undefined, () => memory.cancel())
-    const runNow = runOn(memory, actor, 1)
+    const actor = new DatabaseContext('db', 1, time, undefined, () => memory.cancel())
+    const runNow = createQueryRunner(memory, actor, 1)
     run = (work, moment) => {
       // So that PostgreSQL's own alarms, 10 s ahead, come due between statements, and during them.
       time.nowUs += 137_000
@@ -148,26 +148,26 @@ describe('transactions on one session and on many', () => {
     await Promise.all(clients.map((client) => client.end()))
   })
 
-  function freshEngine(): Engine {
+  function freshEngine(): Interleaver {
     run({ text: SCHEMA, params: undefined })
-    return new Engine({
+    return new Interleaver({
       run,
       nowUs: () => time.nowUs,
       isInTransaction: () => memory.isInTransaction,
-      isGenerous: () => true,
+      shouldYield: () => true,
       note: () => undefined,
     })
   }
 
   /** The same on the real server, where it must come to the same. */
   async function compare(
-    engine: Engine,
+    engine: Interleaver,
     pair: Pair,
-    outcome: Outcome,
+    outcome: AttemptOutcome,
     place: string,
   ): Promise<void> {
-    if ('not' in outcome) {
-      if (outcome.not === 'lost') {
+    if ('status' in outcome) {
+      if (outcome.status === 'lost') {
         seen.lost += 1
         engine.end(pair.turn)
         await pair.rollBack()
@@ -177,7 +177,7 @@ describe('transactions on one session and on many', () => {
       }
       return
     }
-    const ours = 'answer' in outcome ? outcome.answer.rows : codeOf(outcome.error)
+    const ours = 'result' in outcome ? outcome.result.rows : codeOf(outcome.error)
     const reply = await pair.reply()
     // Of a deadlock the server hears half: the statements of the others were not sent to it.
     seen[ours === '40P01' ? 'deadlocks' : 'answered'] += 1
@@ -186,7 +186,7 @@ describe('transactions on one session and on many', () => {
 
   test('E2: what the engine answers, PostgreSQL answers at the same moment', async () => {
     for (let schedule = 1; schedule <= SCHEDULES; schedule += 1) {
-      const stream = new Stream(schedule, 'schedule')
+      const stream = new RandomStream(schedule, 'schedule')
       const pick: Pick = (below) => Math.floor(stream.float() * below)
       const engine = freshEngine()
       await clients[0]?.query(SCHEMA)
@@ -199,7 +199,7 @@ describe('transactions on one session and on many', () => {
         const text = pair.next
         const isControl = /^(?:begin|commit|rollback)/.test(text)
         const outcome = engine.attempt(pair.turn, { text, params: isControl ? undefined : [] })
-        said.push(`${who}: ${text}${'not' in outcome ? ` (${outcome.not})` : ''}`)
+        said.push(`${who}: ${text}${'status' in outcome ? ` (${outcome.status})` : ''}`)
         await compare(engine, pair, outcome, `schedule ${schedule}: ${said.slice(-15).join('; ')}`)
       }
       for (const pair of pairs) {

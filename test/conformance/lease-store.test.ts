@@ -8,8 +8,8 @@ import { after, beforeEach, describe, test } from 'node:test'
 import {
   type Lease,
   type LeaseStore,
-  databaseLeases,
-  vacate,
+  createLeaseStore,
+  expireAllLeases,
 } from '../../packages/holdfast/src/coordination/index.ts'
 import { engines } from '../support/databases.ts'
 import { clear, eventDatabase, manualWorld, type ManualWorld } from '../support/event-world.ts'
@@ -20,7 +20,7 @@ for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
   const storeOf = (holder: string, world: ManualWorld = manualWorld()): LeaseStore =>
-    databaseLeases({ database, clock: world.clock, holder, ttlMs: TTL_MS })
+    createLeaseStore({ database, clock: world.clock, holder, ttlMs: TTL_MS })
 
   describe(`leases on ${engine.name}`, () => {
     beforeEach(() => clear(database))
@@ -116,7 +116,7 @@ for (const engine of engines) {
 
     test('L2: a holder counts from before it asked, and stops before the lease does', async () => {
       const world = manualWorld()
-      const slow = databaseLeases({
+      const slow = createLeaseStore({
         database: {
           ...database,
           query: async (text, params, options) => {
@@ -156,7 +156,7 @@ for (const engine of engines) {
       test('vacate expires what earlier processes held', async () => {
         const [before] = await storeOf('a').acquire(['x', 'y'])
 
-        const vacated = await vacate(database)
+        const vacated = await expireAllLeases(database)
         const [taken] = await storeOf('b').acquire(['x'])
 
         assert.equal(vacated, 2)
@@ -167,7 +167,7 @@ for (const engine of engines) {
     }
 
     test('vacate is refused where other processes may be alive', async () => {
-      await assert.rejects(vacate(database), /exclusive/)
+      await assert.rejects(expireAllLeases(database), /exclusive/)
     })
 
     test('of ten holders that saw a lease expired at once, one gets it', async () => {

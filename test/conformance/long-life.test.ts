@@ -25,7 +25,7 @@ const asked: OutgoingRequest = {
   headers: {},
   body: undefined,
   signal: new AbortController().signal,
-  answerBytesMax: 1_000,
+  responseBytesMax: 1_000,
 }
 
 for (const transport of ['http', 'mux'] as const) {

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { hostService } from '../../packages/holdfast/src/host/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
   type Database,
   type Migration,
@@ -21,15 +21,7 @@ import { paymentsService, paymentsSystem } from '../support/payments.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const first: Migration = { number: 1, name: 'orders', sql: 'create table orders (id text);\n' }
 const second: Migration = { number: 2, name: 'cents', sql: 'alter table orders add cents int' }
-const HF = [
-  { scope: 'hf', fileName: '0001_lease_outbox_inbox.sql' },
-  { scope: 'hf', fileName: '0002_quota.sql' },
-  { scope: 'hf', fileName: '0003_failed.sql' },
-  { scope: 'hf', fileName: '0004_inbox_by_place.sql' },
-  { scope: 'hf', fileName: '0005_outbox_due_in_order.sql' },
-  { scope: 'hf', fileName: '0006_outbox_due.sql' },
-  { scope: 'hf', fileName: '0007_subscription.sql' },
-]
+const HF = [{ scope: 'hf', fileName: '0001_initial.sql' }]
 
 const failsWith = (code: string, words: RegExp) => (error: unknown) => {
   assert.ok(isHoldfastError(error), String(error))
@@ -129,22 +121,22 @@ if (engines.includes(postgres)) {
     await using fresh = await postgres.fresh()
     await migrate(openDatabase(fresh, world), [first, second])
     const service = paymentsService()
-    const facts: Fact[] = []
-    const host = hostService({
+    const facts: TelemetryEvent[] = []
+    const host = createServiceHost({
       service,
       system: paymentsSystem(service),
       world: { ...world, network: new ManualNetwork() },
       connections: fresh,
       migrations: [first],
       resolve: (target) => `http://${target}:1`,
-      observe: (fact) => facts.push(fact),
+      onTelemetry: (fact) => facts.push(fact),
     })
 
     await host.start()
     await host.drain()
 
-    const ready = facts.find((each) => each.fact === 'lifecycle' && each.phase === 'ready')
-    assert.ok(ready?.fact === 'lifecycle')
+    const ready = facts.find((each) => each.type === 'lifecycle' && each.phase === 'ready')
+    assert.ok(ready?.type === 'lifecycle')
     assert.equal(
       ready.detail,
       'migrations applied: none; by a newer release: service/0002_cents.sql',
@@ -167,11 +159,11 @@ onEach(
     )
     await assert.rejects(
       migrate(database, [first]),
-      failsWith('HF_MIGRATION_INVALID', /0001_orders\.sql comes too late: number 2/),
+      failsWith('HF_MIGRATION_INVALID', /0001_orders\.sql is out of order: migration 2/),
     )
     await assert.rejects(
       migrate(database, [first, { ...second, sql: 'select 1' }]),
-      failsWith('HF_MIGRATION_INVALID', /0001_orders\.sql comes too late: number 2/),
+      failsWith('HF_MIGRATION_INVALID', /0001_orders\.sql is out of order: migration 2/),
     )
   },
 )
@@ -241,3 +233,11 @@ if (engines.includes(postgres)) {
     assert.equal((await migrationStatus(database, [first, second])).pending.length, 0)
   })
 }
+
+onEach('a database with pre-release tables is rejected with instructions', async (database) => {
+  await migrate(database, [])
+  await database.query(`update hf.migration set name = 'lease_outbox_inbox' where scope = 'hf'`)
+  const isExplained = failsWith('HF_MIGRATION_CHANGED', /pre-release/)
+  await assert.rejects(migrate(database, []), isExplained)
+  await assert.rejects(migrationStatus(database, []), { fix: /delete the \.holdfast directory/ })
+})

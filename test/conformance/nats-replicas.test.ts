@@ -10,11 +10,11 @@ import { after, before, describe, test } from 'node:test'
 import { type JetStreamManager, jetstreamManager } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
 import { PARTITIONS } from '../../packages/holdfast/src/outbox/index.ts'
-import type { Taken } from '../../packages/holdfast/src/messaging/index.ts'
+import type { ReceivedMessage } from '../../packages/holdfast/src/messaging/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { NatsQueues } from '../../packages/holdfast/src/adapters/nats/queues.ts'
-import { EDGE, soon } from '../support/broker-rig.ts'
+import { EDGE, waitUntil } from '../support/broker-rig.ts'
 import { eventSystem } from '../support/event-world.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 
@@ -59,7 +59,7 @@ async function asking<T>(
 async function keptByEach(stream: string): Promise<Readonly<Record<string, string>>> {
   const found: Record<string, string> = {}
   await asking(async (manager, connection) => {
-    await soon('each server has led', async () => {
+    await waitUntil('each server has led', async () => {
       const info = await manager.streams.info(stream).catch(() => undefined)
       const leader = info?.cluster?.leader
       if (info === undefined || leader === undefined) return false
@@ -75,7 +75,7 @@ async function keptByEach(stream: string): Promise<Readonly<Record<string, strin
 async function followerOf(stream: string): Promise<string> {
   let found: string | undefined
   await asking(async (manager) =>
-    soon('the stream says who follows', async () => {
+    waitUntil('the stream says who follows', async () => {
       const info = await manager.streams.info(stream).catch(() => undefined)
       found = info?.cluster?.replicas?.[0]?.name
       return found !== undefined
@@ -85,13 +85,13 @@ async function followerOf(stream: string): Promise<string> {
 }
 
 /** The next of a partition, done; a consumer whose server was killed needs a moment. */
-async function nextOf(queues: NatsQueues, part: number): Promise<string> {
-  let taken: Taken | undefined
-  await soon(`partition ${part} gives something`, async () => {
-    taken = await queues.take({ edge: EDGE, part }, TAKE_MS_MAX, signal).catch(() => undefined)
+async function nextOf(queues: NatsQueues, partition: number): Promise<string> {
+  let taken: ReceivedMessage | undefined
+  await waitUntil(`partition ${partition} gives something`, async () => {
+    taken = await queues.take({ edge: EDGE, partition }, TAKE_MS_MAX, signal).catch(() => undefined)
     return taken !== undefined
   })
-  await taken?.done()
+  await taken?.ack()
   return String(Buffer.from(taken?.body ?? []))
 }
 
@@ -104,7 +104,7 @@ describe('replicas of a stream', () => {
 
   test('S5: a parcel that is put twice is the same for each, though one was killed in between', async () => {
     const queues = await opened('twice', 1_000)
-    const queue = { edge: EDGE, part: 0 }
+    const queue = { edge: EDGE, partition: 0 }
     const put = async (id: string): Promise<void> =>
       queues.put(queue, { id, type: 'text/plain', body: Buffer.from(id) }, PUT_MS_MAX)
     const next = async (): Promise<string> => nextOf(queues, 0)
@@ -143,13 +143,13 @@ describe('replicas of a stream', () => {
     const parts = Array.from({ length: PARTITIONS }, (_, part) => part)
     const ids = Array.from({ length: many }, (_, n) => String(n))
     let refusals = 0
-    const write = async (part: number): Promise<void> => {
+    const write = async (partition: number): Promise<void> => {
       for (const id of ids) {
         const parcel = { id, type: 'text/plain', body: Buffer.from(id) }
         // oxlint-disable-next-line no-await-in-loop -- one after the other.
-        await soon(`${id} has room`, async () => {
+        await waitUntil(`${id} has room`, async () => {
           try {
-            await queues.put({ edge: EDGE, part }, parcel, PUT_MS_MAX)
+            await queues.put({ edge: EDGE, partition }, parcel, PUT_MS_MAX)
             return true
           } catch (error) {
             if (!isHoldfastError(error, 'HF_BROKER_FULL')) throw error

@@ -5,14 +5,14 @@ import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { jetstream, jetstreamManager, type JsMsg } from '@nats-io/jetstream'
 import { connect, type NatsConnection } from '@nats-io/transport-node'
-import type { BrokerOf } from '../../packages/holdfast/src/messaging/index.ts'
+import type { BrokerFactory } from '../../packages/holdfast/src/messaging/index.ts'
 import { PARTITIONS } from '../../packages/holdfast/src/outbox/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
-import { connectNats, isOld } from '../../packages/holdfast/src/adapters/nats/connection.ts'
+import { connectNats, isUnsupportedVersion } from '../../packages/holdfast/src/adapters/nats/connection.ts'
 import { nats, type NatsOptions } from '../../packages/holdfast/src/adapters/nats/nats.ts'
 import { NatsQueues } from '../../packages/holdfast/src/adapters/nats/queues.ts'
-import { byKey, failureOfStart, Rig, soon } from '../support/broker-rig.ts'
+import { byKey, failureOfStart, Rig, waitUntil } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 
@@ -65,7 +65,7 @@ describe('NATS before the first event', () => {
 
     const failure = await failureOf({ servers: urls })
 
-    assert.equal(failure.code, 'HF_BROKER_UNFIT')
+    assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
     assert.match(failure.message, /jetstream/i)
   })
 
@@ -74,7 +74,7 @@ describe('NATS before the first event', () => {
 
     const failure = await failureOf({ servers: urls, replicas: 3 })
 
-    assert.equal(failure.code, 'HF_BROKER_UNFIT')
+    assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
     assert.match(failure.message, /3 replicas.*replicas > 1 not supported/)
   })
 
@@ -87,7 +87,7 @@ describe('NATS before the first event', () => {
 
     const failure = await failureOf({ servers: urls, prefix: 'weak' })
 
-    assert.equal(failure.code, 'HF_BROKER_UNFIT')
+    assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
     assert.match(failure.detail, /weak-orders-inventory has .*storage memory instead of file/)
     assert.equal((await manager.streams.info(name)).config.storage, 'memory')
     await connection.close()
@@ -101,7 +101,7 @@ describe('NATS before the first event', () => {
     const old = ['1.4.1', '2.8.4', '2.2', 'unknown', '']
     const young = ['2.9.0', '2.9.10', '2.15.1', '3.0.0']
 
-    assert.deepEqual([...old, ...young].filter(isOld), old)
+    assert.deepEqual([...old, ...young].filter(isUnsupportedVersion), old)
   })
 
   test('N1: logins that are refused for a while do not end a connection', async () => {
@@ -117,13 +117,13 @@ describe('NATS before the first event', () => {
     try {
       await server.kill()
       server.start(['-auth', 'wrong'])
-      await soon('it was refused three times', () => refused >= 3 || connection.isClosed())
+      await waitUntil('it was refused three times', () => refused >= 3 || connection.isClosed())
       assert.equal(connection.isClosed(), false)
       await server.kill()
       server.start()
       await server.ready()
 
-      await soon('it is back', async () =>
+      await waitUntil('it is back', async () =>
         connection.flush().then(
           () => true,
           () => false,
@@ -157,16 +157,16 @@ describe('NATS before the first event', () => {
     const idle = { kept: async () => 0, interrupt: async () => {} }
     const name = 'still-orders-inventory'
     // A minute in which nothing comes is two seconds here.
-    const hurried: BrokerOf = (site) => {
+    const hurried: BrokerFactory = (serviceContext) => {
       const clock = { ...nodeClock, monotonicMs: () => 30 * nodeClock.monotonicMs() }
-      const world = { ...site.world, clock }
-      return nats({ servers: urls, prefix: 'still' })({ ...site, world })
+      const world = { ...serviceContext.world, clock }
+      return nats({ servers: urls, prefix: 'still' })({ ...serviceContext, world })
     }
-    const rig = await Rig.start(() => ({ brokerOf: hurried, ...idle }), { acknowledged: 'broker' })
+    const rig = await Rig.start(() => ({ createBroker: hurried, ...idle }), { ack: 'broker' })
     const connection = await connect({ servers: urls.map((each) => each.slice(7)) })
     const done = new AbortController()
     try {
-      await rig.leave()
+      await rig.stopConsumer()
       await rig.emit(
         'placed',
         [1, 2, 3].map((n) => ({ key: 'a', n })),
@@ -175,12 +175,12 @@ describe('NATS before the first event', () => {
       const taken = await openedByNobody(connection, name)
       const forEver = setInterval(() => taken.working(), 1_000)
       done.signal.addEventListener('abort', () => clearInterval(forEver))
-      await rig.comeBack()
+      await rig.startConsumer()
 
-      await soon('all are seen', async () => (await rig.count()) >= 3)
+      await waitUntil('all are seen', async () => (await rig.count()) >= 3)
       assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
-      const words = rig.inventory.facts.map((each) => ('error' in each ? String(each.error) : ''))
-      assert.ok(words.some((each) => /stood still before \d+ messages/.test(each)))
+      const words = rig.inventory.telemetry.map((each) => ('error' in each ? String(each.error) : ''))
+      assert.ok(words.some((each) => /stalled with \d+ pending messages/.test(each)))
     } finally {
       done.abort()
       await connection.close()
@@ -192,16 +192,16 @@ describe('NATS before the first event', () => {
     const { urls } = await serverWith()
     const idle = { kept: async () => 0, interrupt: async () => {} }
     const name = 'over-orders-inventory'
-    const brokerOf = nats({ servers: urls, prefix: 'over' })
-    const rig = await Rig.start(() => ({ brokerOf, ...idle }), { acknowledged: 'broker' })
+    const createBroker = nats({ servers: urls, prefix: 'over' })
+    const rig = await Rig.start(() => ({ createBroker, ...idle }), { ack: 'broker' })
     const connection = await connect({ servers: urls.map((each) => each.slice(7)) })
     const manager = await jetstreamManager(connection)
     try {
-      await rig.leave()
+      await rig.stopConsumer()
       await rig.emit('placed', [{ key: 'a', n: 1 }])
       const taken = await openedByNobody(connection, name)
       const part = taken.subject.slice(-1)
-      await rig.comeBack()
+      await rig.startConsumer()
       // As after a bad change of leader: the first one is open for ever, and the next are handed out.
       await manager.consumers.update(name, `part-${part}`, { max_ack_pending: 5 })
       for (const n of [2, 3]) {
@@ -209,7 +209,7 @@ describe('NATS before the first event', () => {
         await rig.emit('placed', [{ key: 'a', n }])
       }
 
-      await soon('all are seen', async () => (await rig.count()) >= 3)
+      await waitUntil('all are seen', async () => (await rig.count()) >= 3)
       assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
       const { config } = await manager.consumers.info(name, `part-${part}`)
       assert.equal(config.max_ack_pending, 1)
@@ -222,27 +222,27 @@ describe('NATS before the first event', () => {
   test('end to end, even a stream that is deleted with all it keeps loses nothing', async () => {
     const { urls } = await serverWith()
     const idle = { kept: async () => 0, interrupt: async () => {} }
-    const brokerOf = nats({ servers: urls, prefix: 'gone' })
-    const rig = await Rig.start(() => ({ brokerOf, ...idle }), { acknowledged: 'end-to-end' })
+    const createBroker = nats({ servers: urls, prefix: 'gone' })
+    const rig = await Rig.start(() => ({ createBroker, ...idle }), { ack: 'end-to-end' })
     const connection = await connect({ servers: urls.map((each) => each.slice(7)) })
     try {
-      await rig.leave()
+      await rig.stopConsumer()
       await rig.emit(
         'placed',
         [1, 2, 3].map((n) => ({ key: 'a', n })),
       )
       const manager = await jetstreamManager(connection)
       const name = 'gone-orders-inventory'
-      await soon(
+      await waitUntil(
         'the broker keeps it',
         async () => (await manager.streams.info(name)).state.messages > 0,
       )
 
       await manager.streams.delete(name)
-      await rig.comeBack()
+      await rig.startConsumer()
 
-      await soon('all are seen', async () => {
-        await rig.hurry()
+      await waitUntil('all are seen', async () => {
+        await rig.retryNow()
         return (await rig.count()) >= 3
       })
       assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  forgetQuotas,
+  purgeQuotas,
   migrate,
   openDatabase,
   takeQuota,
@@ -28,7 +28,7 @@ for (const engine of engines) {
       waits.push(await takeQuota(database, asked, 5_000))
     }
     const other = await takeQuota(database, { ...asked, caller: 'shop' }, 5_000)
-    await forgetQuotas(database)
+    await purgeQuotas(database)
     const later = await takeQuota(database, asked, 5_000)
 
     assert.deepEqual(waits.slice(0, 3), [0, 0, 0])

@@ -19,7 +19,7 @@ const asked: OutgoingRequest = {
   headers: {},
   body: undefined,
   signal: new AbortController().signal,
-  answerBytesMax: 1_000,
+  responseBytesMax: 1_000,
   transport: 'mux',
 }
 

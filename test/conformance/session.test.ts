@@ -20,9 +20,9 @@ import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.t
 import { nodeListener } from '../../packages/holdfast/src/adapters/http/mount.ts'
 import { Channel } from '../../packages/holdfast/src/adapters/mux/channel.ts'
 import { settle } from '../support/manual-world.ts'
-import { exchange, HOST, raw } from '../support/raw-socket.ts'
-import { frameOf, framesIn, headed, numbers, settingsFrame } from '../support/session-bytes.ts'
-import { sessionRequest } from '../support/session-pair.ts'
+import { sendRaw, HOST, startRawServer } from '../support/raw-socket.ts'
+import { encodeFrame, parseFrames, encodeMessage, encodeUint32s, settingsFrame } from '../support/session-bytes.ts'
+import { muxRequest } from '../support/session-pair.ts'
 
 const network = httpNetwork()
 after(() => network.close())
@@ -37,7 +37,7 @@ function answer(body: Uint8Array): WireResponse {
 }
 
 function send(origin: string, over: Partial<OutgoingRequest> = {}): Promise<WireResponse> {
-  return network.send(origin, sessionRequest({ transport: 'mux', ...over }))
+  return network.send(origin, muxRequest({ transport: 'mux', ...over }))
 }
 
 async function listening(
@@ -53,7 +53,7 @@ function agreeing(
   then: (socket: Socket) => void,
 ): Promise<AsyncDisposable & { readonly origin: string; readonly asked: string[] }> {
   const asked: string[] = []
-  return raw((socket) =>
+  return startRawServer((socket) =>
     socket.once('data', (chunk) => {
       asked.push(chunk.toString('latin1').split(' ', 2).join(' '))
       socket.write(AGREED)
@@ -117,7 +117,7 @@ for (const [name, bytes] of [
 ] as const) {
   test(`a callee that ${name} is asked over HTTP, and the call keeps its truth`, async () => {
     const asked: string[] = []
-    await using place = await raw((socket) =>
+    await using place = await startRawServer((socket) =>
       socket.once('data', (chunk) => {
         const line = chunk.toString('latin1').split(' ', 2).join(' ')
         asked.push(line)
@@ -132,7 +132,7 @@ for (const [name, bytes] of [
 }
 
 test('a callee that agrees and says nothing more is asked over HTTP', async () => {
-  await using place = await raw((socket) =>
+  await using place = await startRawServer((socket) =>
     socket.on('data', (chunk) => {
       if (chunk.toString('latin1').startsWith('GET')) socket.write(AGREED)
       if (chunk.toString('latin1').startsWith('POST'))
@@ -146,7 +146,7 @@ test('a callee that agrees and says nothing more is asked over HTTP', async () =
 const endings: readonly (readonly [string, (socket: Socket) => void])[] = [
   ['is reset', (socket) => socket.resetAndDestroy()],
   ['is closed', (socket) => socket.end()],
-  ['carries half an answer', (socket) => socket.end(frameOf(3, 1, headed('200', 'ha')))],
+  ['carries half an answer', (socket) => socket.end(encodeFrame(3, 1, encodeMessage('200', 'ha')))],
   ['carries garbage', (socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')],
 ]
 for (const [name, end] of endings) {
@@ -161,7 +161,7 @@ for (const [name, end] of endings) {
     })
 
     await assert.rejects(send(place.origin), (error) => {
-      assert.ok(isHoldfastError(error, 'HF_CALL_LOST'), String(error))
+      assert.ok(isHoldfastError(error, 'HF_CONNECTION_LOST'), String(error))
       return error.effect === 'unknown'
     })
   })
@@ -176,7 +176,7 @@ test('after a session has ended, the next call agrees on another', async () => {
     socket.on('data', (chunk) => {
       if (!chunk.toString('latin1').includes('POST')) return
       if (isFirst) socket.resetAndDestroy()
-      else socket.write(frameOf(0x83, 1, headed('204')))
+      else socket.write(encodeFrame(0x83, 1, encodeMessage('204')))
     })
   })
 
@@ -224,15 +224,15 @@ test('the last answer of a callee that stops arrives, though its caller says som
   const caller = connect(Number(new URL(place.origin).port), HOST)
   const upgrade = AGREED.replace(/^.*/, 'GET /holdfast/mux HTTP/1.1\r\nhost: a')
   caller.write(upgrade)
-  caller.write(frameOf(1, 0, numbers(1, 1_048_576, 1_048_576)))
-  caller.write(frameOf(0x82, 1, headed('GET\n/')))
+  caller.write(encodeFrame(1, 0, encodeUint32s(1, 1_048_576, 1_048_576)))
+  caller.write(encodeFrame(0x82, 1, encodeMessage('GET\n/')))
   await isOpen
 
   const closing = place.close()
   end()
   // All was given to the connection, which holds more than the caller has read.
   await settle()
-  caller.write(frameOf(6, 1, numbers(131_072)))
+  caller.write(encodeFrame(6, 1, encodeUint32s(131_072)))
   await settle()
   let length = 0
   caller.on('error', () => undefined).on('data', (chunk: Buffer) => (length += chunk.length))
@@ -272,9 +272,9 @@ function channelTo(origin: string): {
   readonly pass: (ms: number) => void
 } {
   let nowMs = 0
-  const overHttp = (asked: OutgoingRequest) => network.send(origin, { ...asked, transport: 'http' })
+  const sendOverHttp = (asked: OutgoingRequest) => network.send(origin, { ...asked, transport: 'http' })
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs }
-  const channel = new Channel(origin, { overHttp, clock })
+  const channel = new Channel(origin, { sendOverHttp, clock })
   return { channel, pass: (ms) => (nowMs += ms) }
 }
 
@@ -286,9 +286,9 @@ test('a session is replaced before it is old, and its open calls end where they 
     socket.write(settingsFrame)
     const isFirst = begun.length === 1
     socket.on('data', (chunk) => {
-      for (const { type, stream } of framesIn(chunk)) {
+      for (const { type, stream } of parseFrames(chunk)) {
         const answers = (): boolean =>
-          socket.write(frameOf(0x83, stream, headed(isFirst ? '200' : '202')))
+          socket.write(encodeFrame(0x83, stream, encodeMessage(isFirst ? '200' : '202')))
         if ((type & 0x7f) !== 2) continue
         if (stream === 2) void mayEnd.then(answers)
         else answers()
@@ -296,14 +296,14 @@ test('a session is replaced before it is old, and its open calls end where they 
     })
   })
   const { channel, pass } = channelTo(place.origin)
-  await channel.send(sessionRequest())
-  const long = channel.send(sessionRequest())
+  await channel.send(muxRequest())
+  const long = channel.send(muxRequest())
   pass(300_000)
 
   // The first of these makes it agree on another; meanwhile they go where the others went.
-  let last = await channel.send(sessionRequest())
+  let last = await channel.send(muxRequest())
   // oxlint-disable-next-line no-await-in-loop -- until the other one carries
-  while (last.status === 200) last = await channel.send(sessionRequest())
+  while (last.status === 200) last = await channel.send(muxRequest())
   end()
 
   assert.deepEqual([last.status, (await long).status, begun.length], [202, 200, 2])
@@ -327,7 +327,7 @@ test('a refusal is remembered for a minute and no longer', async () => {
   for (const ms of [0, 59_999, 1]) {
     pass(ms)
     // oxlint-disable-next-line no-await-in-loop -- one after the other
-    await channel.send(sessionRequest())
+    await channel.send(muxRequest())
     counts.push(asked)
   }
 
@@ -341,7 +341,7 @@ test('curl that offers h2c, and a browser that wants a WebSocket, are answered o
 
   for (const upgrade of ['h2c', 'websocket']) {
     // oxlint-disable-next-line no-await-in-loop -- one after the other
-    const received = await exchange(
+    const received = await sendRaw(
       place.origin,
       `GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade, close\r\nupgrade: ${upgrade}\r\n\r\n`,
     )
@@ -352,20 +352,20 @@ test('curl that offers h2c, and a browser that wants a WebSocket, are answered o
 test('a stranger on a session is told his fault, and the connection ends', async () => {
   await using place = await listening(echo)
 
-  const received = await exchange(
+  const received = await sendRaw(
     place.origin,
     'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n',
     'GET / HTTP/1.1\r\n\r\n',
   )
 
   assert.match(received, /^HTTP\/1\.1 101 /)
-  assert.match(received, /a frame announces \d+ bytes, the limit is 32768/)
+  assert.match(received, /frame declares \d+ bytes, but the limit is 32768/)
 })
 
 test('L3: where strangers connect nobody gets a session, and requests are answered as ever', async () => {
   await using place = await listening(echo, true)
 
-  const received = await exchange(
+  const received = await sendRaw(
     place.origin,
     'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade, close\r\nupgrade: holdfast-mux/1\r\n\r\n',
   )

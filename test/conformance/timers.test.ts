@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
-import { nodeClock, nodeWheel } from '../../packages/holdfast/src/world/index.ts'
+import { nodeClock, createNodeTimerWheel } from '../../packages/holdfast/src/world/index.ts'
 
 test('an answer that arrived while the process computed is heard before its deadline', async () => {
   const callee = createServer().listen(0, '127.0.0.1')
@@ -19,7 +19,7 @@ test('an answer that arrived while the process computed is heard before its dead
 
   await new Promise<void>((resolve) => {
     setImmediate(() => {
-      nodeWheel().after(5, () => {
+      createNodeTimerWheel().after(5, () => {
         heard.push('deadline')
         resolve()
       })

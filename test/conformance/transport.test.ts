@@ -18,7 +18,7 @@ import type {
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { fetchHandler, nodeListener } from '../../packages/holdfast/src/adapters/http/mount.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
-import { exchange, HOST, raw } from '../support/raw-socket.ts'
+import { sendRaw, HOST, startRawServer } from '../support/raw-socket.ts'
 
 const http = httpNetwork()
 after(() => http.close())
@@ -56,7 +56,7 @@ function request(over: Partial<OutgoingRequest> = {}): OutgoingRequest {
     headers: { 'x-mine': 'ä b', 'content-type': 'application/json' },
     body: new TextEncoder().encode('{"é":"😀"}'),
     signal: new AbortController().signal,
-    answerBytesMax: 1_000_000,
+    responseBytesMax: 1_000_000,
     ...over,
   }
 }
@@ -130,7 +130,7 @@ for (const [name, network] of networks) {
     })
 
     await assert.rejects(network.send(place.origin, request({ signal: away.signal })), (error) => {
-      assert.ok(isHoldfastError(error, 'HF_CALL_LOST'))
+      assert.ok(isHoldfastError(error, 'HF_CONNECTION_LOST'))
       return error.effect === 'unknown'
     })
     await told
@@ -140,10 +140,10 @@ for (const [name, network] of networks) {
     await using place = await listening(network, async () => answer(200, 'x'.repeat(100_001)))
 
     await assert.rejects(
-      network.send(place.origin, request({ answerBytesMax: 100_000 })),
-      (error) => isHoldfastError(error, 'HF_CALL_LOST') && /100000 bytes/.test(error.message),
+      network.send(place.origin, request({ responseBytesMax: 100_000 })),
+      (error) => isHoldfastError(error, 'HF_CONNECTION_LOST') && /100000 bytes/.test(error.message),
     )
-    const allowed = await network.send(place.origin, request({ answerBytesMax: 100_001 }))
+    const allowed = await network.send(place.origin, request({ responseBytesMax: 100_001 }))
     assert.equal(allowed.body.length, 100_001)
   })
 
@@ -227,10 +227,10 @@ const endings: readonly (readonly [string, (socket: Socket) => void])[] = [
 ]
 for (const [name, serve] of endings) {
   test(`http: a connection that ${name} is lost, with unknown effect`, async () => {
-    await using place = await raw(serve)
+    await using place = await startRawServer(serve)
 
     await assert.rejects(http.send(place.origin, request()), (error) => {
-      assert.ok(isHoldfastError(error, 'HF_CALL_LOST'), String(error))
+      assert.ok(isHoldfastError(error, 'HF_CONNECTION_LOST'), String(error))
       return error.effect === 'unknown'
     })
   })
@@ -238,7 +238,7 @@ for (const [name, serve] of endings) {
 
 test('http: a kept connection that dies unnoticed makes the next call unknown, never falsely unsent', async () => {
   let requests = 0
-  await using place = await raw((socket) =>
+  await using place = await startRawServer((socket) =>
     socket.on('data', () => {
       requests += 1
       if (requests > 1) socket.resetAndDestroy()
@@ -248,7 +248,7 @@ test('http: a kept connection that dies unnoticed makes the next call unknown, n
   await http.send(place.origin, request())
 
   await assert.rejects(http.send(place.origin, request()), (error) =>
-    isHoldfastError(error, 'HF_CALL_LOST'),
+    isHoldfastError(error, 'HF_CONNECTION_LOST'),
   )
   assert.equal(requests, 2)
 })
@@ -293,7 +293,7 @@ test('http: calls over the limit of an origin are refused at once and not queued
 
   await assert.rejects(
     http.send(place.origin, request()),
-    (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT') && /1024 requests/.test(error.message),
+    (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT') && /1024 concurrent requests/.test(error.message),
   )
   end()
   await Promise.all(busy)
@@ -329,7 +329,7 @@ for (const [name, bytes, status] of [
   test(`http: ${name} is answered with a problem document, and the connection ends`, async () => {
     await using place = await listening(http, echo)
 
-    const received = await exchange(place.origin, bytes)
+    const received = await sendRaw(place.origin, bytes)
 
     assert.match(received, new RegExp(`^HTTP/1\\.1 ${status} `))
     assert.match(received, /content-type: application\/problem\+json/)
@@ -340,21 +340,21 @@ for (const [name, bytes, status] of [
 test('http: a body that announces 10 MB is refused before it is read, and the connection ends', async () => {
   await using place = await listening(http, refusing)
 
-  const received = await exchange(
+  const received = await sendRaw(
     place.origin,
     'POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 10000000\r\n\r\n',
   )
 
   assert.match(received, /^HTTP\/1\.1 413 /)
   assert.match(received, /connection: close/i)
-  assert.match(received, /10000000 bytes were announced, the limit is 1000/)
+  assert.match(received, /the request declares 10000000 bytes, but the limit is 1000/)
 })
 
 test('http: a body of chunks without end is refused when the limit is passed', async () => {
   await using place = await listening(http, refusing)
   const chunk = `3e8\r\n${'x'.repeat(1_000)}\r\n`
 
-  const received = await exchange(
+  const received = await sendRaw(
     place.origin,
     'POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n',
     chunk,

@@ -15,11 +15,11 @@ import {
   service,
   sql,
 } from '../../packages/holdfast/src/model/index.ts'
-import { RateLimit } from '../../packages/holdfast/src/policy/index.ts'
-import { sharedLookup } from '../../packages/holdfast/src/adapters/http/dns-lookup.ts'
+import { RateLimiter } from '../../packages/holdfast/src/policy/index.ts'
+import { createSharedLookup } from '../../packages/holdfast/src/adapters/http/dns-lookup.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
-import { json, notSent, scripted, silence } from '../support/scripted.ts'
+import { json, notSent, startScripted, neverRespond } from '../support/scripted.ts'
 import {
   account,
   askOften,
@@ -36,7 +36,7 @@ test('15: the first caller who leaves does not take the answer from those who wa
   const slow = working(() => set.world ?? assert.fail('no world'), 100)
   const { world, ask } = await leavable(slow.handler, {
     deadline: '1s',
-    ops: { balance: { cache: { fresh: '1s' } } },
+    ops: { balance: { cache: { maxAge: '1s' } } },
   })
   set.world = world
   const leaving = new AbortController()
@@ -50,7 +50,7 @@ test('15: the first caller who leaves does not take the answer from those who wa
   const endings = await world.run(Promise.all([first, second]))
   assert.deepEqual(
     endings.map(({ kind }) => kind),
-    ['unknown', 'done'],
+    ['unknown', 'ok'],
   )
   assert.equal(slow.counts.asked, 1)
 })
@@ -61,12 +61,12 @@ test('16: fifty callers of a name that nobody has looked up yet are one lookup',
   const lookups = mock.method(
     dns,
     'lookup',
-    (...[, , told]: Parameters<ReturnType<typeof sharedLookup>>) => {
+    (...[, , told]: Parameters<ReturnType<typeof createSharedLookup>>) => {
       asked.push(() => told(null, '127.0.0.1', 4))
     },
   )
   syncBuiltinESMExports()
-  const lookup = sharedLookup()
+  const lookup = createSharedLookup()
   const found: unknown[] = []
 
   for (let n = 0; n < 50; n += 1) lookup('payments', {}, (_, address) => found.push(address))
@@ -86,17 +86,17 @@ test('17: an address that refuses connections is left alone', async () => {
   const codes = await askOften(world, 100, async () => call.outcome(often.balance, account))
 
   const toDead = world.network.sent.filter(({ origin }) => origin.endsWith(':1')).length
-  assert.deepEqual(new Set(codes), new Set(['done']))
+  assert.deepEqual(new Set(codes), new Set(['ok']))
   assert.ok(toDead <= 10, `${toDead} of 100 to the dead one`)
 })
 
 test('18: what waits for a connection is bounded, in number and in time', async () => {
   // The queue of the pool had no bound: a callee that hung took the memory of its callers.
-  const { world, call } = await scripted(silence)
+  const { world, call } = await startScripted(neverRespond)
   const bounded = edge(payments, {
     deadline: '1s',
-    concurrency: { inFlight: 8, queue: 4, wait: '50ms' },
-    ops: { balance: { retry: 1, breaker: false } },
+    concurrency: { inFlight: 8, queue: 4, queueTimeout: '50ms' },
+    ops: { balance: { maxAttempts: 1, breaker: false } },
   })
 
   const calls = Array.from({ length: 1_000 }, async () => call.outcome(bounded.balance, account))
@@ -112,9 +112,9 @@ test('19: a crowd that finds an old answer asks for a new one once', async () =>
   // Each caller of an expired entry asked the origin, also while it was being refreshed.
   const set: { world?: ManualWorld } = {}
   const slow = working(() => set.world ?? assert.fail('no world'), 100)
-  const { world, call } = await scripted(slow.handler)
+  const { world, call } = await startScripted(slow.handler)
   set.world = world
-  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache: { fresh: '1s' } } } })
+  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '1s' } } } })
   await world.run(call.outcome(kept.balance, account))
   await world.advance(2_000)
 
@@ -128,10 +128,10 @@ test('19: a crowd that finds an old answer asks for a new one once', async () =>
 test('20: an answer that is garbage does not take the place of a good one, which is served instead', async () => {
   // A proxy's error page with status 200 went into the cache; and a caller's own time-out got nothing,
   // though there was an old answer.
-  const { world, call } = await scripted(balanced, json(200, { cents: 'many' }), silence)
+  const { world, call } = await startScripted(balanced, json(200, { cents: 'many' }), neverRespond)
   const kept = edge(payments, {
     deadline: '200ms',
-    ops: { balance: { retry: 1, cache: { fresh: '1s', staleWhileRevalidate: '1ms' } } },
+    ops: { balance: { maxAttempts: 1, cache: { maxAge: '1s', staleWhileRevalidate: '1ms' } } },
   })
   await world.run(call.outcome(kept.balance, account))
   await world.advance(5_000)
@@ -140,14 +140,14 @@ test('20: an answer that is garbage does not take the place of a good one, which
   const late = await world.run(call.outcome(kept.balance, account))
 
   for (const outcome of [garbage, late]) {
-    assert.ok(outcome.kind === 'done' && outcome.degraded, outcome.kind)
+    assert.ok(outcome.kind === 'ok' && outcome.degraded, outcome.kind)
     assert.deepEqual(outcome.value, { cents: 5 })
   }
 })
 
 /** How many of too many are let through in the busiest second. */
 function mostOf(quota: Required<Quota>): number {
-  const limit = new RateLimit(quota)
+  const limit = new RateLimiter(quota)
   const accepted: number[] = []
   for (let atMs = 0; atMs < 3_000; atMs += 1)
     for (let n = 0; n < 5; n += 1) if (limit.take('caller', atMs).isAllowed) accepted.push(atMs)
@@ -160,10 +160,10 @@ test('21: no window of one second lets more than the burst and the rate through'
   // A counter for each calendar second let 199 of 100 through, around its turn.
   const nowhere = sql({ migrations: new URL('file:///nowhere/') })
   const { quota } = service(contract('shop', {}), nowhere, {
-    handle: {},
+    handlers: {},
     quota: { perSecond: 100 },
   })
-  assert.ok(mostOf({ perSecond: 100, burst: 1, isShared: false }) <= 101)
+  assert.ok(mostOf({ perSecond: 100, burst: 1, scope: 'instance' }) <= 101)
   assert.ok(quota !== undefined && mostOf(quota) <= quota.burst + 100)
 })
 
@@ -173,7 +173,7 @@ test('22: work whose caller left while it waited is not begun', async () => {
   const slow = working(() => set.world ?? assert.fail('no world'), 30)
   const { world, ask } = await leavable(slow.handler, {
     deadline: '1s',
-    concurrency: { inFlight: 1, queue: 5, wait: '100ms' },
+    concurrency: { inFlight: 1, queue: 5, queueTimeout: '100ms' },
   })
   set.world = world
   const leaving = new AbortController()

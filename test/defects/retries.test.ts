@@ -9,12 +9,12 @@ import { test } from 'node:test'
 import { edge } from '../../packages/holdfast/src/model/index.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
-import { lost, notSent, scripted, silence } from '../support/scripted.ts'
+import { loseConnection, notSent, startScripted, neverRespond } from '../support/scripted.ts'
 import { account, balanced, codeOf, leavable, working } from './support/asking.ts'
 
 test('10: who has left is not called for again', async () => {
   // The pause went on after the abort, and then the callee was called for nobody.
-  const { world, ask } = await leavable(lost, { deadline: '10s' })
+  const { world, ask } = await leavable(loseConnection, { deadline: '10s' })
   const leaving = new AbortController()
   const ending = ask(leaving.signal)
   await world.advance(0)
@@ -33,7 +33,7 @@ test('11: who has left takes no place in the queue', async () => {
   const slow = working(() => set.world ?? assert.fail('no world'), 30)
   const { world, ask } = await leavable(slow.handler, {
     deadline: '1s',
-    concurrency: { inFlight: 1, queue: 1, wait: '100ms' },
+    concurrency: { inFlight: 1, queue: 1, queueTimeout: '100ms' },
   })
   set.world = world
   const leaving = new AbortController()
@@ -49,19 +49,19 @@ test('11: who has left takes no place in the queue', async () => {
   const endings = await world.run(Promise.all([first, left, stays]))
   assert.deepEqual(
     endings.map(({ kind }) => kind),
-    ['done', 'unsent', 'done'],
+    ['ok', 'failed', 'ok'],
   )
 })
 
-for (const [how, refused] of Object.entries({ lost, 'never sent': notSent })) {
+for (const [how, refused] of Object.entries({ lost: loseConnection, 'never sent': notSent })) {
   test(`12: callers who failed together do not come back together (${how})`, async () => {
     // Without jitter a thousand callers came back in the same 10 ms, three times.
     const refusals = Array.from({ length: 40 }, () => refused)
-    const { world, call } = await scripted(...refusals, balanced)
+    const { world, call } = await startScripted(...refusals, balanced)
     const many = edge(payments, {
       deadline: '10s',
       concurrency: 100,
-      ops: { balance: { retry: 2, breaker: false } },
+      ops: { balance: { maxAttempts: 2, breaker: false } },
     })
     const atMs = await moments(world)
 
@@ -89,7 +89,7 @@ test('13: `Retry-After` is kept whole, not cut to the longest pause of the clien
   // "Come back in two minutes" was cut to thirty seconds, and the callee was hit four times as often.
   const headers = { 'retry-after': '120' }
   const busy = async () => ({ status: 429, headers, body: new Uint8Array() })
-  const { world, call } = await scripted(busy, balanced)
+  const { world, call } = await startScripted(busy, balanced)
   const atMs = await moments(world)
   const patient = edge(payments, { deadline: '1s' })
 
@@ -106,8 +106,8 @@ test('13: `Retry-After` is kept whole, not cut to the longest pause of the clien
 
 test('14: an answer that does not begin in time is tried again like any other silence', async () => {
   // The most common failure of all, no headers in time, was the one that was not retried.
-  const { world, call } = await scripted(silence, balanced)
-  const twice = edge(payments, { deadline: '1s', ops: { balance: { retry: 2 } } })
+  const { world, call } = await startScripted(neverRespond, balanced)
+  const twice = edge(payments, { deadline: '1s', ops: { balance: { maxAttempts: 2 } } })
 
-  assert.equal(codeOf(await world.run(call.outcome(twice.balance, account))), 'done')
+  assert.equal(codeOf(await world.run(call.outcome(twice.balance, account))), 'ok')
 })

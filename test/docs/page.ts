@@ -1,15 +1,15 @@
 /**
- * A page of documentation as a reader's eye and a compiler see it: headings, links, code.
+ * Extracts headings, links, tables and code blocks from Markdown pages.
  */
 
-/** A fenced block of code. `info` is what stands behind the three backticks. */
+/** A fenced code block. `info` is the text after the opening backticks. */
 export interface Block {
   readonly info: string
   readonly line: number
   readonly text: string
 }
 
-/** The fenced blocks of a page, in order. */
+/** The fenced code blocks of a page, in order. */
 export function blocksOf(page: string): readonly Block[] {
   return [...page.matchAll(/^```([^\n]*)\n([\s\S]*?)^```$/gm)].map((found) => ({
     info: found[1] ?? '',
@@ -18,19 +18,19 @@ export function blocksOf(page: string): readonly Block[] {
   }))
 }
 
-/** The page without its code, fenced or in a line, in which brackets are no links. */
+/** The page with its code blanked out, because brackets in code are not links. */
 export function proseOf(page: string): string {
   return page
     .replaceAll(/^```[^\n]*\n[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ''))
     .replaceAll(/`[^`\n]*`/g, (code) => 'c'.repeat(code.length))
 }
 
-/** Where the links and images of a page lead. */
+/** The targets of a page's links and images. */
 export function linksOf(page: string): readonly string[] {
   return [...proseOf(page).matchAll(/\]\(([^)\s]+)(?:\s"[^"]*")?\)/g)].map(([, to]) => to ?? '')
 }
 
-/** The anchors that a page offers: its headings as GitHub makes them. */
+/** The anchors that GitHub generates for a page's headings. */
 export function anchorsOf(page: string): ReadonlySet<string> {
   const fenceless = page.replaceAll(/^```[^\n]*\n[\s\S]*?^```$/gm, '')
   const headings = [...fenceless.matchAll(/^#+ (.+)$/gm)].map(([, heading]) => heading ?? '')
@@ -44,7 +44,7 @@ export function anchorsOf(page: string): ReadonlySet<string> {
   )
 }
 
-/** The sections of a page by the heading of the second level above them. */
+/** The sections of a page, keyed by their second-level headings. */
 export function sectionsOf(page: string): ReadonlyMap<string, string> {
   const [, ...sections] = page.split(/^## /m)
   return new Map(
@@ -55,11 +55,11 @@ export function sectionsOf(page: string): ReadonlyMap<string, string> {
   )
 }
 
-/** The cells of each row of the tables of a page, headings and rules left out. */
+/** The cells of every table row on a page, excluding header and separator rows. */
 export function rowsOf(page: string): readonly (readonly string[])[] {
   const lines = page.split('\n')
   return lines
-    .filter((line, index) => line.startsWith('|') && !isRule(line) && !isRule(lines[index + 1]))
+    .filter((line, index) => line.startsWith('|') && !isSeparator(line) && !isSeparator(lines[index + 1]))
     .map((line) =>
       line
         .slice(1, -1)
@@ -68,12 +68,12 @@ export function rowsOf(page: string): readonly (readonly string[])[] {
     )
 }
 
-/** The line between the head of a table and its rows. */
-function isRule(line: string | undefined): boolean {
+/** True for the separator between a table's header and its rows. */
+function isSeparator(line: string | undefined): boolean {
   return /^\|[ :|-]+$/.test(line ?? '')
 }
 
-/** The bodies of `@example` in the comments of a source, with the line on which each begins. */
+/** The `@example` blocks in a source file, with their line numbers. */
 export function examplesOf(source: string): readonly Block[] {
   return [...source.matchAll(/^ *\* @example\n((?: *\* (?!@).*\n| *\*\n)+)/gm)].map((found) => ({
     info: 'ts fragment',

@@ -1,31 +1,32 @@
 /**
- * The bound of an edge's backlog: what is declared, what is measured, and what an emitter does at it.
+ * Tests the backlog limit of an event edge: how the backlog is measured, and what `emit` does at
+ * the limit.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { BacklogBound } from '../../packages/holdfast/src/model/contract.ts'
+import type { BacklogOptions } from '../../packages/holdfast/src/model/contract.ts'
 import {
   contract,
   event,
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
 import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { countOn, Gauge } from '../../packages/holdfast/src/outbox/backlog.ts'
-import { postpone } from '../../packages/holdfast/src/outbox/reader.ts'
-import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
+import { adjustBacklog, BacklogGauge } from '../../packages/holdfast/src/outbox/backlog.ts'
+import { recordFailures } from '../../packages/holdfast/src/outbox/reader.ts'
+import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,
   eventDatabase,
   manualWorld,
   orders,
-  siteOf,
-  waiting,
+  createTestContext,
+  outboxSize,
 } from '../support/event-world.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
@@ -36,205 +37,208 @@ for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
 
-  /** Orders under a bound, with mail as the subscriber; `emit` is one transaction. */
-  const bounded = (backlog: BacklogBound, subscription: SubscriptionOptions = {}) => {
-    const placed = event({ payload: orders.placed.payload, key: (step) => step.key, backlog })
-    const promised = contract('orders', { placed })
-    const source = service(promised, db, { handle: {} })
+  /**
+   * Builds `orders` with a backlog limit and `mail` as its subscriber. Each call to `emit` is one
+   * transaction.
+   */
+  const setUp = (backlog: BacklogOptions, subscription: SubscriptionOptions = {}) => {
+    const placed = event({ payload: orders.placed.payload, orderingKey: (step) => step.key, backlog })
+    const limitedContract = contract('orders', { placed })
+    const source = service(limitedContract, db, { handlers: {} })
     const mail = service(contract('mail', {}), db, {
-      handle: {},
-      when: [when(promised.placed, () => {}, subscription)],
+      handlers: {},
+      subscriptions: [subscribe(limitedContract.placed, () => {}, subscription)],
     })
-    const whole = system('shop', { services: [source, mail] })
+    const shop = system('shop', { services: [source, mail] })
     const world = manualWorld()
-    const site = siteOf({ system: whole, service: source }, { world, database })
+    const serviceContext = createTestContext({ system: shop, service: source }, { world, database })
     const emit = async (events = 1): Promise<void> => {
-      const emission = { event: 'placed', key: 'k', payload: { key: 'k', n: 1 } }
+      const pendingEvent = { event: 'placed', key: 'k', payload: { key: 'k', n: 1 } }
       const flushed = await database.transaction({ timeoutMs: 5_000 }, (tx) =>
-        flush(
-          site,
+        writeEvents(
+          serviceContext,
           tx,
-          Array.from({ length: events }, () => emission),
+          Array.from({ length: events }, () => pendingEvent),
         ),
       )
-      flushed.committed()
+      flushed.afterCommit()
     }
-    const gauge = new Gauge({ database, clock: world.clock }, whole.eventEdges, promised)
-    return { site, world, gauge, emit }
+    const gauge = new BacklogGauge({ database, clock: world.clock }, shop.eventEdges, limitedContract)
+    return { serviceContext, world, gauge, emit }
   }
 
   describe(`backlog on ${engine.name}`, () => {
     beforeEach(async () => {
       await clear(database)
-      await bounded({}).gauge.read(database)
+      await setUp({}).gauge.measure(database)
     })
 
-    test('L1: an edge that is full refuses, with the number, the limit and the edge', async () => {
-      const { gauge, emit, world } = bounded({ events: 2 })
+    test('L1: a full edge rejects an emit, and the error names the edge, the count and the limit', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 2 })
       await emit()
-      await gauge.read(database)
+      await gauge.measure(database)
       await emit()
       world.advance(60_000)
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await assert.rejects(
         emit(),
         (error) =>
           isFull(error) &&
-          /^orders>mail: .*: 2 events wait.*limit.*2 events$/.test(
+          /^orders>mail: .*: 2 events are pending.*limit.*2 events$/.test(
             String(Reflect.get(Object(error), 'message')),
           ),
       )
-      assert.equal(await waiting(database), 2)
+      assert.equal(await outboxSize(database), 2)
     })
 
-    test('L1: an edge whose oldest event is too old refuses, though it is short', async () => {
-      const { gauge, emit, world } = bounded({ age: '1h' })
+    test('L1: an edge whose oldest event exceeds maxAge rejects an emit even if the backlog is small', async () => {
+      const { gauge, emit, world } = setUp({ maxAge: '1h' })
       await emit()
-      await gauge.read(database)
+      await gauge.measure(database)
       await emit()
-      await database.query(`update hf.outbox set at = at - interval '61 minutes'`)
+      await database.query(`update hf.outbox set created_at = created_at - interval '61 minutes'`)
       world.advance(60_000)
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await assert.rejects(emit(), isFull)
     })
 
-    test('dead letters and events for later do not make an edge old', async () => {
-      const { gauge, emit } = bounded({ age: '1h' })
+    test('dead letters and delayed events do not count toward maxAge', async () => {
+      const { gauge, emit } = setUp({ maxAge: '1h' })
       await emit()
       await emit()
       await database.query(
-        `update hf.outbox set at = at - interval '2 hours', due_at = 'infinity', error = 'dead'`,
+        `update hf.outbox set created_at = created_at - interval '2 hours', due_at = 'infinity', last_error = 'dead'`,
       )
       await emit()
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await emit()
 
-      assert.equal(await waiting(database), 4)
+      assert.equal(await outboxSize(database), 4)
     })
 
-    for (const dead of ['halt', 'skip'] as const) {
-      const isOld = dead === 'skip' ? 'is old' : 'makes no edge old'
-      test(`what is emitted behind a dead letter ${isOld} where its subscriber said ${dead}`, async () => {
-        const { gauge, emit } = bounded({ age: '1h' }, { dead })
+    for (const onDeadLetter of ['block', 'skip'] as const) {
+      const verb = onDeadLetter === 'skip' ? 'counts' : 'does not count'
+      test(`an event behind a dead letter ${verb} toward maxAge when onDeadLetter is ${onDeadLetter}`, async () => {
+        const { gauge, emit } = setUp({ maxAge: '1h' }, { onDeadLetter })
         await emit(2)
-        await database.query(`update hf.outbox set at = at - interval '2 hours'`)
+        await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
         await database.query(
-          `update hf.outbox set due_at = 'infinity', error = 'dead'
+          `update hf.outbox set due_at = 'infinity', last_error = 'dead'
            where seq = (select min(seq) from hf.outbox)`,
         )
-        await gauge.read(database)
+        await gauge.measure(database)
 
-        await (dead === 'skip' ? assert.rejects(emit(), isFull) : emit())
+        await (onDeadLetter === 'skip' ? assert.rejects(emit(), isFull) : emit())
       })
     }
 
-    test('a dead letter that was redriven counts from then on, though it fails again', async () => {
-      const { gauge, emit, world } = bounded({ age: '1h' })
+    test('the age of a redriven dead letter counts from the redrive, even if it fails again', async () => {
+      const { gauge, emit, world } = setUp({ maxAge: '1h' })
       const measure = async (): Promise<void> => {
         world.advance(60_000)
-        await gauge.read(database)
+        await gauge.measure(database)
       }
       await emit(2)
       await database.query(
-        `update hf.outbox set at = at - interval '2 days', due_at = 'infinity', error = 'dead'
+        `update hf.outbox set created_at = created_at - interval '2 days', due_at = 'infinity', last_error = 'dead'
          where seq = (select min(seq) from hf.outbox)`,
       )
-      await database.query(`update hf.outbox set at = at - interval '2 days' where error is null`)
+      await database.query(`update hf.outbox set created_at = created_at - interval '2 days' where last_error is null`)
 
       await redrive(database)
       await measure()
       await emit()
       await database.query(
-        `update hf.outbox set due_at = clock_timestamp(), error = 'again' where due_at = '-infinity'`,
+        `update hf.outbox set due_at = clock_timestamp(), last_error = 'again' where due_at = '-infinity'`,
       )
       await measure()
       await emit()
-      await database.query(`update hf.outbox set at = at - interval '2 hours'`)
+      await database.query(`update hf.outbox set created_at = created_at - interval '2 hours'`)
       await measure()
 
       await assert.rejects(emit(), isFull)
     })
 
-    test('an event for later that fails counts from when it was to be delivered', async () => {
-      const { gauge, emit } = bounded({ age: '1h' })
+    test('the age of a failed delayed event counts from its due time', async () => {
+      const { gauge, emit } = setUp({ maxAge: '1h' })
       await emit()
-      const { rows } = await database.query<{ part: number; seq: string; id: string }>(
-        `update hf.outbox set at = at - interval '2 days', due_at = at returning part, seq::text, id`,
+      const { rows } = await database.query<{ partition: number; seq: string; id: string }>(
+        `update hf.outbox set created_at = created_at - interval '2 days', due_at = created_at returning partition, seq::text, id`,
       )
       const failure = { error: 'no', attempts: 1, delayMs: 60_000 }
-      await postpone(
+      await recordFailures(
         database,
         'orders>mail',
         rows.map((row) => ({ ...row, ...failure })),
       )
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await emit()
     })
 
-    test('where the contract says shed, the transaction commits and the loss is stated', async () => {
-      const { gauge, emit, site } = bounded({ events: 1, full: 'shed' })
+    test('with overflow: drop, the transaction commits and the dropped event is reported', async () => {
+      const { gauge, emit, serviceContext } = setUp({ maxEvents: 1, overflow: 'drop' })
       await emit()
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await emit()
 
-      assert.equal(await waiting(database), 1)
+      assert.equal(await outboxSize(database), 1)
       assert.ok(
-        site.facts.some((each) => each.fact === 'failed' && each.work === 'shed orders>mail'),
+        serviceContext.telemetry.some((each) => each.type === 'error' && each.operation === 'shed orders>mail'),
       )
     })
 
-    test('a backlog that was worked off takes events again', async () => {
-      const { gauge, emit, world } = bounded({ events: 1 })
+    test('an edge accepts events again after its backlog has drained', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 1 })
       await emit()
-      await gauge.read(database)
+      await gauge.measure(database)
       await assert.rejects(emit(), isFull)
 
       await database.query('delete from hf.outbox')
       world.advance(60_000)
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await emit()
     })
 
-    test('L1: between two measurements, what this process commits is counted on', async () => {
-      const { gauge, emit } = bounded({ events: 3 })
-      await gauge.read(database)
+    test('L1: events that this process commits between two measurements are counted', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 3 })
+      await gauge.measure(database)
 
       for (let n = 0; n < 3; n += 1) await emit()
 
       await assert.rejects(emit(), isFull)
-      assert.equal(await waiting(database), 3)
+      assert.equal(await outboxSize(database), 3)
     })
 
-    test('L1: what one transaction emits is counted, too, and nothing of it is kept', async () => {
-      const { gauge, emit } = bounded({ events: 3 })
-      await gauge.read(database)
+    test('L1: events of the current transaction are counted, and a rejected transaction stores none', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 3 })
+      await gauge.measure(database)
       await emit()
 
       await assert.rejects(emit(3), isFull)
       await emit(2)
 
-      assert.equal(await waiting(database), 3)
+      assert.equal(await outboxSize(database), 3)
     })
 
-    test('what was delivered makes room at once', async () => {
-      const { gauge, emit } = bounded({ events: 1 })
-      await gauge.read(database)
+    test('a delivery frees capacity immediately', async () => {
+      const { gauge, emit } = setUp({ maxEvents: 1 })
+      await gauge.measure(database)
       await emit()
       await assert.rejects(emit(), isFull)
 
-      countOn(database, 'orders>mail', -1)
+      adjustBacklog(database, 'orders>mail', -1)
 
       await emit()
     })
 
-    test('what stands above the mark is counted, and what has a date wherever it stands', async () => {
-      const { gauge, emit, world } = bounded({ events: 2 })
+    test('the count includes rows above the watermark and every row that has a due time', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 2 })
       await emit(2)
       const { rows } = await database.query<{ above: string }>(
         'select (max(seq) + 1)::text as above from hf.outbox',
@@ -242,27 +246,27 @@ for (const engine of engines) {
       const aboveAll = (): string => rows[0]?.above ?? ''
 
       world.advance(60_000)
-      await gauge.read(database, aboveAll)
+      await gauge.measure(database, aboveAll)
       await emit()
       await database.query("update hf.outbox set due_at = 'infinity'")
       world.advance(60_000)
-      await gauge.read(database, aboveAll)
+      await gauge.measure(database, aboveAll)
 
       await assert.rejects(emit(), isFull)
     })
 
-    test('L2: it is not measured again at once', async () => {
-      const { gauge, emit, world } = bounded({ events: 1 })
-      await gauge.read(database)
+    test('L2: the backlog is not measured again immediately', async () => {
+      const { gauge, emit, world } = setUp({ maxEvents: 1 })
+      await gauge.measure(database)
       await database.query(
-        `insert into hf.outbox (edge, part, id, body) values ('orders>mail', 0, 'by another', '1')`,
+        `insert into hf.outbox (edge, partition, id, payload) values ('orders>mail', 0, 'by another', '1')`,
       )
       world.advance(900)
-      await gauge.read(database)
+      await gauge.measure(database)
 
       await emit()
 
-      assert.equal(await waiting(database), 2)
+      assert.equal(await outboxSize(database), 2)
     })
   })
 }

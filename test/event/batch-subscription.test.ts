@@ -7,8 +7,8 @@ import {
   service,
   type SqlExecutor,
   system,
-  when,
-  whenBatch,
+  subscribe,
+  subscribeBatch,
 } from '../../packages/holdfast/src/model/index.ts'
 import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
 import {
@@ -17,20 +17,20 @@ import {
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
 import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import { createRelay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,
   emitSteps,
   eventDatabase,
   eventSystem,
-  incoming,
+  incomingRequest,
   manualWorld,
   orders,
-  siteOf,
+  createTestContext,
   type Step,
   until,
-  waiting,
+  outboxSize,
 } from '../support/event-world.ts'
 
 const inventory = contract('inventory', { counted: event({ payload: orders.placed.payload }) })
@@ -63,12 +63,12 @@ for (const engine of engines) {
   after(() => Promise.all([database.close(), producerDatabase.close()]))
 
   /** `placed` goes to a batch handler, which calls `check` last. `noted` goes to an ordinary handler. */
-  function consumer(maxSize = 100, check = (_steps: readonly Step[]): unknown => undefined) {
+  function createConsumer(maxSize = 100, check = (_steps: readonly Step[]): unknown => undefined) {
     const batches: number[][] = []
     const subscriber = service(inventory, db, {
-      handle: {},
-      when: [
-        whenBatch(
+      handlers: {},
+      subscriptions: [
+        subscribeBatch(
           orders.placed,
           async ({ tx, events, emit }) => {
             const steps = events.map(({ event: step }) => step)
@@ -79,18 +79,18 @@ for (const engine of engines) {
           },
           { maxSize },
         ),
-        when(orders.noted, async ({ tx, event: step }) => void (await insert(tx, [step]))),
+        subscribe(orders.noted, async ({ tx, event: step }) => void (await insert(tx, [step]))),
       ],
     })
     const mail = service(contract('mail', {}), db, {
-      handle: {},
-      when: [when(inventory.counted, () => {})],
+      handlers: {},
+      subscriptions: [subscribe(inventory.counted, () => {})],
     })
     const shop = system('shop', { services: [producer, subscriber, mail] })
-    const site = siteOf({ system: shop, service: subscriber }, { world: manualWorld(), database })
+    const serviceContext = createTestContext({ system: shop, service: subscriber }, { world: manualWorld(), database })
     const deliver = (messages: readonly Message[]) =>
-      receive(site, incoming(writeEnvelopes(messages, 'orders'), { 'content-type': CLOUD_EVENTS }))
-    return { batches, deliver, shop, site }
+      receive(serviceContext, incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': CLOUD_EVENTS }))
+    return { batches, deliver, shop, serviceContext }
   }
 
   const seen = async () =>
@@ -102,22 +102,22 @@ for (const engine of engines) {
     beforeEach(() => Promise.all([clear(database), clear(producerDatabase)]))
 
     test('a batch has at most maxSize events, and commits with the events that it emits', async () => {
-      const { batches, deliver } = consumer(2)
+      const { batches, deliver } = createConsumer(2)
 
       const response = await deliver([1, 2, 3, 4, 5].map((n) => message(n)))
 
       assert.equal(response.status, 204)
       assert.deepEqual(batches, [[1, 2], [3, 4], [5]])
-      assert.equal(await waiting(database), 5)
+      assert.equal(await outboxSize(database), 5)
       const transactions = await database.query('select distinct xmin::text from hf.inbox')
       assert.equal(transactions.rowCount, 3)
     })
 
     test('a batch leaves out events that were consumed, canceled or repeated', async () => {
-      const { batches, deliver } = consumer()
+      const { batches, deliver } = createConsumer()
       await deliver([message(1)])
       await database.query(
-        `insert into hf.inbox (scope, id, state) values ('event:orders>inventory', 'event-3', 'void')`,
+        `insert into hf.inbox (scope, id, state) values ('event:orders>inventory', 'event-3', 'cancelled')`,
       )
 
       await deliver([1, 2, 2, 3, 4].map((n) => message(n)))
@@ -128,7 +128,7 @@ for (const engine of engines) {
     })
 
     test('events of one key stay in order across a batch handler and an ordinary handler', async () => {
-      const { batches, deliver } = consumer()
+      const { batches, deliver } = createConsumer()
 
       await deliver([message(1), message(2), message(3, 'noted'), message(4)])
 
@@ -136,13 +136,13 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [1, 2, 3, 4])
     })
 
-    test('a failing event is isolated, and holds up only its own key', async () => {
-      const { shop, site } = consumer(100, (steps) => assert.ok(steps.every(({ n }) => n !== 2)))
+    test('a failing event is isolated, and blocks only its own key', async () => {
+      const { shop, serviceContext } = createConsumer(100, (steps) => assert.ok(steps.every(({ n }) => n !== 2)))
       const world = manualWorld({
         float: 0.9,
-        send: (_, { headers, body }) => receive(site, incoming(body ?? '', headers)),
+        send: (_, { headers, body }) => receive(serviceContext, incomingRequest(body ?? '', headers)),
       })
-      const source = siteOf(
+      const source = createTestContext(
         { system: shop, service: producer },
         { world, database: producerDatabase },
       )
@@ -151,14 +151,14 @@ for (const engine of engines) {
         'placed',
         ['a', 'b', 'b', 'c'].map((key, index) => ({ key, n: index + 1 })),
       )
-      const running = relay(source, httpPush(source))
+      const relay = createRelay(source, httpPush(source))
 
-      running.start()
-      await until(world, async () => (await waiting(producerDatabase)) === 2)
-      await running.stop()
+      relay.start()
+      await until(world, async () => (await outboxSize(producerDatabase)) === 2)
+      await relay.stop()
 
       assert.deepEqual(new Set(await seen()), new Set([1, 4]))
-      assert.equal(await waiting(database), 2)
+      assert.equal(await outboxSize(database), 2)
     })
 
     if (!engine.isConcurrent) return
@@ -167,7 +167,7 @@ for (const engine of engines) {
       const lockWaits = `select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
       const started = Promise.withResolvers<void>()
       const mayEnd = Promise.withResolvers<void>()
-      const { batches, deliver } = consumer(100, () => (started.resolve(), mayEnd.promise))
+      const { batches, deliver } = createConsumer(100, () => (started.resolve(), mayEnd.promise))
 
       const first = deliver([message(1), message(2)])
       await started.promise
@@ -182,14 +182,14 @@ for (const engine of engines) {
   })
 }
 
-const declare = (options: object) => () => whenBatch(orders.placed, () => {}, options)
+const declare = (options: object) => () => subscribeBatch(orders.placed, () => {}, options)
 
 test('invalid options of a batch subscription are rejected', () => {
   for (const maxSize of [0, 1.5, 101, Number.NaN])
     assert.throws(declare({ maxSize }), /maxSize must be an integer from 1 to 100/)
   assert.throws(declare({ size: 5 }), /unknown option 'size'/)
   assert.throws(
-    () => whenBatch(orders.placed, { ask() {}, run() {} } as never),
+    () => subscribeBatch(orders.placed, { ask() {}, run() {} } as never),
     /must be a function/,
   )
 })

@@ -1,30 +1,30 @@
 /**
- * A system gives up its broker: what a consumer had parked while the broker brought it is still its own.
+ * Tests that a consumer still delivers its parked events after the system stops using a broker.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpPush, relay } from '../../packages/holdfast/src/messaging/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { httpPush, createRelay } from '../../packages/holdfast/src/messaging/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { Parking } from '../../packages/holdfast/src/messaging/broker/parking.ts'
 import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
-import { messageOf } from '../support/broker-rig.ts'
+import { createMessage } from '../support/broker-rig.ts'
 import { pglite } from '../support/databases.ts'
 import {
   eventDatabase,
   eventSystem,
-  incoming,
+  incomingRequest,
   manualWorld,
-  siteOf,
+  createTestContext,
   until,
-  waiting,
+  outboxSize,
 } from '../support/event-world.ts'
 
-/** Longer than the longest pause between two rounds of the upkeep. */
-const ROUND_MS = 1_200_000
+/** Longer than the maximum interval between two maintenance runs. */
+const MAINTENANCE_INTERVAL_MS = 1_200_000
 
 for (const name of ['inventory', 'mail']) {
-  test(`what ${name} had parked is delivered after the broker is gone`, async () => {
+  test(`events that ${name} parked are delivered after the broker is removed`, async () => {
     await using connections = await pglite.fresh()
     const database = await eventDatabase(connections)
     const { system } = eventSystem()
@@ -33,29 +33,29 @@ for (const name of ['inventory', 'mail']) {
     const world = manualWorld({
       send: async (origin, { headers, body }) =>
         origin === `http://${name}`
-          ? inbox.handle(incoming(body ?? '', headers))
+          ? inbox.handle(incomingRequest(body ?? '', headers))
           : { status: 204, headers: {}, body: new Uint8Array() },
     })
-    const site = siteOf({ system, service }, { world, database })
-    const inbox = server(site)
+    const serviceContext = createTestContext({ system, service }, { world, database })
+    const inbox = createServiceServer(serviceContext)
     const edge = `orders>${name}`
     const message = {
-      ...messageOf(1, 'a'),
+      ...createMessage(1, 'a'),
       edge,
       time: new Date(world.clock.wallMs()).toISOString(),
     }
     const failure = new HoldfastError('HF_HANDLER_FAILED', { detail: 'not ready' })
-    await new Parking(site, { edge, part: partitionOf(message) }, []).park(message, failure)
-    await database.query(`update hf.outbox set at = at - interval '2 minutes'`)
-    const carrying = relay(site, httpPush(site))
+    await new Parking(serviceContext, { edge, partition: partitionOf(message) }, []).park(message, failure)
+    await database.query(`update hf.outbox set created_at = created_at - interval '2 minutes'`)
+    const relay = createRelay(serviceContext, httpPush(serviceContext))
 
-    carrying.start()
-    world.advance(ROUND_MS)
-    await until(world, async () => (await waiting(database)) === 0)
-    await carrying.stop()
+    relay.start()
+    world.advance(MAINTENANCE_INTERVAL_MS)
+    await until(world, async () => (await outboxSize(database)) === 0)
+    await relay.stop()
 
-    const consumed = site.facts.filter(({ fact }) => fact === 'consumed')
+    const consumed = serviceContext.telemetry.filter(({ type }) => type === 'event.consumed')
     assert.equal(consumed.length, 1)
-    assert.ok(!site.facts.some(({ fact }) => fact === 'failed'), 'nothing is called stranded')
+    assert.ok(!serviceContext.telemetry.some(({ type }) => type === 'error'), 'no event is reported as orphaned')
   })
 }

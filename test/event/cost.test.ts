@@ -1,64 +1,67 @@
 /**
- * Goal: what a command and its event cost the databases, statement by statement, so that nobody adds one
- * unseen. Method: the real relay, push and `receive`, and connections that write down what is sent; one
- * statement at a time, as in the simulation, where each is a step.
+ * Lists the SQL statements that a command and its event cost, so that an added statement fails a
+ * test.
+ *
+ * The tests use the real relay, HTTP push and `receive` over connections that record every
+ * statement. PGlite runs one statement at a time, as the simulator does, where each statement is a
+ * step.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Connections } from '../../packages/holdfast/src/db/index.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
 import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import { createRelay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
 import { engines, pglite, postgres } from '../support/databases.ts'
 import {
   emitSteps,
   eventDatabase,
   eventSystem,
-  incoming,
+  incomingRequest,
   manualWorld,
-  siteOf,
+  createTestContext,
   until,
 } from '../support/event-world.ts'
 
-const WAITING = 'select count(*)::int as n from hf.outbox'
+const COUNT_OUTBOX = 'select count(*)::int as n from hf.outbox'
 
 const sent: string[] = []
 
-/** How a statement begins. */
-const headOf = (text: string): string => /^\s*(\w+(?: \w+ [\w.]+)?)/.exec(text)?.[1] ?? text
+/** Returns the first words of a statement. */
+const statementPrefix = (text: string): string => /^\s*(\w+(?: \w+ [\w.]+)?)/.exec(text)?.[1] ?? text
 
-/** Stands between statements that are sent together. */
+/** Separates statements that are pipelined together. */
 const AND = ' & '
 
-const isForMarks = (text: string): boolean => text.endsWith('from hf.seq')
+const isWatermarkQuery = (text: string): boolean => text.endsWith('from hf.seq')
 
-function note(text: string): void {
-  if (text !== WAITING) sent.push(text)
+function record(text: string): void {
+  if (text !== COUNT_OUTBOX) sent.push(text)
 }
 
-function written(connections: Connections): Connections {
+function recordStatements(connections: ConnectionPool): ConnectionPool {
   return {
-    // As if others could come: then a relay looks after them, too.
+    // Pretend that the database is shared, so that the relay also runs its multi-process queries.
     exclusive: false,
     close: () => connections.close(),
     async acquire(waitMsMax) {
       const connection = await connections.acquire(waitMsMax)
       return {
-        ...(connection.together === undefined
+        ...(connection.runPipelined === undefined
           ? {}
           : {
-              together: async (all) => {
-                note(all.map(({ text }) => headOf(text)).join(AND))
-                return (await connection.together?.(all)) ?? []
+              runPipelined: async (all) => {
+                record(all.map(({ text }) => statementPrefix(text)).join(AND))
+                return (await connection.runPipelined?.(all)) ?? []
               },
             }),
-        release: (fate) => connection.release(fate),
-        query: (text, params, shape) => {
-          note(text)
-          return connection.query(text, params, shape)
+        release: (options) => connection.release(options),
+        query: (text, params, rowMode) => {
+          record(text)
+          return connection.query(text, params, rowMode)
         },
         script: (text) => {
-          note(text)
+          record(text)
           return connection.script(text)
         },
       }
@@ -66,38 +69,38 @@ function written(connections: Connections): Connections {
   }
 }
 
-const source = await eventDatabase(written(await pglite.fresh()))
-const target = await eventDatabase(written(await pglite.fresh()))
+const source = await eventDatabase(recordStatements(await pglite.fresh()))
+const target = await eventDatabase(recordStatements(await pglite.fresh()))
 after(() => Promise.all([source.close(), target.close()]))
 
-/** Orders, whose relay runs and posts to inventory. */
-function joined(database = target) {
+/** Starts a relay that pushes from `orders` to `inventory`. */
+function startEdge(database = target) {
   const { system, orders, inventory } = eventSystem()
-  const consumer = siteOf({ system, service: inventory }, { world: manualWorld(), database })
+  const consumer = createTestContext({ system, service: inventory }, { world: manualWorld(), database })
   const world = manualWorld({
-    send: (_, { headers, body }) => receive(consumer, incoming(body ?? '', headers)),
+    send: (_, { headers, body }) => receive(consumer, incomingRequest(body ?? '', headers)),
   })
-  const site = siteOf({ system, service: orders }, { world, database: source })
-  const running = relay(site, httpPush(site))
-  running.start()
-  const emit = async (many = 1): Promise<void> => {
-    const steps = Array.from({ length: many }, (_, n) => ({ key: '', n }))
-    await emitSteps({ ...site, wake: (edges) => running.wake(edges) }, 'noted', steps)
-    await until(world, async () => (await source.query<{ n: number }>(WAITING)).rows[0]?.n === 0)
+  const serviceContext = createTestContext({ system, service: orders }, { world, database: source })
+  const relay = createRelay(serviceContext, httpPush(serviceContext))
+  relay.start()
+  const emit = async (count = 1): Promise<void> => {
+    const steps = Array.from({ length: count }, (_, n) => ({ key: '', n }))
+    await emitSteps({ ...serviceContext, wake: (edges) => relay.wake(edges) }, 'noted', steps)
+    await until(world, async () => (await source.query<{ n: number }>(COUNT_OUTBOX)).rows[0]?.n === 0)
   }
-  return { world, running, emit }
+  return { world, running: relay, emit }
 }
 
-test('an event that comes alone is nine statements', async () => {
-  const { running, emit } = joined()
+test('a single event costs nine statements', async () => {
+  const { running: relay, emit } = startEdge()
   await emit()
   sent.length = 0
 
   await emit()
-  const alone = sent.map(headOf)
-  await running.stop()
+  const statements = sent.map(statementPrefix)
+  await relay.stop()
 
-  assert.deepEqual(alone, [
+  assert.deepEqual(statements, [
     'begin isolation level',
     'insert into hf.outbox',
     'commit',
@@ -112,14 +115,14 @@ test('an event that comes alone is nine statements', async () => {
 
 if (engines.includes(postgres)) {
   test('consuming an event takes three round trips: BEGIN with the claim, the handler, and COMMIT', async () => {
-    const database = await eventDatabase(written(await postgres.fresh()))
-    const { running, emit } = joined(database)
+    const database = await eventDatabase(recordStatements(await postgres.fresh()))
+    const { running: relay, emit } = startEdge(database)
     await emit()
     sent.length = 0
 
     await emit()
     const effect = sent.slice(sent.findIndex((text) => text.includes(AND))).slice(0, 3)
-    await running.stop()
+    await relay.stop()
     await database.close()
 
     assert.deepEqual(effect, [
@@ -130,18 +133,18 @@ if (engines.includes(postgres)) {
   })
 }
 
-test('low-water marks are looked for once a hundred events were delivered, and not before', async () => {
-  const { world, running, emit } = joined()
+test('low watermarks are queried only after 100 events have been delivered', async () => {
+  const { world, running: relay, emit } = startEdge()
   sent.length = 0
 
   for (let n = 0; n < 10; n += 1) {
     world.advance(300)
     await emit()
   }
-  const looksBefore = sent.filter(isForMarks).length
+  const queriesBefore = sent.filter(isWatermarkQuery).length
   await emit(100)
-  await until(world, () => sent.some(isForMarks))
-  await running.stop()
+  await until(world, () => sent.some(isWatermarkQuery))
+  await relay.stop()
 
-  assert.equal(looksBefore, 0)
+  assert.equal(queriesBefore, 0)
 })

@@ -1,30 +1,31 @@
 /**
- * Dead letters in the hand of an operator, and what they do to their key meanwhile.
+ * Tests how an operator inspects, redrives and skips dead letters, and how a dead letter blocks its
+ * key.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import {
-  listDead,
+  listDeadLetters,
   redrive,
-  relay,
-  showDead,
+  createRelay,
+  getDeadLetterDetails,
   skip,
 } from '../../packages/holdfast/src/messaging/index.ts'
 import { engines } from '../support/databases.ts'
-import { EDGE, Relays, counted, recorder, steps } from '../support/event-relays.ts'
+import { EDGE, Relays, numberedSteps, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {
   clear,
   emitSteps,
   eventDatabase,
   eventSystem,
   manualWorld,
-  siteOf,
+  createTestContext,
   until,
-  waiting,
+  outboxSize,
 } from '../support/event-world.ts'
 
-const KILL_FIRST = `update hf.outbox set due_at = 'infinity', attempts = 12, error = 'poison'
-  where edge = '${EDGE}' and (body ->> 'n')::int = 1`
+const DEAD_LETTER_FIRST = `update hf.outbox set due_at = 'infinity', attempts = 12, last_error = 'poison'
+  where edge = '${EDGE}' and (payload ->> 'n')::int = 1`
 
 const operator = { by: 'ada', reason: 'order was cancelled by phone' }
 
@@ -33,23 +34,23 @@ for (const engine of engines) {
   after(() => database.close())
   const relays = new Relays(database)
 
-  /** Orders, with three events of one key, the first of them dead. */
-  const withDead = async (): Promise<string> => {
+  /** Emits three events with one key, dead-letters the first, and returns its ID. */
+  const createDeadLetter = async (): Promise<string> => {
     const { system, orders: service } = eventSystem()
     await emitSteps(
-      siteOf({ system, service }, { world: manualWorld(), database }),
+      createTestContext({ system, service }, { world: manualWorld(), database }),
       'placed',
-      counted('k', 3),
+      numberedSteps('k', 3),
     )
     await database.query(`delete from hf.outbox where edge <> '${EDGE}'`)
-    await database.query(KILL_FIRST)
-    const [letter] = await listDead(database)
+    await database.query(DEAD_LETTER_FIRST)
+    const [letter] = await listDeadLetters(database)
     return letter?.id ?? ''
   }
 
   const audit = async (): Promise<Record<string, unknown>[]> => {
     const { rows } = await database.query<{ reply: string }>(
-      `select reply from hf.inbox where scope = 'dead:${EDGE}'`,
+      `select response as reply from hf.inbox where scope = 'dead:${EDGE}'`,
     )
     return rows.map(({ reply }): Record<string, unknown> => JSON.parse(reply))
   }
@@ -58,27 +59,27 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('a dead letter is shown with its payload and what waits for it', async () => {
-      const id = await withDead()
+    test('the details of a dead letter include its payload and the number of events that it blocks', async () => {
+      const id = await createDeadLetter()
 
-      const [letter] = await showDead(database, id)
+      const [letter] = await getDeadLetterDetails(database, id)
 
-      assert.deepEqual([letter?.payload, letter?.holdsUp], [{ key: 'k', n: 1 }, 2])
-      assert.deepEqual(await showDead(database, 'no such id'), [])
-      assert.deepEqual(await showDead(database, id, 'orders>mail'), [])
+      assert.deepEqual([letter?.payload, letter?.blockedCount], [{ key: 'k', n: 1 }, 2])
+      assert.deepEqual(await getDeadLetterDetails(database, 'no such id'), [])
+      assert.deepEqual(await getDeadLetterDetails(database, id, 'orders>mail'), [])
     })
 
-    test('K3: what was skipped is gone, its key goes on, and who did it why is kept', async () => {
-      const id = await withDead()
+    test('K3: skip deletes the dead letter, unblocks its key, and records the operator and reason', async () => {
+      const id = await createDeadLetter()
       const world = manualWorld()
-      const broker = recorder()
+      const broker = recordingBroker()
       relays.start(broker, world)
 
       const count = await skip(database, { id }, operator)
-      await until(world, async () => (await waiting(database)) === 0)
+      await until(world, async () => (await outboxSize(database)) === 0)
 
       assert.equal(count, 1)
-      assert.deepEqual(steps(broker, EDGE), counted('k', 3).slice(1))
+      assert.deepEqual(sentSteps(broker, EDGE), numberedSteps('k', 3).slice(1))
       assert.deepEqual(await audit(), [
         {
           action: 'skip',
@@ -90,91 +91,91 @@ for (const engine of engines) {
       ])
     })
 
-    test('K1, K3: what is redriven comes before what waited for it, each time on record', async () => {
-      const id = await withDead()
+    test('K1, K3: a redriven event is delivered before the events that it blocked, and each redrive is recorded', async () => {
+      const id = await createDeadLetter()
       const world = manualWorld()
-      const broker = recorder()
+      const broker = recordingBroker()
 
       await redrive(database, { id }, operator)
-      await database.query(KILL_FIRST)
+      await database.query(DEAD_LETTER_FIRST)
       await redrive(database, { id }, operator)
       relays.start(broker, world)
-      await until(world, async () => (await waiting(database)) === 0)
+      await until(world, async () => (await outboxSize(database)) === 0)
 
-      assert.deepEqual(steps(broker, EDGE), counted('k', 3))
+      assert.deepEqual(sentSteps(broker, EDGE), numberedSteps('k', 3))
       const records = await audit()
       assert.deepEqual(
         records.map((each) => each['payload']),
         [null, null],
-        'what goes on its way is kept there',
+        'the record of a redrive has no payload, because the outbox still holds it',
       )
     })
 
-    test('K2: a line that stood still for ten days goes on after a decision, redriven or skipped', async () => {
+    test('K2: a key that was blocked for ten days resumes after a redrive or a skip', async () => {
       for (const [decide, error, expected] of [
         [redrive, 'HF_HANDLER_FAILED: TypeError', 3],
         [skip, 'HF_HANDLER_FAILED: TypeError', 2],
-        // What did not run may have run before, and its answer was lost.
+        // An expired event may have been consumed by an earlier attempt whose response was lost.
         [redrive, 'HF_EVENT_EXPIRED: 10 days old', 0],
       ] as const) {
-        // oxlint-disable no-await-in-loop -- one after the other, in one database.
+        // oxlint-disable no-await-in-loop -- the cases share one database.
         await clear(database)
-        const id = await withDead()
+        const id = await createDeadLetter()
         await database.query(
-          `update hf.outbox set at = at - interval '10 days', error = $1 where error is not null`,
+          `update hf.outbox set created_at = created_at - interval '10 days', last_error = $1 where last_error is not null`,
           [error],
         )
         await database.query(
-          `update hf.outbox set at = at - interval '10 days' where error is null`,
+          `update hf.outbox set created_at = created_at - interval '10 days' where last_error is null`,
         )
 
-        await decide(database, { id }, operator, { halting: [`${EDGE} orders.placed`] })
+        await decide(database, { id }, operator, { blocking: [`${EDGE} orders.placed`] })
 
-        const { rows } = await database.query(`select 1 from hf.outbox where head ? 'since'`)
+        const { rows } = await database.query(`select 1 from hf.outbox where headers ? 'since'`)
         assert.equal(rows.length, expected, error)
         // oxlint-enable no-await-in-loop
       }
     })
 
-    test('K2: whoever made sure that it had no effect lets anything go', async () => {
-      const id = await withDead()
+    test('K2: forceExpired resets the age of any redriven event', async () => {
+      const id = await createDeadLetter()
 
-      await redrive(database, { id }, operator, { halting: [], isSure: true })
+      await redrive(database, { id }, operator, { blocking: [], forceExpired: true })
 
       const { rows } = await database.query<{ n: number }>(
-        `select (body ->> 'n')::int as n from hf.outbox where head ? 'since'`,
+        `select (payload ->> 'n')::int as n from hf.outbox where headers ? 'since'`,
       )
       assert.deepEqual(rows, [{ n: 1 }])
     })
 
-    test('only what is dead can be skipped', async () => {
-      await withDead()
+    test('only dead letters can be skipped', async () => {
+      await createDeadLetter()
 
       const count = await skip(database, { edge: EDGE }, operator)
 
-      assert.deepEqual([count, await waiting(database)], [1, 2])
+      assert.deepEqual([count, await outboxSize(database)], [1, 2])
     })
 
-    test('Q2: a dead letter halts its key by default, and not where its subscriber said skip', async () => {
-      for (const dead of ['halt', 'skip'] as const) {
-        // oxlint-disable no-await-in-loop -- one after the other, in one database.
+    test('Q2: a dead letter blocks its key, unless the subscription sets onDeadLetter to skip', async () => {
+      for (const onDeadLetter of ['block', 'skip'] as const) {
+        // oxlint-disable no-await-in-loop -- the cases share one database.
         await clear(database)
-        await withDead()
+        await createDeadLetter()
         const world = manualWorld()
-        const broker = recorder()
-        const { system, orders: service } = eventSystem(() => {}, { dead })
-        const relaying = relay(siteOf({ system, service }, { world, database }), broker)
+        const broker = recordingBroker()
+        const { system, orders: service } = eventSystem(() => {}, { onDeadLetter })
+        const relay = createRelay(createTestContext({ system, service }, { world, database }), broker)
 
-        relaying.start()
-        await emitSteps(siteOf({ system, service }, { world, database }), 'noted', [
+        relay.start()
+        await emitSteps(createTestContext({ system, service }, { world, database }), 'noted', [
           { key: '', n: 9 },
         ])
         await until(world, () => broker.sent.some(({ event }) => event === 'orders.noted'))
-        await until(world, async () => (await waiting(database)) === (dead === 'halt' ? 3 : 1))
-        await relaying.stop()
+        await until(world, async () => (await outboxSize(database)) === (onDeadLetter === 'block' ? 3 : 1))
+        await relay.stop()
 
-        const placed = steps(broker, EDGE).filter(({ n }) => n < 9)
-        assert.deepEqual(placed, dead === 'halt' ? [] : counted('k', 3).slice(1))
+        const placed = sentSteps(broker, EDGE).filter(({ n }) => n < 9)
+        assert.deepEqual(placed, onDeadLetter === 'block' ? [] : numberedSteps('k', 3).slice(1))
         // oxlint-enable no-await-in-loop
       }
     })

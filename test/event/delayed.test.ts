@@ -1,18 +1,18 @@
 /**
- * Events for later: `emit.placed(order, { after })` and `{ at }`.
+ * Tests delayed events: `emit.placed(order, { delay })` and `{ at }`.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { engines } from '../support/databases.ts'
-import { EDGE, Relays, recorder, steps } from '../support/event-relays.ts'
+import { EDGE, Relays, recordingBroker, sentSteps } from '../support/event-relays.ts'
 import {
   clear,
   emitSteps,
   eventDatabase,
   manualWorld,
   until,
-  waiting,
+  outboxSize,
 } from '../support/event-world.ts'
 
 for (const engine of engines) {
@@ -20,7 +20,7 @@ for (const engine of engines) {
   after(() => database.close())
   const relays = new Relays(database)
 
-  /** Whole minutes until each row is due. */
+  /** Returns the number of minutes until each row is due, rounded. */
   const minutes = async (): Promise<(number | null)[]> => {
     const { rows } = await database.query<{ minutes: number | null }>(
       `select round(extract(epoch from due_at - clock_timestamp()) / 60)::int as minutes
@@ -33,60 +33,60 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('a delay counts from the commit, by the clock of the database', async () => {
-      const { site } = relays.start(recorder(), manualWorld())
+    test('a delay counts from the commit, on the database clock', async () => {
+      const { serviceContext } = relays.start(recordingBroker(), manualWorld())
 
-      await emitSteps(site, 'placed', [{ key: 'a', n: 1 }], { after: '5m' })
+      await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }], { delay: '5m' })
 
       assert.deepEqual(await minutes(), [5])
     })
 
-    test('a moment that is past is due at once, and one too far ahead is refused', async () => {
+    test('a time in the past is due immediately, and a time too far ahead is rejected', async () => {
       const world = manualWorld()
-      const { site } = relays.start(recorder(), world)
+      const { serviceContext } = relays.start(recordingBroker(), world)
       const at = (ms: number) => ({ at: new Date(world.clock.wallMs() + ms) })
 
-      await emitSteps(site, 'placed', [{ key: 'a', n: 1 }], at(-1_000))
-      await until(world, async () => (await waiting(database)) === 0)
+      await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }], at(-1_000))
+      await until(world, async () => (await outboxSize(database)) === 0)
 
       await assert.rejects(
-        emitSteps(site, 'placed', [{ key: 'a', n: 2 }], at(367 * 86_400_000)),
+        emitSteps(serviceContext, 'placed', [{ key: 'a', n: 2 }], at(367 * 86_400_000)),
         (error) => isHoldfastError(error, 'HF_EVENT_INVALID') && /limit is 366/.test(error.detail),
       )
-      assert.equal(await waiting(database), 0)
+      assert.equal(await outboxSize(database), 0)
     })
 
-    test('a delayed event does not hold up its key, and is delivered when it is due', async () => {
+    test('a delayed event does not block its key, and is delivered when it is due', async () => {
       const world = manualWorld()
-      const broker = recorder()
-      const { site } = relays.start(broker, world)
+      const broker = recordingBroker()
+      const { serviceContext } = relays.start(broker, world)
 
-      await emitSteps(site, 'placed', [{ key: 'a', n: 1 }], { after: '1h' })
-      await emitSteps(site, 'placed', [{ key: 'a', n: 2 }])
-      await until(world, async () => (await waiting(database)) === 2)
-      const early = steps(broker, EDGE)
+      await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }], { delay: '1h' })
+      await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 2 }])
+      await until(world, async () => (await outboxSize(database)) === 2)
+      const early = sentSteps(broker, EDGE)
       await relays.makeDue()
-      await until(world, async () => (await waiting(database)) === 0)
+      await until(world, async () => (await outboxSize(database)) === 0)
 
       assert.deepEqual(early, [{ key: 'a', n: 2 }])
-      assert.deepEqual(steps(broker, EDGE), [
+      assert.deepEqual(sentSteps(broker, EDGE), [
         { key: 'a', n: 2 },
         { key: 'a', n: 1 },
       ])
     })
 
-    test('the lag of a delayed event does not count its delay', async () => {
+    test('the lag of a delayed event excludes its delay', async () => {
       const world = manualWorld()
-      const { site } = relays.start(recorder(), world)
-      await emitSteps(site, 'noted', [{ key: '', n: 1 }], { after: '1h' })
+      const { serviceContext } = relays.start(recordingBroker(), world)
+      await emitSteps(serviceContext, 'noted', [{ key: '', n: 1 }], { delay: '1h' })
       await database.query(
-        `update hf.outbox set at = at - interval '1 hour', due_at = clock_timestamp()`,
+        `update hf.outbox set created_at = created_at - interval '1 hour', due_at = clock_timestamp()`,
       )
 
-      await until(world, async () => (await waiting(database)) === 0)
+      await until(world, async () => (await outboxSize(database)) === 0)
 
-      const fact = site.facts.find((each) => each.fact === 'delivered')
-      assert.ok(fact?.fact === 'delivered' && fact.lagMs < 600_000)
+      const delivered = serviceContext.telemetry.find((each) => each.type === 'event.delivered')
+      assert.ok(delivered?.type === 'event.delivered' && delivered.lagMs < 600_000)
     })
   })
 }

@@ -1,19 +1,20 @@
 /**
- * One kind of event that always fails, and what it does to the other kinds of its edge.
+ * Tests the circuit breaker per event type: a type that always fails must not delay the other types
+ * on its edge.
  *
- * Method: as many events of that kind as no reading holds stand before the others. The database is real, and the
- * consumer is a function of the test.
+ * The failing events come first in the outbox, and there are more of them than one fetch returns.
+ * The database is real and the consumer is a stub.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
-import { listDead } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
+import { listDeadLetters } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
 import { engines } from '../support/databases.ts'
-import { EDGE, Relays, recorder } from '../support/event-relays.ts'
-import { clear, eventDatabase, manualWorld, until, waiting } from '../support/event-world.ts'
+import { EDGE, Relays, recordingBroker } from '../support/event-relays.ts'
+import { clear, eventDatabase, manualWorld, until, outboxSize } from '../support/event-world.ts'
 
-/** Two readings of one partition. */
+/** Enough events for two fetches from one partition. */
 const FAILING = 1_000
 
 for (const engine of engines) {
@@ -21,32 +22,32 @@ for (const engine of engines) {
   after(() => database.close())
   const relays = new Relays(database)
 
-  /** Writes so many events of a kind into one partition, with the keys `1`, `2`, ... */
-  const write = async (event: 'placed' | 'noted', many: number): Promise<void> => {
+  /** Inserts `count` events of one type into one partition, with the keys `1`, `2`, and so on. */
+  const write = async (event: 'placed' | 'noted', count: number): Promise<void> => {
     await database.query(
-      `insert into hf.outbox (edge, part, id, key, body, head)
+      `insert into hf.outbox (edge, partition, id, key, payload, headers)
        select $1, 0, $2 || n, n::text, '{}', jsonb_build_object('event', 'orders.' || $2::text)
        from generate_series(1, $3::int) as n`,
-      [EDGE, event, many],
+      [EDGE, event, count],
     )
   }
 
-  describe(`epidemic on ${engine.name}`, () => {
+  describe(`event type breaker on ${engine.name}`, () => {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
     for (const how of ['one by one', 'together'] as const) {
-      test(`G4: a kind of event that always fails keeps no other waiting, sent ${how}`, async () => {
+      test(`G4: an event type that always fails does not delay other types when sent ${how}`, async () => {
         const world = manualWorld({ float: 0.5 })
-        let isHealed = false
-        const alone = recorder(({ event }) => {
-          if (event === 'orders.placed' && !isHealed)
-            throw new HoldfastError('HF_EVENT_TOO_NEW', { detail: 'version 2' })
+        let isFixed = false
+        const singleBroker = recordingBroker(({ event }) => {
+          if (event === 'orders.placed' && !isFixed)
+            throw new HoldfastError('HF_EVENT_VERSION_UNSUPPORTED', { detail: 'version 2' })
         })
         const deliverAll: Broker['deliverAll'] = async (target, messages, timeoutMs) => {
-          for (const each of messages) await alone.deliver(target, each, timeoutMs)
+          for (const each of messages) await singleBroker.deliver(target, each, timeoutMs)
         }
-        const broker = how === 'together' ? { ...alone, deliverAll } : alone
+        const broker = how === 'together' ? { ...singleBroker, deliverAll } : singleBroker
         const sent = (event: string): string[] =>
           broker.sent.filter((each) => each.event === event).map(({ key }) => key)
         await write('placed', FAILING)
@@ -56,26 +57,26 @@ for (const engine of engines) {
         await until(world, () => sent('orders.noted').length === 10)
         const until10s = world.clock.monotonicMs() + 10_000
         await until(world, () => world.clock.monotonicMs() >= until10s)
-        const tries = sent('orders.placed').length
+        const attempts = sent('orders.placed').length
         const others = sent('orders.noted')
-        isHealed = true
+        isFixed = true
         await relays.makeDue()
         await until(world, () => sent('orders.noted').length === FAILING + 10)
 
-        assert.ok(tries < 100, `${tries} of ${FAILING} were tried`)
+        assert.ok(attempts < 100, `${attempts} of ${FAILING} were tried`)
         assert.deepEqual(
           others,
           Array.from({ length: 10 }, (_, n) => String(FAILING + n + 1)),
-          'and none that stands behind one of them',
+          'no event overtakes a failing event with the same key',
         )
-        assert.deepEqual(await listDead(database), [])
+        assert.deepEqual(await listDeadLetters(database), [])
       })
     }
 
-    test('G2: poison that is always due before the others of its kind does not make an epidemic of it', async () => {
+    test('G2: poison messages that are always due first do not pause their whole event type', async () => {
       const world = manualWorld({ float: 0.5 })
       const poison = 12
-      const broker = recorder(({ key }) => {
+      const broker = recordingBroker(({ key }) => {
         if (Number(key) <= poison)
           throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'poison' })
       })
@@ -86,13 +87,13 @@ for (const engine of engines) {
         await database.query(
           `update hf.outbox set due_at = clock_timestamp() where due_at > clock_timestamp()`,
         )
-        return (await waiting(database)) === poison
+        return (await outboxSize(database)) === poison
       })
     })
 
-    test('G4: a consumer that fails whatever it is given is left in peace, and so is the outbox', async () => {
+    test('G4: a consumer that fails every event causes few deliveries and few outbox writes', async () => {
       const world = manualWorld({ float: 0.5 })
-      const broker = recorder(() => {
+      const broker = recordingBroker(() => {
         throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'TypeError' })
       })
       await write('placed', FAILING)
@@ -101,7 +102,7 @@ for (const engine of engines) {
       relays.start(broker, world)
       await until(world, () => world.clock.monotonicMs() >= 10_000)
       const { rows } = await database.query<{ n: number }>(
-        'select count(*)::int as n from hf.outbox where error is not null',
+        'select count(*)::int as n from hf.outbox where last_error is not null',
       )
 
       assert.ok(broker.sent.length < 100, `${broker.sent.length} were tried`)

@@ -1,5 +1,6 @@
 /**
- * What the relay reads and takes out in one statement, and which partitions travel as one.
+ * Tests the statement that deletes delivered rows and fetches the next ones, and how partitions
+ * share a request.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
@@ -8,41 +9,44 @@ import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
 import { partitionOf } from '../../packages/holdfast/src/outbox/partition.ts'
-import { exchange, postpone, type Queued } from '../../packages/holdfast/src/outbox/reader.ts'
+import { deleteAndFetch, recordFailures, type OutboxRow } from '../../packages/holdfast/src/outbox/reader.ts'
 import { engines } from '../support/databases.ts'
-import { EDGE, recorder, Relays } from '../support/event-relays.ts'
+import { EDGE, recordingBroker, Relays } from '../support/event-relays.ts'
 import {
   clear,
   emitSteps,
   eventDatabase,
   manualWorld,
   until,
-  waiting,
+  outboxSize,
 } from '../support/event-world.ts'
 
-const ALL = { edge: EDGE, parts: [0, 1, 2, 3] }
+const ALL = { edge: EDGE, partitions: [0, 1, 2, 3] }
 
-/** One key of each partition. */
-const keys = [0, 1, 2, 3].map((part) => {
+/** One key for each partition. */
+const keys = [0, 1, 2, 3].map((index) => {
   for (let n = 0; ; n += 1) {
     const key = `k${n}`
-    if (partitionOf({ key, id: '' }) === part) return key
+    if (partitionOf({ key, id: '' }) === index) return key
   }
 })
 
-const idsOf = (messages: readonly Queued[]): string[] => messages.map(({ id }) => id)
+const idsOf = (messages: readonly OutboxRow[]): string[] => messages.map(({ id }) => id)
 
-/** A broker that carries several as one, and what it carried; `fails` says what it does not. */
-const carrier = (fails: (ids: readonly string[]) => boolean = () => false) => {
+/**
+ * Creates a broker that supports batches and records each request. `fails` selects the requests
+ * that fail.
+ */
+const createBatchBroker = (fails: (ids: readonly string[]) => boolean = () => false) => {
   const requests: string[][] = []
-  const carry = async (ids: string[]): Promise<void> => {
+  const send = async (ids: string[]): Promise<void> => {
     requests.push(ids)
     if (fails(ids)) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'no' })
   }
   const broker: Broker = {
-    ...recorder(),
-    deliver: (_, { id }) => carry([id]),
-    deliverAll: (_, messages) => carry(messages.map(({ id }) => id)),
+    ...recordingBroker(),
+    deliver: (_, { id }) => send([id]),
+    deliverAll: (_, messages) => send(messages.map(({ id }) => id)),
   }
   return { broker, requests }
 }
@@ -52,25 +56,25 @@ for (const engine of engines) {
   after(() => database.close())
   const relays = new Relays(database)
 
-  /** Writes rows `m0`, `m1`, ... with these keys, in the partitions of their keys. */
+  /** Inserts rows `m0`, `m1`, and so on with these keys, each in the partition of its key. */
   const write = async (keysOfRows: readonly string[], body = '1'): Promise<void> => {
     for (const [n, key] of keysOfRows.entries()) {
       await database.query(
-        `insert into hf.outbox (edge, part, id, key, body, head) values ($1, $2, $3, $4, $5, $6)`,
+        `insert into hf.outbox (edge, partition, id, key, payload, headers) values ($1, $2, $3, $4, $5, $6)`,
         [EDGE, partitionOf({ key, id: '' }), `m${n}`, key, body, '{"event":"orders.placed"}'],
       )
     }
   }
 
-  /** What an exchange gives. */
-  const read = async (delivered: readonly Queued[], limit = 100): Promise<readonly Queued[]> =>
-    (await exchange(database, ALL, { limit, skips: [], delivered })).messages
+  /** Deletes the delivered rows and returns the next ones. */
+  const read = async (delivered: readonly OutboxRow[], limit = 100): Promise<readonly OutboxRow[]> =>
+    (await deleteAndFetch(database, ALL, { limit, skips: [], delivered })).messages
 
-  describe(`exchange on ${engine.name}`, () => {
+  describe(`delete and fetch on ${engine.name}`, () => {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('what was delivered is taken out, and what comes next is read, over all partitions', async () => {
+    test('delivered rows are deleted and the next rows are fetched, across all partitions', async () => {
       await write(['a', 'b', 'c', 'd', 'e', 'f'])
       const first = await read([], 1)
 
@@ -85,19 +89,19 @@ for (const engine of engines) {
         'm4',
         'm5',
       ])
-      assert.deepEqual(idsOf(first), idsOf(first).toSorted(), 'in the order of seq')
-      assert.equal(await waiting(database), rest.length)
+      assert.deepEqual(idsOf(first), idsOf(first).toSorted(), 'rows are ordered by seq')
+      assert.equal(await outboxSize(database), rest.length)
     })
 
-    test('Q5: after a failover, what took the place of a message that was read is not taken for it', async () => {
+    test('Q5: after a failover, a new row that reuses a sequence number is not mistaken for the fetched one', async () => {
       await write(['a', 'b'])
       const lost = await read([])
       const [first] = lost
       assert.ok(first)
-      // The standby knew neither these rows nor how far the sequence had got.
+      // The standby had received neither these rows nor the sequence's latest value.
       await database.query("update hf.outbox set id = 'new ' || id")
 
-      await postpone(database, EDGE, [{ ...first, error: 'no', attempts: 1, delayMs: undefined }])
+      await recordFailures(database, EDGE, [{ ...first, error: 'no', attempts: 1, delayMs: undefined }])
       const left = await read(lost)
 
       assert.deepEqual(idsOf(left), ['new m0', 'new m1'])
@@ -107,11 +111,11 @@ for (const engine of engines) {
       )
     })
 
-    test('a key whose failed message was delivered is free in the same statement', async () => {
+    test('deleting a failed message after its delivery unblocks its key in the same statement', async () => {
       await write(['a', 'a'])
       const [failed] = await read([])
       assert.ok(failed)
-      await postpone(database, EDGE, [{ ...failed, error: 'no', attempts: 1, delayMs: 0 }])
+      await recordFailures(database, EDGE, [{ ...failed, error: 'no', attempts: 1, delayMs: 0 }])
       const again = await read([])
       assert.deepEqual(idsOf(again), ['m0'])
 
@@ -120,19 +124,19 @@ for (const engine of engines) {
       assert.deepEqual(idsOf(next), ['m1'])
     })
 
-    test('Q2: an event for later passes no failed or redriven one of its key, however little is read', async () => {
+    test('Q2: a delayed event does not overtake a failed or redriven event of its key, even with a limit of one', async () => {
       for (const [dueAt, error] of [
         ["clock_timestamp() - interval '1 minute'", "'no'"],
         ["'-infinity'", 'null'],
       ]) {
-        // oxlint-disable no-await-in-loop -- one after the other, in one database.
+        // oxlint-disable no-await-in-loop -- the cases share one database.
         await clear(database)
         await write(['a', 'a'])
         await database.query(
           `update hf.outbox set due_at = clock_timestamp() - interval '1 hour' where id = 'm0'`,
         )
         await database.query(
-          `update hf.outbox set due_at = ${dueAt}, error = ${error} where id = 'm1'`,
+          `update hf.outbox set due_at = ${dueAt}, last_error = ${error} where id = 'm1'`,
         )
 
         const first = await read([], 1)
@@ -143,88 +147,88 @@ for (const engine of engines) {
       }
     })
 
-    test('a reading holds two megabytes of a partition, and the message that goes beyond', async () => {
+    test('a fetch returns up to 2 MB per partition, plus the message that crosses the limit', async () => {
       await write(['a', 'a', 'a', 'a', 'a'], JSON.stringify('x'.repeat(900_000)))
 
       assert.deepEqual(idsOf(await read([])), ['m0', 'm1', 'm2'])
     })
 
-    test('whether that was all is said only where it is certain', async () => {
-      const isAll = async (limit: number): Promise<boolean> =>
-        (await exchange(database, ALL, { limit, skips: [], delivered: [] })).isAll
+    test('a fetch reports isComplete only when it is certain that no rows remain', async () => {
+      const isCompleteWith = async (limit: number): Promise<boolean> =>
+        (await deleteAndFetch(database, ALL, { limit, skips: [], delivered: [] })).isComplete
       await write(['a', 'a'])
 
-      assert.deepEqual([await isAll(2), await isAll(3)], [false, true])
+      assert.deepEqual([await isCompleteWith(2), await isCompleteWith(3)], [false, true])
       await write(['a', 'a', 'a'], JSON.stringify('x'.repeat(900_000)))
-      assert.equal(await isAll(100), false, 'there may be more than two megabytes')
+      assert.equal(await isCompleteWith(100), false, 'there may be more than two megabytes')
       await clear(database)
       await write(['a', 'a'])
-      await database.query("update hf.outbox set due_at = 'infinity', error = 'no' where id = 'm0'")
-      assert.equal(await isAll(100), false, 'the second waits for the first')
+      await database.query("update hf.outbox set due_at = 'infinity', last_error = 'no' where id = 'm0'")
+      assert.equal(await isCompleteWith(100), false, 'the second waits for the first')
     })
 
-    test('while all is well, all partitions of an edge are sent as one', async () => {
-      const { broker, requests } = carrier()
+    test('without failures, all partitions of an edge are sent in one request', async () => {
+      const { broker, requests } = createBatchBroker()
       await write(keys)
 
       relays.start(broker, manualWorld())
-      await until(manualWorld(), async () => (await waiting(database)) === 0)
+      await until(manualWorld(), async () => (await outboxSize(database)) === 0)
 
       assert.deepEqual(requests, [['m0', 'm1', 'm2', 'm3']])
     })
 
-    test('V2: after a failure the partitions go apart, and the failing one holds up no other', async () => {
-      const { broker, requests } = carrier((ids) => ids.includes('m2'))
+    test('V2: after a failure, partitions are sent separately and the failing one blocks no other', async () => {
+      const { broker, requests } = createBatchBroker((ids) => ids.includes('m2'))
       await write([...keys, ...keys])
       const world = manualWorld()
 
       relays.start(broker, world)
-      await until(world, async () => (await waiting(database)) === 2)
+      await until(world, async () => (await outboxSize(database)) === 2)
 
       assert.deepEqual(requests[0], ['m0', 'm1', 'm2', 'm3', 'm4', 'm5', 'm6', 'm7'])
-      const apart = new Set(requests.slice(1).map(String))
+      const separateRequests = new Set(requests.slice(1).map(String))
       assert.deepEqual(
-        ['m0,m4', 'm1,m5', 'm2,m6', 'm3,m7'].filter((pair) => !apart.has(pair)),
+        ['m0,m4', 'm1,m5', 'm2,m6', 'm3,m7'].filter((pair) => !separateRequests.has(pair)),
         [],
       )
     })
 
-    for (const [name, words] of [
-      ['whoever wakes the relay while it reads need not wait for a poll', 'lateral'],
-      ['nor does who wakes it while it takes out the last', 'delete from hf.outbox'],
+    for (const [name, sqlFragment] of [
+      ['a wakeup during a fetch does not wait for the next poll', 'lateral'],
+      ['a wakeup during the final delete does not wait for the next poll', 'delete from hf.outbox'],
     ] as const) {
       test(name, async () => {
-        const { broker, requests } = carrier()
+        const { broker, requests } = createBatchBroker()
         const world = manualWorld()
-        let isMeddled = false
-        const meddled: Database = {
+        let hasEmitted = false
+        const intercepted: Database = {
           ...database,
           queryAll: async (statements) => {
             const rows = await database.queryAll(statements)
-            const isMoment = statements.some(
-              ({ text, params }) => text.includes(words) && params?.[0] === EDGE,
+            const isMatch = statements.some(
+              ({ text, params }) => text.includes(sqlFragment) && params?.[0] === EDGE,
             )
-            if (isMoment && !isMeddled) {
-              isMeddled = true
-              // Behind the snapshot of the statement, and before the relay has its answer.
+            if (isMatch && !hasEmitted) {
+              hasEmitted = true
+              // Emit after the statement's snapshot, but before the relay receives the result.
               await emit(2)
               await turn()
             }
             return rows
           },
         }
-        const { site, relay } = relays.start(broker, world, meddled)
-        // As a host does it: it says which edges have something new, and the relay looks at no other.
-        const waking = { ...site, wake: (edges?: readonly string[]) => relay.wake(edges) }
-        const emit = (n: number): Promise<void> => emitSteps(waking, 'noted', [{ key: '', n }])
+        const { serviceContext, relay } = relays.start(broker, world, intercepted)
+        // Like a host, name the edges that have new events, so that the relay polls no other edge.
+        const wakingContext = { ...serviceContext, wake: (edges?: readonly string[]) => relay.wake(edges) }
+        const emit = (n: number): Promise<void> => emitSteps(wakingContext, 'noted', [{ key: '', n }])
         const { clock } = world
-        await until(world, () => site.facts.some(({ fact }) => fact === 'lease'))
+        await until(world, () => serviceContext.telemetry.some(({ type }) => type === 'lease'))
         const startedMs = clock.monotonicMs()
 
         await emit(1)
         await until(world, () => requests.length === 2)
 
-        assert.ok(clock.monotonicMs() - startedMs < 400, 'a poll comes after 500 ms')
+        assert.ok(clock.monotonicMs() - startedMs < 400, 'the event was sent before the poll at 500 ms')
       })
     }
   })

@@ -1,9 +1,11 @@
 /**
- * Goal: behind a gateway that answers in the consumer's place, or before a database that hangs, an outage kills
- * no event; and an event that brings its consumer down, or always takes too long, is given up all the same.
+ * Tests that an outage dead-letters no event when a gateway responds for the consumer or the
+ * consumer's database hangs. An event that crashes its consumer or always times out must still
+ * become a dead letter.
  *
- * Method: a real relay and HTTP push for a single event, so that no other tells whose fault it is; the
- * network of the test is the gateway. Waits in the database are cut short by SQL, never slept.
+ * The tests use a real relay and HTTP push, and the fake network acts as the gateway. There is only
+ * one event, so the relay cannot infer the cause from other deliveries. Retry delays are skipped by
+ * updating `due_at`.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
@@ -13,7 +15,7 @@ import { problemReply } from '../../packages/holdfast/src/rpc/protocol/problem-d
 import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
 import {
   type DeadLetter,
-  listDead,
+  listDeadLetters,
 } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
 import { pglite } from '../support/databases.ts'
 import { Relays } from '../support/event-relays.ts'
@@ -23,22 +25,22 @@ import {
   eventDatabase,
   eventSystem,
   manualWorld,
-  siteOf,
+  createTestContext,
   until,
-  waiting,
+  outboxSize,
 } from '../support/event-world.ts'
 
 const database = await eventDatabase(await pglite.fresh())
 after(() => database.close())
 const relays = new Relays(database)
 
-/** Emits one event to a consumer behind `send`, and tries it until `isDone`. */
-async function tried(send: Network['send'], isDone: () => Promise<boolean>): Promise<void> {
+/** Emits one event to a consumer behind `send`, and retries it until `isDone` returns true. */
+async function deliverUntil(send: Network['send'], isDone: () => Promise<boolean>): Promise<void> {
   const world = manualWorld({ float: 0.002, send })
   const { system, orders: service } = eventSystem()
-  const broker = httpPush(siteOf({ system, service }, { world, database }))
-  const { site, relay } = relays.start(broker, world)
-  await emitSteps(site, 'noted', [{ key: '', n: 1 }])
+  const broker = httpPush(createTestContext({ system, service }, { world, database }))
+  const { serviceContext, relay } = relays.start(broker, world)
+  await emitSteps(serviceContext, 'noted', [{ key: '', n: 1 }])
   await until(world, async () => {
     await relays.makeDue()
     relay.wake()
@@ -51,74 +53,74 @@ describe('behind a gateway', () => {
   afterEach(() => relays.stop())
 
   for (const status of [502, 503]) {
-    test(`an outage that a ${status} speaks of kills no event, however long it lasts`, async () => {
-      let [tries, isAway] = [0, true]
+    test(`a long outage with status ${status} dead-letters no event`, async () => {
+      let [attempts, isUnreachable] = [0, true]
       let dead: readonly DeadLetter[] = []
       const send: Network['send'] = async (_, { method }) => {
-        if (method === 'POST') tries += 1
-        return isAway ? page(status) : page(204)
+        if (method === 'POST') attempts += 1
+        return isUnreachable ? htmlResponse(status) : htmlResponse(204)
       }
 
-      await tried(send, async () => {
-        if (tries >= 20 || dead.length > 0) isAway = false
-        dead = await listDead(database)
-        return dead.length > 0 || (await waiting(database)) === 0
+      await deliverUntil(send, async () => {
+        if (attempts >= 20 || dead.length > 0) isUnreachable = false
+        dead = await listDeadLetters(database)
+        return dead.length > 0 || (await outboxSize(database)) === 0
       })
 
       assert.deepEqual(dead, [])
     })
   }
 
-  test('an event that brings its consumer down is dead after twelve attempts', async () => {
-    let [falls, downFor] = [0, 0]
+  test('an event that crashes its consumer is dead-lettered after twelve attempts', async () => {
+    let [crashes, downFor] = [0, 0]
     const send: Network['send'] = async (_, { method }) => {
       if (downFor > 0) {
         downFor -= 1
-        return page(502)
+        return htmlResponse(502)
       }
-      if (method !== 'POST') return page(405)
-      falls += 1
+      if (method !== 'POST') return htmlResponse(405)
+      crashes += 1
       downFor = 4
-      return page(502)
+      return htmlResponse(502)
     }
 
-    await tried(send, async () => (await listDead(database)).length > 0 || falls > 50)
+    await deliverUntil(send, async () => (await listDeadLetters(database)).length > 0 || crashes > 50)
 
-    const [dead] = await listDead(database)
+    const [dead] = await listDeadLetters(database)
     assert.equal(dead?.attempts, 12)
   })
 })
 
-describe('a consumer that runs out of time', () => {
+describe('a consumer that times out', () => {
   beforeEach(() => clear(database))
   afterEach(() => relays.stop())
 
-  for (const code of ['HF_DB_TIMEOUT', 'HF_DEADLINE_EXHAUSTED'] as const) {
-    /** Tries an event that ends in `code` twenty times, or until it is dead. */
-    const triedWhile = async (ready: 200 | 503): Promise<readonly DeadLetter[]> => {
-      let tries = 0
+  for (const code of ['HF_DB_TIMEOUT', 'HF_DEADLINE_EXPIRED'] as const) {
+    /** Delivers an event that fails with `code` twenty times, or until it becomes a dead letter. */
+    const deliverWithReadiness = async (ready: 200 | 503): Promise<readonly DeadLetter[]> => {
+      let attempts = 0
       const send: Network['send'] = async (_, { method }) => {
-        if (method !== 'POST') return page(ready)
-        tries += 1
+        if (method !== 'POST') return htmlResponse(ready)
+        attempts += 1
         return problemReply(new HoldfastError(code, { detail: 'late' }), 'trace')
       }
-      await tried(send, async () => tries >= 20 || (await listDead(database)).length > 0)
-      return listDead(database)
+      await deliverUntil(send, async () => attempts >= 20 || (await listDeadLetters(database)).length > 0)
+      return listDeadLetters(database)
     }
 
-    test(`${code} kills no event while the database hangs, however long it does`, async () => {
-      assert.deepEqual(await triedWhile(503), [])
+    test(`${code} dead-letters no event while the database hangs`, async () => {
+      assert.deepEqual(await deliverWithReadiness(503), [])
     })
 
-    test(`${code} of an event that always takes too long ends it after twelve attempts`, async () => {
-      const [dead] = await triedWhile(200)
+    test(`${code} dead-letters an event that always times out after twelve attempts`, async () => {
+      const [dead] = await deliverWithReadiness(200)
 
       assert.equal(dead?.attempts, 12)
     })
   }
 })
 
-/** What a gateway says of its own, and what a server says that knows nothing of Holdfast. */
-function page(status: number): WireResponse {
+/** Builds a response from a gateway, or from any server that does not use Holdfast. */
+function htmlResponse(status: number): WireResponse {
   return { status, headers: { 'content-type': 'text/html' }, body: new Uint8Array() }
 }

@@ -1,21 +1,22 @@
 /**
- * Below the low-water mark of a partition nothing is left and nothing can come, whoever commits late.
+ * Tests the low watermark of a partition: no pending row is below it, even when a transaction
+ * commits late.
  *
- * Method: transactions of the test hold their places on a real PostgreSQL while the mark rises; time is
- * the test's. PGlite has one session, and so no mark.
+ * Transactions on a real PostgreSQL server hold sequence numbers while the watermark advances on a
+ * manual clock. PGlite has one connection and therefore uses no watermarks.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { LowWater } from '../../packages/holdfast/src/outbox/low-watermark.ts'
+import { LowWatermarks } from '../../packages/holdfast/src/outbox/low-watermark.ts'
 import { redrive } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { exchange } from '../../packages/holdfast/src/outbox/reader.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
 import { pglite, postgres } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
 import {
   clear,
   eventDatabase,
-  HELD_MS,
+  HELD_OPEN_TIMEOUT_MS,
   type ManualWorld,
   manualWorld,
 } from '../support/event-world.ts'
@@ -23,33 +24,33 @@ import {
 const database = await eventDatabase(await postgres.fresh())
 after(() => database.close())
 
-const PARTITION = { edge: EDGE, part: 0 }
-const INSERT = `insert into hf.outbox (edge, part, id, key, body, head)
+const PARTITION = { edge: EDGE, partition: 0 }
+const INSERT = `insert into hf.outbox (edge, partition, id, key, payload, headers)
   select '${EDGE}', 0, id, $2, '1', '{"event":"orders.placed"}' from unnest($1::text[]) as id`
 const REMOVE = 'delete from hf.outbox where id = any($1::text[])'
 
-/** An empty outbox, and its marks. */
-async function started(over = database): Promise<{ world: ManualWorld; lowWater: LowWater }> {
+/** Empties the outbox and creates its watermarks. */
+async function setUp(target = database): Promise<{ world: ManualWorld; watermarks: LowWatermarks }> {
   await clear(database)
   const world = manualWorld()
-  return { world, lowWater: new LowWater(over, world.clock) }
+  return { world, watermarks: new LowWatermarks(target, world.clock) }
 }
 
-/** Looks often enough for whatever may rise. */
-async function risen(lowWater: LowWater, world: ManualWorld): Promise<bigint> {
-  for (let looks = 0; looks < 4; looks += 1) {
+/** Advances the watermark as far as it can go, and returns it. */
+async function advanceFully(watermarks: LowWatermarks, world: ManualWorld): Promise<bigint> {
+  for (let polls = 0; polls < 4; polls += 1) {
     world.advance(250)
-    await lowWater.rise([PARTITION])
+    await watermarks.advance([PARTITION])
   }
-  return BigInt(lowWater.of(PARTITION))
+  return BigInt(watermarks.get(PARTITION))
 }
 
-/** What the relay would read now. */
-async function readFrom(lowWater: LowWater): Promise<string[]> {
-  const { messages } = await exchange(
+/** Returns the IDs that the relay would fetch now. */
+async function fetchIds(watermarks: LowWatermarks): Promise<string[]> {
+  const { messages } = await deleteAndFetch(
     database,
-    { edge: EDGE, parts: [0] },
-    { limit: 10, skips: [], delivered: [], markOf: (partition) => lowWater.of(partition) },
+    { edge: EDGE, partitions: [0] },
+    { limit: 10, skips: [], delivered: [], watermarkOf: (partition) => watermarks.get(partition) },
   )
   return messages.map(({ id }) => id)
 }
@@ -62,160 +63,160 @@ async function seqOf(id: string): Promise<bigint> {
   return BigInt(rows[0]?.seq ?? -1)
 }
 
-test('the mark passes what was delivered, and stops at what waits', async () => {
-  const { world, lowWater } = await started()
+test('the watermark passes delivered rows and stops at the first pending row', async () => {
+  const { world, watermarks } = await setUp()
   await database.query(INSERT, [['a', 'b', 'c'], ''])
-  const waits = await seqOf('b')
+  const pendingSeq = await seqOf('b')
   await database.query(REMOVE, [['a', 'c']])
 
-  const before = await risen(lowWater, world)
+  const before = await advanceFully(watermarks, world)
   await database.query(REMOVE, [['b']])
-  const afterwards = await risen(lowWater, world)
+  const afterwards = await advanceFully(watermarks, world)
 
-  assert.equal(before, waits)
-  assert.ok(afterwards > waits, `${afterwards} is above ${waits}`)
+  assert.equal(before, pendingSeq)
+  assert.ok(afterwards > pendingSeq, `${afterwards} is above ${pendingSeq}`)
 })
 
-test('W1: whoever drew a place early and commits late is read, however often the mark rose meanwhile', async () => {
-  const { world, lowWater } = await started()
-  const [drawn, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+test('W1: a row that takes its sequence number early and commits late is still fetched', async () => {
+  const { world, watermarks } = await setUp()
+  const [inserted, mayCommit] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   await database.query(INSERT, [['early'], ''])
-  await risen(lowWater, world)
-  const late = database.transaction({ timeoutMs: HELD_MS }, async (tx) => {
+  await advanceFully(watermarks, world)
+  const late = database.transaction({ timeoutMs: HELD_OPEN_TIMEOUT_MS }, async (tx) => {
     await tx.query(INSERT, [['late'], ''])
-    drawn.resolve()
-    await gate.promise
+    inserted.resolve()
+    await mayCommit.promise
   })
-  await drawn.promise
+  await inserted.promise
   await database.query(INSERT, [['behind'], ''])
   await database.query(REMOVE, [['early', 'behind']])
 
-  await risen(lowWater, world)
-  gate.resolve()
+  await advanceFully(watermarks, world)
+  mayCommit.resolve()
   await late
 
-  assert.deepEqual(await readFrom(lowWater), ['late'])
-  assert.equal(await risen(lowWater, world), await seqOf('late'))
+  assert.deepEqual(await fetchIds(watermarks), ['late'])
+  assert.equal(await advanceFully(watermarks, world), await seqOf('late'))
 })
 
-test('W2: whoever draws a place between two of the looks is waited for', async () => {
-  const [drawn, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+test('W2: the watermark waits for a writer that takes a sequence number between two of its queries', async () => {
+  const [inserted, mayCommit] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   let late: Promise<void> | undefined
-  let looks = 0
-  const meddled: Database = {
+  let polls = 0
+  const intercepted: Database = {
     ...database,
     query: async (...statement) => {
-      looks += 1
-      if (looks === 2) {
-        late = database.transaction({ timeoutMs: HELD_MS }, async (tx) => {
+      polls += 1
+      if (polls === 2) {
+        late = database.transaction({ timeoutMs: HELD_OPEN_TIMEOUT_MS }, async (tx) => {
           await tx.query(INSERT, [['late'], ''])
-          drawn.resolve()
-          await gate.promise
+          inserted.resolve()
+          await mayCommit.promise
         })
-        await drawn.promise
+        await inserted.promise
         await database.query(INSERT, [['behind'], ''])
         await database.query(REMOVE, [['behind']])
       }
       return database.query(...statement)
     },
   }
-  const { world, lowWater } = await started(meddled)
+  const { world, watermarks } = await setUp(intercepted)
 
-  await risen(lowWater, world)
-  gate.resolve()
+  await advanceFully(watermarks, world)
+  mayCommit.resolve()
   await late
 
-  assert.deepEqual(await readFrom(lowWater), ['late'])
+  assert.deepEqual(await fetchIds(watermarks), ['late'])
 })
 
-test('W1: many writers that commit in any order leave nothing below the mark', async () => {
-  const { world, lowWater } = await started()
+test('W1: concurrent writers that commit in any order leave no row below the watermark', async () => {
+  const { world, watermarks } = await setUp()
   const end = new AbortController()
   const write = async (n: number): Promise<void> => {
     const ids = [`${n}.0`, `${n}.1`]
-    await database.transaction({ timeoutMs: HELD_MS }, async (tx) => {
+    await database.transaction({ timeoutMs: HELD_OPEN_TIMEOUT_MS }, async (tx) => {
       await tx.query(INSERT, [[`${n}.0`], ''])
       await tx.query('select pg_sleep($1)', [((n * 7) % 5) / 500])
       await tx.query(INSERT, [[`${n}.1`], ''])
     })
-    assert.deepEqual(await readBelow(ids), [], 'nothing was passed over')
-    // So that the mark is held down by the writers alone.
+    assert.deepEqual(await readBelow(ids), [], 'no row was skipped')
+    // Delete the rows, so that only open transactions hold the watermark back.
     await database.query(REMOVE, [ids])
   }
-  // What was committed and stands below the mark: the relay would never see it.
+  // Returns committed rows below the watermark, which the relay would never fetch.
   const readBelow = async (ids: readonly string[]): Promise<string[]> => {
     const { rows } = await database.query<{ id: string }>(
       'select id from hf.outbox where id = any($1::text[]) and seq < $2',
-      [ids, lowWater.of(PARTITION)],
+      [ids, watermarks.get(PARTITION)],
     )
     return rows.map(({ id }) => id)
   }
 
-  const lanes = Array.from({ length: 12 }, async (_, lane) => {
-    for (let n = 0; n < 12; n += 1) await write(lane * 100 + n)
+  const writers = Array.from({ length: 12 }, async (_, writer) => {
+    for (let n = 0; n < 12; n += 1) await write(writer * 100 + n)
   })
-  const all = Promise.all(lanes).finally(() => end.abort())
+  const all = Promise.all(writers).finally(() => end.abort())
   while (!end.signal.aborted) {
     world.advance(250)
-    await lowWater.rise([PARTITION])
+    await watermarks.advance([PARTITION])
   }
   await all
 
-  assert.ok((await risen(lowWater, world)) > 0n)
+  assert.ok((await advanceFully(watermarks, world)) > 0n)
 })
 
-test('a redriven letter below the mark is read, and before what its key emitted after it', async () => {
-  const { world, lowWater } = await started()
+test('a redriven dead letter below the watermark is fetched before later events of its key', async () => {
+  const { world, watermarks } = await setUp()
   await database.query(INSERT, [['dead', 'next'], 'k'])
   await database.query(
-    `update hf.outbox set due_at = 'infinity', error = 'HF_X: no' where id = 'dead'`,
+    `update hf.outbox set due_at = 'infinity', last_error = 'HF_X: no' where id = 'dead'`,
   )
-  assert.ok((await risen(lowWater, world)) > (await seqOf('dead')))
+  assert.ok((await advanceFully(watermarks, world)) > (await seqOf('dead')))
 
   await redrive(database, {}, { by: 'ada', reason: 'repaired' })
 
-  assert.deepEqual(await readFrom(lowWater), ['dead'])
+  assert.deepEqual(await fetchIds(watermarks), ['dead'])
   await database.query(REMOVE, [['dead']])
-  assert.deepEqual(await readFrom(lowWater), ['next'])
+  assert.deepEqual(await fetchIds(watermarks), ['next'])
 })
 
-test('W3: what was put below the mark by hand is found by the look from the front', async () => {
-  const { world, lowWater } = await started()
+test('W3: the periodic full scan finds a row that was manually made pending below the watermark', async () => {
+  const { world, watermarks } = await setUp()
   await database.query(INSERT, [['by hand', 'other'], ''])
   await database.query(`update hf.outbox set due_at = now() + interval '1 hour'`)
-  await risen(lowWater, world)
+  await advanceFully(watermarks, world)
   await database.query(`update hf.outbox set due_at = null where id = 'by hand'`)
-  await risen(lowWater, world)
-  assert.deepEqual(await readFrom(lowWater), [])
+  await advanceFully(watermarks, world)
+  assert.deepEqual(await fetchIds(watermarks), [])
 
   world.advance(60_000)
-  await risen(lowWater, world)
+  await advanceFully(watermarks, world)
 
-  assert.deepEqual(await readFrom(lowWater), ['by hand'])
+  assert.deepEqual(await fetchIds(watermarks), ['by hand'])
 })
 
-test('W3: a sequence that went back forgets the marks', async () => {
-  const { world, lowWater } = await started()
+test('W3: the watermarks are reset when the sequence moves backward', async () => {
+  const { world, watermarks } = await setUp()
   await database.query(`select setval('hf.seq', 5000)`)
-  assert.ok((await risen(lowWater, world)) >= 5_000n)
+  assert.ok((await advanceFully(watermarks, world)) >= 5_000n)
 
   await database.query(`select setval('hf.seq', 100)`)
   await database.query(INSERT, [['again'], ''])
-  await risen(lowWater, world)
+  await advanceFully(watermarks, world)
 
-  assert.deepEqual(await readFrom(lowWater), ['again'])
+  assert.deepEqual(await fetchIds(watermarks), ['again'])
 })
 
-test('a database with one session is asked nothing', async () => {
+test('a database with one connection receives no watermark queries', async () => {
   await using fresh = await pglite.fresh()
-  const alone = await eventDatabase(fresh)
+  const exclusiveDatabase = await eventDatabase(fresh)
   const world = manualWorld()
-  let asked = 0
-  const lowWater = new LowWater(
-    { ...alone, query: async (...statement) => ((asked += 1), alone.query(...statement)) },
+  let queries = 0
+  const watermarks = new LowWatermarks(
+    { ...exclusiveDatabase, query: async (...statement) => ((queries += 1), exclusiveDatabase.query(...statement)) },
     world.clock,
   )
 
-  assert.equal(await risen(lowWater, world), 0n)
-  assert.equal(asked, 0)
+  assert.equal(await advanceFully(watermarks, world), 0n)
+  assert.equal(queries, 0)
 })

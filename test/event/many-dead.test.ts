@@ -1,27 +1,27 @@
 /**
- * Dead letters by the ten thousand: what they cost those who have nothing to do with them, and their way back.
+ * Tests that tens of thousands of dead letters do not block other keys and can be redriven at once.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import {
-  deadDecisions,
-  listDead,
+  listDecisions,
+  listDeadLetters,
   redrive,
 } from '../../packages/holdfast/src/messaging/dead-letters/dead-letters.ts'
-import { exchange } from '../../packages/holdfast/src/outbox/reader.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
 import { postgres } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
-import { eventDatabase, waiting } from '../support/event-world.ts'
+import { eventDatabase, outboxSize } from '../support/event-world.ts'
 
 const KEYS = 50_000
 
-const READING = { limit: 10, skips: [], delivered: [] }
+const FETCH_OPTIONS = { limit: 10, skips: [], delivered: [] }
 
-/** Events 1 to `KEYS`, each of a key of its own, in one partition. */
+/** Inserts `KEYS` events into one partition, each with its own key. */
 async function fill(database: Database, id: string, error: string | null): Promise<void> {
   await database.query(
-    `insert into hf.outbox (edge, part, id, key, body, head, error, due_at, at)
+    `insert into hf.outbox (edge, partition, id, key, payload, headers, last_error, due_at, created_at)
      select $1, 0, $2 || n, 'order-' || n, '1', '{"event":"orders.placed"}', $3::text,
        case when $3::text is not null then 'infinity'::timestamptz end, clock_timestamp() - interval '2 days'
      from generate_series(1, ${KEYS}) as n`,
@@ -30,20 +30,20 @@ async function fill(database: Database, id: string, error: string | null): Promi
   )
 }
 
-test('50,000 keys that stand still behind dead letters keep no other waiting, and go on together', async () => {
+test('50,000 keys that dead letters block do not delay other keys, and one redrive unblocks them all', async () => {
   const database = await eventDatabase(await postgres.fresh())
   after(() => database.close())
   await fill(database, 'dead-', 'HF_HANDLER_FAILED: no')
   await fill(database, 'behind-', null)
   await database.query(
-    `insert into hf.outbox (edge, part, id, key, body) values ($1, 0, 'fine', 'fine', '1')`,
+    `insert into hf.outbox (edge, partition, id, key, payload) values ($1, 0, 'fine', 'fine', '1')`,
     [EDGE],
   )
 
-  const { messages } = await exchange(database, { edge: EDGE, parts: [0] }, READING)
-  const redriven = await redrive(database, {}, undefined, { halting: [`${EDGE} orders.placed`] })
+  const { messages } = await deleteAndFetch(database, { edge: EDGE, partitions: [0] }, FETCH_OPTIONS)
+  const redriven = await redrive(database, {}, undefined, { blocking: [`${EDGE} orders.placed`] })
   const { rows } = await database.query<{ n: number }>(
-    `select count(*)::int as n from hf.outbox where head ? 'since'`,
+    `select count(*)::int as n from hf.outbox where headers ? 'since'`,
   )
 
   assert.deepEqual(
@@ -51,8 +51,8 @@ test('50,000 keys that stand still behind dead letters keep no other waiting, an
     ['fine'],
   )
   assert.equal(redriven, KEYS)
-  assert.deepEqual(await listDead(database), [])
-  assert.equal(rows[0]?.n, 2 * KEYS, 'also what waited behind them may still be delivered')
-  assert.equal(await waiting(database), 2 * KEYS + 1)
-  assert.equal((await deadDecisions(database)).length, 1_000)
+  assert.deepEqual(await listDeadLetters(database), [])
+  assert.equal(rows[0]?.n, 2 * KEYS, 'the age of the blocked events is reset too')
+  assert.equal(await outboxSize(database), 2 * KEYS + 1)
+  assert.equal((await listDecisions(database)).length, 1_000)
 })

@@ -1,8 +1,9 @@
 /**
- * Word across processes: two of them have one outbox, and only one may carry it.
+ * Tests notifications between two processes that share an outbox, of which only one holds the
+ * leases.
  *
- * Method: PostgreSQL, on which a notice travels in real time. The clock of the relay that carries stands
- * still, so that it would never look by itself.
+ * PostgreSQL delivers notifications in real time. The clock of the lease holder is stopped, so it
+ * never polls.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
@@ -11,8 +12,8 @@ import { type Database, openDatabase } from '../../packages/holdfast/src/db/inde
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { Relays, recorder } from '../support/event-relays.ts'
-import { clear, emitSteps, eventDatabase, manualWorld, waiting } from '../support/event-world.ts'
+import { Relays, recordingBroker } from '../support/event-relays.ts'
+import { clear, emitSteps, eventDatabase, manualWorld, outboxSize } from '../support/event-world.ts'
 
 const real = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const url = await freshPostgresUrl()
@@ -22,11 +23,11 @@ assert.ok(one && other)
 after(() => Promise.all([database, one, other].map((each) => each.close())))
 const relays = new Relays(database)
 
-/** Lets real time pass until it is so. */
-async function comes(isSo: () => boolean | Promise<boolean>): Promise<void> {
+/** Waits in real time until the condition holds. */
+async function waitFor(condition: () => boolean | Promise<boolean>): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
-  while (!(await isSo())) {
-    assert.ok(nodeClock.monotonicMs() - startedMs < 20_000, 'it does not come')
+  while (!(await condition())) {
+    assert.ok(nodeClock.monotonicMs() - startedMs < 20_000, 'the condition did not hold within 20 s')
     await turn()
   }
 }
@@ -39,96 +40,96 @@ const listeners = async (): Promise<number> => {
   return rows[0]?.n ?? 0
 }
 
-describe('notice between processes', () => {
+describe('notifications between processes', () => {
   beforeEach(() => clear(database))
   afterEach(() => relays.stop())
 
   test('a commit in one process wakes the relay of another that holds the lease', async () => {
-    const [carrying, emitting] = [manualWorld(), manualWorld()]
-    const broker = recorder()
-    const holder = relays.start(broker, carrying, one)
-    await comes(() => holder.site.facts.some((each) => each.fact === 'lease'))
-    const { site } = relays.start(recorder(), emitting, other)
-    await comes(async () => (await listeners()) === 2)
+    const [holderWorld, emitterWorld] = [manualWorld(), manualWorld()]
+    const broker = recordingBroker()
+    const holder = relays.start(broker, holderWorld, one)
+    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    const { serviceContext } = relays.start(recordingBroker(), emitterWorld, other)
+    await waitFor(async () => (await listeners()) === 2)
 
-    await emitSteps(site, 'placed', [{ key: 'a', n: 1 }])
-    await comes(() => {
-      emitting.advance(20)
+    await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
+    await waitFor(() => {
+      emitterWorld.advance(20)
       return broker.sent.length === 2
     })
 
-    assert.equal(carrying.clock.monotonicMs(), 0, 'it did not look by itself')
-    await comes(async () => (await waiting(database)) === 0)
+    assert.equal(holderWorld.clock.monotonicMs(), 0, 'the relay did not poll')
+    await waitFor(async () => (await outboxSize(database)) === 0)
   })
 
-  test('H1: a process that holds every partition tells nobody', async () => {
+  test('H1: a process that holds every partition sends no notification', async () => {
     const world = manualWorld()
-    const asked: string[] = []
-    const watched: Database = {
+    const statements: string[] = []
+    const recording: Database = {
       exclusive: false,
       query: (text, params, options) => {
-        asked.push(text)
+        statements.push(text)
         return one.query(text, params, options)
       },
       queryAll: (all, options) => {
-        asked.push(...all.map(({ text }) => text))
+        statements.push(...all.map(({ text }) => text))
         return one.queryAll(all, options)
       },
       transaction: (options, work) => one.transaction(options, work),
-      hear: (channel, heard) => one.hear?.(channel, heard),
+      listen: (channel, onNotification) => one.listen?.(channel, onNotification),
       close: () => one.close(),
     }
-    const holder = relays.start(recorder(), world, watched)
-    await comes(() => holder.site.facts.some((each) => each.fact === 'lease'))
-    await comes(async () => (await listeners()) === 1)
-    asked.length = 0
+    const holder = relays.start(recordingBroker(), world, recording)
+    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    await waitFor(async () => (await listeners()) === 1)
+    statements.length = 0
 
-    await emitSteps(holder.site, 'placed', [{ key: 'a', n: 1 }])
-    await comes(async () => {
+    await emitSteps(holder.serviceContext, 'placed', [{ key: 'a', n: 1 }])
+    await waitFor(async () => {
       world.advance(20)
-      return (await waiting(database)) === 0
+      return (await outboxSize(database)) === 0
     })
 
-    assert.ok(asked.length > 0)
+    assert.ok(statements.length > 0)
     assert.deepEqual(
-      asked.filter((text) => text.includes('pg_notify')),
+      statements.filter((text) => text.includes('pg_notify')),
       [],
     )
   })
 
-  test('behind a pooler that takes LISTEN and loses it, events are found by looking', async () => {
-    const [carrying, emitting] = [manualWorld(), manualWorld()]
-    const deaf: Database = {
+  test('polling finds events behind a pooler that accepts LISTEN but drops notifications', async () => {
+    const [holderWorld, emitterWorld] = [manualWorld(), manualWorld()]
+    const withoutNotifications: Database = {
       exclusive: false,
       query: (text, params, options) => one.query(text, params, options),
       queryAll: (all, options) => one.queryAll(all, options),
       transaction: (options, work) => one.transaction(options, work),
-      hear: () => () => undefined,
+      listen: () => () => undefined,
       close: () => one.close(),
     }
-    const broker = recorder()
-    const holder = relays.start(broker, carrying, deaf)
-    await comes(() => holder.site.facts.some((each) => each.fact === 'lease'))
-    const { site } = relays.start(recorder(), emitting, other)
+    const broker = recordingBroker()
+    const holder = relays.start(broker, holderWorld, withoutNotifications)
+    await waitFor(() => holder.serviceContext.telemetry.some((each) => each.type === 'lease'))
+    const { serviceContext } = relays.start(recordingBroker(), emitterWorld, other)
 
-    await emitSteps(site, 'placed', [{ key: 'a', n: 1 }])
-    await comes(() => {
-      carrying.advance(100)
+    await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
+    await waitFor(() => {
+      holderWorld.advance(100)
       return broker.sent.length === 2
     })
 
-    await comes(async () => (await waiting(database)) === 0)
+    await waitFor(async () => (await outboxSize(database)) === 0)
   })
 
-  test('a listener that was cut off comes back by itself', async () => {
-    relays.start(recorder(), manualWorld(), one)
-    await comes(async () => (await listeners()) === 1)
+  test('a disconnected listener reconnects automatically', async () => {
+    relays.start(recordingBroker(), manualWorld(), one)
+    await waitFor(async () => (await listeners()) === 1)
 
     await database.query(
       `select pg_terminate_backend(pid) from pg_stat_activity where query = 'listen hf_outbox'`,
     )
-    await comes(async () => (await listeners()) === 0)
+    await waitFor(async () => (await listeners()) === 0)
 
-    await comes(async () => (await listeners()) === 1)
+    await waitFor(async () => (await listeners()) === 1)
   })
 })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
-import { once } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
+import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
+import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,
@@ -10,8 +10,8 @@ import {
   eventDatabase,
   eventSystem,
   manualWorld,
-  siteOf,
-  waiting,
+  createTestContext,
+  outboxSize,
 } from '../support/event-world.ts'
 
 const placed = (key: string, n: number) => ({ event: 'placed', key, payload: { key, n } })
@@ -20,42 +20,45 @@ for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
   const { system, orders: service } = eventSystem()
-  const site = () => siteOf({ system, service }, { world: manualWorld(), database })
+  const serviceContext = () => createTestContext({ system, service }, { world: manualWorld(), database })
 
-  async function lockIsAwaited(isHopeless: () => boolean): Promise<void> {
-    for (let turns = 0; turns < 2_000; turns += 1) {
+  async function waitForLockWaiter(shouldStop: () => boolean): Promise<void> {
+    for (let polls = 0; polls < 2_000; polls += 1) {
       const { rows } = await database.query(
         `select 1 from pg_locks where locktype = 'advisory' and not granted`,
       )
-      if (rows.length > 0 || isHopeless()) return
+      if (rows.length > 0 || shouldStop()) return
       await turn()
     }
-    assert.fail('nobody waits for the lock of the key')
+    assert.fail('no transaction is waiting for the lock on the key')
   }
 
-  /** One emits; another waits for the key; the first emits again. Gives who ended when, and the rows. */
-  async function secondEmitter(event: string): Promise<{ ended: string[]; rows: number[] }> {
-    const orders = site()
-    const emission = (n: number) => ({ ...placed('k', n), event })
-    const gate = Promise.withResolvers<void>()
+  /**
+   * One transaction emits, a second waits for the same key, and the first emits again. Returns the
+   * order in which they finished, and the rows.
+   */
+  async function raceEmitters(event: string): Promise<{ ended: string[]; rows: number[] }> {
+    const orders = serviceContext()
+    const pendingEvent = (n: number) => ({ ...placed('k', n), event })
+    const mayContinue = Promise.withResolvers<void>()
     const flushed = Promise.withResolvers<void>()
     const ended: string[] = []
     const first = database.transaction({ timeoutMs: 9_000 }, async (tx) => {
-      await flush(orders, tx, [emission(1)])
+      await writeEvents(orders, tx, [pendingEvent(1)])
       flushed.resolve()
-      await gate.promise
-      await flush(orders, tx, [emission(2)])
+      await mayContinue.promise
+      await writeEvents(orders, tx, [pendingEvent(2)])
       ended.push('first')
     })
     await flushed.promise
     const second = database
-      .transaction({ timeoutMs: 9_000 }, (tx) => flush(orders, tx, [emission(3)]))
+      .transaction({ timeoutMs: 9_000 }, (tx) => writeEvents(orders, tx, [pendingEvent(3)]))
       .then(() => ended.push('second'))
-    await lockIsAwaited(() => ended.length > 0)
-    gate.resolve()
+    await waitForLockWaiter(() => ended.length > 0)
+    mayContinue.resolve()
     await Promise.all([first, second])
     const { rows } = await database.query<{ n: number }>(
-      `select (body ->> 'n')::int as n from hf.outbox where edge = 'orders>inventory' order by seq`,
+      `select (payload ->> 'n')::int as n from hf.outbox where edge = 'orders>inventory' order by seq`,
     )
     return { ended, rows: rows.map(({ n }) => n) }
   }
@@ -63,8 +66,8 @@ for (const engine of engines) {
   describe(`outbox on ${engine.name}`, () => {
     beforeEach(() => clear(database))
 
-    test('a message has one row for each subscriber, and one id', async () => {
-      const orders = site()
+    test('a message has one row for each subscriber, all with the same ID', async () => {
+      const orders = serviceContext()
 
       await emitSteps(orders, 'placed', [{ key: 'a', n: 1 }])
 
@@ -76,24 +79,24 @@ for (const engine of engines) {
         ['orders>inventory', 'orders>mail'],
       )
       assert.equal(rows[0]?.id, rows[1]?.id)
-      const [fact] = orders.facts
-      assert.ok(fact?.fact === 'emitted')
-      assert.deepEqual(fact.edges, ['orders>inventory', 'orders>mail'])
+      const [emitted] = orders.telemetry
+      assert.ok(emitted?.type === 'event.emitted')
+      assert.deepEqual(emitted.edges, ['orders>inventory', 'orders>mail'])
     })
 
-    test('an event that nobody subscribes to writes no row', async () => {
-      await emitSteps(site(), 'unheard', [{ key: 'a', n: 1 }])
+    test('an event without subscribers writes no row', async () => {
+      await emitSteps(serviceContext(), 'unsubscribed', [{ key: 'a', n: 1 }])
 
-      assert.equal(await waiting(database), 0)
+      assert.equal(await outboxSize(database), 0)
     })
 
-    test('seq follows the order in which the handler emitted, over all keys', async () => {
+    test('seq follows the order in which the handler emitted, across all keys', async () => {
       const steps = Array.from({ length: 50 }, (_, n) => ({ key: `k${n % 7}`, n }))
 
-      await emitSteps(site(), 'placed', steps)
+      await emitSteps(serviceContext(), 'placed', steps)
 
       const { rows } = await database.query<{ n: number }>(
-        `select (body ->> 'n')::int as n from hf.outbox where edge = 'orders>mail' order by seq`,
+        `select (payload ->> 'n')::int as n from hf.outbox where edge = 'orders>mail' order by seq`,
       )
       assert.deepEqual(
         rows.map((row) => row.n),
@@ -101,43 +104,43 @@ for (const engine of engines) {
       )
     })
 
-    test('a payload may be null, and keeps what JSON can say', async () => {
+    test('a payload can be null, and any JSON value is preserved', async () => {
       const payload = { text: `it's "quoted" \\ {,} é 🙂`, nothing: null, list: [1.5, []] }
 
       await database.transaction({ timeoutMs: 5_000 }, (tx) =>
-        flush(site(), tx, [
+        writeEvents(serviceContext(), tx, [
           { event: 'noted', key: '', payload: null },
           { event: 'noted', key: '', payload },
         ]),
       )
 
-      const { rows } = await database.query('select body from hf.outbox order by seq')
+      const { rows } = await database.query('select payload as body from hf.outbox order by seq')
       assert.deepEqual(rows, [{ body: null }, { body: payload }])
     })
 
-    test('X1: a transaction that is rolled back leaves no row, no fact and wakes nobody', async () => {
-      const orders = site()
+    test('X1: a transaction that rolls back leaves no row, reports no telemetry and wakes no relay', async () => {
+      const orders = serviceContext()
       let wakes = 0
       const watched = { ...orders, wake: () => (wakes += 1) }
 
       await assert.rejects(
-        once(watched, { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 }, async (tx) => {
-          await flush(watched, tx, [placed('a', 1)])
-          throw new Error('the handler changed its mind')
+        executeCommand(watched, { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 }, async (tx) => {
+          await writeEvents(watched, tx, [placed('a', 1)])
+          throw new Error('the handler failed')
         }),
-        /changed its mind/,
+        /the handler failed/,
       )
 
-      assert.equal(await waiting(database), 0)
-      assert.deepEqual(orders.facts, [])
+      assert.equal(await outboxSize(database), 0)
+      assert.deepEqual(orders.telemetry, [])
       assert.equal(wakes, 0)
     })
 
-    test('X1: the row of the effect and the row of its message are written by one transaction', async () => {
-      await once(site(), { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 }, async () => ({
+    test('X1: one transaction writes both the inbox row and the outbox row', async () => {
+      await executeCommand(serviceContext(), { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 }, async () => ({
         status: 200,
-        reply: '',
-        emissions: [placed('a', 1)],
+        body: '',
+        events: [placed('a', 1)],
         isRefused: false,
       }))
 
@@ -149,7 +152,7 @@ for (const engine of engines) {
 
     test('X4: the relay is woken after the commit, when it can see the rows', async () => {
       const seen: Promise<number>[] = []
-      const orders = { ...site(), wake: () => void seen.push(waiting(database)) }
+      const orders = { ...serviceContext(), wake: () => void seen.push(outboxSize(database)) }
 
       await emitSteps(orders, 'noted', [{ key: '', n: 1 }])
 
@@ -158,34 +161,34 @@ for (const engine of engines) {
 
     if (!engine.isConcurrent) return
 
-    test('X2: whoever emits for a key second commits second', async () => {
-      const found = await secondEmitter('placed')
+    test('X2: the second transaction to emit for a key commits second', async () => {
+      const found = await raceEmitters('placed')
 
       assert.deepEqual(found, { ended: ['first', 'second'], rows: [1, 2, 3] })
     })
 
-    test('X2: whoever emits for a key second, for one subscriber, commits second', async () => {
-      const found = await secondEmitter('noted')
+    test('X2: the second transaction to emit for a key commits second when there is one subscriber', async () => {
+      const found = await raceEmitters('noted')
 
       assert.deepEqual(found, { ended: ['first', 'second'], rows: [1, 2, 3] })
     })
 
     test('X3: transactions that emit for the same keys in opposite orders do not deadlock', async () => {
-      const orders = site()
+      const orders = serviceContext()
       const keys = Array.from({ length: 30 }, (_, n) => `k${n}`)
       let runs = 0
       const run = (order: readonly string[]) =>
         database.transaction({ timeoutMs: 9_000 }, async (tx) => {
           runs += 1
-          const emissions = order.map((key) => placed(key, 1))
-          await flush(orders, tx, emissions)
+          const events = order.map((key) => placed(key, 1))
+          await writeEvents(orders, tx, events)
         })
 
       await Promise.all(
         Array.from({ length: 10 }, (_, n) => run(n % 2 === 0 ? keys : keys.toReversed())),
       )
 
-      // The database runs a transaction again that was the victim of a deadlock.
+      // A deadlock victim would be retried, which would increase the count.
       assert.equal(runs, 10)
     })
   })

@@ -1,6 +1,6 @@
 /**
- * What a consumer may refuse to run: events of a version that it does not understand yet, events that
- * it may have forgotten, and events from a clock that is wrong.
+ * Tests which events a consumer upcasts or rejects: other versions, events older than the inbox
+ * retention, and events from a skewed clock.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
@@ -10,35 +10,35 @@ import {
   command,
   contract,
   event,
-  nothing,
+  voidSchema,
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import type { Upcasters } from '../../packages/holdfast/src/model/contract.ts'
-import { isoMoment, type WireResponse } from '../../packages/holdfast/src/world/index.ts'
-import { forget } from '../../packages/holdfast/src/messaging/envelope/retention.ts'
+import { formatTimestamp, type WireResponse } from '../../packages/holdfast/src/world/index.ts'
+import { purgeInboxRange } from '../../packages/holdfast/src/messaging/envelope/retention.ts'
 import {
   CLOUD_EVENT,
   writeEnvelope,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
 import { receive } from '../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { judge } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
+import { decideRetry } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,
   eventDatabase,
-  incoming,
+  incomingRequest,
   manualWorld,
   orders,
-  siteOf,
+  createTestContext,
 } from '../support/event-world.ts'
 
 const DAY_MS = 86_400_000
 
-/** `{ n }` today; `{ count }` in version 2, `{ amount }` in version 1. */
+/** The payload is `{ n }` in version 3, `{ count }` in version 2, and `{ amount }` in version 1. */
 const upgraded = contract('orders', {
   placed: event({
     payload: orders.placed.payload,
@@ -50,7 +50,7 @@ const upgraded = contract('orders', {
   }),
 })
 
-const unreadable = (): never => {
+const throwingUpcaster = (): never => {
   throw new TypeError('no such field: secret')
 }
 
@@ -63,20 +63,20 @@ for (const engine of engines) {
   const consumer = (producer: Pick<typeof upgraded, '~contract' | 'placed'> = upgraded) => {
     const db = sql({ migrations: new URL('file:///nowhere/') })
     const inventory = service(contract('inventory', {}), db, {
-      handle: {},
-      when: [
-        when(producer.placed, async ({ tx, event: step }) => {
+      handlers: {},
+      subscriptions: [
+        subscribe(producer.placed, async ({ tx, event: step }) => {
           await tx.query('insert into seen (key, n) values ($1, $2)', [step.key, step.n])
         }),
       ],
     })
-    const whole = system('shop', { services: [service(producer, db, { handle: {} }), inventory] })
-    return siteOf({ system: whole, service: inventory }, { world, database })
+    const shop = system('shop', { services: [service(producer, db, { handlers: {} }), inventory] })
+    return createTestContext({ system: shop, service: inventory }, { world, database })
   }
 
   const post = (
-    site: ReturnType<typeof consumer>,
-    some: Partial<Message>,
+    serviceContext: ReturnType<typeof consumer>,
+    overrides: Partial<Message>,
   ): Promise<WireResponse> => {
     const message: Message = {
       id: '019a0000-0000-7000-8000-000000000001',
@@ -84,14 +84,14 @@ for (const engine of engines) {
       event: 'orders.placed',
       key: 'k',
       payload: { key: 'k', n: 1 },
-      time: isoMoment(nowMs),
+      time: formatTimestamp(nowMs),
       traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
       attempt: 1,
-      ...some,
+      ...overrides,
     }
     return receive(
-      site,
-      incoming(writeEnvelope(message, 'orders'), { 'content-type': CLOUD_EVENT }),
+      serviceContext,
+      incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': CLOUD_EVENT }),
     )
   }
 
@@ -103,27 +103,27 @@ for (const engine of engines) {
   describe(`versions and age on ${engine.name}`, () => {
     beforeEach(() => clear(database))
 
-    test('W1: an older version is brought up to date, step by step', async () => {
-      const answer = await post(consumer(), { version: 1, payload: { amount: 42 } })
+    test('W1: an older version is upcast one version at a time', async () => {
+      const response = await post(consumer(), { version: 1, payload: { amount: 42 } })
 
-      assert.deepEqual([answer.status, await seen()], [204, [42]])
+      assert.deepEqual([response.status, await seen()], [204, [42]])
     })
 
-    test('an event that says no version is of the first', async () => {
+    test('an event without a version is treated as version 1', async () => {
       await post(consumer(), { payload: { amount: 7 } })
 
       assert.deepEqual(await seen(), [7])
     })
 
-    test('W2: a newer version waits, however often it comes', async () => {
-      const answer = await post(consumer(), { version: 4 })
+    test('W2: a newer version is rejected with a retryable error', async () => {
+      const response = await post(consumer(), { version: 4 })
 
-      assert.deepEqual(codeOf(answer), [503, 'HF_EVENT_TOO_NEW'])
+      assert.deepEqual(codeOf(response), [503, 'HF_EVENT_VERSION_UNSUPPORTED'])
       assert.deepEqual(await seen(), [])
     })
 
-    test('an older version without an upcaster is refused by name', async () => {
-      const site = consumer(
+    test('an older version without an upcaster is rejected with HF_EVENT_INVALID', async () => {
+      const serviceContext = consumer(
         contract('orders', {
           placed: event({
             payload: orders.placed.payload,
@@ -133,59 +133,59 @@ for (const engine of engines) {
         }),
       )
 
-      const answer = await post(site, { version: 1 })
+      const response = await post(serviceContext, { version: 1 })
 
-      assert.deepEqual(codeOf(answer), [400, 'HF_EVENT_INVALID'])
+      assert.deepEqual(codeOf(response), [400, 'HF_EVENT_INVALID'])
     })
 
-    test('G1: an event that may have been forgotten is refused, and nothing is run', async () => {
-      const answer = await post(consumer(), {
+    test('G1: an event older than the inbox retention is rejected without running the handler', async () => {
+      const response = await post(consumer(), {
         version: 3,
-        time: isoMoment(nowMs - 8 * DAY_MS),
+        time: formatTimestamp(nowMs - 8 * DAY_MS),
       })
 
-      assert.deepEqual(codeOf(answer), [410, 'HF_EVENT_EXPIRED'])
+      assert.deepEqual(codeOf(response), [410, 'HF_EVENT_EXPIRED'])
       assert.deepEqual(await seen(), [])
     })
 
-    test('G1: the age of what certainly had no effect counts from when that was known', async () => {
-      const answer = await post(consumer(), {
+    test('G1: the age of an event that is known to have had no effect counts from ageFrom', async () => {
+      const response = await post(consumer(), {
         version: 3,
-        time: isoMoment(nowMs - 30 * DAY_MS),
-        since: isoMoment(nowMs - DAY_MS),
+        time: formatTimestamp(nowMs - 30 * DAY_MS),
+        ageFrom: formatTimestamp(nowMs - DAY_MS),
       })
 
-      assert.equal(answer.status, 204)
+      assert.equal(response.status, 204)
     })
 
-    test('an upcaster that throws is no failure of the handler', async () => {
-      const site = consumer(
+    test('an upcaster that throws is not reported as a handler failure', async () => {
+      const serviceContext = consumer(
         contract('orders', {
-          placed: event({ payload: orders.placed.payload, version: 2, upcast: { 1: unreadable } }),
+          placed: event({ payload: orders.placed.payload, version: 2, upcast: { 1: throwingUpcaster } }),
         }),
       )
 
-      const answer = await post(site, { version: 1 })
+      const response = await post(serviceContext, { version: 1 })
 
-      assert.deepEqual(codeOf(answer), [400, 'HF_EVENT_INVALID'])
-      assert.doesNotMatch(new TextDecoder().decode(answer.body), /secret/)
+      assert.deepEqual(codeOf(response), [400, 'HF_EVENT_INVALID'])
+      assert.doesNotMatch(new TextDecoder().decode(response.body), /secret/)
     })
 
-    test('G1: the refusal begins before the forgetting, by more than clocks may differ', async () => {
-      const young = await post(consumer(), { version: 3, time: isoMoment(nowMs - 6.9 * DAY_MS) })
+    test('G1: events expire earlier than inbox rows are purged, by more than the allowed clock skew', async () => {
+      const young = await post(consumer(), { version: 3, time: formatTimestamp(nowMs - 6.9 * DAY_MS) })
       const old = await post(consumer(), {
         id: 'another',
         version: 3,
-        time: isoMoment(nowMs - 7 * DAY_MS + 100_000),
+        time: formatTimestamp(nowMs - 7 * DAY_MS + 100_000),
       })
 
       assert.deepEqual([young.status, old.status], [204, 410])
     })
 
-    test('G2: the inbox forgets events after seven days, and keys when their command says so', async () => {
+    test('G2: the inbox purges events after seven days, and idempotency keys after their retention', async () => {
       await post(consumer(), { version: 3 })
       await database.query(
-        `insert into hf.inbox (scope, id, at) values
+        `insert into hf.inbox (scope, id, created_at) values
            ('event:orders>inventory', 'old', clock_timestamp() - interval '7 days 1 minute'),
            ('event:orders>inventory', 'young', clock_timestamp() - interval '6 days 23 hours'),
            ('call:orders.place', 'old', clock_timestamp() - interval '8 days'),
@@ -197,13 +197,13 @@ for (const engine of engines) {
            ('once', 'older', clock_timestamp() - interval '367 days')`,
       )
       const input = z.object({ id: z.string() })
-      const keeping = contract('orders', {
-        place: command({ input, key: ({ id }) => id, keep: '7d' }),
-        placeAll: command({ input, key: ({ id }) => id }),
-        pay: command({ input, key: 'from-caller' }),
+      const retaining = contract('orders', {
+        place: command({ input, idempotencyKey: ({ id }) => id, retention: '7d' }),
+        placeAll: command({ input, idempotencyKey: ({ id }) => id }),
+        pay: command({ input, idempotencyKey: 'from-caller' }),
       })
 
-      const count = await forget(database, keeping, 0)
+      const count = await purgeInboxRange(database, retaining, 0)
 
       const { rows } = await database.query(
         `select scope || ' ' || id as row from hf.inbox where id in ('old', 'older', 'young') order by 1`,
@@ -221,34 +221,34 @@ for (const engine of engines) {
       )
     })
 
-    test('a producer whose clock is an hour ahead is told so, and its event waits', async () => {
-      const stamp = (nowMs + 3_600_000).toString(16).padStart(12, '0').concat('0000')
-      const site = consumer()
+    test('an event from a clock that is one hour ahead is rejected with a retryable HF_CLOCK_SKEW', async () => {
+      const hlc = (nowMs + 3_600_000).toString(16).padStart(12, '0').concat('0000')
+      const serviceContext = consumer()
 
-      const answer = await post(site, { version: 3, stamp })
+      const response = await post(serviceContext, { version: 3, hlc })
 
-      assert.deepEqual(codeOf(answer), [503, 'HF_CLOCK_SKEW'])
-      assert.ok(site.facts.some((each) => each.fact === 'failed' && each.code === 'HF_CLOCK_SKEW'))
+      assert.deepEqual(codeOf(response), [503, 'HF_CLOCK_SKEW'])
+      assert.ok(serviceContext.telemetry.some((each) => each.type === 'error' && each.code === 'HF_CLOCK_SKEW'))
     })
   })
 }
 
-test('J1: what its consumer calls too old is dead at once', () => {
+test('J1: an event that its consumer reports as expired is dead-lettered immediately', () => {
   const random = { float: () => 0, bytes: () => new Uint8Array() }
 
-  const verdict = judge(new HoldfastError('HF_EVENT_EXPIRED', { detail: 'old' }), 0, random)
+  const decision = decideRetry(new HoldfastError('HF_EVENT_EXPIRED', { detail: 'old' }), 0, random)
 
-  assert.equal(verdict.verdict, 'dead')
+  assert.equal(decision.kind, 'dead')
 })
 
-const declare = (version: number, upcast: Upcasters) => event({ payload: nothing, version, upcast })
+const declare = (version: number, upcast: Upcasters) => event({ payload: voidSchema, version, upcast })
 
-const isRefused = (error: unknown): boolean => isHoldfastError(error, 'HF_DECLARATION_INVALID')
+const isInvalid = (error: unknown): boolean => isHoldfastError(error, 'HF_DECLARATION_INVALID')
 
-test('a version without a step towards it is refused when it is declared', () => {
-  assert.throws(() => declare(0, {}), isRefused)
-  assert.throws(() => declare(3, { 1: (old) => old }), isRefused)
-  assert.throws(() => declare(2, { 2: (old) => old }), isRefused)
+test('an invalid version or upcaster chain throws when the event is declared', () => {
+  assert.throws(() => declare(0, {}), isInvalid)
+  assert.throws(() => declare(3, { 1: (old) => old }), isInvalid)
+  assert.throws(() => declare(2, { 2: (old) => old }), isInvalid)
   assert.equal(declare(3, { 2: (old) => old }).version, 3)
 })
 

@@ -1,66 +1,68 @@
 /**
- * O7: a popular key expires, and a thousand callers compute it again.
+ * O7: a popular cache entry expires, and every caller recomputes it.
  *
- * Goal: however many ask for the same thing at the same time, the stock is asked once. Method: a stock
- * that needs 400 ms for an answer, and a crowd that asks a page for one article, before and after the
- * answer has become old.
+ * Concurrent identical requests should cause one upstream request. The stock service takes 400 ms,
+ * and waves of clients request the same SKU, each wave after the entry has expired.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { type Asking, keeping, layers } from './support/layers.ts'
-import { stockThat } from './support/stocks.ts'
+import { type CallMode, pageWithNaiveCache, buildLayers } from './support/layers.ts'
+import { createStockStub } from './support/stocks.ts'
 
-const CROWD = 100
+const CLIENTS = 100
 const WAVES = 3
 
-/** How often the stock was asked while the crowd came three times, and how slow the slowest answer was. */
-async function crowded(asking: Asking | 'kept by hand'): Promise<{
-  readonly asked: number
+/**
+ * Sends three waves. Returns the upstream request count and the highest latency after the first
+ * wave.
+ */
+async function sendWaves(mode: CallMode | 'kept by hand'): Promise<{
+  readonly requestCount: number
   readonly slowestMs: number
 }> {
-  const slow = stockThat(async (_n, sleep) => {
+  const slow = createStockStub(async (_n, sleep) => {
     await sleep(400)
     return 200
   })
-  const tooksMs: number[] = []
-  const system = asking === 'kept by hand' ? keeping() : layers(1, asking)
+  const durationsMs: number[] = []
+  const system = mode === 'kept by hand' ? pageWithNaiveCache() : buildLayers(1, mode)
   const { violations } = await simulate(system, {
     seeds: 1,
     faults: [],
-    foreign: { stock: slow.program },
-    load: async (world) => {
+    stubs: { stock: slow.stub },
+    workload: async (world) => {
       for (let wave = 0; wave < WAVES; wave += 1) {
-        const ask = async (): Promise<void> => {
+        const send = async (): Promise<void> => {
           const beganMs = performance.now()
           const body = { sku: 'popular' }
           await world.request('page', { method: 'POST', path: '/page/count', body })
-          if (wave > 0) tooksMs.push(performance.now() - beganMs)
+          if (wave > 0) durationsMs.push(performance.now() - beganMs)
         }
-        // oxlint-disable-next-line no-await-in-loop -- one wave after the other.
-        await Promise.all(Array.from({ length: CROWD }, ask))
-        // oxlint-disable-next-line no-await-in-loop -- as above.
+        // oxlint-disable-next-line no-await-in-loop -- waves are sequential.
+        await Promise.all(Array.from({ length: CLIENTS }, send))
+        // oxlint-disable-next-line no-await-in-loop -- waits for the entry to expire.
         await world.sleep('2s')
       }
     },
   })
   assert.deepEqual(violations, [])
-  return { asked: slow.asked, slowestMs: Math.max(...tooksMs) }
+  return { requestCount: slow.requestCount, slowestMs: Math.max(...durationsMs) }
 }
 
-test('kept by hand, each time the answer is old the stock is asked as often as the crowd is large', async () => {
-  const { asked, slowestMs } = await crowded('kept by hand')
+test('with a naive cache, every client calls the upstream after the entry expires', async () => {
+  const { requestCount, slowestMs } = await sendWaves('kept by hand')
 
-  assert.equal(asked, WAVES * CROWD)
+  assert.equal(requestCount, WAVES * CLIENTS)
   assert.ok(slowestMs > 400)
 })
 
-test('over an edge it is asked once for each wave, and only the first wave waits', async () => {
-  const { asked, slowestMs } = await crowded({
+test('an edge cache makes one upstream request per wave, and only the first wave waits', async () => {
+  const { requestCount, slowestMs } = await sendWaves({
     deadline: '2s',
-    ops: { count: { cache: { fresh: '1s' } } },
+    ops: { count: { cache: { maxAge: '1s' } } },
   })
 
-  assert.equal(asked, WAVES)
+  assert.equal(requestCount, WAVES)
   assert.ok(slowestMs < 100, `${slowestMs} ms`)
 })

@@ -1,33 +1,32 @@
 /**
- * O3: one slow dependency ties up every caller, and theirs.
+ * O3: one slow dependency exhausts all its callers.
  *
- * Goal: what does not need the slow one is as fast as ever. Method: a stock that answers after 20 s, and a
- * site with two pages, of which one asks the stock and the other does not; both are visited at the same
- * rate.
+ * Requests that do not need the slow dependency should be unaffected. The stock service takes 20 s.
+ * A site has two pages with equal traffic, and only one of them calls the stock service.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
-import { type ForeignProgram, simulate } from 'holdfast-dev/sim'
+import { type Stub, simulate } from 'holdfast-dev/sim'
 import { percentile } from '../support/queueing.ts'
-import { byHand, declared, siteByHand } from './support/site.ts'
-import { stockThat } from './support/stocks.ts'
+import { naiveSystem, holdfastSystem, naiveSite } from './support/site.ts'
+import { createStockStub } from './support/stocks.ts'
 
 const VISITS = 200
 
-/** What visitors of the page that does not need the stock saw. */
-interface Seen {
-  readonly shown: number
+/** The success rate and latency of the page that does not need the stock service. */
+interface PageStats {
+  readonly successRate: number
   readonly p99Ms: number
 }
 
-async function visited(
+async function measurePage(
   system: System,
-  foreign: Readonly<Record<string, ForeignProgram>>,
-): Promise<Seen> {
-  let shown = 0
-  const tooksMs: number[] = []
-  const slow = stockThat(async (_n, sleep) => {
+  stubs: Readonly<Record<string, Stub>>,
+): Promise<PageStats> {
+  let successes = 0
+  const durationsMs: number[] = []
+  const slow = createStockStub(async (_n, sleep) => {
     await sleep(20_000)
     return 200
   })
@@ -35,33 +34,33 @@ async function visited(
     seeds: 1,
     faults: [],
     allow: { noResult: ['site.count'] },
-    foreign: { ...foreign, stock: slow.program },
-    load: async (world) =>
-      world.many(VISITS, async (n) => {
+    stubs: { ...stubs, stock: slow.stub },
+    workload: async (world) =>
+      world.concurrently(VISITS, async (n) => {
         const beganMs = performance.now()
         const page = n % 2 === 0 ? 'count' : 'about'
-        const wish = { method: 'POST', path: `/site/${page}`, body: { sku: `s${n}` } }
-        const answer = await world
-          .request('site', { ...wish, deadline: '2s' })
+        const request = { method: 'POST', path: `/site/${page}`, body: { sku: `s${n}` } }
+        const response = await world
+          .request('site', { ...request, deadline: '2s' })
           .catch(() => undefined)
         if (page === 'count') return
-        if (answer?.status === 200) shown += 1
-        tooksMs.push(performance.now() - beganMs)
+        if (response?.status === 200) successes += 1
+        durationsMs.push(performance.now() - beganMs)
       }),
   })
   assert.deepEqual(violations, [])
-  return { shown: shown / (VISITS / 2), p99Ms: percentile(tooksMs, 0.99) }
+  return { successRate: successes / (VISITS / 2), p99Ms: percentile(durationsMs, 0.99) }
 }
 
-test('where both pages share a pool, the one that needs no stock is not shown either', async () => {
-  const { shown } = await visited(byHand, { site: siteByHand })
+test('with a shared pool, the page that does not need the slow dependency also fails', async () => {
+  const { successRate } = await measurePage(naiveSystem, { site: naiveSite })
 
-  assert.ok(shown < 0.2, `${shown} of the visits`)
+  assert.ok(successRate < 0.2, `success rate ${successRate}`)
 })
 
-test('declared, it is shown to everybody, as fast as ever', async () => {
-  const { shown, p99Ms } = await visited(declared, {})
+test('on Holdfast, the page that does not need the slow dependency stays fast', async () => {
+  const { successRate, p99Ms } = await measurePage(holdfastSystem, {})
 
-  assert.equal(shown, 1)
+  assert.equal(successRate, 1)
   assert.ok(p99Ms < 200, `${p99Ms} ms`)
 })

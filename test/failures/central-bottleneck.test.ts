@@ -1,16 +1,15 @@
 /**
  * A3: everything waits for one coordinator.
  *
- * Goal: when the one in the middle stops, the others go on. Method: three shops sell at the price of a
- * list that stops answering. Once each shop asks the list for each sale; once each keeps a copy of the
- * prices, fed by the events of the list.
+ * Services should keep working when a central service stops. Three shops use a price list that
+ * starts to fail. They either call it for every sale or read a local copy that its events update.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { mapOf } from '../../packages/dev/src/map/index.ts'
+import { buildMap } from '../../packages/dev/src/map/index.ts'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   edge,
@@ -21,7 +20,7 @@ import {
   sql,
   system,
   type System,
-  when,
+  subscribe,
 } from 'holdfast'
 import { simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
@@ -31,9 +30,9 @@ const Sku = z.object({ sku: z.string() })
 const Cents = z.object({ cents: z.int() })
 
 const list = contract('list', {
-  set: command({ input: Price, key: ({ sku }) => sku }),
+  set: command({ input: Price, idempotencyKey: ({ sku }) => sku }),
   price: query({ input: Sku, output: Cents }),
-  priced: event({ payload: Price, key: ({ sku }) => sku }),
+  priced: event({ payload: Price, orderingKey: ({ sku }) => sku }),
 })
 
 const SHOPS = ['north', 'south', 'east'] as const
@@ -41,88 +40,88 @@ const SHOPS = ['north', 'south', 'east'] as const
 const tablesOf = (name: string) =>
   sql({ migrations: new URL(`./support/pricing/${name}/`, import.meta.url) })
 
-const KEEP = `insert into price values ($1, $2) on conflict (sku) do update set cents = $2`
+const UPSERT_PRICE = `insert into price values ($1, $2) on conflict (sku) do update set cents = $2`
 
-/** One world at a time: while this is true, the list answers nobody. */
+/** While this is true, every price query fails. Runs that use it must not overlap. */
 let isStopped = false
 
 const listService = service(list, tablesOf('list'), {
-  handle: {
+  handlers: {
     set: async ({ tx, input, emit }) => {
-      await tx.query(KEEP, [input.sku, input.cents])
+      await tx.query(UPSERT_PRICE, [input.sku, input.cents])
       emit.priced(input)
     },
-    price: async ({ db, input }) => {
+    price: async ({ tx, input }) => {
       if (isStopped) throw new Error('the list has stopped')
-      return only((await db.query<Kept>(READ, [input.sku])).rows)
+      return requireRow((await tx.query<PriceRow>(SELECT_PRICE, [input.sku])).rows)
     },
   },
 })
 
-type Kept = z.infer<typeof Cents>
+type PriceRow = z.infer<typeof Cents>
 
-const READ = 'select cents from price where sku = $1'
+const SELECT_PRICE = 'select cents from price where sku = $1'
 
-function only(rows: readonly Kept[]): Kept {
+function requireRow(rows: readonly PriceRow[]): PriceRow {
   const [found] = rows
   if (found === undefined) throw new Error('no price is known')
   return found
 }
 
-function contractOf(name: string) {
+function shopContract(name: string) {
   return contract(name, { sell: query({ input: Sku, output: Cents }) })
 }
 
-/** Asks the list for each sale. */
-function asking(name: string): Service {
+/** Builds a shop that calls the price list for every sale. */
+function shopWithCall(name: string): Service {
   const prices = edge(list, { deadline: '1s' })
-  return service(contractOf(name), tablesOf(name), {
+  return service(shopContract(name), tablesOf(name), {
     uses: [prices],
-    handle: {
-      sell: after(
+    handlers: {
+      sell: withPrepare(
         async ({ input, call }) => call(prices.price, input),
-        ({ asked }) => asked,
+        ({ prepared }) => prepared,
       ),
     },
   })
 }
 
-/** Keeps what the list told. */
-function keeping(name: string): Service {
-  return service(contractOf(name), tablesOf(name), {
-    handle: {
-      sell: async ({ db, input }) => only((await db.query<Kept>(READ, [input.sku])).rows),
+/** Builds a shop that stores a copy of the prices. */
+function shopWithCopy(name: string): Service {
+  return service(shopContract(name), tablesOf(name), {
+    handlers: {
+      sell: async ({ tx, input }) => requireRow((await tx.query<PriceRow>(SELECT_PRICE, [input.sku])).rows),
     },
-    when: [
-      when(list.priced, async ({ tx, event: { sku, cents } }) => {
-        await tx.query(KEEP, [sku, cents])
+    subscriptions: [
+      subscribe(list.priced, async ({ tx, event: { sku, cents } }) => {
+        await tx.query(UPSERT_PRICE, [sku, cents])
       }),
     ],
   })
 }
 
-function market(shop: (name: string) => Service): System {
+function buildMarket(shop: (name: string) => Service): System {
   return system('market', { services: [listService, ...SHOPS.map(shop)] })
 }
 
-/** How many of the shops sell, before the list stops and after. */
-async function sales(shop: (name: string) => Service): Promise<readonly [number, number]> {
+/** Returns how many shops can sell before and after the price list stops. */
+async function countSales(shop: (name: string) => Service): Promise<readonly [number, number]> {
   const sold: [number, number] = [0, 0]
   isStopped = false
-  const results = await simulateEach(market(shop), {
+  const results = await simulateEach(buildMarket(shop), {
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
     allow: { errors: [{ operation: 'list.price', error: /the list has stopped/ }] },
-    load: async (world) => {
+    workload: async (world) => {
       await world.client(list).set({ sku: 'plum', cents: 30 })
       await world.sleep('5s')
       for (const index of [0, 1] as const) {
         isStopped = index === 1
         for (const name of SHOPS) {
-          // oxlint-disable-next-line no-await-in-loop -- one customer after the other.
-          const outcome = await world.client(contractOf(name)).sell.outcome({ sku: 'plum' })
-          if (outcome.kind === 'done' && outcome.value.cents === 30) sold[index] += 1
+          // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
+          const outcome = await world.client(shopContract(name)).sell.outcome({ sku: 'plum' })
+          if (outcome.kind === 'ok' && outcome.value.cents === 30) sold[index] += 1
         }
       }
     },
@@ -134,20 +133,20 @@ async function sales(shop: (name: string) => Service): Promise<readonly [number,
   return sold
 }
 
-function central(shop: (name: string) => Service): readonly string[] {
-  const { findings } = mapOf(market(shop))
-  return findings.filter(({ code }) => code === 'central-point').map(({ at }) => at)
+function findSinglePoints(shop: (name: string) => Service): readonly string[] {
+  const { findings } = buildMap(buildMarket(shop))
+  return findings.filter(({ code }) => code === 'single-point-of-failure').map(({ location }) => location)
 }
 
-test('where each sale asks the list, nobody sells once it has stopped', async () => {
-  assert.deepEqual(await sales(asking), [3, 0])
+test('shops that call the price list for every sale cannot sell once it stops', async () => {
+  assert.deepEqual(await countSales(shopWithCall), [3, 0])
 })
 
-test('the map names the one in the middle before it stops', () => {
-  assert.deepEqual(central(asking), ['list', 'db(list)'])
+test('the map reports the price list as a single point of failure', () => {
+  assert.deepEqual(findSinglePoints(shopWithCall), ['list', 'db(list)'])
 })
 
-test('where each shop keeps a copy fed by events, all sell on, and nothing is in the middle', async () => {
-  assert.deepEqual(await sales(keeping), [3, 3])
-  assert.deepEqual(central(keeping), [])
+test('shops with a local copy keep selling, and the map reports no single point of failure', async () => {
+  assert.deepEqual(await countSales(shopWithCopy), [3, 3])
+  assert.deepEqual(findSinglePoints(shopWithCopy), [])
 })

@@ -1,25 +1,25 @@
 /**
- * T1: last write wins, and the last clock is wrong.
+ * T1: last write wins, and the clock is wrong.
  *
- * Goal: a correction that was made by somebody who had read what it corrects is not lost to it. Method:
- * a badge hears of both and keeps the later one, in worlds whose clocks are wrong by up to two seconds
- * and whose messages overtake each other; once by the wall clocks of the writers, once by their stamps.
+ * A correction should never lose to the value that it corrects. The badge service receives both
+ * writes and stores the later one, while clocks are skewed by up to two seconds and messages are
+ * reordered. Writes are ordered either by wall clock or by HLC timestamp.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
-import { naming, type Order, writeAndCorrect } from './support/names.ts'
+import { buildBadgeSystem, type Ordering, writeAndCorrect } from './support/names.ts'
 
 const CUSTOMERS = 5
 
-function corrected(order: Order): Promise<SimulationResult> {
-  return simulate(naming(order), {
+function simulateCorrections(ordering: Ordering): Promise<SimulationResult> {
+  return simulate(buildBadgeSystem(ordering), {
     seeds: 15,
-    faults: ['skew', 'delay'],
-    load: async (world) => {
-      await world.many(CUSTOMERS, (n) => writeAndCorrect(world, `c${n}`))
+    faults: ['clock-skew', 'delay'],
+    workload: async (world) => {
+      await world.concurrently(CUSTOMERS, (n) => writeAndCorrect(world, `c${n}`))
     },
-    settled: {
+    finally: {
       'the badge bears the correction': async ({ sql }) => {
         const rows = await sql('badge')`select name from badge`
         return rows.length === CUSTOMERS && rows.every((row) => row['name'] === 'Ada')
@@ -28,17 +28,17 @@ function corrected(order: Order): Promise<SimulationResult> {
   })
 }
 
-test('by wall clock a correction is lost whose author has the slower clock', async () => {
-  const { violations } = await corrected('by wall clock')
+test('ordering by wall clock loses a correction from a service whose clock is behind', async () => {
+  const { violations } = await simulateCorrections('by wall clock')
 
   assert.ok(violations.length > 0)
   assert.equal(violations[0]?.check, 'the badge bears the correction')
-  assert.ok(violations[0]?.faults.some((name) => name.startsWith('skew:')))
+  assert.ok(violations[0]?.faults.some((name) => name.startsWith('clock-skew:')))
 })
 
-test('by stamp the correction stays, though the same clocks are as wrong', async () => {
-  const { violations, faultsFired } = await corrected('by stamp')
+test('ordering by HLC timestamp preserves the correction under the same clock skew', async () => {
+  const { violations, faultsFired } = await simulateCorrections('by stamp')
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['skew'] ?? 0) >= 3)
+  assert.ok((faultsFired['clock-skew'] ?? 0) >= 3)
 })

@@ -1,16 +1,16 @@
 /**
- * F6: five services in a row at 99.9 % are not 99.9 %.
+ * F6: five services in series at 99.9% are not 99.9% available.
  *
- * Goal: the product is known before it is met, and what is off the path is not in it. Method: five
- * services that are each up 99.9 % of the time. Every combination of which of them are down is asked
- * once, and weighed with how often it comes: the sum of those that were answered is the availability.
+ * The map should predict the combined availability and exclude dependencies that have a fallback.
+ * The test sends one request for each combination of failed services. Availability is the total
+ * probability of the combinations that succeed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { mapOf } from '../../packages/dev/src/map/index.ts'
+import { buildMap } from '../../packages/dev/src/map/index.ts'
 import {
-  after,
+  withPrepare,
   contract,
   edge,
   query,
@@ -26,28 +26,28 @@ import { z } from 'zod'
 const UP = 0.999
 const SERVICES = 5
 
-/** Who is down: a bit for each service. */
+/** A bit mask of the services that are down. */
 const Down = z.object({ down: z.coerce.number() })
 
-function contractOf(index: number) {
+function chainContract(index: number) {
   const http = { route: `GET /s${index}` } as const
   return contract(`s${index}`, { ask: query({ input: Down, output: z.object({}), http }) })
 }
 
 const tables = sql({ migrations: new URL('./support/layer/', import.meta.url) })
 
-/** A row of services, each of which needs the next; or can do without, by a declared answer. */
-function row(hasFallback: boolean): System {
-  const contracts = Array.from({ length: SERVICES }, (_, index) => contractOf(index))
+/** Builds a chain in which each service calls the next, with or without a fallback. */
+function buildChain(hasFallback: boolean): System {
+  const contracts = Array.from({ length: SERVICES }, (_, index) => chainContract(index))
   const services = contracts.map((own, index): Service => {
     const next = contracts[index + 1]
-    const softened = hasFallback ? { fallback: {} } : {}
-    const ops = { ask: { breaker: false, ...softened } }
+    const fallbackOption = hasFallback ? { fallback: {} } : {}
+    const ops = { ask: { breaker: false, ...fallbackOption } }
     const uses = next === undefined ? [] : [edge(next, { deadline: '1s', ops })]
     return service(own, tables, {
       uses,
-      handle: {
-        ask: after(
+      handlers: {
+        ask: withPrepare(
           async ({ input, call }) => {
             if ((input.down & (1 << index)) !== 0) throw new Error('this service is down')
             const [below] = uses
@@ -61,24 +61,24 @@ function row(hasFallback: boolean): System {
   return system('row', { services })
 }
 
-/** The share of time in which the first service answers. */
-async function measured(asked: System): Promise<number> {
-  let answered = 0
-  const results = await simulateEach(asked, {
+/** Returns the fraction of time in which the first service responds successfully. */
+async function measureAvailability(chain: System): Promise<number> {
+  let availability = 0
+  const results = await simulateEach(chain, {
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
     allow: {
-      errors: asked.services.map(({ name }) => ({
+      errors: chain.services.map(({ name }) => ({
         operation: `${name}.ask`,
         error: /this service is down/,
       })),
     },
-    load: async (world) => {
+    workload: async (world) => {
       for (let down = 0; down < 2 ** SERVICES; down += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- each meets the same, idle system.
+        // oxlint-disable-next-line no-await-in-loop -- each request needs an idle system.
         const { status } = await world.request('s0', { path: `/s0?down=${down}` })
-        if (status === 200) answered += weightOf(down)
+        if (status === 200) availability += probabilityOf(down)
       }
     },
   })
@@ -86,34 +86,34 @@ async function measured(asked: System): Promise<number> {
     results.flatMap(({ violations }) => violations),
     [],
   )
-  return answered
+  return availability
 }
 
-/** How often exactly these are down. */
-function weightOf(down: number): number {
+/** Returns the probability that exactly these services are down. */
+function probabilityOf(down: number): number {
   const count = down.toString(2).replaceAll('0', '').length
   return UP ** (SERVICES - count) * (1 - UP) ** count
 }
 
-function drawn(asked: System): number | undefined {
-  const stores = Object.fromEntries(mapOf(asked).graph.stores.map(({ name }) => [name, 1]))
-  const map = mapOf(asked, { availability: stores, availabilityDefault: UP })
+function predictAvailability(chain: System): number | undefined {
+  const stores = Object.fromEntries(buildMap(chain).graph.stores.map(({ name }) => [name, 1]))
+  const map = buildMap(chain, { availability: stores, availabilityDefault: UP })
   return map.paths.find(({ name }) => name === 's0.ask')?.availability.withFallbacks.low
 }
 
-function rounded(share: number | undefined): string {
-  return (share ?? 0).toFixed(9)
+function round(ratio: number | undefined): string {
+  return (ratio ?? 0).toFixed(9)
 }
 
-test('five services in a row, each up 99.9 % of the time, are up 99.501 %', async () => {
-  assert.equal(rounded(await measured(row(false))), rounded(UP ** SERVICES))
+test('five services in series at 99.9% each are 99.501% available', async () => {
+  assert.equal(round(await measureAvailability(buildChain(false))), round(UP ** SERVICES))
 })
 
-test('the map says so before anybody waits for it', () => {
-  assert.equal(rounded(drawn(row(false))), '0.995009990')
+test('the map predicts the availability of the chain', () => {
+  assert.equal(round(predictAvailability(buildChain(false))), '0.995009990')
 })
 
-test('where each can do without the next, the first is up 99.9 %, and the map says that, too', async () => {
-  assert.equal(rounded(await measured(row(true))), rounded(UP))
-  assert.equal(rounded(drawn(row(true))), rounded(UP))
+test('with fallbacks the first service is 99.9% available, as the map predicts', async () => {
+  assert.equal(round(await measureAvailability(buildChain(true))), round(UP))
+  assert.equal(round(predictAvailability(buildChain(true))), round(UP))
 })

@@ -1,56 +1,58 @@
 /**
- * C1: two withdrawals from one account both pass the check, and the balance goes negative.
+ * C1: two withdrawals from one account both pass the balance check, and the balance goes negative.
  *
- * Goal: one handler, which looks and then acts, overdraws the account or does not, by what its database
- * declares. Method: on a real PostgreSQL two withdrawals meet between look and act, so that the conflict
- * is certain; in the simulation they meet as the seed decides, among crashes and injected conflicts.
+ * The isolation level decides whether a check-then-act handler overdraws the account. On a real
+ * PostgreSQL, a barrier forces the conflict. In the simulation, the seed decides the interleaving
+ * and injects crashes and conflicts.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { TransactionIsolation } from 'holdfast'
-import { type Load, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { postgres } from '../support/databases.ts'
-import { served, withTables, type Served } from '../support/served.ts'
-import { bothLooked } from './support/racing.ts'
-import { accountsAt, accountTables } from './support/withdrawal.ts'
+import { createTestServer, createDatabaseWithTables, type TestServer } from '../support/served.ts'
+import { createBarrier } from './support/racing.ts'
+import { buildAccounts, accountTables } from './support/withdrawal.ts'
 
 const ROUNDS = 10
 const SEEDS = 12
-const TRIES_MAX = 200
+const MAX_ATTEMPTS = 200
 
 const tables = readFileSync(new URL('0001_account.sql', accountTables), 'utf8')
 
-/** Two withdrawals of 80 from 100, which meet after both have looked. Gives what they were answered. */
-async function meeting(isolation: TransactionIsolation): Promise<{
+/**
+ * Runs two withdrawals of 80 from a balance of 100, which both pass the check before either writes.
+ */
+async function raceWithdrawals(isolation: TransactionIsolation): Promise<{
   readonly statuses: readonly number[]
-  readonly left: number
+  readonly balance: number
   readonly runs: number
 }> {
-  const database = await withTables(postgres, tables)
-  const together = bothLooked()
+  const database = await createDatabaseWithTables(postgres, tables)
+  const barrier = createBarrier()
   let runs = 0
-  const between = async (): Promise<void> => {
+  const afterCheck = async (): Promise<void> => {
     runs += 1
-    await together()
+    await barrier()
   }
-  const account = served(database, accountsAt(isolation, between))
-  const answers = await Promise.all([withdraw(account, 'one'), withdraw(account, 'two')])
-  const left = await account.number("select cents from account where id = 'a0'")
+  const account = createTestServer(database, buildAccounts(isolation, afterCheck))
+  const responses = await Promise.all([withdraw(account, 'one'), withdraw(account, 'two')])
+  const balance = await account.queryNumber("select cents from account where id = 'a0'")
   await database.close()
-  return { statuses: answers.map(({ status }) => status).toSorted((a, b) => a - b), left, runs }
+  return { statuses: responses.map(({ status }) => status).toSorted((a, b) => a - b), balance, runs }
 }
 
-async function withdraw(account: Served, id: string): ReturnType<Served['send']> {
+async function withdraw(account: TestServer, id: string): ReturnType<TestServer['send']> {
   return account.send({ path: '/accounts/withdraw', body: { id, account: 'a0', cents: 80 } })
 }
 
-async function simulated(isolation: TransactionIsolation): Promise<SimulationResult> {
-  return simulate(accountsAt(isolation).system, {
+async function simulateWithdrawals(isolation: TransactionIsolation): Promise<SimulationResult> {
+  return simulate(buildAccounts(isolation).system, {
     seeds: SEEDS,
-    faults: ['crash', 'sql-error', 'lost-answer'],
-    load: async (world) =>
-      world.many(10, async (n) => Promise.all([answered(world, n, 1), answered(world, n, 2)])),
+    faults: ['crash', 'sql-error', 'response-loss'],
+    workload: async (world) =>
+      world.concurrently(10, async (n) => Promise.all([withdrawUntilResolved(world, n, 1), withdrawUntilResolved(world, n, 2)])),
     always: {
       'no account is overdrawn': async ({ sql }) => {
         const overdrawn = await sql('accounts')`select id from account where cents < 0`
@@ -60,52 +62,52 @@ async function simulated(isolation: TransactionIsolation): Promise<SimulationRes
   })
 }
 
-/** One of the two owners of an account asks until it is told yes or no. */
-async function answered(world: Load, n: number, of: 1 | 2): Promise<void> {
-  const wish = {
+/** Retries a withdrawal for one of the account's two owners until it succeeds or is refused. */
+async function withdrawUntilResolved(world: WorkloadContext, n: number, owner: 1 | 2): Promise<void> {
+  const request = {
     method: 'POST',
     path: '/accounts/withdraw',
-    body: { id: `${n}.${of}`, account: `a${n}`, cents: 60 },
+    body: { id: `${n}.${owner}`, account: `a${n}`, cents: 60 },
   }
-  for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
-    const answer = await world
-      .request('accounts', { ...wish, deadline: '1s' })
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+    const response = await world
+      .request('accounts', { ...request, deadline: '1s' })
       .catch(() => undefined)
-    if (answer !== undefined && answer.status < 500) return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
+    if (response !== undefined && response.status < 500) return
+    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
     await world.sleep('200ms')
   }
-  assert.fail(`no answer in ${TRIES_MAX} tries`)
+  assert.fail(`No definite response after ${MAX_ATTEMPTS} attempts.`)
 }
 
 test('two withdrawals that both passed the check overdraw the account', async () => {
   for (let round = 0; round < ROUNDS; round += 1) {
-    const { statuses, left } = await meeting('read committed')
+    const { statuses, balance } = await raceWithdrawals('read committed')
 
     assert.deepEqual(statuses, [200, 200])
-    assert.equal(left, -60)
+    assert.equal(balance, -60)
   }
 })
 
-test('declared serializable, the second is run again, sees what is left, and is refused', async () => {
+test('under serializable isolation, the second withdrawal is retried and refused', async () => {
   for (let round = 0; round < ROUNDS; round += 1) {
-    const { statuses, left, runs } = await meeting('serializable')
+    const { statuses, balance, runs } = await raceWithdrawals('serializable')
 
     assert.deepEqual(statuses, [200, 422])
-    assert.equal(left, 20)
+    assert.equal(balance, 20)
     assert.equal(runs, 2, 'both had passed the check')
   }
 })
 
-test('in the simulation most worlds overdraw it', async () => {
-  const { violations } = await simulated('read committed')
+test('under read committed, the simulation finds overdrafts in many seeds', async () => {
+  const { violations } = await simulateWithdrawals('read committed')
 
   assert.ok(violations.length >= SEEDS / 4, `${violations.length} of ${SEEDS} seeds`)
 })
 
-test('declared serializable, no world overdraws it, though conflicts are injected', async () => {
-  const { violations, faultsFired } = await simulated('serializable')
+test('under serializable isolation, no seed overdraws an account, even with injected conflicts', async () => {
+  const { violations, faultsFired } = await simulateWithdrawals('serializable')
 
   assert.deepEqual(violations, [])
   assert.ok((faultsFired['sql-error'] ?? 0) > 0)

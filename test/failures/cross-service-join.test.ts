@@ -1,39 +1,41 @@
 /**
- * S4: a join over two services at run time.
+ * S4: a join across two services at run time.
  *
- * Goal: a page that needs rows of two services is shown while one of them is away. Method: customers look
- * at their books while the catalogue's disk hangs, on a page that asks it for the titles and on one that
- * keeps them. Then renames in hostile worlds: what is kept becomes what the catalogue says.
+ * A page that needs data from two services should work while one of them is down. Clients list
+ * their books while the catalog hangs, through a page that calls it and through one that uses a
+ * read model. The last test checks that the read model converges under faults.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { bookshop, catalogue, disk, orders } from './support/titles.ts'
+import { bookshop, catalog, disk, orders } from './support/titles.ts'
 
 const VISITORS = 20
 const BOOKS = 4
 
-/** What visitors saw while the catalogue hung, each page as a text, or how the call ended. */
-async function seenWhileHanging(page: 'joined' | 'kept'): Promise<ReadonlySet<string>> {
+/**
+ * Returns the distinct results while the catalog hangs: the page's titles, or the kind of failure.
+ */
+async function loadWhileCatalogHangs(page: 'joined' | 'kept'): Promise<ReadonlySet<string>> {
   const seen = new Set<string>()
   disk.hangs = false
   const { violations } = await simulate(bookshop, {
     seeds: 1,
     faults: [],
     allow: { noResult: ['orders.joined'] },
-    load: async (world) => {
+    workload: async (world) => {
       const show = world.client(orders)[page]
       for (let n = 0; n < BOOKS; n += 1) {
-        // oxlint-disable no-await-in-loop -- one book after the other.
-        await world.client(catalogue).rename({ isbn: `i${n}`, title: `title ${n}` })
+        // oxlint-disable no-await-in-loop -- books are added in sequence.
+        await world.client(catalog).rename({ isbn: `i${n}`, title: `title ${n}` })
         await world.client(orders).buy({ id: `o${n}`, customer: 'c', isbn: `i${n}` })
         // oxlint-enable no-await-in-loop
       }
       await world.sleep('1s')
       disk.hangs = true
-      await world.many(VISITORS, async () => {
+      await world.concurrently(VISITORS, async () => {
         const outcome = await show.outcome({ customer: 'c' })
-        seen.add(outcome.kind === 'done' ? outcome.value.titles.join() : outcome.kind)
+        seen.add(outcome.kind === 'ok' ? outcome.value.titles.join() : outcome.kind)
       })
       disk.hangs = false
     },
@@ -42,35 +44,35 @@ async function seenWhileHanging(page: 'joined' | 'kept'): Promise<ReadonlySet<st
   return seen
 }
 
-test('a page that joins over the network is gone for everybody while the other service is', async () => {
-  const seen = await seenWhileHanging('joined')
+test('a page that joins over the network always fails while the other service is down', async () => {
+  const seen = await loadWhileCatalogHangs('joined')
 
   assert.deepEqual(
-    [...seen].filter((each) => each !== 'unsent' && each !== 'unknown'),
+    [...seen].filter((each) => each !== 'failed' && each !== 'unknown'),
     [],
   )
   assert.ok(seen.size > 0)
 })
 
-test('a page that keeps the rows of the other service from its events is shown to everybody', async () => {
-  const seen = await seenWhileHanging('kept')
+test('a page that uses a read model always works while the other service is down', async () => {
+  const seen = await loadWhileCatalogHangs('kept')
 
   assert.deepEqual([...seen], ['title 0,title 1,title 2,title 3'])
 })
 
-test('what is kept becomes what the catalogue says, whatever happens on the way', async () => {
+test('the read model converges to the catalog under faults', async () => {
   const { violations, faultsFired } = await simulate(bookshop, {
     seeds: 10,
-    load: async (world) => {
-      const { rename } = world.client(catalogue)
-      await world.many(20, async (n) =>
+    workload: async (world) => {
+      const { rename } = world.client(catalog)
+      await world.concurrently(20, async (n) =>
         rename.outcome({ isbn: `i${n % BOOKS}`, title: `title ${n}` }),
       )
     },
-    settled: {
+    finally: {
       'both have the same titles': async ({ sql }) => {
         const text = 'select isbn, title from book order by isbn'
-        assert.deepEqual(await sql('orders', text), await sql('catalogue', text))
+        assert.deepEqual(await sql('orders', text), await sql('catalog', text))
       },
     },
   })

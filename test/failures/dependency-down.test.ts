@@ -1,101 +1,100 @@
 /**
- * F1: a dependency is gone, and the whole product is gone with it.
+ * F1: one dependency takes the whole product down.
  *
- * Goal: a page that can do without the stock is shown without it, at once, and says so. Method: a stock
- * that takes requests and never answers, as a machine does whose disk hangs.
+ * A page that can work without the stock service should respond quickly and report that it is
+ * degraded. The stock service accepts requests and never responds.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { type Asking, layers, page, telling, whileStockIsDown } from './support/layers.ts'
-import { stockThat } from './support/stocks.ts'
+import { type CallMode, buildLayers, page, pageWithFallback, whileStockIsDown } from './support/layers.ts'
+import { createStockStub } from './support/stocks.ts'
 
 const VISITORS = 60
 
-/** What became of the visits. */
-interface Visits {
-  readonly shown: number
-  /** The slowest quarter began here, in ms. */
+/** The results of all page requests. */
+interface PageStats {
+  readonly successes: number
   readonly p75Ms: number
-  readonly asked: number
+  readonly requestCount: number
 }
 
-async function visits(asking: Asking): Promise<Visits> {
-  const tooksMs: number[] = []
-  let shown = 0
-  const hanging = stockThat(() => new Promise(() => {}))
-  const system = layers(1, asking)
+async function measurePage(mode: CallMode): Promise<PageStats> {
+  const durationsMs: number[] = []
+  let successes = 0
+  const hanging = createStockStub(() => new Promise(() => {}))
+  const system = buildLayers(1, mode)
   const { violations } = await simulate(system, {
     allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],
-    foreign: { stock: hanging.program },
-    load: async (world) => {
+    stubs: { stock: hanging.stub },
+    workload: async (world) => {
       for (let n = 0; n < VISITORS; n += 1) {
         const beganMs = performance.now()
         const body = { sku: `s${n}` }
-        // oxlint-disable-next-line no-await-in-loop -- one visitor after the other.
-        const answer = await world.request('page', { method: 'POST', path: '/page/count', body })
-        if (answer.status === 200) shown += 1
-        tooksMs.push(performance.now() - beganMs)
+        // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
+        const response = await world.request('page', { method: 'POST', path: '/page/count', body })
+        if (response.status === 200) successes += 1
+        durationsMs.push(performance.now() - beganMs)
       }
     },
   })
   assert.deepEqual(violations, [])
-  const p75Ms = tooksMs.toSorted((a, b) => a - b)[Math.floor(0.75 * VISITORS)] ?? Infinity
-  return { shown, p75Ms, asked: hanging.asked }
+  const p75Ms = durationsMs.toSorted((a, b) => a - b)[Math.floor(0.75 * VISITORS)] ?? Infinity
+  return { successes, p75Ms, requestCount: hanging.requestCount }
 }
 
-test('by hand nobody sees the page while the stock hangs, and each visitor waits for all its tries', async () => {
-  const { shown, p75Ms, asked } = await visits('by hand')
+test('with naive retries, every request fails after waiting for all attempts', async () => {
+  const { successes, p75Ms, requestCount } = await measurePage('by hand')
 
-  assert.equal(shown, 0)
+  assert.equal(successes, 0)
   assert.ok(p75Ms >= 1_500, `${p75Ms} ms`)
-  assert.equal(asked, 3 * VISITORS)
+  assert.equal(requestCount, 3 * VISITORS)
 })
 
-test('with a fallback everybody sees it, and once the circuit is open nobody waits', async () => {
-  const { shown, p75Ms, asked } = await visits({
+test('with a fallback every request succeeds, without waiting once the circuit is open', async () => {
+  const { successes, p75Ms, requestCount } = await measurePage({
     deadline: '500ms',
-    ops: { count: { retry: 1, fallback: { count: 0 }, breaker: { calls: 5 } } },
+    ops: { count: { maxAttempts: 1, fallback: { count: 0 }, breaker: { minCalls: 5 } } },
   })
 
-  assert.equal(shown, VISITORS)
+  assert.equal(successes, VISITORS)
   assert.ok(p75Ms < 50, `${p75Ms} ms`)
-  assert.ok(asked < VISITORS / 2, `${asked} requests`)
+  assert.ok(requestCount < VISITORS / 2, `${requestCount} requests`)
 })
 
-test('a fallback is ready while the visitor still waits, also where the edge has more patience than he', async () => {
+test("the fallback is returned in time when the caller's deadline is shorter than the edge's", async () => {
   const statuses: number[] = []
-  const soft: Asking = { deadline: '5s', ops: { count: { fallback: { count: 0 } } } }
-  await simulate(layers(1, soft), {
+  const withFallback: CallMode = { deadline: '5s', ops: { count: { fallback: { count: 0 } } } }
+  await simulate(buildLayers(1, withFallback), {
     seeds: 1,
     faults: [],
-    foreign: { stock: stockThat(() => new Promise(() => {})).program },
-    load: async (world) =>
-      world.many(10, async (n) => {
+    stubs: { stock: createStockStub(() => new Promise(() => {})).stub },
+    workload: async (world) =>
+      world.concurrently(10, async (n) => {
         const headers = { 'holdfast-deadline-ms': '1000' }
-        const asked = { method: 'POST', path: '/page/count', body: { sku: `s${n}` }, headers }
-        statuses.push((await world.request('page', asked)).status)
+        const request = { method: 'POST', path: '/page/count', body: { sku: `s${n}` }, headers }
+        statuses.push((await world.request('page', request)).status)
       }),
   })
 
   assert.deepEqual(new Set(statuses), new Set([200]))
 })
 
-test('an answer that is a fallback says that it is degraded', async () => {
-  const heard: unknown[] = []
-  await simulate(telling(), {
+test('a fallback response is marked as degraded', async () => {
+  const responses: unknown[] = []
+  await simulate(pageWithFallback(), {
     seeds: 1,
     faults: [],
-    foreign: { stock: stockThat((n) => (n === 1 ? 200 : 503)).program },
-    load: async (world) => {
+    stubs: { stock: createStockStub((n) => (n === 1 ? 200 : 503)).stub },
+    workload: async (world) => {
       const { count } = world.client(page)
-      heard.push(await count({ sku: 'a' }), await count({ sku: 'b' }))
+      responses.push(await count({ sku: 'a' }), await count({ sku: 'b' }))
     },
   })
 
-  assert.deepEqual(heard, [
+  assert.deepEqual(responses, [
     { count: 7, isGuess: false },
     { count: 0, isGuess: true },
   ])

@@ -1,39 +1,39 @@
 /**
- * N6: a message arrives twice, or late, or in another order.
+ * N6: a message arrives twice, late or out of order.
  *
- * Goal: neither shows in what the receiver commits. Method: the shop in worlds whose network sends
- * copies, holds messages back for up to two seconds, and loses answers, so that senders send again.
+ * None of these should affect what the consumer commits. The shop is simulated on a network that
+ * duplicates messages, delays them by up to two seconds and loses responses.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { shop } from './support/shop.ts'
+import { simulateShop } from './support/shop.ts'
 
-test('a copy that the network made is packed like the original', async () => {
+test('without deduplication, a duplicated message is packed twice', async () => {
   const faults = ['duplicate'] as const
-  const { violations } = await shop('by hand', {
+  const { violations } = await simulateShop('by hand', {
     seeds: 10,
     faults,
-    asked: 'no line is packed twice',
+    invariant: 'no line is packed twice',
   })
 
   assert.ok(violations.length > 0)
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('duplicate:orders>warehouse')))
 })
 
-test('a message that was held up is overtaken by the one after it', async () => {
-  const { violations } = await shop('by hand', {
+test('without ordering, a delayed message is overtaken by the next one', async () => {
+  const { violations } = await simulateShop('by hand', {
     seeds: 20,
     faults: ['delay'],
-    asked: 'the lines of an order are packed in their order',
+    invariant: 'the lines of an order are packed in their order',
   })
 
   assert.ok(violations.length > 0)
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('delay:orders>warehouse')))
 })
 
-test('over an event edge each line is packed once and in its order', async () => {
-  const faults = ['duplicate', 'delay', 'lost-answer'] as const
-  const { violations, faultsFired } = await shop('declared', { seeds: 25, faults })
+test('an event edge packs each line once and in order', async () => {
+  const faults = ['duplicate', 'delay', 'response-loss'] as const
+  const { violations, faultsFired } = await simulateShop('declared', { seeds: 25, faults })
 
   assert.deepEqual(violations, [])
   for (const fault of faults) assert.ok((faultsFired[fault] ?? 0) >= 3, fault)

@@ -1,72 +1,72 @@
 /**
- * F2: thirty of a hundred answers are errors.
+ * F2: 30% of responses are errors.
  *
- * Goal: most callers do not notice, and the flaky one is asked hardly more often than if it were well.
- * Method: a stock that refuses three of ten requests, drawn by the seed, and visitors over a minute.
+ * Retries should hide many of the errors while adding little load. The stock service rejects three
+ * of every ten requests, and clients arrive over one minute.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { type Asking, layers, whileStockIsDown } from './support/layers.ts'
-import { type Stock, stockThat } from './support/stocks.ts'
+import { type CallMode, buildLayers, whileStockIsDown } from './support/layers.ts'
+import { type StockStub, createStockStub } from './support/stocks.ts'
 
 const VISITORS = 100
 
-/** Share of the visitors who were answered, and requests that each of them cost. */
-async function visited(
-  asking: Asking,
-  refusing: Stock,
-): Promise<{ readonly shown: number; readonly requests: number }> {
-  let shown = 0
-  const system = layers(1, asking)
+/** Returns the success rate and the number of upstream requests per client request. */
+async function measurePage(
+  mode: CallMode,
+  upstream: StockStub,
+): Promise<{ readonly successRate: number; readonly requests: number }> {
+  let successes = 0
+  const system = buildLayers(1, mode)
   const { violations } = await simulate(system, {
     allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],
-    foreign: { stock: refusing.program },
-    load: async (world) => {
+    stubs: { stock: upstream.stub },
+    workload: async (world) => {
       for (let n = 0; n < VISITORS; n += 1) {
         const body = { sku: `s${n}` }
-        // oxlint-disable-next-line no-await-in-loop -- one visitor after the other.
+        // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         const { status } = await world.request('page', {
           method: 'POST',
           path: '/page/count',
           body,
         })
-        if (status === 200) shown += 1
-        // oxlint-disable-next-line no-await-in-loop -- over a minute.
+        if (status === 200) successes += 1
+        // oxlint-disable-next-line no-await-in-loop -- spreads the requests over a minute.
         await world.sleep('600ms')
       }
     },
   })
   assert.deepEqual(violations, [])
-  return { shown: shown / VISITORS, requests: refusing.asked / VISITORS }
+  return { successRate: successes / VISITORS, requests: upstream.requestCount / VISITORS }
 }
 
-/** Refuses three of ten, well mixed. */
-const flaky = (): Stock => stockThat((n) => ((n * 7) % 10 < 3 ? 503 : 200))
+/** Rejects three of every ten requests, evenly spread. */
+const flaky = (): StockStub => createStockStub((n) => ((n * 7) % 10 < 3 ? 503 : 200))
 
-const once: Asking = { deadline: '2s', ops: { count: { retry: 1 } } }
-const declared: Asking = { deadline: '2s', ops: { count: { retry: 3 } } }
+const noRetries: CallMode = { deadline: '2s', ops: { count: { maxAttempts: 1 } } }
+const withRetries: CallMode = { deadline: '2s', ops: { count: { maxAttempts: 3 } } }
 
-const down = (): Stock => stockThat(() => 503)
+const down = (): StockStub => createStockStub(() => 503)
 
-test('asked once, three of ten visitors see the error', async () => {
-  const { shown } = await visited(once, flaky())
+test('without retries, three of ten requests fail', async () => {
+  const { successRate } = await measurePage(noRetries, flaky())
 
-  assert.ok(shown <= 0.7, `${shown}`)
+  assert.ok(successRate <= 0.7, `${successRate}`)
 })
 
-test('three tries by hand hide it, and are three times the load on a stock that is down', async () => {
-  assert.equal((await visited('by hand', flaky())).shown, 1)
-  assert.equal((await visited('by hand', down())).requests, 3)
+test('three naive attempts hide the errors but triple the load on an upstream that is down', async () => {
+  assert.equal((await measurePage('by hand', flaky())).successRate, 1)
+  assert.equal((await measurePage('by hand', down())).requests, 3)
 })
 
-test('over an edge half of the errors are hidden, for at most a quarter more load, flaky or down', async () => {
-  const seen = await visited(declared, flaky())
-  const { requests } = await visited(declared, down())
+test('an edge hides half of the errors with at most 25% more load, whether the upstream is flaky or down', async () => {
+  const stats = await measurePage(withRetries, flaky())
+  const { requests } = await measurePage(withRetries, down())
 
-  assert.ok(seen.shown >= 0.85, `${seen.shown} shown`)
-  assert.ok(seen.requests <= 1.25, `${seen.requests} requests a visitor`)
-  assert.ok(requests <= 1.25, `${requests} requests a visitor of a stock that is down`)
+  assert.ok(stats.successRate >= 0.85, `success rate ${stats.successRate}`)
+  assert.ok(stats.requests <= 1.25, `${stats.requests} upstream requests per client request`)
+  assert.ok(requests <= 1.25, `${requests} upstream requests per client request while the upstream is down`)
 })

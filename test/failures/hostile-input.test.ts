@@ -1,21 +1,21 @@
 /**
- * X4: input that is malformed, huge, deep or replayed.
+ * X4: malformed, huge, deeply nested or replayed input.
  *
- * Goal: whatever arrives is either what the contract allows or refused with a problem document; nothing
- * is written, nobody crashes, and no stack trace is on the wire. Method: a list of known attacks, and
- * hundreds of requests made up by chance, against the real handler on real SQL.
+ * Input that violates the contract should be rejected with a problem document, without a write, a
+ * crash or a stack trace in the response. The tests send known attacks and hundreds of random
+ * requests to the real handler with real SQL.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Sending } from '../support/served.ts'
+import type { RequestOptions } from '../support/served.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
-import { admitted } from './support/admitted.ts'
-import { asked, type Written } from './support/plain.ts'
+import { sendUntilAdmitted } from './support/admitted.ts'
+import { handleNaively, type ChargeRow } from './support/plain.ts'
 
-const GOOD = '{"orderId":"o1","cents":500}'
+const VALID_BODY = '{"orderId":"o1","cents":500}'
 
-/** Bodies that somebody has sent to somebody. */
+/** Request bodies from known attacks. */
 const attacks: readonly (string | Uint8Array)[] = [
   '',
   '{',
@@ -35,37 +35,37 @@ const attacks: readonly (string | Uint8Array)[] = [
   new Uint8Array([0x7b, 0xff, 0xfe, 0x7d]),
 ]
 
-function sending(body: string | Uint8Array): Sending {
+function authorizeRequest(body: string | Uint8Array): RequestOptions {
   return { path: '/payments/authorize', body }
 }
 
-test('a handler that trusts its input writes rubbish and shows its stack to everybody', async () => {
-  const written: Written[] = []
-  const answers = await Promise.all(attacks.map((body) => asked(written, body)))
+test('a handler that trusts its input writes invalid rows and leaks stack traces', async () => {
+  const written: ChargeRow[] = []
+  const responses = await Promise.all(attacks.map((body) => handleNaively(written, body)))
 
   assert.ok(written.length > attacks.length / 2)
-  assert.ok(answers.some((text) => text.includes('    at JSON.parse')))
+  assert.ok(responses.some((text) => text.includes('    at JSON.parse')))
 })
 
-test('each attack is refused by name, nothing is written, and no stack is on the wire', async () => {
+test('each attack is rejected with an error code, writes nothing and leaks no stack trace', async () => {
   const shop = await paymentsShop()
 
   for (const body of attacks) {
-    const { status, headers, text, json } = await admitted(shop, sending(body))
-    const shown = JSON.stringify(body).slice(0, 60)
-    assert.ok(status === 400 || status === 413, `${status} for ${shown}`)
+    const { status, headers, text, json } = await sendUntilAdmitted(shop, authorizeRequest(body))
+    const preview = JSON.stringify(body).slice(0, 60)
+    assert.ok(status === 400 || status === 413, `${status} for ${preview}`)
     assert.equal(headers['content-type'], 'application/problem+json')
-    assert.match(String(json['code']), /^HF_(INPUT_INVALID|REQUEST_MALFORMED|BODY_TOO_LARGE|KEY_)/)
+    assert.match(String(json['code']), /^HF_(INPUT_INVALID|REQUEST_MALFORMED|BODY_TOO_LARGE|IDEMPOTENCY_KEY_)/)
     assert.equal(json['effect'], 'none')
     assert.doesNotMatch(text, /^\s+at /m)
   }
-  assert.equal(await shop.number('select count(*) from charge'), 0)
-  assert.equal((await admitted(shop, sending(GOOD))).status, 201, 'it still works')
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
+  assert.equal((await sendUntilAdmitted(shop, authorizeRequest(VALID_BODY))).status, 201, 'a valid request still succeeds')
 })
 
-test('three hundred requests made up by chance are answered, each with one of the declared ways', async () => {
+test('each of 300 random requests gets an expected status', async () => {
   const shop = await paymentsShop()
-  const value = fc.oneof(fc.json(), fc.string({ unit: 'binary' }), fc.constant(GOOD))
+  const value = fc.oneof(fc.json(), fc.string({ unit: 'binary' }), fc.constant(VALID_BODY))
   const path = fc.oneof(fc.webPath(), fc.constant('/payments/authorize'))
   const key = fc.string({ maxLength: 300 })
   const request = fc.record({
@@ -80,10 +80,10 @@ test('three hundred requests made up by chance are answered, each with one of th
     seed: 1,
   })) {
     const headers = { 'idempotency-key': id }
-    const { status, text } = await admitted(shop, { method, path: to, body, headers })
+    const { status, text } = await sendUntilAdmitted(shop, { method, path: to, body, headers })
     assert.ok([200, 201, 400, 404, 405, 413].includes(status), `${status} for ${method} ${to}`)
     assert.doesNotMatch(text, /^\s+at /m)
   }
-  const charged = await shop.number('select count(*) from charge')
-  assert.ok(charged <= 1, 'the one good request is one charge, however often it is replayed')
+  const charged = await shop.queryNumber('select count(*) from charge')
+  assert.ok(charged <= 1, 'the valid request is charged at most once, however often it is replayed')
 })

@@ -1,22 +1,22 @@
 /**
- * S6: what crosses the boundary is convention, and the two sides remember it differently.
+ * S6: the boundary between two services is only a convention.
  *
- * Goal: a message that is not what the contract says is refused where it crosses, by name, and nothing
- * of it is written. Method: requests, answers and events in which a field is missing, renamed or of
- * another type, against a plain handler and against the real one on real SQL.
+ * A message that violates the contract should be rejected at the boundary, with the field's name
+ * and without a write. The tests use requests, responses and events with a missing, renamed or
+ * mistyped field, against a naive handler and against the real one with real SQL.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, nothing } from '../../packages/holdfast/src/model/index.ts'
+import { command, contract, event, voidSchema } from '../../packages/holdfast/src/model/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { z } from 'zod'
-import { emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import { createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
 import { pglite } from '../support/databases.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
-import { admitted } from './support/admitted.ts'
-import { asked, type Written } from './support/plain.ts'
+import { sendUntilAdmitted } from './support/admitted.ts'
+import { handleNaively, type ChargeRow } from './support/plain.ts'
 
-/** What an older or newer caller sends for `{ orderId: string, cents: whole number }`. */
+/** What an older or newer caller might send instead of `{ orderId: string, cents: integer }`. */
 const drifted = [
   { order_id: 'o1', cents: 500 },
   { orderId: 'o1', amount: 500 },
@@ -26,46 +26,46 @@ const drifted = [
   { orderId: 'o1', cents: { value: 500, currency: 'EUR' } },
 ] as const
 
-test('by convention, the fields that the caller renamed are written as nothing', async () => {
-  const written: Written[] = []
+test('without a contract, renamed fields are written as undefined', async () => {
+  const written: ChargeRow[] = []
 
-  for (const each of drifted) await asked(written, JSON.stringify(each))
+  for (const each of drifted) await handleNaively(written, JSON.stringify(each))
 
   assert.equal(written.length, drifted.length)
   assert.deepEqual(written[0], { orderId: undefined, cents: 500 })
   assert.deepEqual(written[1], { orderId: 'o1', cents: undefined })
 })
 
-test('a request that breaks the contract is refused by the name of the field, and writes nothing', async () => {
+test('a request that violates the contract is rejected with the field name and writes nothing', async () => {
   const shop = await paymentsShop()
 
   for (const body of drifted) {
-    const { status, json, text } = await admitted(shop, { path: '/payments/authorize', body })
+    const { status, json, text } = await sendUntilAdmitted(shop, { path: '/payments/authorize', body })
     assert.deepEqual([status, json['code']], [400, 'HF_INPUT_INVALID'])
     assert.match(text, /orderId|cents/)
   }
-  assert.equal(await shop.number('select count(*) from charge'), 0)
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
 })
 
-test('an answer that breaks the contract does not leave the service, and its effect is undone', async () => {
+test('a response that violates the contract is not sent, and its transaction is rolled back', async () => {
   for (const pong of [{}, { count: '1' }, { counted: 1 }, null, 'done']) {
     const shop = await paymentsShop(pglite, { pong: () => pong })
 
-    const { status } = await admitted(shop, { path: '/payments/ping', body: {} })
+    const { status } = await sendUntilAdmitted(shop, { path: '/payments/ping', body: {} })
 
     assert.equal(status, 500)
-    assert.equal(await shop.number('select count(*) from ping'), 0)
+    assert.equal(await shop.queryNumber('select count(*) from ping'), 0)
   }
 })
 
-test('an event that breaks the contract is not emitted', async () => {
+test('an event that violates the contract is not emitted', async () => {
   const orders = contract('orders', {
-    place: command({ input: nothing }),
+    place: command({ input: voidSchema }),
     placed: event({ payload: z.object({ orderId: z.string(), cents: z.int() }) }),
   })
 
   for (const payload of drifted) {
-    const run = emitter(orders)
+    const run = createEmitter(orders)
     run.emit['placed']?.(payload)
     await assert.rejects(run.collect(), (error) => isHoldfastError(error, 'HF_EVENT_INVALID'))
   }

@@ -1,18 +1,19 @@
 /**
- * F3: the dependency answers nonsense.
+ * F3: a dependency returns an invalid response.
  *
- * Goal: nothing that breaks the contract reaches the caller's code or its tables. Method: prices asks a
- * foreign list that answers with success and rubbish, once with `fetch` and once over an edge.
+ * Data that violates the contract should not reach the caller's code or tables. The prices service
+ * calls an external price list that returns invalid bodies with status 200, once with `fetch` and
+ * once through an edge.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { type Answer, learned } from './support/prices.ts'
+import { type ListResponse, importPrices } from './support/prices.ts'
 
-const good: Answer = [200, '{"cents":500}']
+const valid: ListResponse = [200, '{"cents":500}']
 
-/** What lists of prices really answer on a bad day. */
-const garbage: readonly Answer[] = [
+/** Realistic invalid responses. */
+const invalid: readonly ListResponse[] = [
   [200, '{"price":500}'],
   [200, '{"cents":"500"}'],
   [200, '{"cents":null}'],
@@ -24,10 +25,10 @@ const garbage: readonly Answer[] = [
   [200, ''],
 ]
 
-test('read as it was hoped to be, an answer becomes a price that is not a number', async () => {
-  const { kept } = await learned('learnByHand', [good, ...garbage])
+test('without validation, invalid responses are stored as prices such as NaN', async () => {
+  const { stored } = await importPrices('learnByHand', [valid, ...invalid])
 
-  assert.deepEqual(kept, {
+  assert.deepEqual(stored, {
     0: '500',
     1: 'NaN',
     2: '500',
@@ -38,24 +39,24 @@ test('read as it was hoped to be, an answer becomes a price that is not a number
   })
 })
 
-test('over an edge every one of them is named, and none is kept', async () => {
-  const { kept, heard } = await learned('learn', [good, ...garbage])
+test('an edge rejects every invalid response, and none is stored', async () => {
+  const { stored, outcomes } = await importPrices('learn', [valid, ...invalid])
 
-  assert.deepEqual(kept, { 0: '500' })
-  assert.deepEqual(heard, ['done', ...garbage.map(() => 'unknown HF_ANSWER_INVALID')])
+  assert.deepEqual(stored, { 0: '500' })
+  assert.deepEqual(outcomes, ['ok', ...invalid.map(() => 'unknown HF_RESPONSE_INVALID')])
 })
 
-test('of two hundred answers made up by chance, only what the contract allows is kept', async () => {
-  const chance = fc.oneof(
+test('of 200 random responses and one valid response, only the valid one is stored', async () => {
+  const arbitraryBody = fc.oneof(
     fc.json(),
     fc.record({ cents: fc.json() }).map((each) => JSON.stringify(each)),
   )
-  const bodies = [...fc.sample(chance, { numRuns: 200, seed: 1 }), '{"cents":7}']
+  const bodies = [...fc.sample(arbitraryBody, { numRuns: 200, seed: 1 }), '{"cents":7}']
 
-  const { kept } = await learned(
+  const { stored } = await importPrices(
     'learn',
     bodies.map((body) => [200, body]),
   )
 
-  assert.deepEqual(kept, { 200: '7' })
+  assert.deepEqual(stored, { 200: '7' })
 })

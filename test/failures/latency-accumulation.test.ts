@@ -1,109 +1,109 @@
 /**
  * N8: ten sequential calls cost the sum of ten.
  *
- * Goal: nobody waits longer than he said, and nobody works for him any longer. Method: a page asks a
- * stock for ten things, which takes a second for each. Once with `fetch` and a time limit for each, as
- * most of us have written it; once over an edge, for a customer who waits three seconds.
+ * A request should end at the client's deadline, and so should the work for it. A page makes ten
+ * calls of one second each for a client with a three-second deadline, once with `fetch` and a
+ * timeout per call, and once through an edge.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mapOf } from '../../packages/dev/src/map/index.ts'
-import { after, contract, edge, foreign, query, service, sql, system, type System } from 'holdfast'
+import { buildMap } from '../../packages/dev/src/map/index.ts'
+import { withPrepare, contract, edge, external, query, service, sql, system, type System } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { type Ask, byHand, Count } from './support/counting.ts'
-import { stockThat } from './support/stocks.ts'
+import { type GetCount, fetchCount, Count } from './support/counting.ts'
+import { createStockStub } from './support/stocks.ts'
 
-const THINGS = 10
-const TAKES_MS = 1_000
-const PATIENCE_MS = 3_000
+const CALLS = 10
+const CALL_DURATION_MS = 1_000
+const DEADLINE_MS = 3_000
 
 const Sku = z.object({ sku: z.string() })
 const stock = contract('stock', { count: query({ input: Sku, output: Count }) })
 const page = contract('page', { show: query({ input: Sku, output: Count }) })
-const arrow = edge(stock, { deadline: '2s', ops: { count: { retry: 1 } } })
+const toStock = edge(stock, { deadline: '2s', ops: { count: { maxAttempts: 1 } } })
 
-/** One after the other, as a loop with `await` does it. */
-async function inARow(ask: Ask): Promise<number> {
+/** Makes the calls one after another. */
+async function countSequentially(getCount: GetCount): Promise<number> {
   let sum = 0
-  for (let n = 0; n < THINGS; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- this is what the failure is about.
-    sum += (await ask(`s${n}`)).count
+  for (let n = 0; n < CALLS; n += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- sequential calls are the failure under test.
+    sum += (await getCount(`s${n}`)).count
   }
   return sum
 }
 
-async function atOnce(ask: Ask): Promise<number> {
-  const found = await Promise.all(Array.from({ length: THINGS }, async (_, n) => ask(`s${n}`)))
+async function countConcurrently(getCount: GetCount): Promise<number> {
+  const found = await Promise.all(Array.from({ length: CALLS }, async (_, n) => getCount(`s${n}`)))
   return found.reduce((sum, { count }) => sum + count, 0)
 }
 
-function shop(asksAll: typeof inARow, isByHand: boolean): System {
+function buildShop(countAll: typeof countSequentially, isNaive: boolean): System {
   const tables = sql({ migrations: new URL('./support/layer/', import.meta.url) })
   const own = service(page, tables, {
-    uses: isByHand ? [] : [arrow],
-    handle: {
-      show: after(
-        async ({ call }) => asksAll(isByHand ? byHand : async (sku) => call(arrow.count, { sku })),
-        ({ asked }) => ({ count: asked }),
+    uses: isNaive ? [] : [toStock],
+    handlers: {
+      show: withPrepare(
+        async ({ call }) => countAll(isNaive ? fetchCount : async (sku) => call(toStock.count, { sku })),
+        ({ prepared }) => ({ count: prepared }),
       ),
     },
   })
-  return system('shop', { services: [own], foreign: [foreign(stock)] })
+  return system('shop', { services: [own], external: [external(stock)] })
 }
 
-/** What one customer met, and how long the stock was kept busy for him. */
-async function visit(
-  shown: System,
-): Promise<{ readonly status: number; readonly tookMs: number; readonly asked: number }> {
-  const slow = stockThat(async (_, sleep) => {
-    await sleep(TAKES_MS)
+/** Sends one page request. Returns its status, its duration and the number of upstream requests. */
+async function requestPage(
+  target: System,
+): Promise<{ readonly status: number; readonly durationMs: number; readonly requestCount: number }> {
+  const slow = createStockStub(async (_, sleep) => {
+    await sleep(CALL_DURATION_MS)
     return 200
   })
-  let [status, tookMs] = [0, 0]
-  const { violations } = await simulate(shown, {
+  let [status, durationMs] = [0, 0]
+  const { violations } = await simulate(target, {
     seeds: 1,
     faults: [],
     allow: { noResult: ['page.show'] },
-    foreign: { stock: slow.program },
-    load: async (world) => {
+    stubs: { stock: slow.stub },
+    workload: async (world) => {
       const beganMs = performance.now()
-      const headers = { 'holdfast-deadline-ms': String(PATIENCE_MS) }
+      const headers = { 'holdfast-deadline-ms': String(DEADLINE_MS) }
       const request = { method: 'POST', path: '/page/show', headers, body: { sku: 's' } } as const
       ;({ status } = await world.request('page', { ...request, deadline: '60s' }))
-      tookMs = performance.now() - beganMs
+      durationMs = performance.now() - beganMs
       await world.sleep('30s')
     },
   })
   assert.deepEqual(violations, [])
-  return { status, tookMs, asked: slow.asked }
+  return { status, durationMs, requestCount: slow.requestCount }
 }
 
-test('by hand, ten calls with a limit of 2 s each keep the stock busy for 10 s', async () => {
-  const { asked } = await visit(shop(inARow, true))
+test('ten naive calls with a 2 s timeout each keep the upstream busy for 10 s', async () => {
+  const { requestCount } = await requestPage(buildShop(countSequentially, true))
 
-  assert.equal(asked, THINGS, 'the customer had left after three of them')
+  assert.equal(requestCount, CALLS, 'all ten calls are made, although the deadline expired after three')
 })
 
-test('over an edge the ten calls share what the customer waits, and then nobody is asked any more', async () => {
-  const { status, tookMs, asked } = await visit(shop(inARow, false))
+test("calls through an edge share the client's deadline, and none is sent after it expires", async () => {
+  const { status, durationMs, requestCount } = await requestPage(buildShop(countSequentially, false))
 
   assert.equal(status, 504)
-  assert.ok(tookMs <= PATIENCE_MS + 50, `${tookMs} ms`)
-  assert.ok(asked <= PATIENCE_MS / TAKES_MS + 1, `${asked} requests`)
+  assert.ok(durationMs <= DEADLINE_MS + 50, `${durationMs} ms`)
+  assert.ok(requestCount <= DEADLINE_MS / CALL_DURATION_MS + 1, `${requestCount} requests`)
 })
 
-test('ten at once cost one, and the customer is served', async () => {
-  const { status, tookMs } = await visit(shop(atOnce, false))
+test('ten concurrent calls take as long as one, and the request succeeds', async () => {
+  const { status, durationMs } = await requestPage(buildShop(countConcurrently, false))
 
   assert.equal(status, 200)
-  assert.ok(tookMs < 1_500, `${tookMs} ms`)
+  assert.ok(durationMs < 1_500, `${durationMs} ms`)
 })
 
-test('the map adds ten calls of 2 s up to 20 s', () => {
-  const causes = { 'page.show': { calls: { 'page>stock.count': THINGS } } }
-  const map = mapOf(shop(inARow, false), { causes })
-  const routed = map.paths.find(({ name }) => name === 'page.show')
+test('the map reports a worst case of 20 s for ten calls of 2 s', () => {
+  const causes = { 'page.show': { calls: { 'page>stock.count': CALLS } } }
+  const map = buildMap(buildShop(countSequentially, false), { causes })
+  const path = map.paths.find(({ name }) => name === 'page.show')
 
-  assert.equal(routed?.waits.enforcedMs, 20_000)
+  assert.equal(path?.waits.enforcedMs, 20_000)
 })

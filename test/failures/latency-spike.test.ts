@@ -1,40 +1,40 @@
 /**
- * N3: the average is fine, one answer in twenty takes 3 s, and the callers queue up.
+ * N3: average latency is fine, but one response in twenty takes 3 s.
  *
- * Goal: a caller notices little of an answer that hangs. Method: a stock that answers in 20 ms, but every
- * twentieth time, by its own count, after 3 s.
+ * An occasional slow response should barely affect callers. The stock service responds in 20 ms,
+ * except to every twentieth request.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { percentile } from '../support/queueing.ts'
-import { type Asking, layers } from './support/layers.ts'
-import { type Stock, stockThat } from './support/stocks.ts'
+import { type CallMode, buildLayers } from './support/layers.ts'
+import { type StockStub, createStockStub } from './support/stocks.ts'
 
 const VISITORS = 400
 
-/** What visitors saw: how long they waited, in ms, and the share that was shown the page. */
-interface Seen {
+/** The latency percentiles and success rate that clients saw. */
+interface PageStats {
   readonly p50Ms: number
   readonly p99Ms: number
-  readonly shown: number
+  readonly successRate: number
 }
 
-const spiky = (): Stock =>
-  stockThat(async (n, sleep) => {
+const spiky = (): StockStub =>
+  createStockStub(async (n, sleep) => {
     await sleep(n % 20 === 0 ? 3_000 : 20)
     return 200
   })
 
-async function visited(asking: Asking): Promise<Seen> {
-  const tooksMs: number[] = []
-  let shown = 0
-  const { violations } = await simulate(layers(1, asking), {
+async function measurePage(mode: CallMode): Promise<PageStats> {
+  const durationsMs: number[] = []
+  let successes = 0
+  const { violations } = await simulate(buildLayers(1, mode), {
     seeds: 1,
     faults: [],
-    foreign: { stock: spiky().program },
-    load: async (world) =>
-      world.many(VISITORS, async (n) => {
+    stubs: { stock: spiky().stub },
+    workload: async (world) =>
+      world.concurrently(VISITORS, async (n) => {
         const beganMs = performance.now()
         const body = { sku: `s${n}` }
         const { status } = await world.request('page', {
@@ -42,26 +42,26 @@ async function visited(asking: Asking): Promise<Seen> {
           path: '/page/count',
           body,
         })
-        if (status === 200) shown += 1
-        tooksMs.push(performance.now() - beganMs)
+        if (status === 200) successes += 1
+        durationsMs.push(performance.now() - beganMs)
       }),
   })
   assert.deepEqual(violations, [])
-  const [p50Ms, p99Ms] = [percentile(tooksMs, 0.5), percentile(tooksMs, 0.99)]
-  return { p50Ms, p99Ms, shown: shown / VISITORS }
+  const [p50Ms, p99Ms] = [percentile(durationsMs, 0.5), percentile(durationsMs, 0.99)]
+  return { p50Ms, p99Ms, successRate: successes / VISITORS }
 }
 
-test('asked with a patience of ten seconds, one visitor of twenty waits for three', async () => {
-  const { p50Ms, p99Ms } = await visited({ deadline: '10s', ops: { count: { retry: 1 } } })
+test('with a 10 s deadline and no retries, one request in twenty takes 3 s', async () => {
+  const { p50Ms, p99Ms } = await measurePage({ deadline: '10s', ops: { count: { maxAttempts: 1 } } })
 
   assert.ok(p50Ms < 100, `p50 ${p50Ms} ms`)
   assert.ok(p99Ms > 3_000, `p99 ${p99Ms} ms`)
 })
 
-test('over an edge of 500 ms that may ask again, nearly all are shown the page within half a second', async () => {
-  const seen = await visited({ deadline: '500ms', ops: { count: { retry: 3 } } })
+test('with a 500 ms deadline and retries, nearly all requests succeed within 500 ms', async () => {
+  const stats = await measurePage({ deadline: '500ms', ops: { count: { maxAttempts: 3 } } })
 
-  assert.ok(seen.p50Ms < 100, `p50 ${seen.p50Ms} ms`)
-  assert.ok(seen.p99Ms < 500, `p99 ${seen.p99Ms} ms`)
-  assert.ok(seen.shown > 0.98, `${seen.shown} shown`)
+  assert.ok(stats.p50Ms < 100, `p50 ${stats.p50Ms} ms`)
+  assert.ok(stats.p99Ms < 500, `p99 ${stats.p99Ms} ms`)
+  assert.ok(stats.successRate > 0.98, `success rate ${stats.successRate}`)
 })

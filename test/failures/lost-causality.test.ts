@@ -1,9 +1,9 @@
 /**
- * T2: an answer is seen before its question.
+ * T2: a reply is seen before its question.
  *
- * Goal: without the two rules of `examples/chat/messages.ts` the talk makes no sense, with them it does.
- * Method: people talk in three places while the ways between them break. Each rule is taken out by
- * exchanging its words while Node loads the module (`test/injected-bugs`).
+ * The chat example keeps causal order only with the two rules in `examples/chat/messages.ts`. Users
+ * chat from three sites while the links between them fail. The first test removes a rule by
+ * patching the module as Node loads it (`test/injected-bugs`).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,22 +12,22 @@ import { scenario } from '../../examples/chat/chat.sim.ts'
 import { chat } from '../../examples/chat/system.ts'
 import { hunted } from '../injected-bugs/main.ts'
 
-test('a message that is shown when it arrives, whatever it answers, is seen before its question', async () => {
+test('showing messages on arrival shows a reply before its question', async () => {
   const { found, check } = await hunted('shown-at-once')
 
   assert.ok(found)
   assert.equal(check, 'a reply is never shown before what it answers')
 })
 
-test('a talk across partitions stays readable, and every message arrives everywhere', async () => {
+test('a chat keeps causal order across partitions, and every message reaches every site', async () => {
   const { violations, unreached, faultsFired } = await simulate(chat, {
     ...scenario,
-    // In the last of these worlds a reply comes before what it answers.
+    // With the last of these seeds, a reply arrives before its question.
     seeds: [8, 9, 10, 11, 12, 13],
-    faults: ['one-way-partition', 'partition', 'delay', 'loss', 'skew', 'jump'],
+    faults: ['one-way-partition', 'partition', 'delay', 'request-loss', 'clock-skew', 'clock-jump'],
   })
 
   assert.deepEqual(violations, [])
-  assert.deepEqual(unreached, [], 'some reply had to wait')
+  assert.deepEqual(unreached, [], 'at least one reply had to wait for its question')
   assert.ok((faultsFired['partition'] ?? 0) > 0)
 })

@@ -1,30 +1,31 @@
 /**
  * N1: a request never arrives.
  *
- * Goal: nobody waits for longer than was declared, and what was lost is sent again where that is
- * harmless. Method: customers pay at a till that asks a card service, in worlds that lose requests.
+ * No call should outlast its deadline, and lost requests should be retried where that is safe.
+ * Clients pay through a checkout service that calls a card service, on a network that loses
+ * requests.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { foreign, system } from 'holdfast'
+import { external, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { cardService, shopping, till, tillWithoutDeadline } from './support/till.ts'
 
 const DEADLINE_MS = 3_000
 
-test('a call without a deadline waits for a lost request until `fetch` itself gives up, five minutes later', async () => {
-  const byHand = system('shopping', { services: [cardService], foreign: [foreign(till)] })
+test('without a deadline, a lost request blocks for five minutes until `fetch` times out', async () => {
+  const naiveSystem = system('shopping', { services: [cardService], external: [external(till)] })
 
   let longestMs = 0
-  await simulate(byHand, {
+  await simulate(naiveSystem, {
     seeds: 4,
-    faults: ['loss'],
-    foreign: { till: tillWithoutDeadline },
-    load: async (world) =>
-      world.many(20, async (n) => {
+    faults: ['request-loss'],
+    stubs: { till: tillWithoutDeadline },
+    workload: async (world) =>
+      world.concurrently(20, async (n) => {
         const beganMs = performance.now()
-        const wish = { method: 'POST', path: '/till/pay', body: { orderId: `o${n}` } }
-        await world.request('till', { ...wish, deadline: '10m' }).catch(() => undefined)
+        const request = { method: 'POST', path: '/till/pay', body: { orderId: `o${n}` } }
+        await world.request('till', { ...request, deadline: '10m' }).catch(() => undefined)
         longestMs = Math.max(longestMs, performance.now() - beganMs)
       }),
   })
@@ -32,24 +33,24 @@ test('a call without a deadline waits for a lost request until `fetch` itself gi
   assert.ok(longestMs >= 300_000, `${longestMs} ms`)
 })
 
-test('over an edge no call outlives its deadline, and nearly every lost request is made good', async () => {
+test('through an edge, no call outlasts its deadline and nearly all calls succeed', async () => {
   const kinds: string[] = []
   let longestMs = 0
   const { violations, faultsFired } = await simulate(shopping, {
     seeds: 20,
-    faults: ['loss'],
-    load: async (world) => {
+    faults: ['request-loss'],
+    workload: async (world) => {
       const client = world.client(till, { deadline: `${DEADLINE_MS}ms` })
-      await world.many(20, async (n) => {
+      await world.concurrently(20, async (n) => {
         const beganMs = performance.now()
         kinds.push((await client.pay.outcome({ orderId: `o${n}` })).kind)
         longestMs = Math.max(longestMs, performance.now() - beganMs)
       })
     },
   })
-  const isDone = kinds.filter((kind) => kind === 'done')
+  const succeeded = kinds.filter((kind) => kind === 'ok')
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['loss'] ?? 0) >= 5)
+  assert.ok((faultsFired['request-loss'] ?? 0) >= 5)
   assert.ok(longestMs <= DEADLINE_MS + 1)
-  assert.ok(isDone.length > 0.98 * kinds.length)
+  assert.ok(succeeded.length > 0.98 * kinds.length)
 })

@@ -1,81 +1,83 @@
 /**
- * V4: the picture shows structure, not behaviour.
+ * V4: the diagram shows structure but not behavior.
  *
- * Goal: the picture says what happens, and what it does not say is found. Method: a customer asks a
- * page, which asks the shelves, which ask the depot, which asks a stock that refuses everything. Once
- * with `fetch` and three tries in each handler, drawn by whoever drew it; once over edges, drawn by
- * the map. The stock counts.
+ * The map should predict behavior and report undeclared calls. A request passes through page,
+ * shelves and depot to a stock service that rejects and counts every request. The layers use either
+ * `fetch` with three attempts or edges.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { mapOf, type SystemMap } from '../../packages/dev/src/map/index.ts'
-import { observed } from '../../packages/dev/src/sim/index.ts'
-import { layers, type Asking, TRIES, whileStockIsDown } from './support/layers.ts'
-import { stockThat } from './support/stocks.ts'
+import { buildMap, type SystemMap } from '../../packages/dev/src/map/index.ts'
+import { observeSimulation } from '../../packages/dev/src/sim/index.ts'
+import { buildLayers, type CallMode, NAIVE_ATTEMPTS, whileStockIsDown } from './support/layers.ts'
+import { createStockStub } from './support/stocks.ts'
 
-/** What is on every wiki: boxes and arrows. */
-const drawnByHand = 'page > shelves > depot > stock'
+/** A typical hand-drawn architecture diagram. */
+const manualDiagram = 'page > shelves > depot > stock'
 
-/** The map of the system after one customer, and the requests that his one became. */
-async function afterOneCustomer(
-  asking: Asking,
+/**
+ * Sends one client request. Returns the map and the number of requests that reached the stock
+ * service.
+ */
+async function observeOneRequest(
+  mode: CallMode,
 ): Promise<{ readonly map: SystemMap; readonly requests: number }> {
-  const system = layers(3, asking)
-  const down = stockThat(() => 503)
-  const { observation, result } = await observed(system, {
+  const system = buildLayers(3, mode)
+  const down = createStockStub(() => 503)
+  const { observation, result } = await observeSimulation(system, {
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
     allow: whileStockIsDown(system),
-    foreign: { stock: down.program },
-    load: async (world) => {
+    stubs: { stock: down.stub },
+    workload: async (world) => {
       await world.request('page', { method: 'POST', path: '/page/count', body: { sku: 's1' } })
     },
   })
   assert.deepEqual(result.violations, [])
-  return { map: mapOf(system, { observation }), requests: down.asked }
+  return { map: buildMap(system, { observation }), requests: down.requestCount }
 }
 
-const declared: Asking = { deadline: '5s', ops: { count: { retry: TRIES } } }
+const withRetries: CallMode = { deadline: '5s', ops: { count: { maxAttempts: NAIVE_ATTEMPTS } } }
 
-test('the picture by hand is the same for one try and for three, and three are 27 requests', async () => {
-  const { requests } = await afterOneCustomer('by hand')
+test('a hand-drawn diagram does not show that three attempts per layer cause 27 requests', async () => {
+  const { requests } = await observeOneRequest('by hand')
 
-  assert.equal(requests, TRIES ** 3)
-  assert.doesNotMatch(drawnByHand, /27|tries|ms/)
+  assert.equal(requests, NAIVE_ATTEMPTS ** 3)
+  assert.doesNotMatch(manualDiagram, /27|tries|ms/)
 })
 
-test('arrows that the code takes and nobody declared are found, and each is an error', async () => {
-  const { map } = await afterOneCustomer('by hand')
-  const ghosts = map.findings.filter(({ code }) => code === 'ghost')
+test('the map reports each undeclared edge as an error', async () => {
+  const { map } = await observeOneRequest('by hand')
+  const undeclared = map.findings.filter(({ code }) => code === 'undeclared-edge')
 
-  assert.deepEqual(ghosts.map(({ severity, at }) => `${severity} ${at}`).toSorted(), [
+  assert.deepEqual(undeclared.map(({ severity, location }) => `${severity} ${location}`).toSorted(), [
     'error depot>stock',
     'error page>shelves',
     'error shelves>depot',
   ])
 })
 
-test('the map says what one customer may become, and no more happens than it says', async () => {
-  const { map, requests } = await afterOneCustomer(declared)
+test('the map predicts retry amplification, and the observed requests stay within the prediction', async () => {
+  const { map, requests } = await observeOneRequest(withRetries)
   const path = map.paths.find(({ name }) => name === 'page.count')
 
-  assert.equal(path?.amplification.product, TRIES ** 3)
+  assert.equal(path?.amplification.product, NAIVE_ATTEMPTS ** 3)
   assert.equal(path.amplification.down, 3)
   assert.ok(requests <= path.amplification.down)
-  assert.deepEqual(path.amplification.way, [
+  assert.deepEqual(path.amplification.path, [
     'page.count',
     'shelves.count',
     'depot.count',
     'stock.count',
   ])
-  assert.ok(map.findings.every(({ code }) => code !== 'ghost' && code !== 'bound-broken'))
+  assert.ok(map.findings.every(({ code }) => code !== 'undeclared-edge' && code !== 'limit-exceeded'))
 })
 
-test('another number in the declaration is another picture', () => {
-  const [once, thrice] = ([1, 3] as const).map((retry) =>
-    mapOf(layers(3, { deadline: '5s', ops: { count: { retry } } })),
+test('changing maxAttempts changes the map', () => {
+  const [once, thrice] = ([1, 3] as const).map((maxAttempts) =>
+    buildMap(buildLayers(3, { deadline: '5s', ops: { count: { maxAttempts } } })),
   )
 
   assert.notDeepEqual(once?.paths, thrice?.paths)

@@ -1,88 +1,88 @@
 /**
- * N5: A reaches B, but B does not reach A.
+ * N5: A reaches B, but B cannot reach A.
  *
- * Goal: whoever hears nothing does not take that for a no. Method: cards are charged in worlds where
- * links are cut in one direction: requests arrive and are done, and the answers do not come back.
+ * A caller should not treat a missing response as a failure. Cards are charged while links are cut
+ * in one direction, so requests take effect but their responses are lost.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Load, simulate, type SimulationResult } from 'holdfast-dev/sim'
-import { card, paid, shopping } from './support/till.ts'
+import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { card, simulatePayments, shopping } from './support/till.ts'
 
 const faults = ['one-way-partition'] as const
 const CHARGES = 60
 
-/** What a caller concludes: it was charged, it was not, or nobody knows. */
-type Told = 'charged' | 'not charged' | 'unknown'
+/** What the caller concludes about a charge. */
+type Conclusion = 'charged' | 'not charged' | 'unknown'
 
-/** A way to charge one order with a patience of 400 ms. */
-type Charge = (world: Load) => (orderId: string) => Promise<Told>
+/** Charges one order with a 400 ms deadline. */
+type Charge = (world: WorkloadContext) => (orderId: string) => Promise<Conclusion>
 
-const byHand: Charge = (world) => async (orderId) => {
-  const wish = { method: 'POST', path: '/card/swipe', body: { orderId } }
-  const answer = await world.request('card', { ...wish, deadline: '400ms' }).catch(() => undefined)
-  return answer?.status === 200 ? 'charged' : 'not charged'
+const chargeNaively: Charge = (world) => async (orderId) => {
+  const request = { method: 'POST', path: '/card/swipe', body: { orderId } }
+  const response = await world.request('card', { ...request, deadline: '400ms' }).catch(() => undefined)
+  return response?.status === 200 ? 'charged' : 'not charged'
 }
 
-const overAnEdge: Charge = (world) => {
+const chargeThroughEdge: Charge = (world) => {
   const { charge } = world.client(card, { deadline: '400ms' })
   return async (orderId) => {
     const { kind } = await charge.outcome({ orderId })
-    if (kind === 'done') return 'charged'
+    if (kind === 'ok') return 'charged'
     return kind === 'unknown' ? 'unknown' : 'not charged'
   }
 }
 
-/** Charges many orders, and compares what was told with what was done. */
-async function charged(
-  how: Charge,
-): Promise<SimulationResult & { readonly told: Readonly<Record<Told, number>> }> {
-  const told = { charged: 0, 'not charged': 0, unknown: 0 }
-  const said = new Map<string, Told>()
+/** Charges many orders and compares the caller's conclusions with the card service's table. */
+async function simulateCharges(
+  createCharge: Charge,
+): Promise<SimulationResult & { readonly counts: Readonly<Record<Conclusion, number>> }> {
+  const counts = { charged: 0, 'not charged': 0, unknown: 0 }
+  const conclusions = new Map<string, Conclusion>()
   const result = await simulate(shopping, {
     seeds: 20,
     faults,
-    load: async (world) => {
-      said.clear()
-      const charge = how(world)
-      await world.many(CHARGES, async (n) => {
+    workload: async (world) => {
+      conclusions.clear()
+      const charge = createCharge(world)
+      await world.concurrently(CHARGES, async (n) => {
         const conclusion = await charge(`o${n}`)
-        said.set(`o${n}`, conclusion)
-        told[conclusion] += 1
+        conclusions.set(`o${n}`, conclusion)
+        counts[conclusion] += 1
       })
     },
-    settled: {
-      'nobody was charged who was told no, and nobody was told yes who was not': async ({
+    finally: {
+      'every definite conclusion matches the charges in the database': async ({
         sql,
       }) => {
         const rows = await sql('card')`select order_id from charged`
         const done = new Set(rows.map((row) => String(row['order_id'])))
-        return [...said].every(([orderId, conclusion]) =>
+        return [...conclusions].every(([orderId, conclusion]) =>
           done.has(orderId) ? conclusion !== 'not charged' : conclusion !== 'charged',
         )
       },
     },
   })
-  return { ...result, told }
+  return { ...result, counts }
 }
 
-test('a caller who takes silence for a no tells customers who were charged that they were not', async () => {
-  const { violations } = await charged(byHand)
+test('a caller that treats a timeout as a failure reports charged orders as not charged', async () => {
+  const { violations } = await simulateCharges(chargeNaively)
 
   assert.ok(violations.length > 0)
   assert.ok(violations[0]?.faults.every((name) => name.startsWith('one-way-partition')))
 })
 
-test('over an edge silence is "unknown", and neither "yes" nor "no" is ever wrong', async () => {
-  const { violations, told } = await charged(overAnEdge)
+test('an edge reports a timeout as unknown, and its definite outcomes are always correct', async () => {
+  const { violations, counts } = await simulateCharges(chargeThroughEdge)
 
   assert.deepEqual(violations, [])
-  assert.ok(told.unknown > 0)
-  assert.ok(told.charged > told.unknown)
+  assert.ok(counts.unknown > 0)
+  assert.ok(counts.charged > counts.unknown)
 })
 
-test('and asked again with its key, each order is charged once, whichever direction is cut', async () => {
-  const { violations, faultsFired } = await paid('pay', { seeds: 20, faults })
+test('retries with an idempotency key charge each order once, whichever direction is cut', async () => {
+  const { violations, faultsFired } = await simulatePayments('pay', { seeds: 20, faults })
 
   assert.deepEqual(violations, [])
   assert.ok((faultsFired['one-way-partition'] ?? 0) >= 5)

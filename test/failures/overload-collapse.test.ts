@@ -1,30 +1,30 @@
 /**
- * O6: balancing cannot help when all are saturated.
+ * O6: every instance is saturated, so load balancing cannot help.
  *
- * Goal: at ten times its capacity a service does about as much useful work as at its capacity. Method: the
- * admission of the incoming pipeline in front of a worker whose work has a cost, at 1.2 to 10 times what
- * it can do; callers give up after 250 ms, and a refusal costs a twentieth of a request.
+ * A service should keep its goodput at up to ten times its capacity. The tests run admission
+ * control in front of a modeled worker at 1.2 to 10 times its capacity. Callers time out after 250
+ * ms, and a rejection costs 5% of a request.
  *
- * The same on real processes: `npm run bench -- overload`.
+ * `npm run bench -- overload` measures the same on real processes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { possible, steady } from '../papers/overload.ts'
 
-test('a service that takes everything in answers nobody in time at twice its capacity', () => {
+test('without admission control, goodput collapses at twice the capacity', () => {
   const { goodPerSecond } = steady(2, { hasDoor: false, refusesBelow: 'never' })
 
-  assert.ok(goodPerSecond < 10, `${goodPerSecond} a second`)
+  assert.ok(goodPerSecond < 10, `${goodPerSecond} per second`)
 })
 
 for (const times of [1.2, 2, 4, 10])
-  test(`with the door, ${times} times the capacity leaves at least 85 % of what is possible`, () => {
+  test(`with admission control, goodput at ${times} times the capacity is at least 85% of the maximum`, () => {
     const { goodPerSecond } = steady(times)
 
-    assert.ok(goodPerSecond > 0.85 * possible(times), `${goodPerSecond} a second`)
+    assert.ok(goodPerSecond > 0.85 * possible(times), `${goodPerSecond} per second`)
   })
 
-test('what matters most is served first: at twice the capacity nobody of it is refused', () => {
+test('at twice the capacity, the least critical requests are shed first', () => {
   const { served } = steady(2)
 
   assert.ok(served['critical-plus'] > 0.99)

@@ -1,98 +1,97 @@
 /**
- * F7: one bad event blocks everything behind it, or loops forever.
+ * F7: one bad event blocks a queue or is retried forever.
  *
- * Goal: an event that its consumer cannot digest holds up its own key and nothing else, is tried a
- * bounded number of times, and when its consumer is mended its key goes on, in order. Method: the
- * warehouse cannot pack one line of the order `o0` until somebody mends it. How a dead letter is delivered
- * after all stands in test/event/redelivery.test.ts.
+ * A failing event should block only its own ordering key, be attempted a bounded number of times,
+ * and be delivered in order once the consumer is fixed. The warehouse cannot pack one line of order
+ * `o0` until the test fixes it. test/event/redelivery.test.ts covers the redrive of dead letters.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Load, simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
+import { type WorkloadContext, simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { ordersInOneQueue } from './support/pump.ts'
-import { byHand, declared, ORDERS, promises, sixOrders, warehouse } from './support/shop.ts'
+import { naiveShop, holdfastShop, ORDERS, invariants, sixOrders, warehouse } from './support/shop.ts'
 
-/** The lines that stood packed when the warehouse was mended, by order. */
+/** The lines of each order that were packed before the warehouse was fixed. */
 type Parcels = Readonly<Record<string, readonly number[]>>
 
-const WHOLE = [1, 2, 3, 4]
+const ALL_LINES = [1, 2, 3, 4]
 
-async function poisoned(
-  shop: typeof declared,
-  options: Pick<SimulateOptions, 'seeds' | 'faults' | 'foreign'> & {
-    /** Which line of `o0` cannot be packed. */
+async function simulatePoison(
+  buildShop: typeof holdfastShop,
+  options: Pick<SimulateOptions, 'seeds' | 'faults' | 'stubs'> & {
+    /** The line of `o0` that cannot be packed. */
     readonly poison: number
-    readonly mends: boolean
+    readonly appliesFix: boolean
   },
 ): Promise<{ readonly result: SimulationResult; readonly before: readonly Parcels[] }> {
-  const { poison, mends, ...given } = options
+  const { poison, appliesFix, ...rest } = options
   const before: Parcels[] = []
-  let isMended = false
-  const system = shop(({ orderId, n }) => {
-    if (orderId === 'o0' && n === poison && !isMended) throw new Error('it cannot be packed')
+  let isFixed = false
+  const system = buildShop(({ orderId, n }) => {
+    if (orderId === 'o0' && n === poison && !isFixed) throw new Error('it cannot be packed')
   })
-  const load = async (world: Load): Promise<void> => {
-    isMended = false
+  const workload = async (world: WorkloadContext): Promise<void> => {
+    isFixed = false
     await sixOrders(world)
     await world.sleep('30s')
-    before.push(await parcels(world))
-    isMended = mends
+    before.push(await fetchParcels(world))
+    isFixed = appliesFix
   }
-  // The faults end after five seconds, so that the look at the parcels meets none of them.
-  const duration = '5s'
+  // Faults end after five seconds, so that they do not affect reading the parcels.
+  const faultDuration = '5s'
   const operation = system.eventEdges.length > 0 ? 'warehouse<orders.added' : 'warehouse.pack'
   const allow = { errors: [{ operation, error: /it cannot be packed/ }] }
   return {
-    result: await simulate(system, { ...given, allow, duration, load, settled: promises }),
+    result: await simulate(system, { ...rest, allow, faultDuration, workload, finally: invariants }),
     before,
   }
 }
 
-async function parcels(world: Load): Promise<Parcels> {
+async function fetchParcels(world: WorkloadContext): Promise<Parcels> {
   const { parcel } = world.client(warehouse, { deadline: '30s' })
   const lines = ORDERS.map(async (orderId) => [orderId, await parcel({ orderId })] as const)
   return Object.fromEntries(await Promise.all(lines))
 }
 
-test('in one queue, the lines of every order wait behind the bad one', async () => {
-  const foreign = { orders: ordersInOneQueue }
+test('with a single queue, other orders wait behind the poison message', async () => {
+  const stubs = { orders: ordersInOneQueue }
 
-  const { before } = await poisoned(byHand, {
+  const { before } = await simulatePoison(naiveShop, {
     seeds: 3,
     faults: [],
-    foreign,
+    stubs,
     poison: 2,
-    mends: true,
+    appliesFix: true,
   })
 
   for (const { o0, ...others } of before) {
     assert.deepEqual(o0, [1])
-    assert.ok(Object.values(others).some((lines) => lines.length < WHOLE.length))
+    assert.ok(Object.values(others).some((lines) => lines.length < ALL_LINES.length))
   }
 })
 
-test('over an event edge its own order waits, no other does, and mended all is packed in order', async () => {
-  const faults = ['duplicate', 'delay', 'lost-answer'] as const
+test('with an event edge, only the affected order waits, and it completes in order after the fix', async () => {
+  const faults = ['duplicate', 'delay', 'response-loss'] as const
 
-  const { before, result } = await poisoned(declared, { seeds: 10, faults, poison: 2, mends: true })
+  const { before, result } = await simulatePoison(holdfastShop, { seeds: 10, faults, poison: 2, appliesFix: true })
 
   for (const { o0, ...others } of before) {
     assert.deepEqual(o0, [1])
-    assert.deepEqual(Object.values(others), [WHOLE, WHOLE, WHOLE, WHOLE, WHOLE])
+    assert.deepEqual(Object.values(others), [ALL_LINES, ALL_LINES, ALL_LINES, ALL_LINES, ALL_LINES])
   }
   assert.deepEqual(result.violations, [])
   assert.equal(before.length, 10)
 })
 
-test('never mended, it is given up after twelve tries, and stands there with the reason', async () => {
-  const { result } = await poisoned(declared, {
+test('an event that keeps failing is dead-lettered after twelve attempts', async () => {
+  const { result } = await simulatePoison(holdfastShop, {
     seeds: 1,
     faults: [],
     poison: 4,
-    mends: false,
+    appliesFix: false,
   })
 
   const [violation] = result.violations
-  assert.equal(violation?.kind, 'unsettled')
-  assert.match(violation.detail, /1 events given up after 12 attempts/)
+  assert.equal(violation?.kind, 'liveness')
+  assert.match(violation.detail, /1 events dead-lettered after 12 attempts/)
 })

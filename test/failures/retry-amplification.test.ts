@@ -1,60 +1,60 @@
 /**
- * O1: three layers of three tries make 27 requests.
+ * O1: three layers of three attempts make 27 requests.
  *
- * Goal: what is down gets no more requests than what is up. Method: a customer asks a page, which asks
- * the shelves, which ask the depot, which asks a stock that refuses everything, or says nothing; the stock
- * counts.
+ * A service that is down should not receive much more traffic than usual. A request passes through
+ * page, shelves and depot to a stock service that counts requests and either rejects them or never
+ * responds.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { type Asking, layers, TRIES, whileStockIsDown } from './support/layers.ts'
-import { type Answering, stockThat } from './support/stocks.ts'
+import { type CallMode, buildLayers, NAIVE_ATTEMPTS, whileStockIsDown } from './support/layers.ts'
+import { type Responder, createStockStub } from './support/stocks.ts'
 
-const refusing: Answering = () => 503
-const silent: Answering = () => new Promise(() => {})
+const rejectAll: Responder = () => 503
+const neverRespond: Responder = () => new Promise(() => {})
 
-/** Requests at a stock that is down, for so many customers who each ask once. */
-async function requestsAt(
-  asking: Asking,
+/** Returns how many requests reach the failed stock service when each client sends one. */
+async function countUpstreamRequests(
+  mode: CallMode,
   customers: number,
-  answering: Answering = refusing,
+  respond: Responder = rejectAll,
 ): Promise<number> {
-  const down = stockThat(answering)
-  const system = layers(3, asking)
+  const down = createStockStub(respond)
+  const system = buildLayers(3, mode)
   const { violations } = await simulate(system, {
     allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],
-    foreign: { stock: down.program },
-    load: async (world) => {
+    stubs: { stock: down.stub },
+    workload: async (world) => {
       for (let n = 0; n < customers; n += 1) {
         const body = { sku: `s${n}` }
-        // oxlint-disable-next-line no-await-in-loop -- one customer after the other.
+        // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         await world.request('page', { method: 'POST', path: '/page/count', body })
       }
     },
   })
   assert.deepEqual(violations, [])
-  return down.asked
+  return down.requestCount
 }
 
-const declared: Asking = { deadline: '5s', ops: { count: { retry: TRIES } } }
+const withRetries: CallMode = { deadline: '5s', ops: { count: { maxAttempts: NAIVE_ATTEMPTS } } }
 
-test('one customer of three layers that try three times each is 27 requests at the bottom', async () => {
-  assert.equal(await requestsAt('by hand', 1), 27)
+test('three layers of three naive attempts turn one request into 27', async () => {
+  assert.equal(await countUpstreamRequests('by hand', 1), 27)
 })
 
-test('over edges only one layer retries: one customer is three requests', async () => {
-  assert.equal(await requestsAt(declared, 1), 3)
+test('with edges only one layer retries, so one request becomes three', async () => {
+  assert.equal(await countUpstreamRequests(withRetries, 1), 3)
 })
 
-test('the same of a stock that says nothing: the word not to retry arrives before patience ends', async () => {
-  assert.equal(await requestsAt('by hand', 1, silent), 27)
-  assert.equal(await requestsAt(declared, 1, silent), 2)
+test('when the upstream hangs, the do-not-retry hint arrives before the outer layers time out', async () => {
+  assert.equal(await countUpstreamRequests('by hand', 1, neverRespond), 27)
+  assert.equal(await countUpstreamRequests(withRetries, 1, neverRespond), 2)
 })
 
-test('and a hundred customers of a stock that stays down are 120 requests at most', async () => {
-  assert.equal(await requestsAt('by hand', 100), 2_700)
-  assert.ok((await requestsAt(declared, 100)) <= 120)
+test('with edges, 100 requests become at most 120 while the upstream stays down', async () => {
+  assert.equal(await countUpstreamRequests('by hand', 100), 2_700)
+  assert.ok((await countUpstreamRequests(withRetries, 100)) <= 120)
 })

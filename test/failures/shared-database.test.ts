@@ -1,16 +1,16 @@
 /**
- * S5: two services write one store.
+ * S5: two services write to one database.
  *
- * Goal: a rule is kept by whoever owns the rows, and nobody else can reach them. Method: accounts keeps
- * the rule that no more is reserved than is there; billing takes money, and has a rule of its own. Once
- * both run their SQL on one database, as two programs with one connection string do; once each has
- * its own, and billing asks.
+ * Only the service that owns the rows should be able to change them, so that it can enforce its
+ * invariants. Accounts ensures that reservations never exceed the balance, and billing withdraws
+ * money under a different rule. They first share a database; then each has its own, and billing
+ * calls accounts.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { mapOf } from '../../packages/dev/src/map/index.ts'
-import { after, command, contract, edge, service, sql, system } from 'holdfast'
+import { buildMap } from '../../packages/dev/src/map/index.ts'
+import { withPrepare, command, contract, edge, service, sql, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { pglite } from '../support/databases.ts'
@@ -18,32 +18,32 @@ import { pglite } from '../support/databases.ts'
 const Money = z.object({ id: z.string(), cents: z.int() })
 const tables = (name: string) => sql({ migrations: new URL(`./support/${name}/`, import.meta.url) })
 
-/** The rule of accounts: what is reserved is there. */
+/** The accounts rule: reservations never exceed the balance. */
 const RESERVE = `update account set reserved = reserved + $2
                  where id = $1 and cents - reserved >= $2 returning id`
 
-/** The rule of billing, whose authors never heard of reservations: nobody has less than nothing. */
+/** The billing rule, which ignores reservations: the balance is never negative. */
 const TAKE = 'update account set cents = cents - $2 where id = $1 and cents >= $2 returning id'
 
-/** The same, by the rule of accounts. */
-const TAKE_FREE = `update account set cents = cents - $2
+/** A withdrawal that follows the accounts rule. */
+const TAKE_UNRESERVED = `update account set cents = cents - $2
                    where id = $1 and cents - reserved >= $2 returning id`
 
-/** One database, and two programs that know its address. */
-async function shared(work: (run: Run) => Promise<void>): Promise<void> {
+/** Runs `work` on one database that both services share. */
+async function withSharedDatabase(work: (run: Run) => Promise<void>): Promise<void> {
   await using database = await pglite.fresh()
-  const session = await database.acquire(1_000)
-  await session.script(readFileSync('test/failures/support/credit/0001_account.sql', 'utf8'))
-  await work(async (text, params = []) => (await session.query(text, params)).rows)
-  session.release({ broken: false })
+  const connection = await database.acquire(1_000)
+  await connection.script(readFileSync('test/failures/support/credit/0001_account.sql', 'utf8'))
+  await work(async (text, params = []) => (await connection.query(text, params)).rows)
+  connection.release({ broken: false })
 }
 
 type Run = (text: string, params?: unknown[]) => Promise<readonly unknown[]>
 
-test('on one database each service keeps its rule, and together they break it', async () => {
-  await shared(async (run) => {
-    assert.equal((await run(RESERVE, ['a1', 80])).length, 1, 'accounts finds that it is there')
-    assert.equal((await run(TAKE, ['a1', 50])).length, 1, 'and so does billing')
+test('on a shared database, two services that each follow their own rule break the invariant', async () => {
+  await withSharedDatabase(async (run) => {
+    assert.equal((await run(RESERVE, ['a1', 80])).length, 1, 'the reservation passes the check in accounts')
+    assert.equal((await run(TAKE, ['a1', 50])).length, 1, 'the withdrawal passes the check in billing')
 
     assert.deepEqual(await run('select cents, reserved from account'), [
       { cents: 50, reserved: 80 },
@@ -51,8 +51,8 @@ test('on one database each service keeps its rule, and together they break it', 
   })
 })
 
-test('on one database a column that one service renames is gone for the other', async () => {
-  await shared(async (run) => {
+test('on a shared database, a column rename by one service breaks the other', async () => {
+  await withSharedDatabase(async (run) => {
     await run('alter table account rename column cents to balance')
 
     await assert.rejects(run(TAKE, ['a1', 50]), /"cents" does not exist/)
@@ -60,26 +60,26 @@ test('on one database a column that one service renames is gone for the other', 
 })
 
 const accounts = contract('accounts', {
-  reserve: command({ input: Money, key: ({ id }) => `reserve ${id}`, refuses: { short: Money } }),
-  take: command({ input: Money, key: ({ id }) => `take ${id}`, refuses: { short: Money } }),
+  reserve: command({ input: Money, idempotencyKey: ({ id }) => `reserve ${id}`, refuses: { short: Money } }),
+  take: command({ input: Money, idempotencyKey: ({ id }) => `take ${id}`, refuses: { short: Money } }),
 })
 
 const accountsService = service(accounts, tables('credit'), {
-  handle: {
+  handlers: {
     reserve: async ({ tx, input, refuse }) => {
       const { rows } = await tx.query(RESERVE, [input.id, input.cents])
       return rows.length === 0 ? refuse.short(input) : undefined
     },
     take: async ({ tx, input, refuse }) => {
-      const { rows } = await tx.query(TAKE_FREE, [input.id, input.cents])
+      const { rows } = await tx.query(TAKE_UNRESERVED, [input.id, input.cents])
       return rows.length === 0 ? refuse.short(input) : undefined
     },
   },
 })
 
 const billing = contract('billing', {
-  reachOver: command({ input: Money, key: ({ id }) => id }),
-  bill: command({ input: Money, key: ({ id }) => id, output: z.object({ isPaid: z.boolean() }) }),
+  reachOver: command({ input: Money, idempotencyKey: ({ id }) => id }),
+  bill: command({ input: Money, idempotencyKey: ({ id }) => id, output: z.object({ isPaid: z.boolean() }) }),
 })
 
 const toAccounts = edge(accounts, { deadline: '1s' })
@@ -87,41 +87,41 @@ const toAccounts = edge(accounts, { deadline: '1s' })
 function billingService(database: string) {
   return service(billing, tables(database), {
     uses: [toAccounts],
-    handle: {
+    handlers: {
       reachOver: async ({ tx, input }) => {
         await tx.query(TAKE, [input.id, input.cents])
       },
-      bill: after(
+      bill: withPrepare(
         async ({ input, call }) => (await call.outcome(toAccounts.take, input)).kind,
-        async ({ tx, input, asked }) => {
-          if (asked === 'done')
+        async ({ tx, input, prepared }) => {
+          if (prepared === 'ok')
             await tx.query('insert into bill values ($1, $2)', [input.id, input.cents])
-          return { isPaid: asked === 'done' }
+          return { isPaid: prepared === 'ok' }
         },
       ),
     },
   })
 }
 
-const apart = system('shop', { services: [accountsService, billingService('billing')] })
+const separateSystem = system('shop', { services: [accountsService, billingService('billing')] })
 
-test('with a database each, the rows of another are out of reach, and its rule holds for all', async () => {
-  const ended: unknown[] = []
-  const { violations } = await simulate(apart, {
+test("with separate databases, a service cannot reach another's rows and the invariant holds", async () => {
+  const results: unknown[] = []
+  const { violations } = await simulate(separateSystem, {
     allow: {
       errors: [{ operation: 'billing.reachOver', error: /does not exist/ }],
       noResult: ['billing.reachOver'],
     },
     seeds: 1,
     faults: [],
-    load: async (world) => {
+    workload: async (world) => {
       await world.client(accounts).reserve({ id: 'a1', cents: 80 })
       const { reachOver, bill } = world.client(billing)
-      ended.push((await reachOver.outcome({ id: 'a1', cents: 50 })).kind)
-      ended.push(await bill({ id: 'a1', cents: 50 }))
+      results.push((await reachOver.outcome({ id: 'a1', cents: 50 })).kind)
+      results.push(await bill({ id: 'a1', cents: 50 }))
     },
-    settled: {
-      'what is reserved is there': async ({ sql: read }) => {
+    finally: {
+      'reservations do not exceed the balance': async ({ sql: read }) => {
         const [account] = await read('accounts')`select cents, reserved from account`
         return account?.['cents'] === 100 && account['reserved'] === 80
       },
@@ -129,16 +129,16 @@ test('with a database each, the rows of another are out of reach, and its rule h
   })
 
   assert.deepEqual(violations, [])
-  assert.deepEqual(ended, ['unsent', { isPaid: false }])
+  assert.deepEqual(results, ['failed', { isPaid: false }])
 })
 
-test('two services that declare one database are an error on the map, before anything runs', () => {
-  const together = system('shop', { services: [accountsService, billingService('credit')] })
-  const errorsOf = (each: typeof together): readonly string[] =>
-    mapOf(each)
+test('the map reports an error when two services declare the same database', () => {
+  const sharedSystem = system('shop', { services: [accountsService, billingService('credit')] })
+  const findErrors = (each: typeof sharedSystem): readonly string[] =>
+    buildMap(each)
       .findings.filter(({ severity }) => severity === 'error')
-      .map(({ code, at }) => `${code} ${at}`)
+      .map(({ code, location }) => `${code} ${location}`)
 
-  assert.deepEqual(errorsOf(together), ['shared-store db(accounts+billing)'])
-  assert.deepEqual(errorsOf(apart), [])
+  assert.deepEqual(findErrors(sharedSystem), ['shared-database db(accounts+billing)'])
+  assert.deepEqual(findErrors(separateSystem), [])
 })

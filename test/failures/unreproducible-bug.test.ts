@@ -1,63 +1,63 @@
 /**
- * Q2: the bug needs several things to go wrong at once, and is never seen again.
+ * Q2: a bug needs several things to go wrong at once and cannot be reproduced.
  *
- * Goal: what was seen once is seen as often as one likes, and without what does not belong to it.
- * Method: a card is charged three times, for which at least two faults must meet on one order. The seed
- * is run again, first with all faults that it had, then with fewer and fewer.
+ * A failure should be replayable from its seed, without the irrelevant faults. A triple charge
+ * needs at least two faults on one order. The tests replay its seed with all faults and then with
+ * fewer and fewer.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SimulateOptions, SimulationResult } from 'holdfast-dev/sim'
-import { paid } from './support/till.ts'
+import { simulatePayments } from './support/till.ts'
 
 const seeds = Array.from({ length: 12 }, (_, index) => index + 1)
 
-async function hunt(
+async function simulateTripleCharge(
   options: Pick<SimulateOptions, 'seeds' | 'onlyFaults'>,
 ): Promise<SimulationResult> {
-  const faults = ['lost-answer', 'duplicate', 'delay', 'loss'] as const
-  return paid('paySwiping', { ...options, faults, asked: 'no order is charged three times' })
+  const faults = ['response-loss', 'duplicate', 'delay', 'request-loss'] as const
+  return simulatePayments('paySwiping', { ...options, faults, invariant: 'no order is charged three times' })
 }
 
-/** The first seed that charges a card three times, and what had gone wrong by then. */
-async function found(): Promise<{ readonly seed: number; readonly faults: readonly string[] }> {
-  const { violations } = await hunt({ seeds })
-  assert.ok(violations[0], 'some seed charges a card three times')
+/** Returns the first seed that charges a card three times, and the faults injected up to then. */
+async function findFailingSeed(): Promise<{ readonly seed: number; readonly faults: readonly string[] }> {
+  const { violations } = await simulateTripleCharge({ seeds })
+  assert.ok(violations[0], 'at least one seed charges a card three times')
   return violations[0]
 }
 
-test('by chance alone it comes and goes: some worlds show it and some do not', async () => {
-  const { violations } = await hunt({ seeds })
+test('the bug occurs with some seeds and not with others', async () => {
+  const { violations } = await simulateTripleCharge({ seeds })
 
   assert.ok(violations.length > 0)
   assert.ok(violations.length < seeds.length)
 })
 
-test('its seed shows it again, event by event the same', async () => {
-  const { seed } = await found()
+test('replaying the seed produces the same trace and the same violation', async () => {
+  const { seed } = await findFailingSeed()
 
-  const once = await hunt({ seeds: [seed] })
-  const again = await hunt({ seeds: [seed] })
+  const once = await simulateTripleCharge({ seeds: [seed] })
+  const again = await simulateTripleCharge({ seeds: [seed] })
 
   assert.equal(again.traceHash, once.traceHash)
   assert.deepEqual(again.violations, once.violations)
   assert.equal(once.violations.length, 1)
 })
 
-test('faults that do not belong to it are left out, until every one that is left is needed', async () => {
-  const { seed, faults } = await found()
-  const isShown = async (onlyFaults: readonly string[]): Promise<boolean> =>
-    (await hunt({ seeds: [seed], onlyFaults })).violations.length > 0
+test('shrinking removes faults until every remaining one is necessary', async () => {
+  const { seed, faults } = await findFailingSeed()
+  const reproduces = async (onlyFaults: readonly string[]): Promise<boolean> =>
+    (await simulateTripleCharge({ seeds: [seed], onlyFaults })).violations.length > 0
 
   let needed = faults
   for (const each of faults) {
     const fewer = needed.filter((name) => name !== each)
-    if (await isShown(fewer)) needed = fewer
+    if (await reproduces(fewer)) needed = fewer
   }
 
   assert.ok(needed.length >= 2 && needed.length < faults.length)
-  assert.ok(await isShown(needed))
+  assert.ok(await reproduces(needed))
   for (const each of needed) {
-    assert.equal(await isShown(needed.filter((name) => name !== each)), false)
+    assert.equal(await reproduces(needed.filter((name) => name !== each)), false)
   }
 })

@@ -1,23 +1,23 @@
 /**
- * Q1: failure handling is run for the first time in production.
+ * Q1: failure handling first runs in production.
  *
- * Goal: code that fails only when the world does is found before. Method: a bug that no ordinary test
- * shows, however often it is run, and the same services, with their real SQL, in hostile worlds.
+ * Bugs that appear only under faults should be found before release. The tests run the same
+ * services and SQL without faults, where the bug never appears, and then with them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { paid } from './support/till.ts'
+import { simulatePayments } from './support/till.ts'
 
-test('an ordinary test of the bug is green, a hundred orders long', async () => {
-  const { violations, faultsFired } = await paid('paySwiping', { seeds: 5, faults: [] })
+test('without faults, 100 orders do not reveal the bug', async () => {
+  const { violations, faultsFired } = await simulatePayments('paySwiping', { seeds: 5, faults: [] })
 
   assert.deepEqual(violations, [])
   assert.deepEqual(faultsFired, {})
 })
 
-test('the simulation finds it with lost answers, copies or crashes alone, and names them', async () => {
-  for (const fault of ['lost-answer', 'duplicate', 'crash'] as const) {
-    const { violations } = await paid('paySwiping', { seeds: 10, faults: [fault] })
+test('lost responses, duplicates and crashes each reveal the bug, and the report names the fault', async () => {
+  for (const fault of ['response-loss', 'duplicate', 'crash'] as const) {
+    const { violations } = await simulatePayments('paySwiping', { seeds: 10, faults: [fault] })
 
     const [found] = violations
     assert.equal(found?.check, 'each order is charged once', fault)
@@ -25,9 +25,9 @@ test('the simulation finds it with lost answers, copies or crashes alone, and na
   }
 })
 
-test('without the bug the same worlds find nothing', async () => {
-  const faults = ['lost-answer', 'duplicate', 'crash'] as const
-  const { violations, faultsFired } = await paid('pay', { seeds: 10, faults })
+test('without the bug, the same seeds find no violation', async () => {
+  const faults = ['response-loss', 'duplicate', 'crash'] as const
+  const { violations, faultsFired } = await simulatePayments('pay', { seeds: 10, faults })
 
   assert.deepEqual(violations, [])
   for (const fault of faults) assert.ok((faultsFired[fault] ?? 0) > 0, fault)

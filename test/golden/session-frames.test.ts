@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
-import { framesIn } from '../support/session-bytes.ts'
-import { type MemoryWire, SessionPair, sessionRequest } from '../support/session-pair.ts'
+import { parseFrames } from '../support/session-bytes.ts'
+import { type MemoryTransport, MuxPair, muxRequest } from '../support/session-pair.ts'
 
 const NAMES =
   'PADDING SETTINGS REQUEST RESPONSE DATA RST_STREAM WINDOW_UPDATE PING PONG GOAWAY'.split(' ')
@@ -31,10 +31,10 @@ const echo: WireHandler = async ({ path, readBody }) => {
   }
 }
 
-const conversations: Readonly<Record<string, (pair: SessionPair) => Promise<void>>> = {
+const conversations: Readonly<Record<string, (pair: MuxPair) => Promise<void>>> = {
   async 'one call'(pair) {
-    const sent = pair.calling.send(
-      sessionRequest({
+    const sent = pair.client.send(
+      muxRequest({
         headers: {
           'content-type': 'application/json',
           'idempotency-key': '"o-1"',
@@ -43,28 +43,28 @@ const conversations: Readonly<Record<string, (pair: SessionPair) => Promise<void
         },
       }),
     )
-    await pair.move()
+    await pair.flush()
     await sent
   },
   async 'a call that is given up'(pair) {
     const away = new AbortController()
-    const sent = pair.calling.send(sessionRequest({ path: '/long', signal: away.signal }))
-    await pair.turn()
+    const sent = pair.client.send(muxRequest({ path: '/long', signal: away.signal }))
+    await pair.tick()
     away.abort(new Error('enough'))
-    await Promise.allSettled([pair.move(), sent])
+    await Promise.allSettled([pair.flush(), sent])
   },
   async 'a body of 100 kB'(pair) {
-    const sent = pair.calling.send(sessionRequest({ body: Buffer.alloc(100_000, 'x') }))
-    await pair.move()
+    const sent = pair.client.send(muxRequest({ body: Buffer.alloc(100_000, 'x') }))
+    await pair.flush()
     await sent
   },
   async 'a callee that stops'(pair) {
-    pair.answering.leave()
-    await pair.move()
+    pair.server.shutdown()
+    await pair.flush()
   },
   async 'a fault'(pair) {
-    pair.answering.link.receive(Buffer.from([255, 255, 255, 2, 0, 0, 0, 1]))
-    await pair.move()
+    pair.server.connection.receive(Buffer.from([255, 255, 255, 2, 0, 0, 0, 1]))
+    await pair.flush()
   },
 }
 
@@ -72,16 +72,16 @@ test('the bytes of a session are those that are written down', async () => {
   const written = readFileSync(new URL('./session-frames.txt', import.meta.url), 'utf8')
   const parts: string[] = []
   for (const [name, talk] of Object.entries(conversations)) {
-    const pair = new SessionPair(echo)
+    const pair = new MuxPair(echo)
     // oxlint-disable-next-line no-await-in-loop -- in their order
-    await pair.move()
+    await pair.flush()
     // oxlint-disable-next-line no-await-in-loop -- in their order
     await talk(pair)
     parts.push(
       `# ${name}`,
       '',
-      ...lines('caller', pair.toCallee),
-      ...lines('callee', pair.toCaller),
+      ...lines('caller', pair.toServer),
+      ...lines('callee', pair.toClient),
       '',
     )
   }
@@ -90,8 +90,8 @@ test('the bytes of a session are those that are written down', async () => {
 })
 
 /** Who says what: type, stream, and the payload: numbers in hexadecimal, the rest as text. */
-function lines(who: string, wire: MemoryWire): readonly string[] {
-  return framesIn(Buffer.concat(wire.log)).map(({ type, stream, payload }) => {
+function lines(who: string, wire: MemoryTransport): readonly string[] {
+  return parseFrames(Buffer.concat(wire.log)).map(({ type, stream, payload }) => {
     const word = NAMES[type & 0x7f] ?? ''
     const name = type >= 0x80 ? `${word} end` : word
     const numbersEnd = NUMBER_BYTES[word] ?? payload.length

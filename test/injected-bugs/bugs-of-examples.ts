@@ -27,8 +27,8 @@ export const bugsOfExamples: readonly Bug[] = [
     changes: [
       {
         file: `${MARKET}/provider/contract.ts`,
-        right: 'key: (charge) => charge.orderId',
-        wrong: 'key: () => crypto.randomUUID()',
+        right: 'idempotencyKey: (charge) => charge.orderId',
+        wrong: 'idempotencyKey: () => crypto.randomUUID()',
       },
     ],
   },

@@ -23,7 +23,7 @@ export const bugsOfHoldfast: readonly Bug[] = [
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
       right: 'done.flushed?.committed()',
       wrong: `const { text, params } = done.flushed?.statement ?? {}
-  if (text !== undefined) await site.database.query(text, params)
+  if (text !== undefined) await serviceContext.database.query(text, params)
   done.flushed?.committed()`,
     },
   ),
@@ -34,7 +34,7 @@ export const bugsOfHoldfast: readonly Bug[] = [
       file: 'packages/holdfast/src/messaging/relay/dispatcher.ts',
       right: 'const readAtMs = clock.monotonicMs()',
       wrong: `const readAtMs = clock.monotonicMs()
-    await remove(this.#site.database, this.#edge.name, batch)`,
+    await remove(this.#serviceContext.database, this.#edge.name, batch)`,
     },
   ),
   holdfast('ack-before-commit', 'M5: the consumer acknowledges an event before it has committed.', {
@@ -47,7 +47,7 @@ export const bugsOfHoldfast: readonly Bug[] = [
     'M6: a message that failed does not hold up the rest of its key.',
     {
       file: 'packages/holdfast/src/outbox/reader.ts',
-      right: `and error is not null and key <> ''`,
+      right: `and last_error is not null and key <> ''`,
       wrong: 'and false',
     },
   ),
@@ -95,7 +95,7 @@ export const bugsOfHoldfast: readonly Bug[] = [
     {
       file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
       right: 'await claiming(() => claim(tx, wanted), wanted.id)',
-      wrong: 'await claiming(() => claim(site.database, wanted), wanted.id)',
+      wrong: 'await claiming(() => claim(serviceContext.database, wanted), wanted.id)',
     },
   ),
   holdfast('dead-at-the-first-failure', 'A message is given up when it fails for the first time.', {

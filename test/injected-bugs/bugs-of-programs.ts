@@ -39,8 +39,8 @@ export const bugsOfPrograms: readonly Bug[] = [
     'The first call has a key, and the call behind it a fresh one each time.',
     'club/system.ts',
     {
-      right: 'call(toPoints.award, { member }, { key: id })',
-      wrong: 'call(toPoints.award, { member }, { key: crypto.randomUUID() })',
+      right: 'call(toPoints.award, { member }, { idempotencyKey: id })',
+      wrong: 'call(toPoints.award, { member }, { idempotencyKey: crypto.randomUUID() })',
     },
   ),
   program(

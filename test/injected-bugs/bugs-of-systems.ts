@@ -102,8 +102,8 @@ export const bugsOfSystems: readonly Bug[] = [
     changes: [
       {
         file: `${SYSTEMS}/trip/system.ts`,
-        right: 'key: ({ id }) => id }',
-        wrong: 'key: () => crypto.randomUUID() }',
+        right: 'idempotencyKey: ({ id }) => id }',
+        wrong: 'idempotencyKey: () => crypto.randomUUID() }',
       },
     ],
   },

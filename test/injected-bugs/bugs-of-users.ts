@@ -58,8 +58,8 @@ export const bugsOfUsers: readonly Bug[] = [
     changes: [
       {
         file: `${KIOSK}/contract.ts`,
-        right: 'payload: Price, key: ({ sku }) => sku',
-        wrong: 'payload: Price, key: ({ cents }) => String(cents)',
+        right: 'payload: Price, orderingKey: ({ sku }) => sku',
+        wrong: 'payload: Price, orderingKey: ({ cents }) => String(cents)',
       },
     ],
   },

@@ -39,7 +39,7 @@ export interface Found {
 }
 
 /** A world that does not even start, or a load that is wrong itself, shows no bug. */
-const UNSOUND: ReadonlySet<string> = new Set(['start', 'escape', 'load'])
+const UNSOUND: ReadonlySet<string> = new Set(['start', 'unsimulated-io', 'workload-error'])
 
 /** Runs some seeds of the system in which the bug is planted. */
 type RunSeeds = (seeds: readonly number[]) => Promise<readonly Violation[]>
@@ -50,11 +50,11 @@ async function hunt(name: string): Promise<Found> {
   plant(bug)
   // Only now: what is loaded before it is planted stays right.
   const { openPgliteMemory: postgres } = await import('../../packages/dev/src/pglite/index.ts')
-  const { drawn, pictured, shrinkSimplest, simulateEach, storyOf } =
+  const { renderReport, selectDiagramSteps, shrinkSimplest, simulateEach, summarizeFailure } =
     await import('../../packages/dev/src/sim/index.ts')
-  const { loadSubject } = await import('../../packages/dev/src/cli/sim/load-target.ts')
+  const { loadTarget: loadTarget } = await import('../../packages/dev/src/cli/sim/load-target.ts')
   const folder = fileURLToPath(new URL(`../../${bug.folder}`, import.meta.url))
-  const { system, scenario } = await loadSubject(folder)
+  const { system, scenario } = await loadTarget(folder)
   const options = { ...scenario, postgres }
   const run: RunSeeds = async (seeds) =>
     (await simulateEach(system, { ...options, seeds })).flatMap(({ violations }) => violations)
@@ -64,11 +64,11 @@ async function hunt(name: string): Promise<Found> {
   if (first === undefined) return { name, found: false, cpuSeconds: cpu, seeds, ...nothing }
   const shrunk = await shrinkSimplest(system, options, first)
   const shrinkCpuSeconds = cpuSeconds() - cpu
-  const story = shrunk === undefined ? [] : storyOf(shrunk)
+  const summary = shrunk === undefined ? [] : summarizeFailure(shrunk)
   if (shrunk !== undefined) {
     mkdirSync(PICTURES, { recursive: true })
-    const again = `holdfast replay ${shrunk.token} ${bug.folder}`
-    const html = drawn({ title: `${name}: ${first.check}`, story, again, ...pictured(shrunk) })
+    const replayCommand = `holdfast replay ${shrunk.token} ${bug.folder}`
+    const html = renderReport({ title: `${name}: ${first.check}`, summary, replayCommand, ...selectDiagramSteps(shrunk) })
     writeFileSync(join(PICTURES, `${name}.html`), html)
   }
   return {
@@ -79,7 +79,7 @@ async function hunt(name: string): Promise<Found> {
     faults: shrunk?.faults.length,
     shrinkCpuSeconds,
     check: first.check,
-    story,
+    story: summary,
   }
 }
 

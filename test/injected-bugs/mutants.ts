@@ -42,7 +42,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/order.test.ts',
-      test: 'a row that drew its number early and commits late is delivered',
+      test: 'a row that takes its sequence number early and commits late is delivered',
     },
   },
   {
@@ -72,7 +72,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/order.test.ts',
-      test: 'X2: whoever began first but emits for a key second is delivered second',
+      test: 'X2: a transaction that begins first but emits for a key second is delivered second',
     },
   },
   {
@@ -87,7 +87,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/order.test.ts',
-      test: 'two relays send each partition in order, and only one of them at a time',
+      test: 'with two relays, each partition is sent in order by one relay at a time',
     },
   },
   {
@@ -96,7 +96,7 @@ export const mutants: readonly Mutant[] = [
     changes: [unlocked()],
     killedBy: {
       file: 'test/event/outbox.test.ts',
-      test: 'X2: whoever emits for a key second commits second',
+      test: 'X2: the second transaction to emit for a key commits second',
     },
   },
   {
@@ -111,7 +111,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/outbox.test.ts',
-      test: 'X2: whoever emits for a key second, for one subscriber, commits second',
+      test: 'X2: the second transaction to emit for a key commits second when there is one subscriber',
     },
   },
   {
@@ -126,7 +126,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/order.test.ts',
-      test: 'X2: whoever began first but emits for a key second is delivered second',
+      test: 'X2: a transaction that begins first but emits for a key second is delivered second',
     },
   },
   {
@@ -137,12 +137,12 @@ export const mutants: readonly Mutant[] = [
         file: 'packages/holdfast/src/messaging/relay/dispatcher.ts',
         right: 'const readAtMs = clock.monotonicMs()',
         wrong: `const readAtMs = clock.monotonicMs()
-    await remove(this.#site.database, this.#edge.name, batch)`,
+    await remove(this.#serviceContext.database, this.#edge.name, batch)`,
       },
     ],
     killedBy: {
       file: 'test/event/relay.test.ts',
-      test: 'Y1: a message stands in the outbox until its consumer acknowledged it',
+      test: 'Y1: a message stays in the outbox until its consumer acknowledges it',
     },
   },
   {
@@ -166,13 +166,13 @@ export const mutants: readonly Mutant[] = [
     changes: [
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: `and error is not null and key <> ''`,
+        right: `and last_error is not null and key <> ''`,
         wrong: 'and false',
       },
     ],
     killedBy: {
       file: 'test/event/redelivery.test.ts',
-      test: 'a poisoned message halts its key only, and is dead after twelve attempts',
+      test: 'a poison message blocks only its key, and is dead-lettered after twelve attempts',
     },
   },
   {
@@ -187,7 +187,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/relay.test.ts',
-      test: 'a message of which nobody told the relay is found by looking',
+      test: 'polling finds a message for which the relay was not woken',
     },
   },
   {
@@ -241,9 +241,9 @@ export const mutants: readonly Mutant[] = [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         right: `const { rowCount } = await tx.query(
-    'insert into hf.inbox (scope, id, fp) values ($1, $2, $3) on conflict do nothing',`,
+    'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
         wrong: `const { rows } = await tx.query<{ n: number }>(
-    \`with won as (insert into hf.inbox (scope, id, fp) values ($1, $2, $3)
+    \`with won as (insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
        on conflict do nothing returning 1 as n)
      select n from won union all select 2 from hf.inbox where scope = $1 and id = $2\`,`,
       },
@@ -282,7 +282,7 @@ export const mutants: readonly Mutant[] = [
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
         right: 'tx.beforeCommit(keptReply(wanted, { status, reply }))',
         wrong:
-          'setTimeout(() => void site.database.query(keptReply(wanted, { status, reply }).text, keptReply(wanted, { status, reply }).params).catch(() => 0), 60_000).unref()',
+          'setTimeout(() => void serviceContext.database.query(keptReply(wanted, { status, reply }).text, keptReply(wanted, { status, reply }).params).catch(() => 0), 60_000).unref()',
       },
     ],
     killedBy: {
@@ -302,7 +302,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'a key that was used with another input is refused by name, and nothing is answered silently',
+      test: 'reusing a key with a different input is rejected with HF_IDEMPOTENCY_KEY_MISMATCH',
     },
   },
   {
@@ -317,7 +317,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'the key of one caller is not the key of another',
+      test: 'idempotency keys are scoped to the caller',
     },
   },
   {
@@ -332,7 +332,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/event/version.test.ts',
-      test: 'G1: an event that may have been forgotten is refused, and nothing is run',
+      test: 'G1: an event older than the inbox retention is rejected without running the handler',
     },
   },
   {
@@ -341,9 +341,9 @@ export const mutants: readonly Mutant[] = [
     changes: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: `'insert into hf.inbox (scope, id, fp) values ($1, $2, $3) on conflict do nothing',`,
-        wrong: `\`insert into hf.inbox (scope, id, fp) values ($1, $2, $3)
-      on conflict (scope, id) do update set state = 'done' where inbox.state = 'void'\`,`,
+        right: `'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
+        wrong: `\`insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
+      on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled'\`,`,
       },
     ],
     killedBy: {
@@ -358,7 +358,7 @@ export const mutants: readonly Mutant[] = [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
         right: 'on conflict do nothing returning id`',
-        wrong: `on conflict (scope, id) do update set state = 'done' where inbox.state = 'void' returning id\``,
+        wrong: `on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
       },
     ],
     killedBy: {

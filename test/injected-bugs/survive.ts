@@ -4,7 +4,7 @@
 import { fileURLToPath } from 'node:url'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { simulateEach } from '../../packages/dev/src/sim/index.ts'
-import { loadSubject } from '../../packages/dev/src/cli/sim/load-target.ts'
+import { loadTarget } from '../../packages/dev/src/cli/sim/load-target.ts'
 import { bugs } from './bugs.ts'
 
 /** Runs every system in which a bug is planted, without it, and prints how many seeds it survived. */
@@ -21,7 +21,7 @@ export async function survive(only: readonly string[], seeds: number): Promise<v
 }
 
 async function failures(path: string, seeds: number): Promise<readonly string[]> {
-  const { system, scenario } = await loadSubject(path)
+  const { system, scenario } = await loadTarget(path)
   const failed: string[] = []
   for (let seed = 1; seed <= seeds; seed += 1) {
     // oxlint-disable-next-line no-await-in-loop -- as above; and one at a time, nothing piles up.

@@ -3,23 +3,23 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { natsPromises } from '../../packages/holdfast/src/adapters/index.ts'
-import { jsonOf, mapOf, svgOf, textOf } from '../../packages/dev/src/map/index.ts'
+import { natsGuarantees } from '../../packages/holdfast/src/adapters/index.ts'
+import { toJson, buildMap, renderSvg, renderText } from '../../packages/dev/src/map/index.ts'
 import type { Acknowledgement } from '../../packages/holdfast/src/model/index.ts'
 import { eventSystem } from '../support/event-world.ts'
 
-const NATS = natsPromises(3)
+const NATS = natsGuarantees(3)
 
-function drawn(acknowledged: Acknowledgement): string {
-  const { system } = eventSystem(undefined, { acknowledged })
-  const map = mapOf(system, { broker: NATS })
-  return [...textOf(map), svgOf(map)].join('\n')
+function drawn(ack: Acknowledgement): string {
+  const { system } = eventSystem(undefined, { ack })
+  const map = buildMap(system, { broker: NATS })
+  return [...renderText(map), renderSvg(map)].join('\n')
 }
 
 test('without a broker the map says nothing about one', () => {
   const { system } = eventSystem()
 
-  assert.doesNotMatch(textOf(mapOf(system)).join('\n'), /NATS|LOST/)
+  assert.doesNotMatch(renderText(buildMap(system)).join('\n'), /NATS|LOST/)
 })
 
 test('where the word of the broker counts, the map says what may be lost', () => {
@@ -27,9 +27,9 @@ test('where the word of the broker counts, the map says what may be lost', () =>
 
   assert.match(
     text,
-    /~~placed~~> +inventory +.*until NATS JetStream R3 keeps it; LOST there if 2 of its 3 servers lose their power/,
+    /~~placed~~> +inventory +.*acknowledged by NATS JetStream R3; LOST if 2 of its 3 servers lose power/,
   )
-  assert.match(text, /NATS JetStream R3 · its word/)
+  assert.match(text, /NATS JetStream R3 · broker ack/)
 })
 
 test('one event that is acknowledged end to end makes its whole edge so, and no other', () => {
@@ -38,15 +38,15 @@ test('one event that is acknowledged end to end makes its whole edge so, and no 
   for (const event of ['placed', 'noted'])
     assert.match(
       text,
-      new RegExp(`orders +~~${event}~~> +inventory .*over NATS JetStream R3, until the consumer`),
+      new RegExp(`orders +~~${event}~~> +inventory .*via NATS JetStream R3, acknowledged by the consumer`),
     )
-  assert.match(text, /orders +~~placed~~> +mail .*LOST there/)
-  assert.match(text, /NATS JetStream R3 · end to end/)
+  assert.match(text, /orders +~~placed~~> +mail .*LOST/)
+  assert.match(text, /NATS JetStream R3 · end-to-end ack/)
 })
 
 test('for programs, the promise table is data', () => {
-  const { system } = eventSystem(undefined, { acknowledged: 'end-to-end' })
-  const json = Object(jsonOf(mapOf(system, { broker: NATS })))
+  const { system } = eventSystem(undefined, { ack: 'end-to-end' })
+  const json = Object(toJson(buildMap(system, { broker: NATS })))
 
   assert.deepEqual(json.broker, NATS)
   assert.deepEqual(

@@ -9,10 +9,10 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { z } from 'zod'
-import { clientOf } from '../../packages/dev/src/codegen/index.ts'
+import { generateClient } from '../../packages/dev/src/codegen/index.ts'
 import { command, type Contract, contract, query } from '../../packages/holdfast/src/model/index.ts'
 import { orders } from '../../examples/market/orders/contract.ts'
-import { complaints } from '../support/compile.ts'
+import { findCompileErrors } from '../support/compile.ts'
 import { payments } from '../support/payments.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 
@@ -20,7 +20,7 @@ interface Ended {
   readonly kind: string
   readonly value?: unknown
   readonly refusal?: unknown
-  readonly key?: string
+  readonly idempotencyKey?: string
   readonly failure?: { readonly detail: string; readonly code?: string; readonly status?: number }
 }
 type Calls = Readonly<Record<string, (input: object, options?: object) => Promise<Ended>>>
@@ -32,7 +32,7 @@ async function clientFor(promised: Contract, options: object): Promise<Calls> {
   const { name } = promised['~contract']
   mkdirSync(folder, { recursive: true })
   const file = join(folder, `${name}.ts`)
-  writeFileSync(file, clientOf(promised))
+  writeFileSync(file, generateClient(promised))
   const loaded: Readonly<Record<string, (options: object) => Calls>> = await import(
     pathToFileURL(file).href
   )
@@ -66,22 +66,22 @@ test('the client compiles, and its types are those of the contract', () => {
   const program = `
     import { ordersClient } from './orders.ts'
     const client = ordersClient({ origin: 'http://shop' })
-    const ended = await client.place({ sku: 'apple', quantity: 2 }, { key: 'k', deadlineMs: 100 })
+    const ended = await client.place({ sku: 'apple', quantity: 2 }, { idempotencyKey: 'k', deadlineMs: 100 })
     switch (ended.kind) {
-      case 'done': { const id: string = ended.value.orderId; const s: 'pending' = ended.value.status; void id; void s; break }
+      case 'ok': { const id: string = ended.value.orderId; const s: 'pending' = ended.value.status; void id; void s; break }
       case 'refused': { const code: 'unknownSku' = ended.refusal.code; void code; break }
-      case 'unsent': case 'unknown': void ended.failure.detail
+      case 'failed': case 'unknown': void ended.failure.detail
     }
     const read = await client.get({ orderId: '1' })
-    if (read.kind === 'done') { const r: 'soldOut' | 'declined' | null = read.value.reason; void r }
+    if (read.kind === 'ok') { const r: 'soldOut' | 'declined' | null = read.value.reason; void r }
     // @ts-expect-error a quantity is a number
     await client.place({ sku: 'apple', quantity: 'two' })
     // @ts-expect-error a query has no key
-    await client.get({ orderId: '1' }, { key: 'k' })
+    await client.get({ orderId: '1' }, { idempotencyKey: 'k' })
     // @ts-expect-error an event cannot be asked for
     client.placed`
 
-  const found = complaints('client', { 'orders.ts': clientOf(orders), 'program.ts': program })
+  const found = findCompileErrors('client', { 'orders.ts': generateClient(orders), 'program.ts': program })
 
   assert.deepEqual(found, [])
 })
@@ -91,7 +91,7 @@ test('a route that would end a comment or a text does neither', () => {
     part: query({ input: z.object({}), output: z.object({}), http: { route: "GET /*/it's" } }),
   })
 
-  assert.deepEqual(complaints('client-odd', { 'odd.ts': clientOf(odd) }), [])
+  assert.deepEqual(findCompileErrors('client-odd', { 'odd.ts': generateClient(odd) }), [])
 })
 
 test('against a real service: done, refused, unsent, and a query from its path', async () => {
@@ -115,11 +115,11 @@ test('against a real service: done, refused, unsent, and a query from its path',
   const unsent = await client['authorize']?.({ orderId: 'o3', cents: 'many' })
   const read = await client['balance']?.({ account: 'o 1' })
 
-  assert.deepEqual(done, { kind: 'done', value: { authId: 'a1' } })
+  assert.deepEqual(done, { kind: 'ok', value: { authId: 'a1' } })
   assert.deepEqual(again, done)
   assert.deepEqual(refused?.refusal, { code: 'declined', data: { reason: 'over the limit' } })
-  assert.deepEqual([unsent?.kind, unsent?.failure?.code], ['unsent', 'HF_INPUT_INVALID'])
-  assert.deepEqual(read, { kind: 'done', value: { cents: 500 } })
+  assert.deepEqual([unsent?.kind, unsent?.failure?.code], ['failed', 'HF_INPUT_INVALID'])
+  assert.deepEqual(read, { kind: 'ok', value: { cents: 500 } })
   assert.equal(client['pay'], undefined, 'L1: an operation without a route is not public')
 })
 
@@ -129,7 +129,7 @@ test('R2: a lost answer is asked for again with the same key', async (t) => {
 
   const ended = await client['place']?.(basket)
 
-  assert.deepEqual(ended, { kind: 'done', value: placed })
+  assert.deepEqual(ended, { kind: 'ok', value: placed })
   const keys = sent.map(({ headers }) => headers.get('idempotency-key'))
   assert.equal(keys.length, 2)
   assert.equal(new Set(keys).size, 1)
@@ -140,11 +140,11 @@ test('R3: after an attempt that may have acted, a refusal at the door is no "uns
   const lost = scripted(t, new Error('reset'), busy(), busy())
   const shut = scripted(t, busy(), busy(), busy())
 
-  const unknown = await (await clientFor(orders, lost))['place']?.(basket, { key: 'k' })
-  const unsent = await (await clientFor(orders, shut))['place']?.(basket, { key: 'k' })
+  const unknown = await (await clientFor(orders, lost))['place']?.(basket, { idempotencyKey: 'k' })
+  const unsent = await (await clientFor(orders, shut))['place']?.(basket, { idempotencyKey: 'k' })
 
-  assert.deepEqual([unknown?.kind, unknown?.key, lost.sent.length], ['unknown', 'k', 3])
-  assert.deepEqual([unsent?.kind, unsent?.failure?.code], ['unsent', 'HF_OVERLOADED'])
+  assert.deepEqual([unknown?.kind, unknown?.idempotencyKey, lost.sent.length], ['unknown', 'k', 3])
+  assert.deepEqual([unsent?.kind, unsent?.failure?.code], ['failed', 'HF_OVERLOADED'])
 })
 
 test('R3: a status that somebody on the way may have written proves nothing', async (t) => {
@@ -159,7 +159,7 @@ test('R3: a status that somebody on the way may have written proves nothing', as
   const shut = await endedWith(503, { effect: 'none' })
 
   assert.deepEqual([broken, running], ['unknown', 'unknown'])
-  assert.deepEqual([limited, unheard, shut], ['unsent', 'unsent', 'unsent'])
+  assert.deepEqual([limited, unheard, shut], ['failed', 'failed', 'failed'])
 })
 
 test('each field of the input is sent once: in the path, in the query or in the body', async (t) => {
@@ -216,11 +216,11 @@ test('R1: a service that does not answer is left when the time is over', async (
     nowMs += ms
     t.mock.timers.tick(ms)
   }
-  const client = await clientFor(orders, { attemptsMax: 1, fetch: silent(() => pass(20)) })
+  const client = await clientFor(orders, { maxAttempts: 1, fetch: silent(() => pass(20)) })
 
   const ended = await client['get']?.({ orderId: '1' }, { deadlineMs: 20 })
 
-  assert.deepEqual([ended?.kind, ended?.failure?.detail], ['unknown', 'no answer in time'])
+  assert.deepEqual([ended?.kind, ended?.failure?.detail], ['unknown', 'no response before the deadline'])
   assert.equal(nowMs, 20)
 })
 

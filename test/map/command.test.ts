@@ -39,7 +39,7 @@ function folder(name: string, services: string): string {
   mkdirSync(join(root, name), { recursive: true })
   writeFileSync(
     join(root, name, 'system.ts'),
-    `import { after, contract, edge, query, service, sql, system } from 'holdfast'
+    `import { contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
      import { z } from 'zod'
      const one = z.object({})
      const ask = (of: string) =>
@@ -48,7 +48,7 @@ function folder(name: string, services: string): string {
      const db = (of: string) => sql({ migrations: new URL(of, 'file:///') })
      const calls = (...to: object[]) => ({
        uses: to.map((each) => edge(each, { deadline: '1s' })),
-       handle: { ask: after(async () => {}, () => ({})) },
+       handlers: { ask: withPrepare(async () => {}, () => ({})) },
      })
      export const shop = system('shop', { services: [${services}] })`,
   )
@@ -61,7 +61,7 @@ test('a chain within its limits is drawn, and the exit code says so', () => {
   const { code, out } = holdfast('map', folder('chain', chain), '--max-depth', '2')
 
   assert.equal(code, 0)
-  assert.match(out, /a +==ask==> +b +1 s over 3 attempts/)
+  assert.match(out, /a +==ask==> +b +deadline 1 s, up to 3 attempts/)
 })
 
 test('a limit that is broken is told with the path at fault', () => {
@@ -102,7 +102,7 @@ test('two services that own one database are named', () => {
   const { code, out } = holdfast('map', folder('shared', shared))
 
   assert.equal(code, 1)
-  assert.match(out, /error shared-store {2}db\(a\+b\): a and b declare one database/)
+  assert.match(out, /error shared-database {2}db\(a\+b\): a and b declare one database/)
 })
 
 test('a trace file that is cut off is named with its line; so is one that is no trace', () => {
@@ -110,32 +110,32 @@ test('a trace file that is cut off is named with its line; so is one that is no 
   const { code, out, errors } = holdfast('map', '--from-otlp', 'cut.json', '--svg', 'seen.svg')
 
   assert.deepEqual([code, out], [3, ''])
-  assert.match(errors, /HF_TRACES_INVALID .*cut\.json, line 2: .*cut off/)
+  assert.match(errors, /HF_TRACES_INVALID .*cut\.json, line 2: .*truncated JSON/)
   const logs = holdfast('map', folder('chain', chain), '--observed', 'cut.json')
   assert.equal(logs.code, 2)
-  assert.match(logs.errors, /cut\.json has 2 lines and none of them is a fact/)
+  assert.match(logs.errors, /cut\.json has 2 lines, but none of them is a Holdfast telemetry event/)
 })
 
 test('a ghost in the log of a running system is drawn, and exits with 1', () => {
-  const fact = { fact: 'called', edge: 'c>a.ask', ended: 'done', attempts: 1, tookMs: 5 }
+  const fact = { type: 'call.completed', edge: 'c>a.ask', outcome: 'ok', attempts: 1, durationMs: 5 }
   // The last line was torn by a crash.
-  writeFileSync(join(root, 'c.jsonl'), `${JSON.stringify(fact)}\n{"fact":"cal`)
+  writeFileSync(join(root, 'c.jsonl'), `${JSON.stringify(fact)}\n{"type":"cal`)
   const { code, out } = holdfast('map', folder('chain', chain), '--observed', 'c.jsonl')
 
   assert.equal(code, 1)
-  assert.match(out, /c +\.\.ask\.\.> +a +GHOST: declared nowhere; seen: p50 5 ms/)
-  assert.match(out, /error ghost {2}c>a\.ask was taken 1 time and is declared nowhere/)
+  assert.match(out, /c +\.\.ask\.\.> +a +UNDECLARED; observed: p50 5 ms/)
+  assert.match(out, /error undeclared-edge {2}c>a\.ask was taken 1 time and is declared nowhere/)
 })
 
 test('a team, a number, a capacity or a gate that would mean nothing is refused by name', () => {
   const at = folder('chain', chain)
   const wrong = [
     [['--svg', 'map.svg', '--team', 'sales'], /shop has no team 'sales'/],
-    [['--team', 'sales'], /--team says what is drawn.*\n.*--svg/],
-    [['--from-otlp', 'no.json', '--max-depth', '3'], /--max-depth is about what is declared/],
-    [['--diff', 'HEAD', '--svg', 'map.svg'], /--svg shows one map.*\n.*once with --diff/],
+    [['--team', 'sales'], /--team applies only to the SVG diagram.*\n.*--svg/],
+    [['--from-otlp', 'no.json', '--max-depth', '3'], /--max-depth cannot be used with --from-otlp/],
+    [['--diff', 'HEAD', '--svg', 'map.svg'], /--svg cannot be used with --diff.*\n.*once with --diff/],
     [['--rate', 'often'], /--rate must be a number/],
-    [['--capacity', '90'], /--capacity 90 names no service/],
+    [['--capacity', '90'], /--capacity 90 is missing a service name/],
     [['--rate', '1', '--capacity', 'd=90'], /'d' is no service of it/],
   ] as const
 

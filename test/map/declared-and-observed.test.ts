@@ -12,9 +12,9 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { after as afterAll, test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { mapOf, type SystemMap } from '../../packages/dev/src/map/index.ts'
+import { buildMap, type SystemMap } from '../../packages/dev/src/map/index.ts'
 import {
-  after,
+  withPrepare,
   contract,
   edge,
   query,
@@ -23,12 +23,12 @@ import {
   system,
   type System,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { type SimulateOptions, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
 import { diceFrom } from '../../packages/dev/src/map/prng.ts'
-import { layers } from '../failures/support/layers.ts'
-import { stockThat } from '../failures/support/stocks.ts'
+import { buildLayers } from '../failures/support/layers.ts'
+import { createStockStub } from '../failures/support/stocks.ts'
 
 const SYSTEMS = 20
 const SERVICES_MAX = 4
@@ -44,7 +44,7 @@ interface Arrow {
 }
 
 /** How long the `ask` part of a handler took, in ms of simulated time. */
-type Waited = (service: string, tookMs: number) => void
+type Waited = (service: string, durationMs: number) => void
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-random-systems-'))
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
@@ -72,15 +72,15 @@ function randomSystem(seed: number, waited: Waited): System {
       edge(contracts[target] ?? own, {
         deadline: `${deadlineMs}ms`,
         // A breaker remembers the combination before this one.
-        ops: { ask: { retry, breaker: false, ...(hasFallback ? { fallback: {} } : {}) } },
+        ops: { ask: { maxAttempts: retry, breaker: false, ...(hasFallback ? { fallback: {} } : {}) } },
       }),
     )
     const migrations = join(folder, `${seed}-${index}`)
     mkdirSync(migrations, { recursive: true })
     return service(own, sql({ migrations: pathToFileURL(`${migrations}/`) }), {
       uses: edges,
-      handle: {
-        ask: after(
+      handlers: {
+        ask: withPrepare(
           async ({ input, call }) => {
             if ((input.down & (1 << index)) !== 0) throw new Error('this service is down')
             const startedMs = performance.now()
@@ -104,16 +104,16 @@ function randomSystem(seed: number, waited: Waited): System {
 
 /** Everything that was stated in one world, and how long that lasted. */
 interface World {
-  readonly facts: readonly Fact[]
+  readonly facts: readonly TelemetryEvent[]
   readonly simulatedMs: number
 }
 
-async function run(drawn: System, options: Omit<SimulateOptions, 'observe'>): Promise<World> {
-  const facts: Fact[] = []
+async function run(drawn: System, options: Omit<SimulateOptions, 'onTelemetry'>): Promise<World> {
+  const facts: TelemetryEvent[] = []
   const results = await simulateEach(drawn, {
     ...options,
     postgres: openPgliteMemory,
-    observe: (fact) => facts.push(fact),
+    onTelemetry: (fact) => facts.push(fact),
   })
   assert.deepEqual(
     results.flatMap(({ violations }) => violations.map(({ detail }) => detail)),
@@ -123,16 +123,16 @@ async function run(drawn: System, options: Omit<SimulateOptions, 'observe'>): Pr
 }
 
 /** Plain requests, so that nobody but the system itself tries anything twice. */
-function load(count: number): SimulateOptions['load'] {
+function load(count: number): SimulateOptions['workload'] {
   return async (w) => {
-    await w.many(count, () => w.request('s0', { path: '/s0?down=0', deadline: '60s' }))
+    await w.concurrently(count, () => w.request('s0', { path: '/s0?down=0', deadline: '60s' }))
   }
 }
 
 /** Requests that reached each operation for one request from outside, at most. */
 function mostRequests({ facts }: World): ReadonlyMap<string, number> {
   const most = new Map<string, number>()
-  const served = facts.filter((each) => each.fact === 'served')
+  const served = facts.filter((each) => each.type === 'request.completed')
   for (const one of Map.groupBy(served, ({ traceId }) => traceId).values())
     for (const [operation, all] of Map.groupBy(one, (each) => each.operation))
       most.set(operation, Math.max(most.get(operation) ?? 0, all.length))
@@ -140,7 +140,7 @@ function mostRequests({ facts }: World): ReadonlyMap<string, number> {
 }
 
 /** Messages that are doubled were not sent twice, and a process that stands still is not bounded. */
-const faults = ['loss', 'lost-answer', 'delay', 'partition', 'one-way-partition', 'crash'] as const
+const faults = ['request-loss', 'response-loss', 'delay', 'partition', 'one-way-partition', 'crash'] as const
 
 /** A timer of a microsecond. */
 const SLACK_MS = 0.01
@@ -149,12 +149,12 @@ test('in hostile worlds no wait, no request and no retry exceeds what the map of
   let broken = 0
   for (let seed = 1; seed <= SYSTEMS; seed += 1) {
     const waits = new Map<string, number>()
-    const drawn = randomSystem(seed, (name, tookMs) =>
-      waits.set(name, Math.max(waits.get(name) ?? 0, tookMs)),
+    const drawn = randomSystem(seed, (name, durationMs) =>
+      waits.set(name, Math.max(waits.get(name) ?? 0, durationMs)),
     )
-    const map = mapOf(drawn)
+    const map = buildMap(drawn)
     // oxlint-disable-next-line no-await-in-loop -- one simulation at a time in one process.
-    const world = await run(drawn, { seeds: [seed], faults, load: load(40) })
+    const world = await run(drawn, { seeds: [seed], faults, workload: load(40) })
 
     broken += retriesIn(world)
     for (const { name, waits: declared } of map.paths) {
@@ -173,29 +173,29 @@ test('in hostile worlds no wait, no request and no retry exceeds what the map of
 })
 
 function retriesIn({ facts }: World): number {
-  return facts.filter((each) => each.fact === 'called' && each.attempts > 1).length
+  return facts.filter((each) => each.type === 'call.completed' && each.attempts > 1).length
 }
 
 /** Each call within its deadline and attempts; all calls of an edge within its budget. */
 function assertCallsKept(map: SystemMap, { facts, simulatedMs }: World, seed: number): void {
-  const called = facts.filter((each) => each.fact === 'called')
-  const starts = facts.filter((each) => each.fact === 'lifecycle' && each.phase === 'starting')
+  const called = facts.filter((each) => each.type === 'call.completed')
+  const starts = facts.filter((each) => each.type === 'lifecycle' && each.phase === 'starting')
   for (const { arrow, enforcedMs } of map.calls) {
     const own = called.filter((each) => each.edge === arrow.name)
-    for (const { tookMs, attempts } of own) {
-      assert.ok(tookMs <= enforcedMs + SLACK_MS, `${seed} ${arrow.name}: ${tookMs} ms`)
+    for (const { durationMs, attempts } of own) {
+      assert.ok(durationMs <= enforcedMs + SLACK_MS, `${seed} ${arrow.name}: ${durationMs} ms`)
       assert.ok(attempts <= arrow.policy.attemptsMax, `${seed} ${arrow.name}: ${attempts} attempts`)
     }
-    const { retriesMax, trickleMs } = arrow.resolved.edge.budget
+    const { retriesMax, refillIntervalMs } = arrow.resolved.edge.budget
     // Counted where they arrive: an attempt that never left is no load, and its repeat costs nothing.
     const reached = facts.filter(
       (each) =>
-        each.fact === 'served' &&
+        each.type === 'request.completed' &&
         each.caller === arrow.source &&
         each.operation === `${arrow.target}.${arrow.operation}`,
     ).length
     const lives = starts.filter((each) => each.service === arrow.source).length
-    const jars = lives * retriesMax + simulatedMs / trickleMs
+    const jars = lives * retriesMax + simulatedMs / refillIntervalMs
     const allowed = own.length * (1 + (arrow.policy.budgetRatio ?? Infinity)) + jars
     assert.ok(reached <= allowed, `${seed} ${arrow.name}: ${reached} reached, ${allowed} allowed`)
   }
@@ -203,26 +203,26 @@ function assertCallsKept(map: SystemMap, { facts, simulatedMs }: World, seed: nu
 
 test('while the lowest layer is down, many requests become what the budgets on the map allow', async () => {
   const customers = 200
-  const drawn = layers(3, { deadline: '5s', ops: { count: { retry: 3, breaker: false } } })
-  const down = stockThat(() => 503)
+  const drawn = buildLayers(3, { deadline: '5s', ops: { count: { maxAttempts: 3, breaker: false } } })
+  const down = createStockStub(() => 503)
   const { simulatedMs } = await run(drawn, {
     seeds: [1],
     faults: [],
-    foreign: { stock: down.program },
-    load: async (w) => {
+    stubs: { stock: down.stub },
+    workload: async (w) => {
       const request = { method: 'POST', path: '/page/count', body: { sku: 's1' } } as const
-      await w.many(customers, () => w.request('page', request))
+      await w.concurrently(customers, () => w.request('page', request))
     },
   })
 
-  const map = mapOf(drawn)
+  const map = buildMap(drawn)
   const each = map.paths.find(({ name }) => name === 'page.count')?.amplification.bounded ?? 0
   const jars = map.calls.reduce((sum, { arrow }) => {
-    const { retriesMax, trickleMs } = arrow.resolved.edge.budget
-    return sum + retriesMax + simulatedMs / trickleMs
+    const { retriesMax, refillIntervalMs } = arrow.resolved.edge.budget
+    return sum + retriesMax + simulatedMs / refillIntervalMs
   }, 0)
-  assert.ok(down.asked <= customers * each + jars, `${down.asked} requests, ${each} each declared`)
-  assert.ok(down.asked > customers)
+  assert.ok(down.requestCount <= customers * each + jars, `${down.requestCount} requests, ${each} each declared`)
+  assert.ok(down.requestCount > customers)
 })
 
 test('the availability on the map is that of every combination of services that are down', async () => {
@@ -231,7 +231,7 @@ test('the availability on the map is that of every combination of services that 
     const dice = diceFrom(1_000 + seed)
     const up = new Map(drawn.services.map(({ name }) => [name, 0.5 + dice() / 2]))
     const stores = drawn.services.map(({ name }) => [`db(${name})`, 1] as const)
-    const map = mapOf(drawn, { availability: Object.fromEntries([...up, ...stores]) })
+    const map = buildMap(drawn, { availability: Object.fromEntries([...up, ...stores]) })
     let answered = 0
     // oxlint-disable-next-line no-await-in-loop -- one simulation at a time in one process.
     await run(drawn, {
@@ -243,7 +243,7 @@ test('the availability on the map is that of every combination of services that 
           error: /this service is down/,
         })),
       },
-      load: async (w) => {
+      workload: async (w) => {
         for (let down = 0; down < 2 ** up.size; down += 1) {
           // One after the other, so that no request meets the load of another.
           // oxlint-disable-next-line no-await-in-loop

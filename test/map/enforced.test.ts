@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { callLatency } from '../../packages/dev/src/map/analysis/latency.ts'
-import { BREAKER_WINDOW_MS, edge, FIRST_SHARE } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
-import { Breaker } from '../../packages/holdfast/src/policy/index.ts'
+import { BREAKER_WINDOW_MS, edge, FIRST_ATTEMPT_RATIO } from '../../packages/holdfast/src/model/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
+import { CircuitBreaker } from '../../packages/holdfast/src/policy/index.ts'
 import type { WireHandler, WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { attemptsThatFit } from '../../packages/dev/src/map/analysis/attempts.ts'
 import * as enforced from '../../packages/dev/src/map/edge-policy.ts'
@@ -26,7 +26,7 @@ const middling = (): number => 0.5
 
 /** True if two failures that far apart open a circuit that two failures open. */
 function openAfter(gapMs: number): boolean {
-  const breaker = new Breaker({ callsMin: 2, failureShare: 0.5, badShare: 0.8 })
+  const breaker = new CircuitBreaker({ callsMin: 2, failureRate: 0.5, failureOrSlowRate: 0.8 })
   for (const nowMs of [0, gapMs]) {
     const permit = breaker.tryAcquire(nowMs, middling)
     if (permit === undefined) return true
@@ -38,36 +38,36 @@ function openAfter(gapMs: number): boolean {
 interface Called {
   readonly requests: number
   readonly deadlinesMs: readonly number[]
-  readonly tookMs: number
+  readonly durationMs: number
 }
 
 /** One call of `retry` attempts within `deadline` to a provider that behaves like that. */
 async function call(
-  retry: 1 | 3 | 5,
+  maxAttempts: 1 | 3 | 5,
   deadline: '2s' | '100ms',
   provider: WireHandler,
 ): Promise<Called> {
   const world = new ManualWorld()
-  const facts: Fact[] = []
+  const facts: TelemetryEvent[] = []
   const deadlinesMs: number[] = []
   await world.network.listen({ host: 'payments', port: 1 }, async (request) => {
     deadlinesMs.push(Number(request.headers['holdfast-deadline-ms']))
     return provider(request)
   })
-  const callOver = standaloneCaller({
+  const callOver = createClient({
     world,
     resolve: () => 'http://payments:1',
-    observe: (fact) => facts.push(fact),
+    onTelemetry: (fact) => facts.push(fact),
     name: 'orders',
   })
-  const money = edge(payments, { deadline, ops: { authorize: { retry } } })
+  const money = edge(payments, { deadline, ops: { authorize: { maxAttempts } } })
   const ended = callOver.outcome(money.authorize, { orderId: 'o1', cents: 1 })
   await world.run(ended)
-  const fact = facts.find((each) => each.fact === 'called')
-  return { requests: deadlinesMs.length, deadlinesMs, tookMs: fact?.tookMs ?? Number.NaN }
+  const fact = facts.find((each) => each.type === 'call.completed')
+  return { requests: deadlinesMs.length, deadlinesMs, durationMs: fact?.durationMs ?? Number.NaN }
 }
 
-function policyOf(deadlineMs: number, attemptsMax: number): enforced.ArrowPolicy {
+function policyOf(deadlineMs: number, attemptsMax: number): enforced.EdgePolicySummary {
   const { policy } = edge(payments, { deadline: '1s' }).authorize
   return { ...enforced.policyOf(policy), deadlineMs, attemptsMax }
 }
@@ -85,12 +85,12 @@ test('a provider that never answers is waited for as often and as long as the ma
   for (const retry of [1, 3] as const) {
     const policy = policyOf(2_000, retry)
     const unbounded = { enforcedMs: Infinity, unenforcedMs: Infinity }
-    const { requests, tookMs, deadlinesMs } = await call(retry, '2s', silent)
+    const { requests, durationMs, deadlinesMs } = await call(retry, '2s', silent)
 
     assert.equal(requests, attemptsThatFit(policy).slow)
-    assert.ok(tookMs <= callLatency(policy, unbounded).enforcedMs)
-    assert.ok(tookMs > 0.99 * callLatency(policy, unbounded).enforcedMs)
-    assert.equal(deadlinesMs[0], retry === 1 ? 2_000 : 2_000 * FIRST_SHARE)
+    assert.ok(durationMs <= callLatency(policy, unbounded).enforcedMs)
+    assert.ok(durationMs > 0.99 * callLatency(policy, unbounded).enforcedMs)
+    assert.equal(deadlinesMs[0], retry === 1 ? 2_000 : 2_000 * FIRST_ATTEMPT_RATIO)
   }
 })
 

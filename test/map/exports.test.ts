@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { asyncApiOf, foreignContractOf, openApiOf } from '../../packages/dev/src/codegen/index.ts'
+import { generateAsyncApi, importOpenApi, generateOpenApi } from '../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../packages/dev/src/map/index.ts'
 import {
   command,
@@ -21,7 +21,7 @@ import type { Operations } from '../../packages/holdfast/src/model/contract.ts'
 import { market } from '../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
-import { deadReferences } from '../support/references.ts'
+import { findBrokenReferences } from '../support/references.ts'
 
 /** What stands at a place of a document, as an object. */
 function at(document: unknown, ...keys: readonly (string | number)[]): JsonObject {
@@ -39,7 +39,7 @@ function lone(operations: Operations): ReturnType<typeof system> {
     kind === 'event' ? [] : [[name, () => undefined]],
   )
   const database = sql({ migrations: new URL('file:///nowhere/') })
-  const options = { handle: Object.fromEntries(handle) }
+  const options = { handlers: Object.fromEntries(handle) }
   // The operations are made up for each test, so no handler can be typed for them.
   return system('lone', {
     services: [service(contract('lone', operations), database, options as never)],
@@ -53,7 +53,7 @@ function shapeIn(document: JsonObject, media: JsonObject): z.ZodType {
   return z.fromJSONSchema(JSON.parse(JSON.stringify(media['schema']).replaceAll(reference, shared)))
 }
 
-const open = openApiOf(market)
+const open = generateOpenApi(market)
 const operations = Object.entries(at(open, 'paths')).flatMap(([path, item]) =>
   Object.entries(at(item)).map(([method, each]) => ({ path, method, operation: at(each) })),
 )
@@ -61,8 +61,8 @@ const operations = Object.entries(at(open, 'paths')).flatMap(([path, item]) =>
 test('OpenAPI: version, title, paths, and no reference that leads nowhere', () => {
   assert.equal(open['openapi'], '3.1.1')
   assert.deepEqual(Object.keys(at(open, 'info')).toSorted(), ['title', 'version'])
-  assert.deepEqual(deadReferences(open), [])
-  assert.deepEqual(deadReferences({ a: { $ref: '#/b' } }), ['#/b'], 'a dead one is found')
+  assert.deepEqual(findBrokenReferences(open), [])
+  assert.deepEqual(findBrokenReferences({ a: { $ref: '#/b' } }), ['#/b'], 'a dead one is found')
   const known = /^(openapi|info|jsonSchemaDialect|tags|paths|components|x-.+)$/
   assert.ok(Object.keys(open).every((each) => known.test(each)))
 })
@@ -115,7 +115,7 @@ test('OpenAPI: a command whose key comes from its caller asks for it, and says h
 
   assert.deepEqual(place['x-holdfast-key'], { from: 'header', header: 'idempotency-key' })
   assert.match(JSON.stringify(place['parameters']), /#\/components\/parameters\/key/)
-  assert.match(String(place['x-holdfast-effect']), /once per key, while the key is kept/)
+  assert.match(String(place['x-holdfast-effect']), /once per idempotency key, while the key is retained/)
   assert.deepEqual(place['x-holdfast-refusals'], ['unknownSku'])
   assert.ok('202' in at(place, 'responses'))
   const get = at(open, 'paths', '/orders/{orderId}', 'get')
@@ -125,7 +125,7 @@ test('OpenAPI: a command whose key comes from its caller asks for it, and says h
 
 test('OpenAPI: who calls an operation stands beside it, with deadline and attempts', () => {
   const provider = paymentsService()
-  const check = at(openApiOf(paymentsSystem(provider)), 'paths', '/audits/check', 'post')
+  const check = at(generateOpenApi(paymentsSystem(provider)), 'paths', '/audits/check', 'post')
 
   assert.equal(check['x-holdfast-public'], false)
   assert.deepEqual(check['x-holdfast-callers'], [
@@ -139,7 +139,7 @@ test('OpenAPI: fields of a question stand in the query, those of a path do not',
     output: z.object({}),
     http: { route: 'GET /shops/:shop' },
   })
-  const operation = at(openApiOf(lone({ search })), 'paths', '/shops/{shop}', 'get')
+  const operation = at(generateOpenApi(lone({ search })), 'paths', '/shops/{shop}', 'get')
 
   assert.deepEqual(
     Object.values(at(operation, 'parameters'))
@@ -163,10 +163,10 @@ test('OpenAPI: shapes with a name are opened where their fields stand in a path 
     output: z.object({}),
     http: { route: 'GET /shops/:shop' },
   })
-  const document = openApiOf(lone({ search }))
+  const document = generateOpenApi(lone({ search }))
   const parameters = at(document, 'paths', '/shops/{shop}', 'get', 'parameters')
 
-  assert.deepEqual(deadReferences(document), [])
+  assert.deepEqual(findBrokenReferences(document), [])
   const word = { type: 'string', minLength: 1 }
   const $defs = { OrderId: word, Lines: { type: 'array', items: { $ref: '#/$defs/OrderId' } } }
   assert.partialDeepStrictEqual(Object.values(parameters), [
@@ -179,11 +179,11 @@ test('OpenAPI: shapes with a name are opened where their fields stand in a path 
 test('OpenAPI: there is no body where the path took every field, and the import can read that', () => {
   const one = z.object({ orderId: z.string() })
   const cancel = command({ input: one, http: { route: 'DELETE /orders/:orderId' } })
-  const document = openApiOf(lone({ cancel }))
+  const document = generateOpenApi(lone({ cancel }))
 
   assert.equal(at(document, 'paths', '/orders/{orderId}', 'delete')['requestBody'], undefined)
-  const read = foreignContractOf(document, 'lone')
-  assert.deepEqual(typeof read === 'object' && read.leftOut, [])
+  const read = importOpenApi(document, 'lone')
+  assert.deepEqual(typeof read === 'object' && read.warnings, [])
 })
 
 test('OpenAPI: routes that differ by the names of their fields are one path, named by the first', () => {
@@ -196,7 +196,7 @@ test('OpenAPI: routes that differ by the names of their fields are one path, nam
     input: z.object({ id: z.string().min(1) }),
     http: { route: 'DELETE /orders/:id' },
   })
-  const paths = at(openApiOf(lone({ show, cancel })), 'paths')
+  const paths = at(generateOpenApi(lone({ show, cancel })), 'paths')
 
   assert.deepEqual(
     Object.keys(paths).filter((path) => path.startsWith('/orders')),
@@ -206,7 +206,7 @@ test('OpenAPI: routes that differ by the names of their fields are one path, nam
     name: 'orderId',
     in: 'path',
     required: true,
-    description: "The field 'id' of the input.",
+    description: "The 'id' field of the input.",
     schema: { type: 'string', minLength: 1 },
   })
 })
@@ -218,10 +218,10 @@ test('a shape that refers to itself is a document of its own, and one unknown sa
     },
   })
   const grow = command({ input: Tree, output: z.object({ tags: z.set(z.string()) }) })
-  const document = openApiOf(lone({ grow }))
+  const document = generateOpenApi(lone({ grow }))
   const operation = at(document, 'paths', '/lone/grow', 'post')
 
-  assert.deepEqual(deadReferences(document), [])
+  assert.deepEqual(findBrokenReferences(document), [])
   const body = at(operation, 'requestBody', 'content', 'application/json', 'schema')
   assert.equal(body['$id'], 'urn:holdfast:shape:lone.grow:input')
   assert.deepEqual(at(operation, 'responses', '200', 'content', 'application/json', 'schema'), {
@@ -232,7 +232,7 @@ test('a shape that refers to itself is a document of its own, and one unknown sa
 test('a response is described as parsed on a public route, and a date as a timestamp', () => {
   const output = z.object({ at: z.date(), currency: z.string().default('EUR') })
   const input = z.object({})
-  const document = openApiOf(
+  const document = generateOpenApi(
     lone({
       inside: command({ input, output }),
       outside: command({ input, output, http: { route: 'POST /outside' } }),
@@ -251,7 +251,7 @@ test('a response is described as parsed on a public route, and a date as a times
 
 test('what a real service answers is what OpenAPI says: done, refused and failed', async () => {
   const shop = await paymentsShop()
-  const document = openApiOf(paymentsSystem(paymentsService()))
+  const document = generateOpenApi(paymentsSystem(paymentsService()))
   const said = at(document, 'paths', '/authorizations/{orderId}', 'put', 'responses')
   const asked = (orderId: string, cents: unknown): ReturnType<typeof shop.send> =>
     shop.send({ method: 'PUT', path: `/authorizations/${orderId}`, body: { cents } })
@@ -276,13 +276,13 @@ test('what a real service answers is what OpenAPI says: done, refused and failed
   }
 })
 
-const told = asyncApiOf(market)
+const told = generateAsyncApi(market)
 
 test('AsyncAPI: every event is a channel with one sender, every subscription a receiver', () => {
   const actions = Object.values(at(told, 'operations')).map((each) => String(at(each)['action']))
 
   assert.equal(told['asyncapi'], '3.0.0')
-  assert.deepEqual(deadReferences(told), [])
+  assert.deepEqual(findBrokenReferences(told), [])
   assert.equal(Object.keys(at(told, 'channels')).length, 6)
   assert.equal(actions.filter((each) => each === 'send').length, 6)
   assert.equal(actions.filter((each) => each === 'receive').length, 8)
@@ -291,10 +291,10 @@ test('AsyncAPI: every event is a channel with one sender, every subscription a r
 })
 
 test('AsyncAPI: a receiver says order, delivery and attempts; its message is the CloudEvent sent', () => {
-  const hears = at(told, 'operations', 'inventory.hears.orders.placed')
+  const hears = at(told, 'operations', 'inventory.receives.orders.placed')
   const payload = at(told, 'components', 'messages', 'orders.placed', 'payload')
 
-  assert.deepEqual(hears['x-holdfast-order'], { kept: 'per key', key: 'orderId' })
+  assert.deepEqual(hears['x-holdfast-order'], { scope: 'per key', key: 'orderId' })
   assert.equal(hears['x-holdfast-delivery'], 'at least once')
   assert.deepEqual(at(payload, 'properties', 'type'), { const: 'orders.placed' })
   assert.deepEqual(Object.keys(at(payload, 'properties', 'data', 'properties')), [
@@ -307,7 +307,7 @@ test('AsyncAPI: a receiver says order, delivery and attempts; its message is the
 
 test('AsyncAPI: an event without a key promises no order', () => {
   const heard = event({ payload: z.object({}) })
-  const sender = at(asyncApiOf(lone({ heard })), 'operations', 'lone.tells.heard')
+  const sender = at(generateAsyncApi(lone({ heard })), 'operations', 'lone.sends.heard')
 
-  assert.deepEqual(sender['x-holdfast-order'], { kept: 'none' })
+  assert.deepEqual(sender['x-holdfast-order'], { scope: 'none' })
 })

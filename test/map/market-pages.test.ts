@@ -10,10 +10,10 @@ test('the pages of the market are current, and say every arrow, declared and obs
   const pages = await marketPages()
 
   const { 'docs/market.md': page = '', 'README.md': readme = '' } = pages
-  assert.match(page, /payments +==charge==> +provider +2 s over 3 attempts.*; seen: p50 /)
-  assert.equal(page.match(/~~\w+~~>.*; seen: lag p50 /g)?.length, 8)
-  assert.match(readme, /`payments ==charge==> provider` +\| 2 s over 3 attempts +\| worst /)
-  assert.equal(readme.match(/^\| `~~[\w, ]+~~> \w+` +\| at least once, in order per /gm)?.length, 4)
+  assert.match(page, /payments +==charge==> +provider +deadline 2 s, up to 3 attempts.*; observed: p50 /)
+  assert.equal(page.match(/~~\w+~~>.*; observed: lag p50 /g)?.length, 8)
+  assert.match(readme, /`payments ==charge==> provider` +\| deadline 2 s, up to 3 attempts +\| max /)
+  assert.equal(readme.match(/^\| `~~[\w, ]+~~> \w+` +\| at least once, ordered by /gm)?.length, 4)
   for (const [path, text] of Object.entries(pages))
     assert.equal(readFileSync(path, 'utf8'), text, `${path} is old; npm run docs:map draws it anew`)
 })

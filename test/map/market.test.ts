@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { mapOf, svgOf, textOf } from '../../packages/dev/src/map/index.ts'
+import { buildMap, renderSvg, renderText } from '../../packages/dev/src/map/index.ts'
 import { market } from '../../examples/market/system.ts'
 
-const map = mapOf(market)
+const map = buildMap(market)
 
 test('the market has nothing wrong', () => {
   assert.deepEqual(map.findings, [])
@@ -34,7 +34,7 @@ test('charging a card waits 2 s at most, asks three times at most, and needs the
 })
 
 test('no two lines of the drawing of the market cross', () => {
-  const lines = [...svgOf(map).matchAll(/class="ray" d="([^"]+)"/g)].map(([, d = '']) => traced(d))
+  const lines = [...renderSvg(map).matchAll(/class="edge" d="([^"]+)"/g)].map(([, d = '']) => traced(d))
 
   assert.equal(lines.length, 8)
   for (const [index, one] of lines.entries())
@@ -94,7 +94,7 @@ test('every code of a finding has its row in docs/reference/findings.md, and eve
 
 test('the text of the market that docs/map.md shows is the one that is printed', () => {
   const page = readFileSync('docs/map.md', 'utf8')
-  const text = textOf(map)
+  const text = renderText(map)
 
   const shown = /```text\n(market {2}[\s\S]*?)\n```/.exec(page)?.[1]?.split('\n') ?? []
   assert.ok(shown.length > 5)

@@ -9,9 +9,9 @@ import { test } from 'node:test'
 import asyncApiSpecs from '@asyncapi/specs'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { z } from 'zod'
-import { asyncApiOf, openApiOf } from '../../packages/dev/src/codegen/index.ts'
+import { generateAsyncApi, generateOpenApi } from '../../packages/dev/src/codegen/index.ts'
 import type { Json } from '../../packages/dev/src/map/render/json.ts'
-import { type JsonObject, jsonOf, mapOf, observationOf } from '../../packages/dev/src/map/index.ts'
+import { type JsonObject, toJson, buildMap, aggregateTelemetry } from '../../packages/dev/src/map/index.ts'
 import {
   contract,
   event,
@@ -22,7 +22,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import { writeEnvelope } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { market } from '../../examples/market/system.ts'
-import { chain, planned } from '../support/map-systems.ts'
+import { chain, buildSystem } from '../support/map-systems.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 
 // Both are CommonJS, and their types name a default export that is not there at run time.
@@ -40,14 +40,14 @@ function sent(document: Json | JsonObject): Record<string, unknown> {
 
 test('what is exported is OpenAPI 3.1', async () => {
   for (const each of systems) {
-    const { valid, errors } = await new Validator().validate(sent(openApiOf(each)))
+    const { valid, errors } = await new Validator().validate(sent(generateOpenApi(each)))
 
     assert.deepEqual([valid, errors], [true, undefined], each.name)
   }
 })
 
 test('the validator of OpenAPI finds an operation without answers and a parameter without a place', async () => {
-  const broken = sent(openApiOf(market))
+  const broken = sent(generateOpenApi(market))
   broken['paths'] = {
     '/orders': { get: { parameters: [{ name: 'id' }] } },
   }
@@ -59,9 +59,9 @@ test('what is exported is AsyncAPI 3', () => {
   const isValid = asyncApiCheck()
 
   for (const each of systems)
-    assert.ok(isValid(sent(asyncApiOf(each))), `${each.name}: ${JSON.stringify(isValid.errors)}`)
-  assert.equal(isValid({ ...sent(asyncApiOf(market)), channels: [] }), false, 'a mistake is found')
-  assert.equal(isValid({ ...sent(asyncApiOf(market)), asyncapi: '2.0.0' }), false)
+    assert.ok(isValid(sent(generateAsyncApi(each))), `${each.name}: ${JSON.stringify(isValid.errors)}`)
+  assert.equal(isValid({ ...sent(generateAsyncApi(market)), channels: [] }), false, 'a mistake is found')
+  assert.equal(isValid({ ...sent(generateAsyncApi(market)), asyncapi: '2.0.0' }), false)
 })
 
 test('an event that leaves is what AsyncAPI says of it, with what its schema would fill in left out', () => {
@@ -71,7 +71,7 @@ test('an event that leaves is what AsyncAPI says of it, with what its schema wou
   })
   const db = sql({ migrations: new URL('file:///nowhere/') })
   const document = sent(
-    asyncApiOf(system('shop', { services: [service(shop, db, { handle: {} })] })),
+    generateAsyncApi(system('shop', { services: [service(shop, db, { handlers: {} })] })),
   )
   const { payload } = Object(document).components.messages['shop.noted']
   const ajv = new Ajv({ strict: false, allErrors: true })
@@ -85,7 +85,7 @@ test('an event that leaves is what AsyncAPI says of it, with what its schema wou
     payload: { id: 'n1' },
     time: '2026-01-01T00:00:00.000Z',
     traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
-    stamp: '0123456789abcdef',
+    hlc: '0123456789abcdef',
     version: 2,
     attempt: 1,
   }
@@ -107,22 +107,22 @@ test('the JSON of the map is what its published schema says, declared, observed 
   const isValid = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true }).compile(
     schema,
   )
-  const observation = observationOf([
-    { fact: 'called', edge: 'payments>provider.charge', ended: 'done', attempts: 1, tookMs: 9 },
-    { fact: 'delivered', edge: 'orders>inventory', event: 'orders.placed', lagMs: 9 },
-    { fact: 'called', edge: 'ledger>bank.pay', ended: 'unknown', attempts: 1, tookMs: 9 },
+  const observation = aggregateTelemetry([
+    { type: 'call.completed', edge: 'payments>provider.charge', outcome: 'ok', attempts: 1, durationMs: 9 },
+    { type: 'event.delivered', edge: 'orders>inventory', event: 'orders.placed', lagMs: 9 },
+    { type: 'call.completed', edge: 'ledger>bank.pay', outcome: 'unknown', attempts: 1, durationMs: 9 },
   ])
-  const loop = planned({ ...chain(['a', 'b']), b: { calls: { a: {} }, route: 'GET /b' } })
+  const loop = buildSystem({ ...chain(['a', 'b']), b: { calls: { a: {} }, route: 'GET /b' } })
   const busy = { ratePerSecond: 5, capacityPerSecond: { orders: 90 } }
 
   for (const each of [
-    mapOf(market),
-    mapOf(market, { ...busy, availability: { provider: 0.99 }, observation }),
-    mapOf(loop, { ratePerSecond: 1 }),
+    buildMap(market),
+    buildMap(market, { ...busy, availability: { provider: 0.99 }, observation }),
+    buildMap(loop, { ratePerSecond: 1 }),
   ])
-    assert.ok(isValid(sent(jsonOf(each))), JSON.stringify(isValid.errors))
+    assert.ok(isValid(sent(toJson(each))), JSON.stringify(isValid.errors))
   assert.equal(
-    isValid({ ...sent(jsonOf(mapOf(market))), ghosts: [1] }),
+    isValid({ ...sent(toJson(buildMap(market))), undeclaredEdges: [1] }),
     false,
     'a mistake is found',
   )

@@ -30,7 +30,7 @@ test('every option that can be declared has an example, and no two have the same
 test('a line that is old is drawn anew, and a declaration that is none is refused', () => {
   const old = " * edge(payments, { deadline: '2s' })\n * // what somebody wrote\n */"
 
-  assert.match(withLines(old), /\* \/\/ orders ==authorize==> payments 2 s over 3 attempts/)
+  assert.match(withLines(old), /\* \/\/ orders ==authorize==> payments deadline 2 s, up to 3 attempts/)
   assert.doesNotMatch(withLines(old), /somebody/)
   assert.throws(() => withLines(' * edge(payments, {})\n'), /has no deadline/)
 })

@@ -28,21 +28,21 @@ function write({ deadline, input, refuses }: typeof plan): void {
     `import { command, contract, event } from 'holdfast'
      import { z } from 'zod'
      export const payments = contract('payments', {
-       charge: command({ input: z.object({ ${input} }), key: (i) => i.id, refuses: { ${refuses} } }),
+       charge: command({ input: z.object({ ${input} }), idempotencyKey: (i) => i.id, refuses: { ${refuses} } }),
        paid: event({ payload: z.object({ id: z.string() }) }),
      })`,
   )
   writeFileSync(
     join(folder, 'system.ts'),
-    `import { contract, edge, service, sql, system, when } from 'holdfast'
+    `import { contract, edge, service, sql, system, subscribe } from 'holdfast'
      import { payments } from '@shop/payments'
      const db = (name: string) => sql({ migrations: new URL(name, 'file:///') })
      const pay = edge(payments, { deadline: '${deadline}' })
      export const shop = system('shop', { services: [
        service(contract('orders', {}), db('orders'), {
-         uses: [pay], handle: {}, when: [when(payments.paid, () => undefined)],
+         uses: [pay], handlers: {}, subscriptions: [subscribe(payments.paid, () => undefined)],
        }),
-       service(payments, db('payments'), { handle: { charge: () => undefined } }),
+       service(payments, db('payments'), { handlers: { charge: () => undefined } }),
      ] })`,
   )
 }
@@ -97,7 +97,7 @@ test('a tree that is as its revision has no difference and breaks nobody', () =>
 test('what is only assumed or observed is no difference', () => {
   write(plan)
   const log = join(root, 'node_modules/log.jsonl')
-  writeFileSync(log, '{"fact":"called","edge":"orders>bank.pay","ended":"done"}')
+  writeFileSync(log, '{"type":"call.completed","edge":"orders>bank.pay","outcome":"ok"}')
 
   const { text } = run(
     'map',
@@ -115,7 +115,7 @@ test('a changed arrow is a row with its numbers before and after', () => {
 
   assert.match(
     text,
-    /\| ~ \| call \| `orders>payments\.charge` \| command, 1 s over 3 attempts .*<br>.* \| command, 5 s over 3 attempts .*<br>/,
+    /\| ~ \| call \| `orders>payments\.charge` \| command, deadline 1 s, up to 3 attempts .*<br>.* \| command, deadline 5 s, up to 3 attempts .*<br>/,
   )
   assert.equal(code, 0)
 })
@@ -139,7 +139,7 @@ test('a changed contract names who is broken, also if it lies in a package of th
 test('a revision that does not exist is named, with exit code 2', () => {
   const { code, errors } = run('contracts', { diff: 'no-such-branch' })
 
-  assert.match(errors, /'no-such-branch' is no revision of this repository/)
+  assert.match(errors, /revision 'no-such-branch' does not exist in this repository/)
   assert.equal(code, 2)
 })
 

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { jsonOf, mapOf, svgOf, textOf } from '../../packages/dev/src/map/index.ts'
-import { type Plan, planned } from '../support/map-systems.ts'
+import { toJson, buildMap, renderSvg, renderText } from '../../packages/dev/src/map/index.ts'
+import { type Plan, buildSystem } from '../support/map-systems.ts'
 
 const SERVICES = 1_000
 const CALLS = 7
@@ -22,7 +22,7 @@ function large({ teams }: { readonly teams?: number } = {}): Plan {
     )
     const calls = targets
       .filter((each) => each < SERVICES)
-      .map((each) => [name(each), { retry: 2 }])
+      .map((each) => [name(each), { maxAttempts: 2 }])
     const hears = index === 0 ? [] : [name(index - 1)]
     const team = teams === undefined ? {} : { team: `t${Math.floor((index * teams) / SERVICES)}` }
     return [
@@ -34,44 +34,44 @@ function large({ teams }: { readonly teams?: number } = {}): Plan {
 }
 
 test('a thousand services and five thousand calls are worked out and printed in seconds', (context) => {
-  const system = planned(large())
+  const system = buildSystem(large())
   const startedMs = performance.now()
   const bytesBefore = process.memoryUsage().heapUsed
 
-  const map = mapOf(system)
-  const lines = textOf(map)
+  const map = buildMap(system)
+  const lines = renderText(map)
 
-  const tookMs = performance.now() - startedMs
+  const durationMs = performance.now() - startedMs
   const megabytes = (process.memoryUsage().heapUsed - bytesBefore) / 2 ** 20
   context.diagnostic(
     `${map.calls.length} calls, ${map.paths.length} paths, ${lines.length} lines: ` +
-      `${tookMs.toFixed(0)} ms, ${megabytes.toFixed(0)} MB`,
+      `${durationMs.toFixed(0)} ms, ${megabytes.toFixed(0)} MB`,
   )
   assert.ok(map.calls.length >= 5_000 && map.paths.length >= SERVICES)
   assert.ok(lines.length > 6_000)
-  assert.equal(JSON.stringify(jsonOf(map)).includes('null,null'), false)
+  assert.equal(JSON.stringify(toJson(map)).includes('null,null'), false)
   // Ten times what it takes, since whoever runs this may have better things to do.
-  assert.ok(tookMs < 20_000, `${tookMs} ms`)
+  assert.ok(durationMs < 20_000, `${durationMs} ms`)
 })
 
 test('a thousand services are rendered as teams, and no nodes or labels overlap', () => {
-  const svg = svgOf(mapOf(planned(large({ teams: 24 }))))
+  const svg = renderSvg(buildMap(buildSystem(large({ teams: 24 }))))
 
-  assert.equal(svg.match(/<rect class="card"/g)?.length, 24)
+  assert.equal(svg.match(/<rect class="node"/g)?.length, 24)
   assertNothingOverlaps(svg)
 })
 
 test('a service that subscribes to its own event is rendered without the self-loop', () => {
-  const svg = svgOf(mapOf(planned({ a: { hears: ['a', 'b'] }, b: { hears: ['a'] } })))
+  const svg = renderSvg(buildMap(buildSystem({ a: { subscribesTo: ['a', 'b'] }, b: { subscribesTo: ['a'] } })))
 
-  assert.equal(svg.match(/<path class="ray"/g)?.length, 2)
+  assert.equal(svg.match(/<path class="edge"/g)?.length, 2)
   assertNothingOverlaps(svg)
 })
 
 /** Checks the nodes and the lines of edge labels, which are set in an 11 px monospaced font. */
 function assertNothingOverlaps(svg: string): void {
   const nodes = [
-    ...svg.matchAll(/<rect class="card" x="(.+?)" y="(.+?)" width="(.+?)" height="(.+?)"/g),
+    ...svg.matchAll(/<rect class="node" x="(.+?)" y="(.+?)" width="(.+?)" height="(.+?)"/g),
   ].map((match) => match.slice(1).map(Number))
   const edges = svg.match(/<g class="(?:call|event) .*/g)?.join('') ?? ''
   const labels = [...edges.matchAll(/<text [^>]*x="(.+?)" y="(.+?)">(.*?)</g)].map(

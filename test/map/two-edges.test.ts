@@ -6,27 +6,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  differencesOf,
+  diffMaps,
   type FindingCode,
-  mapOf,
+  buildMap,
   type MapOptions,
-  observationOf,
+  aggregateTelemetry,
   type SystemMap,
 } from '../../packages/dev/src/map/index.ts'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   edge,
   type Edge,
-  nothing,
+  voidSchema,
   service,
   sql,
   system,
   type System,
 } from '../../packages/holdfast/src/model/index.ts'
 
-const keyed = { input: nothing, output: nothing, key: 'from-caller' } as const
+const keyed = { input: voidSchema, output: voidSchema, key: 'from-caller' } as const
 const payments = contract('payments', { charge: command(keyed) })
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
@@ -51,8 +51,8 @@ function shop(uses: readonly Edge[], callers: readonly string[] = ['orders']): S
           db,
           {
             uses,
-            handle: {
-              place: after(
+            handlers: {
+              place: withPrepare(
                 async () => {},
                 () => undefined,
               ),
@@ -60,55 +60,55 @@ function shop(uses: readonly Edge[], callers: readonly string[] = ['orders']): S
           },
         ),
       ),
-      service(payments, db, { handle: { charge: () => undefined } }),
+      service(payments, db, { handlers: { charge: () => undefined } }),
     ],
   })
 }
 
 function says({ findings }: SystemMap, code: FindingCode): readonly string[] {
-  return findings.filter((each) => each.code === code).map((each) => each.says)
+  return findings.filter((each) => each.code === code).map((each) => each.message)
 }
 
 /** The map of the shop, in which one call was seen. */
-function seen(uses: readonly Edge[], call: { readonly tookMs: number; readonly attempts: number }) {
-  const fact = { fact: 'called', edge: 'orders>payments.charge', ended: 'done', ...call }
-  return mapOf(shop(uses), { observation: observationOf([fact]) })
+function seen(uses: readonly Edge[], call: { readonly durationMs: number; readonly attempts: number }) {
+  const fact = { type: 'call.completed', edge: 'orders>payments.charge', outcome: 'ok', ...call }
+  return buildMap(shop(uses), { observation: aggregateTelemetry([fact]) })
 }
 
 function changedCalls(before: readonly Edge[], now: readonly Edge[]): readonly string[] {
-  return differencesOf(mapOf(shop(before)), mapOf(shop(now)))
+  return diffMaps(buildMap(shop(before)), buildMap(shop(now)))
     .filter(({ kind }) => kind === 'call')
     .map(({ change, name }) => `${change} ${name}`)
 }
 
 test('a call that one of two edges allows breaks no bound, and one that neither allows breaks one', () => {
   for (const uses of orders) {
-    assert.deepEqual(says(seen(uses, { tookMs: 4_000, attempts: 1 }), 'bound-broken'), [])
-    assert.deepEqual(says(seen(uses, { tookMs: 900, attempts: 6 }), 'bound-broken'), [
+    assert.deepEqual(says(seen(uses, { durationMs: 4_000, attempts: 1 }), 'limit-exceeded'), [])
+    assert.deepEqual(says(seen(uses, { durationMs: 900, attempts: 6 }), 'limit-exceeded'), [
       'a call took 6 attempts of 5',
     ])
   }
 })
 
 test('the longest deadline may be that of one edge, and the most attempts those of the other', () => {
-  const slow = edge(payments, { preset: 'once', deadline: '10s' })
+  const slow = edge(payments, { preset: 'no-retry', deadline: '10s' })
 
   for (const uses of [
     [slow, people],
     [people, slow],
   ])
-    assert.deepEqual(says(seen(uses, { tookMs: 4_000, attempts: 3 }), 'bound-broken'), [])
+    assert.deepEqual(says(seen(uses, { durationMs: 4_000, attempts: 3 }), 'limit-exceeded'), [])
 })
 
 test('an arrow that nobody took is told of once, whatever number of edges it stands for', () => {
-  const map = mapOf(shop([nightly, people]), { observation: observationOf([]) })
+  const map = buildMap(shop([nightly, people]), { observation: aggregateTelemetry([]) })
 
-  assert.equal(says(map, 'never-seen').length, 1)
+  assert.equal(says(map, 'unused-edge').length, 1)
 })
 
 test('a cause that names an arrow means the looser one, whichever was declared last', () => {
   for (const uses of orders) {
-    const { paths } = mapOf(shop(uses), { causes })
+    const { paths } = buildMap(shop(uses), { causes })
 
     assert.deepEqual(
       paths.map(({ waits, amplification }) => [waits.enforcedMs, amplification.product]),
@@ -119,7 +119,7 @@ test('a cause that names an arrow means the looser one, whichever was declared l
 
 test('a fallback of one edge is none for a call that may go over the other', () => {
   const softened = edge(payments, { deadline: '10s', ops: { charge: { fallback: undefined } } })
-  const [path] = mapOf(shop([softened, people]), { causes }).paths
+  const [path] = buildMap(shop([softened, people]), { causes }).paths
 
   assert.deepEqual(path?.availability.withFallbacks, path?.availability.withoutFallbacks)
 })
@@ -131,14 +131,14 @@ test('calls over both edges take as long as both together', () => {
     [long, short],
     [short, long],
   ])
-    assert.match(says(mapOf(shop(uses)), 'starved').join(), /its 2 calls may take 7 s/)
+    assert.match(says(buildMap(shop(uses)), 'deadline-overcommitted').join(), /its 2 calls may take 7 s/)
 })
 
 test('a callee may get what both edges of its callers allow', () => {
   const callers = ['a', 'b', 'c', 'd']
 
-  assert.deepEqual(says(mapOf(shop([people], callers)), 'callee-must-shed'), [])
-  assert.deepEqual(says(mapOf(shop([people, nightly], callers)), 'callee-must-shed'), [
+  assert.deepEqual(says(buildMap(shop([people], callers)), 'callee-must-shed'), [])
+  assert.deepEqual(says(buildMap(shop([people, nightly], callers)), 'callee-must-shed'), [
     '4 callers may have 512 requests at payments at once, and it takes in 256: the rest is refused',
   ])
 })

@@ -1,10 +1,10 @@
 /**
  * What retries and hedges do to the load and to the tail: N1, N3 and N13.
  */
-import { Attempts, Hedge, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
+import { AttemptScheduler, Hedge, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
 import type { AttemptOutcome } from '../../packages/holdfast/src/policy/attempts.ts'
 import { backoffMs } from '../../packages/holdfast/src/policy/backoff.ts'
-import { percentile, seeded } from '../support/queueing.ts'
+import { percentile, seededRandom } from '../support/queueing.ts'
 import { type Line, type Paper, seeds } from './paper.ts'
 
 /** How one hop of a chain retries. */
@@ -23,16 +23,16 @@ function leafCalls({ attemptsMax, budgets, isStampKept }: Hop, nowMs: number): n
       calls += 1
       return { class: 'rejected' }
     }
-    const policy = { attemptsMax, hasSameEffect: true, budget }
-    const attempts = new Attempts(policy, Number.POSITIVE_INFINITY)
+    const policy = { attemptsMax, isIdempotent: true, budget }
+    const attempts = new AttemptScheduler(policy, Number.POSITIVE_INFINITY)
     let step = attempts.begin(nowMs)
     while (step.step !== 'settle') {
       if (step.step === 'send')
-        step = attempts.ended({ attempt: step.attempt, ...call(depth - 1) }, nowMs, () => 0.5)
-      if (step.step === 'wait') step = attempts.waitOver(nowMs)
+        step = attempts.onAttemptEnd({ attempt: step.attempt, ...call(depth - 1) }, nowMs, () => 0.5)
+      if (step.step === 'wait') step = attempts.onWaitElapsed(nowMs)
     }
-    const advice = isStampKept && step.isStamped ? 'never' : 'elsewhere'
-    return { class: 'rejected', advice }
+    const retryHint = isStampKept && step.suppressesRetries ? 'never' : 'elsewhere'
+    return { class: 'rejected', retryHint }
   }
   call(budgets.length)
   return calls
@@ -119,7 +119,7 @@ function tail(
   hedge: Hedge | undefined,
   seed: number,
 ): Tail {
-  const draw = seeded(seed)
+  const draw = seededRandom(seed)
   const budget = new RetryBudget({}, 0)
   let hedges = 0
   const pages: number[][] = []
@@ -127,12 +127,12 @@ function tail(
     const isLate = firstMs > afterMs && hedge?.isAffordable() === true
     const isHedged = isLate && budget.tryWithdraw(nowMs) && hedge.tryWithdraw()
     const secondMs = isHedged ? afterMs + latencyMs(stragglers, draw) : Number.POSITIVE_INFINITY
-    const tookMs = Math.min(firstMs, secondMs)
+    const durationMs = Math.min(firstMs, secondMs)
     if (isHedged) hedges += 1
-    if (isHedged) hedge.record({ tookMs: tookMs - afterMs, nowMs })
+    if (isHedged) hedge.record({ durationMs: durationMs - afterMs, nowMs })
     if (firstMs <= secondMs) budget.deposit()
-    hedge?.record({ tookMs, nowMs })
-    return tookMs
+    hedge?.record({ durationMs, nowMs })
+    return durationMs
   }
   for (let call = 0; call < calls; call += callsPerPage) {
     const nowMs = call * 5
@@ -146,7 +146,7 @@ function tail(
     pages.push([...inTime, ...late].map(({ firstMs, afterMs }) => ask(firstMs, afterMs, nowMs)))
   }
   const settled = pages.slice(CALLS_FIRST / callsPerPage)
-  const slow = settled.filter((page) => page.some((tookMs) => tookMs >= SLOW_MS))
+  const slow = settled.filter((page) => page.some((durationMs) => durationMs >= SLOW_MS))
   return {
     tooksMs: settled.flat(),
     extra: (100 * hedges) / calls,
@@ -252,7 +252,7 @@ type Delay = (limitMs: number, retry: number, draw: () => number) => number
 
 /** 1,000 callers fail in one moment and retry three times: the busiest 10 ms. */
 function peak(delayMs: Delay, seed: number): number {
-  const draw = seeded(seed)
+  const draw = seededRandom(seed)
   const bins = new Map<number, number>()
   for (let caller = 0; caller < 1_000; caller += 1) {
     let atMs = 0

@@ -1,28 +1,28 @@
 /**
  * Which endpoint a call goes to: N4, N5 and N6.
  */
-import { Balancer, type Endpoint } from '../../packages/holdfast/src/policy/index.ts'
-import { Queueing, seeded } from '../support/queueing.ts'
+import { LoadBalancer, type Endpoint } from '../../packages/holdfast/src/policy/index.ts'
+import { QueueSimulator, seededRandom } from '../support/queueing.ts'
 import type { Paper } from './paper.ts'
 
 /** Chooses the endpoint of one call. */
-export type Pick = (balancer: Balancer, queueing: Queueing) => Endpoint | undefined
+export type Pick = (balancer: LoadBalancer, queueing: QueueSimulator) => Endpoint | undefined
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, index) => `${index}`)
 
 /** As the edge chooses: the better of two, by peak EWMA. */
-export const balanced: Pick = (balancer, { nowMs, draw }) => balancer.pick(nowMs, draw)
-const leastLoaded: Pick = (balancer, { draw }) => {
+export const balanced: Pick = (balancer, { nowMs, random }) => balancer.pick(nowMs, random)
+const leastLoaded: Pick = (balancer, { random }) => {
   const all = balancer.endpoints()
   const least = Math.min(...all.map((each) => each.pending()))
   const candidates = all.filter((each) => each.pending() === least)
-  return candidates[Math.floor(draw() * candidates.length)]
+  return candidates[Math.floor(random() * candidates.length)]
 }
 /** The better of two by the calls that stand there, without latency. */
-const fewerPending: Pick = (balancer, { draw }) => {
+const fewerPending: Pick = (balancer, { random }) => {
   const all = balancer.endpoints()
-  const first = Math.floor(draw() * all.length)
-  const second = (first + 1 + Math.floor(draw() * (all.length - 1))) % all.length
+  const first = Math.floor(random() * all.length)
+  const second = (first + 1 + Math.floor(random() * (all.length - 1))) % all.length
   const [one, other] = [all[first], all[second]]
   return (other?.pending() ?? 0) < (one?.pending() ?? 0) ? other : one
 }
@@ -37,20 +37,20 @@ export const inTurn = (): Pick => {
  * of the calls that end within a second, in %.
  */
 export function withinASecond(pick: Pick): number {
-  const queueing = new Queueing(4)
-  const balancer = new Balancer()
+  const queueing = new QueueSimulator(4)
+  const balancer = new LoadBalancer()
   balancer.update(names(11), 0)
   let [calls, inTime] = [0, 0]
   const call = (): void => {
     if (queueing.nowMs >= 60_000) return
     const endpoint = pick(balancer, queueing)
     const isHung = endpoint?.id === '0' && queueing.nowMs >= 15_000 && queueing.nowMs < 45_000
-    const tookMs = isHung ? 2_000 : 162 + 10 * queueing.draw()
+    const durationMs = isHung ? 2_000 : 162 + 10 * queueing.random()
     calls += 1
-    if (tookMs <= 1_000) inTime += 1
+    if (durationMs <= 1_000) inTime += 1
     endpoint?.begin()
-    queueing.after(tookMs, () =>
-      endpoint?.end({ verdict: 'success', tookMs, nowMs: queueing.nowMs }),
+    queueing.after(durationMs, () =>
+      endpoint?.end({ verdict: 'success', durationMs, nowMs: queueing.nowMs }),
     )
     queueing.after(1, call)
   }
@@ -86,8 +86,8 @@ const hanging: Paper = {
 
 /** Ten servers of 10 ms at 70 % load; one answers 503 in 0.5 ms. Its share after 100 s, in %. */
 export function shareOfFailing(penaltyMs: number, pick: Pick): number {
-  const queueing = new Queueing(5)
-  const balancer = new Balancer({ penaltyMs })
+  const queueing = new QueueSimulator(5)
+  const balancer = new LoadBalancer({ penaltyMs })
   balancer.update(names(10), 0)
   let [picks, ofFailing] = [0, 0]
   queueing.arrivals(
@@ -98,9 +98,9 @@ export function shareOfFailing(penaltyMs: number, pick: Pick): number {
       const isFailing = endpoint?.id === '0'
       if (queueing.nowMs > 100_000) picks += 1
       if (queueing.nowMs > 100_000 && isFailing) ofFailing += 1
-      const tookMs = isFailing ? 0.5 : queueing.exponentialMs(10)
+      const durationMs = isFailing ? 0.5 : queueing.exponentialMs(10)
       const verdict = isFailing ? 'failure' : 'success'
-      queueing.after(tookMs, () => endpoint?.end({ verdict, tookMs, nowMs: queueing.nowMs }))
+      queueing.after(durationMs, () => endpoint?.end({ verdict, durationMs, nowMs: queueing.nowMs }))
     },
   )
   queueing.runUntil(130_000)
@@ -144,7 +144,7 @@ const failingFast: Paper = {
 const BINS = 1_000_000
 
 function fullestOfOneChoice(): number {
-  const draw = seeded(6)
+  const draw = seededRandom(6)
   const bins = new Uint16Array(BINS)
   for (let ball = 0; ball < BINS; ball += 1) {
     const bin = Math.floor(draw() * BINS)
@@ -154,8 +154,8 @@ function fullestOfOneChoice(): number {
 }
 
 function fullestOfOurs(): number {
-  const draw = seeded(6)
-  const balancer = new Balancer()
+  const draw = seededRandom(6)
+  const balancer = new LoadBalancer()
   balancer.update(names(BINS), 0)
   for (let ball = 0; ball < BINS; ball += 1) balancer.pick(0, draw)?.begin()
   return balancer.endpoints().reduce((most, each) => Math.max(most, each.pending()), 0)

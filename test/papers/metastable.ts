@@ -7,17 +7,17 @@
  */
 import { edge } from '../../packages/holdfast/src/model/index.ts'
 import {
-  Admission,
-  Attempts,
-  Breaker,
-  levelOf,
+  AdmissionController,
+  AttemptScheduler,
+  CircuitBreaker,
+  priorityLevel,
   type OutcomeClass,
-  outcomeMeanings,
+  OUTCOME_TRAITS,
   RetryBudget,
 } from '../../packages/holdfast/src/policy/index.ts'
 import type { BreakerOptions } from '../../packages/holdfast/src/policy/circuit-breaker.ts'
 import { payments } from '../support/payments.ts'
-import { Queueing } from '../support/queueing.ts'
+import { QueueSimulator } from '../support/queueing.ts'
 import { type Line, type Paper, seeds } from './paper.ts'
 
 interface Options {
@@ -58,10 +58,10 @@ function recoveryS(options: Options, seed = 3): number {
 
 class Stall {
   readonly #options: Options
-  readonly #queueing: Queueing
+  readonly #queueing: QueueSimulator
   readonly #budget: RetryBudget
-  readonly #breaker: Breaker | undefined
-  readonly #door = new Admission({}, 0)
+  readonly #breaker: CircuitBreaker | undefined
+  readonly #door = new AdmissionController({}, 0)
   readonly #queue: Job[] = []
   /** By the step of `STEP_MS` in which a call began. */
   readonly #begun: number[] = []
@@ -71,9 +71,9 @@ class Stall {
 
   constructor(options: Options, seed: number) {
     this.#options = options
-    this.#queueing = new Queueing(seed)
+    this.#queueing = new QueueSimulator(seed)
     this.#budget = new RetryBudget(options.hasBudget === true ? {} : { retriesMax: 1e9 }, 0)
-    this.#breaker = options.breaker && new Breaker(options.breaker)
+    this.#breaker = options.breaker && new CircuitBreaker(options.breaker)
   }
 
   recoveryS(): number {
@@ -114,7 +114,7 @@ class Stall {
   /** Retries at once, as most programs do. */
   #naive(attempt: number, done: () => void): void {
     this.#send((outcome) => {
-      if (outcome === 'done') done()
+      if (outcome === 'ok') done()
       else if (attempt < this.#options.attemptsMax) this.#naive(attempt + 1, done)
     })
   }
@@ -122,32 +122,32 @@ class Stall {
   /** Retries as our edge does. The deadline leaves time for all attempts. */
   #scheduled(done: () => void): void {
     const { attemptsMax } = this.#options
-    const policy = { attemptsMax, hasSameEffect: true, budget: this.#budget }
-    const { draw } = this.#queueing
-    const attempts = new Attempts(policy, this.#queueing.nowMs + 5_000)
-    const follow = (step: ReturnType<Attempts['begin']>): void => {
+    const policy = { attemptsMax, isIdempotent: true, budget: this.#budget }
+    const { random } = this.#queueing
+    const attempts = new AttemptScheduler(policy, this.#queueing.nowMs + 5_000)
+    const follow = (step: ReturnType<AttemptScheduler['begin']>): void => {
       if (step.step === 'wait')
-        this.#queueing.after(step.delayMs, () => follow(attempts.waitOver(this.#queueing.nowMs)))
+        this.#queueing.after(step.delayMs, () => follow(attempts.onWaitElapsed(this.#queueing.nowMs)))
       if (step.step === 'send')
         this.#send((outcome) => {
-          if (outcome === 'done') done()
+          if (outcome === 'ok') done()
           const told = { attempt: step.attempt, class: outcome }
-          follow(attempts.ended(told, this.#queueing.nowMs, draw))
+          follow(attempts.onAttemptEnd(told, this.#queueing.nowMs, random))
         })
     }
     follow(attempts.begin(this.#queueing.nowMs))
   }
 
   #send(ended: (outcome: OutcomeClass) => void): void {
-    const { nowMs, draw } = this.#queueing
-    const permit = this.#breaker?.tryAcquire(nowMs, draw)
+    const { nowMs, random } = this.#queueing
+    const permit = this.#breaker?.tryAcquire(nowMs, random)
     if (this.#breaker !== undefined && permit === undefined) return ended('local')
     let isOver = false
     const answer = (outcome: OutcomeClass): void => {
       if (isOver) return
       isOver = true
-      const verdict = outcomeMeanings[outcome].circuit
-      if (permit !== undefined) this.#breaker?.record(permit, verdict, this.#queueing.nowMs, draw)
+      const verdict = OUTCOME_TRAITS[outcome].circuit
+      if (permit !== undefined) this.#breaker?.record(permit, verdict, this.#queueing.nowMs, random)
       ended(outcome)
     }
     this.#queueing.after(PATIENCE_MS, () => answer('ambiguous'))
@@ -157,11 +157,11 @@ class Stall {
 
   #isAdmitted(nowMs: number): boolean {
     if (this.#options.isAdmitting !== true) return true
-    const { draw } = this.#queueing
+    const { random } = this.#queueing
     const oldestWaitMs = nowMs - (this.#queue[this.#first]?.sinceMs ?? nowMs)
-    return this.#door.arrive(
-      { level: levelOf('critical', draw() * 128), nowMs, oldestWaitMs },
-      draw,
+    return this.#door.tryAdmit(
+      { level: priorityLevel('critical', random() * 128), nowMs, oldestWaitMs },
+      random,
     )
   }
 
@@ -174,13 +174,13 @@ class Stall {
     if (isStalled) return this.#queueing.after(STALL_UNTIL_MS - nowMs, () => this.#free())
     this.#first += 1
     const waitedMs = nowMs - job.sinceMs
-    if (this.#options.isAdmitting === true) this.#door.waited('loop', waitedMs)
+    if (this.#options.isAdmitting === true) this.#door.recordDelay('loop', waitedMs)
     const isHopeless = this.#options.isAdmitting === true && PATIENCE_MS - waitedMs < NEEDED_MS
     const isDone = job.isAdmitted && !isHopeless
     const spentMs = isDone ? this.#queueing.exponentialMs(1) : REJECT_MS
     this.#queueing.after(spentMs, () => {
-      if (isDone) this.#door.finish({ tookMs: spentMs, nowMs: this.#queueing.nowMs })
-      job.answer(isDone ? 'done' : 'shed')
+      if (isDone) this.#door.recordCompletion({ durationMs: spentMs, nowMs: this.#queueing.nowMs })
+      job.answer(isDone ? 'ok' : 'shed')
       this.#free()
     })
   }

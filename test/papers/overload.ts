@@ -6,13 +6,13 @@
  * rejection 0.05 ms of the worker, and a caller gives up after 250 ms.
  */
 import {
-  Admission,
+  AdmissionController,
   criticalities,
-  levelOf,
-  RecentLatency,
+  priorityLevel,
+  LatencyHistogram,
 } from '../../packages/holdfast/src/policy/index.ts'
 import type { Criticality } from '../../packages/holdfast/src/policy/admission.ts'
-import { percentile, Queueing } from '../support/queueing.ts'
+import { percentile, QueueSimulator } from '../support/queueing.ts'
 import { type Line, type Paper, seeds } from './paper.ts'
 
 /** What arrives, what it costs, and how the service defends itself. */
@@ -35,7 +35,7 @@ export interface Measured {
   /** Share of the arrivals of each class that were answered in time. */
   readonly served: Readonly<Record<Criticality, number>>
   readonly rejectedShare: number
-  readonly tooks: readonly { readonly atMs: number; readonly tookMs: number }[]
+  readonly tooks: readonly { readonly atMs: number; readonly durationMs: number }[]
 }
 
 const PATIENCE_MS = 250
@@ -53,13 +53,13 @@ const sum = (counts: Readonly<Record<Criticality, number>>): number =>
 /** The service, its callers, and what was measured between two moments. */
 class Service {
   readonly #load: Required<Load>
-  readonly #queueing: Queueing
-  readonly #door = new Admission({}, 0)
-  readonly #latency = new RecentLatency()
+  readonly #queueing: QueueSimulator
+  readonly #door = new AdmissionController({}, 0)
+  readonly #latency = new LatencyHistogram()
   readonly #queue: { sinceMs: number; class: Criticality; isAdmitted: boolean }[] = []
   readonly #arrived = zero()
   readonly #inTime = zero()
-  readonly #tooks: { atMs: number; tookMs: number }[] = []
+  readonly #tooks: { atMs: number; durationMs: number }[] = []
   #first = 0
   #rejected = 0
   #isBusy = false
@@ -73,7 +73,7 @@ class Service {
       refusesBelow: 0.9,
       ...load,
     }
-    this.#queueing = new Queueing(this.#load.seed)
+    this.#queueing = new QueueSimulator(this.#load.seed)
   }
 
   measure(): Measured {
@@ -94,12 +94,12 @@ class Service {
   }
 
   #arrive(): void {
-    const { nowMs, draw } = this.#queueing
+    const { nowMs, random } = this.#queueing
     const { hasDoor, fromMs } = this.#load
-    const criticality = criticalities[Math.floor(draw() * criticalities.length)] ?? 'critical'
+    const criticality = criticalities[Math.floor(random() * criticalities.length)] ?? 'critical'
     const oldestWaitMs = nowMs - (this.#queue[this.#first]?.sinceMs ?? nowMs)
-    const level = levelOf(criticality, draw() * 128)
-    const isAdmitted = !hasDoor || this.#door.arrive({ level, nowMs, oldestWaitMs }, draw)
+    const level = priorityLevel(criticality, random() * 128)
+    const isAdmitted = !hasDoor || this.#door.tryAdmit({ level, nowMs, oldestWaitMs }, random)
     if (nowMs >= fromMs) {
       this.#arrived[criticality] += 1
       if (!isAdmitted) this.#rejected += 1
@@ -113,7 +113,7 @@ class Service {
     if (this.#isBusy || job === undefined) return
     this.#first += 1
     const waitedMs = this.#queueing.nowMs - job.sinceMs
-    if (job.isAdmitted) this.#door.waited('loop', waitedMs)
+    if (job.isAdmitted) this.#door.recordDelay('loop', waitedMs)
     const isDone = job.isAdmitted && PATIENCE_MS - waitedMs >= this.#neededMs()
     this.#isBusy = true
     const { workMs, elsewhereMs } = this.#load
@@ -130,17 +130,17 @@ class Service {
     const { refusesBelow } = this.#load
     if (refusesBelow === 'never') return Number.NEGATIVE_INFINITY
     if (refusesBelow === 'expired') return 0
-    return this.#latency.quantile({ share: refusesBelow, nowMs: this.#queueing.nowMs }) ?? 0
+    return this.#latency.quantile({ fraction: refusesBelow, nowMs: this.#queueing.nowMs }) ?? 0
   }
 
   #answered(job: { sinceMs: number; class: Criticality }, withoutWaitMs: number): void {
     const { nowMs } = this.#queueing
-    const tookMs = nowMs - job.sinceMs
-    this.#door.finish({ tookMs: withoutWaitMs, nowMs })
-    this.#latency.record({ tookMs: withoutWaitMs, nowMs })
+    const durationMs = nowMs - job.sinceMs
+    this.#door.recordCompletion({ durationMs: withoutWaitMs, nowMs })
+    this.#latency.record({ durationMs: withoutWaitMs, nowMs })
     if (job.sinceMs < this.#load.fromMs) return
-    this.#tooks.push({ atMs: job.sinceMs, tookMs })
-    if (tookMs <= PATIENCE_MS) this.#inTime[job.class] += 1
+    this.#tooks.push({ atMs: job.sinceMs, durationMs })
+    if (durationMs <= PATIENCE_MS) this.#inTime[job.class] += 1
   }
 }
 
@@ -184,7 +184,7 @@ const drift: Paper = {
     const medianAt = (fromMs: number): number => {
       const minute = tooks.filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + 60_000)
       return percentile(
-        minute.map(({ tookMs }) => tookMs),
+        minute.map(({ durationMs }) => durationMs),
         0.5,
       )
     }

@@ -5,8 +5,8 @@
  * client that wants more. The published client refuses itself by what it was refused; ours asks each time,
  * because the service sheds cheaply and by criticality, and bounds only what retries add.
  */
-import { Attempts, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
-import { seeded } from '../support/queueing.ts'
+import { AttemptScheduler, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
+import { seededRandom } from '../support/queueing.ts'
 import type { Line, Paper } from './paper.ts'
 
 const CAPACITY_PER_S = 1_000
@@ -70,7 +70,7 @@ class Throttle {
 
 /** What reaches the service, as a multiple of its capacity, once the memory is full. */
 function throttled(k: number, overload: number): number {
-  const draw = seeded(12)
+  const draw = seededRandom(12)
   const server = new Saturated()
   const throttle = new Throttle(k)
   const stepMs = 1_000 / (CAPACITY_PER_S * overload)
@@ -84,22 +84,22 @@ function throttled(k: number, overload: number): number {
 
 /** Ours: attempts for each call, and the share of the capacity that is used, with three attempts each. */
 function budgeted(overload: number): { readonly perCall: number; readonly used: number } {
-  const draw = seeded(12)
+  const draw = seededRandom(12)
   const server = new Saturated()
   const budget = new RetryBudget({}, 0)
   const stepMs = 1_000 / (CAPACITY_PER_S * overload)
   let calls = 0
   for (let nowMs = 0; nowMs < 60_000; nowMs += stepMs) {
     calls += 1
-    const policy = { attemptsMax: 3, hasSameEffect: true, budget }
-    const attempts = new Attempts(policy, nowMs + 1_000)
+    const policy = { attemptsMax: 3, isIdempotent: true, budget }
+    const attempts = new AttemptScheduler(policy, nowMs + 1_000)
     let step = attempts.begin(nowMs)
     while (step.step === 'send' || step.step === 'wait') {
-      if (step.step === 'wait') step = attempts.waitOver(nowMs)
+      if (step.step === 'wait') step = attempts.onWaitElapsed(nowMs)
       else {
         const isAnswered = server.ask(nowMs)
-        const told = { attempt: step.attempt, class: isAnswered ? 'done' : 'shed' } as const
-        step = attempts.ended(told, nowMs, draw)
+        const told = { attempt: step.attempt, class: isAnswered ? 'ok' : 'shed' } as const
+        step = attempts.onAttemptEnd(told, nowMs, draw)
       }
     }
   }

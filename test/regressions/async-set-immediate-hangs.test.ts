@@ -34,10 +34,10 @@ export const fetch = () => Response.json(isDone)`,
     let isDone: unknown
 
     await simulate(plain, {
-      services: { app: { entry: files.url('app.js') } },
+      programs: { app: { entry: files.url('app.js') } },
       seeds: 1,
       faults: [],
-      load: async (w) => (isDone = (await w.request('app', { path: '/' })).json()),
+      workload: async (w) => (isDone = (await w.request('app', { path: '/' })).json()),
     })
 
     assert.equal(isDone, true)
@@ -59,9 +59,9 @@ export const fetch = async () => {
     'app.sim.js': `import fs from 'node:fs'
 ${setUp}
 export const scenario = {
-  services: { app: { entry: new URL('app.js', import.meta.url) } },
+  programs: { app: { entry: new URL('app.js', import.meta.url) } },
   faults: [],
-  load: (w) => w.request('app', { path: '/' }),
+  workload: (w) => w.request('app', { path: '/' }),
 }`,
     'run.js': `import { system } from '${import.meta.resolve('holdfast')}'
 import { simulate } from '${import.meta.resolve('holdfast-dev/sim')}'
@@ -104,7 +104,7 @@ fs.promises.access = () => (++calls === 1 ? Promise.resolve() : new Promise(() =
 
     const { code, output } = await files.holdfast(...ONE_SEED)
 
-    assert.match(output, /leaves no error uncaught/)
+    assert.match(output, /has no uncaught errors/)
     assert.match(output, STUCK)
     assert.equal(code, 1)
   })
@@ -173,10 +173,10 @@ test('an asynchronous read from a pipe is a violation with its source line', asy
   makePipe(files)
 
   const { violations } = await simulate(plain, {
-    services: { app: { entry: files.url('app.js') } },
+    programs: { app: { entry: files.url('app.js') } },
     seeds: 1,
     faults: [],
-    load: async (w) => w.request('app', { path: '/' }),
+    workload: async (w) => w.request('app', { path: '/' }),
   })
 
   assert.match(violations[0]?.detail ?? '', /read from a pipe or a terminal at \S+app\.js:3/)

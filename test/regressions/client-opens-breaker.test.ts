@@ -4,18 +4,23 @@
  */
 /* oxlint-disable no-await-in-loop -- requests are sent one after another. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { z } from 'zod'
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient, EVENTS_PATH } from '../../packages/holdfast/src/rpc/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   edge,
+  event,
+  external,
+  type PrepareContext,
   query,
   service,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
+import { CLOUD_EVENT } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { sleep } from '../../packages/holdfast/src/world/index.ts'
 import {
   manualDatabase,
@@ -47,9 +52,9 @@ async function start() {
   const state = { mode: 'healthy' as 'healthy' | 'hung' | 'down' | 'broken', failuresLeft: 0 }
   const toBack = edge(back, { deadline: '3s' })
   const toMiddle = edge(middle, { deadline: '3s' })
-  const toCache = edge(back, { deadline: '3s', ops: { read: { cache: { fresh: '1s' } } } })
-  const read = after(
-    async ({ input }: { input: { text: string } }) => {
+  const toCache = edge(back, { deadline: '3s', ops: { read: { cache: { maxAge: '1s' } } } })
+  const read = withPrepare(
+    async ({ input }: PrepareContext<{ text: string }>) => {
       const slowMs = input.text === 'slow' ? 1_200 : 100
       await sleep(world.timers, state.mode === 'hung' ? 1e9 : slowMs)
     },
@@ -67,16 +72,16 @@ async function start() {
   const running = await startServices(world, [
     service(front, noDatabase, {
       uses: [toBack, toMiddle, toCache],
-      handle: {
-        near: after(
+      handlers: {
+        near: withPrepare(
           ({ call, input }) => call(toBack.read, input),
           () => null,
         ),
-        far: after(
+        far: withPrepare(
           ({ call, input }) => call(toMiddle.read, input),
           () => null,
         ),
-        cached: after(
+        cached: withPrepare(
           ({ call, input }) => call(toCache.read, input),
           () => null,
         ),
@@ -84,14 +89,14 @@ async function start() {
     }),
     service(middle, noDatabase, {
       uses: [toBack],
-      handle: {
-        read: after(
+      handlers: {
+        read: withPrepare(
           ({ call, input }) => call(toBack.read, input),
           () => null,
         ),
       },
     }),
-    service(back, noDatabase, { handle: { read } }),
+    service(back, noDatabase, { handlers: { read } }),
   ])
   /** Sends 60 requests, one every 50 ms, and waits for the responses. */
   const flood = async (requestOf: (n: number) => TestRequest): Promise<void> => {
@@ -105,7 +110,7 @@ async function start() {
   const statusOf = async (path: string): Promise<number> =>
     (await world.run(running.sendPublic({ path: `${path}?text=hello` }))).status
   const hasOpened = (): boolean =>
-    running.facts.some((fact) => fact.fact === 'called' && fact.code === 'HF_CIRCUIT_OPEN')
+    running.telemetry.some((fact) => fact.type === 'call.completed' && fact.code === 'HF_CIRCUIT_OPEN')
   return { world, state, flood, statusOf, hasOpened, ...running }
 }
 
@@ -200,7 +205,7 @@ test('a client that starts a shared cache fetch and gives up does not fail the o
 test('a real database: NUL bytes and constraint violations leave the breaker closed, a missing table opens it', async (t) => {
   const notes = contract('notes', { save: command({ input: z.object({ text: z.string() }) }) })
   const own = service(notes, noDatabase, {
-    handle: {
+    handlers: {
       save: async ({ tx, input }) => {
         // The NUL byte is added here, so that the test does not depend on what the transport accepts.
         await tx.query('insert into notes values ($1)', [input.text.replace('NUL', '\0')])
@@ -211,10 +216,10 @@ test('a real database: NUL bytes and constraint violations leave the breaker clo
   const database = await manualDatabase(world, "create table notes (text text check (text <> ''))")
   t.after(() => database.close())
   const first = service(contract('first', { read: query(shape) }), noDatabase, {
-    handle: { read: () => null },
+    handlers: { read: () => null },
   })
   await startServices(world, [first, own], { database })
-  const call = standaloneCaller({ world, resolve: () => 'http://notes:1' })
+  const call = createClient({ world, resolve: () => 'http://notes:1' })
   const { save } = edge(notes, { deadline: '60s' })
   const codesOf = async (text: string): Promise<string[]> => {
     const codes = new Set<string>()
@@ -230,3 +235,104 @@ test('a real database: NUL bytes and constraint violations leave the breaker clo
   await database.query('drop table notes')
   assert.deepEqual(await codesOf('hello'), ['HF_DB_STATEMENT_FAILED', 'HF_CIRCUIT_OPEN'])
 })
+
+const geo = contract('geo', { read: query({ ...shape, http: { route: 'GET /zip/:text' } }) })
+const intake = contract('intake', {
+  read: query(shape),
+  noted: event({ payload: shape.input, orderingKey: ({ text }) => text }),
+})
+
+/**
+ * `front` calls the external service `geo` directly (`/near`) and through `intake` (`/far` and a subscriber). For a
+ * text that starts with a status, `geo` responds with that status and a body that violates its contract.
+ */
+async function startWithProvider(t: TestContext) {
+  const world = new ManualWorld()
+  const database = await manualDatabase(world, 'select 1')
+  t.after(() => database.close())
+  await world.network.listen({ host: 'geo', port: 1 }, async ({ path }) => {
+    const [status] = /\d{3}/.exec(path) ?? []
+    const body = Buffer.from(status === undefined ? 'null' : '{}')
+    return { status: Number(status ?? 200), headers: { 'content-type': 'application/json' }, body }
+  })
+  const toGeo = edge(geo, { deadline: '3s', ops: { read: { maxAttempts: 1 } } })
+  const toIntake = edge(intake, { deadline: '3s', ops: { read: { maxAttempts: 1 } } })
+  const near = withPrepare(
+    ({ call, input }: PrepareContext<{ text: string }>) => {
+      if (input.text.startsWith('throw')) throw new TypeError('cannot handle this')
+      return call(toGeo.read, input)
+    },
+    () => null,
+  )
+  const services = [
+    service(front, noDatabase, {
+      uses: [toGeo, toIntake],
+      handlers: {
+        near,
+        far: { prepare: ({ call, input }) => call(toIntake.read, input), run: () => null },
+        cached: () => null,
+      },
+      subscriptions: [
+        subscribe(intake.noted, {
+          prepare: (context) => context.call(toIntake.read, context.event),
+          run: () => {},
+        }),
+      ],
+    }),
+    service(intake, noDatabase, { uses: [toGeo], handlers: { read: near } }),
+  ] as const
+  const running = await startServices(world, services, { database, external: [external(geo)] })
+  const deliver = (id: string, text: string) => {
+    const envelope = {
+      specversion: '1.0',
+      id,
+      source: '/intake',
+      type: 'intake.noted',
+      time: '2026-01-01T00:00:00.000Z',
+      subject: text,
+      holdfastedge: 'intake>front',
+      data: { text },
+    }
+    return running.sendInternal({
+      method: 'POST',
+      path: EVENTS_PATH,
+      headers: { 'content-type': CLOUD_EVENT },
+      readBody: () => Buffer.from(JSON.stringify(envelope)),
+    })
+  }
+  /** The error codes of the calls that 40 requests cause. */
+  const codesOf = async (send: (n: number) => Promise<unknown>): Promise<unknown[]> => {
+    for (let n = 0; n < 40; n += 1) await send(n)
+    const calls = running.telemetry.filter((each) => each.type === 'call.completed')
+    return [...new Set(calls.map(({ code }) => code))]
+  }
+  return { ...running, deliver, codesOf }
+}
+
+for (const path of ['/near?text=200', '/far?text=200']) {
+  test(`${path}: invalid responses open the breaker only if many clients get them`, async (t) => {
+    const { sendPublic, codesOf } = await startWithProvider(t)
+
+    const forOne = await codesOf(() => sendPublic({ path }))
+    const forMany = await codesOf((n) => sendPublic({ path, ...fromMany(n) }))
+
+    assert.ok(forOne.includes('HF_RESPONSE_INVALID'), forOne.join())
+    assert.ok(!forOne.includes('HF_CIRCUIT_OPEN'))
+    assert.ok(forMany.includes('HF_CIRCUIT_OPEN'))
+  })
+}
+
+for (const [failure, text, opens] of [
+  ['a handler error', 'throw', false],
+  ['an invalid response', '200', false],
+  ['an outage', '502', true],
+] as const) {
+  test(`a subscriber's calls that fail with ${failure} ${opens ? 'open' : 'do not open'} the breaker`, async (t) => {
+    const { deliver, codesOf } = await startWithProvider(t)
+
+    const codes = await codesOf((n) => deliver(`event-${n}`, `${text}-${n}`))
+
+    assert.ok(codes.length > 0)
+    assert.equal(codes.includes('HF_CIRCUIT_OPEN'), opens)
+  })
+}

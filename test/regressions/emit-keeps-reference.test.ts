@@ -3,25 +3,25 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, event, service, system, when } from 'holdfast'
+import { command, contract, edge, event, service, system, subscribe } from 'holdfast'
 import { outbox } from 'holdfast/node'
 import { z } from 'zod'
-import { emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
-import { presentPayload } from '../../packages/holdfast/src/messaging/envelope/upcast.ts'
+import { createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import { upcastPayload } from '../../packages/holdfast/src/messaging/envelope/upcast.ts'
 import { database, received, startServices } from '../support/value-system.ts'
 
 const Count = z.object({ n: z.int(), seen: z.array(z.int()) })
 const counter = contract('counter', {
   count: command({ input: z.object({}) }),
   echo: command({ input: Count.refine(async () => true), output: Count }),
-  counted: event({ payload: Count, key: () => 'one' }),
-  checked: event({ payload: Count.refine(async ({ n }) => n > 0), key: ({ n }) => `key-${n}` }),
+  counted: event({ payload: Count, orderingKey: () => 'one' }),
+  checked: event({ payload: Count.refine(async ({ n }) => n > 0), orderingKey: ({ n }) => `key-${n}` }),
 })
 
 test('emit and call capture a value when they are called, also in a caller-managed transaction', async () => {
   const events: unknown[] = []
   const provider = service(counter, database, {
-    handle: {
+    handlers: {
       count: async ({ tx, emit }) => {
         const payload = { n: 0, seen: [0] }
         for (payload.n = 1; payload.n <= 2; payload.n += 1) {
@@ -37,7 +37,7 @@ test('emit and call capture a value when they are called, also in a caller-manag
       },
       echo: ({ input }) => input,
     },
-    when: [when(counter.counted, ({ event: payload }) => void events.push(payload))],
+    subscriptions: [subscribe(counter.counted, ({ event: payload }) => void events.push(payload))],
   })
   await using running = await startServices(provider)
   const api = edge(counter, { deadline: '30s' })
@@ -57,7 +57,7 @@ test('emit and call capture a value when they are called, also in a caller-manag
 })
 
 test('an asynchronous schema and the ordering key see the captured payload', async () => {
-  const emitted = emitter(counter)
+  const emitted = createEmitter(counter)
   const payload = { n: 1, seen: [1] }
 
   emitted.emit['checked']?.(payload)
@@ -70,7 +70,7 @@ test('an asynchronous schema and the ordering key see the captured payload', asy
 })
 
 test('an invalid payload throws from emit, or before the commit if the schema is asynchronous', async () => {
-  const emitted = emitter(counter)
+  const emitted = createEmitter(counter)
 
   assert.throws(() => emitted.emit['counted']?.({ n: 1.5, seen: [] }), { code: 'HF_EVENT_INVALID' })
   emitted.emit['checked']?.({ n: 0, seen: [] })
@@ -94,7 +94,7 @@ test('an upcaster that modifies its argument does not change the event that is r
     payload: { n: 5 },
   }
 
-  presentPayload(envelope, counted)
+  upcastPayload(envelope, counted)
 
-  assert.deepEqual(presentPayload(envelope, counted), { n: 500 })
+  assert.deepEqual(upcastPayload(envelope, counted), { n: 500 })
 })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { command, contract, edge, query, type Schema, unchecked } from 'holdfast'
-import { standaloneCaller } from 'holdfast/node'
+import { createClient } from 'holdfast/node'
 import { z } from 'zod'
 import type { HttpRoute } from '../../packages/holdfast/src/model/contract.ts'
 import { ManualWorld } from '../support/manual-world.ts'
@@ -16,7 +16,7 @@ type Route = HttpRoute['route']
 async function send(route: Route | undefined, value: unknown, input: Schema = unchecked()) {
   const world = new ManualWorld()
   await world.network.listen({ host: 'api', port: 1 }, json(200, null))
-  const call = standaloneCaller({ world, resolve: () => 'http://api:1', foreign: ['api'] })
+  const call = createClient({ world, resolve: () => 'http://api:1', external: ['api'] })
   const http = route === undefined ? {} : { http: { route } }
   const api = contract('api', { run: query({ input, output: z.null(), ...http }) })
   // The fallback must not hide a value that cannot be encoded.
@@ -83,7 +83,7 @@ for (const [route, value, path] of rejected) {
     const { outcome, sent } = await send(route, value)
 
     assert.deepEqual(sent, [])
-    assert.ok(outcome.kind === 'unsent')
+    assert.ok(outcome.kind === 'failed')
     assert.equal(outcome.error.code, 'HF_INPUT_INVALID')
     assert.equal(outcome.error.detail.split(':')[0], path)
   })
@@ -110,10 +110,10 @@ test('a transform is applied once, and its result is what is checked', async () 
 test('a retry sends the same body although the caller changed the input', async () => {
   const world = new ManualWorld()
   await world.network.listen({ host: 'api', port: 1 }, notSent)
-  const call = standaloneCaller({ world, resolve: () => 'http://api:1', foreign: ['api'] })
+  const call = createClient({ world, resolve: () => 'http://api:1', external: ['api'] })
   const input = unchecked<{ cents: number }>()
   const api = contract('api', {
-    pay: command({ input, key: () => 'k', http: { route: 'POST /a' } }),
+    pay: command({ input, idempotencyKey: () => 'k', http: { route: 'POST /a' } }),
   })
   const payment = { cents: 1 }
 

@@ -7,8 +7,8 @@ import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { test } from 'node:test'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
-import { after, command, contract, edge, foreign, query, service, sql, system } from 'holdfast'
-import { httpNetwork, nodeWorld, standaloneCaller } from 'holdfast/node'
+import { withPrepare, command, contract, edge, external, query, service, sql, system } from 'holdfast'
+import { httpNetwork, nodeWorld, createClient } from 'holdfast/node'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { api, apiEdge, externalService, respond } from '../support/external-service.ts'
@@ -16,7 +16,7 @@ import { json } from '../support/scripted.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const RECEIPT = '{"id":"ch_1"}'
-const DONE = { kind: 'done', value: { id: 'ch_1' }, degraded: false }
+const DONE = { kind: 'ok', value: { id: 'ch_1' }, degraded: false }
 const declined = { code: 'card_declined', message: 'no funds' }
 const database = sql({ migrations: new URL('../failures/support/layer/', import.meta.url) })
 
@@ -51,9 +51,9 @@ for (const [name, response, code, data] of [
 }
 
 for (const [status, kind] of [
-  [400, 'unsent'],
-  [402, 'unsent'],
-  [503, 'unsent'],
+  [400, 'failed'],
+  [402, 'failed'],
+  [503, 'failed'],
   [500, 'unknown'],
   [200, 'unknown'],
 ] as const) {
@@ -65,14 +65,14 @@ for (const [status, kind] of [
     const result = await outcome(apiEdge.charge, {})
 
     assert.ok(result.kind === kind)
-    const { response, message, fix, particulars } = result.error
+    const { response, message, fix, data } = result.error
     assert.deepEqual(response, {
       status,
       headers: { ...JSON_TYPE, 'request-id': 'r1' },
       body: JSON.stringify(body),
       isTruncated: false,
     })
-    assert.doesNotMatch(JSON.stringify([message, fix, particulars]), /secret/)
+    assert.doesNotMatch(JSON.stringify([message, fix, data]), /secret/)
   })
 }
 
@@ -82,7 +82,7 @@ test('the body on an error is decompressed and truncated between characters', as
 
   const result = await outcome(apiEdge.read, {})
 
-  assert.ok(result.kind === 'unsent')
+  assert.ok(result.kind === 'failed')
   assert.equal(result.error.response?.body, '€'.repeat(2_730))
   assert.equal(result.error.response.isTruncated, true)
 })
@@ -146,7 +146,7 @@ test('an invalid errorStatus is rejected where it is declared', () => {
   }
   const pay = command({ ...base, http: { route, errorStatus: { declined: 402 } } })
   const own = contract('own', { pay })
-  assert.throws(() => service(own, database, { handle: { pay: () => {} } }), /only for external/)
+  assert.throws(() => service(own, database, { handlers: { pay: () => {} } }), /only for external/)
 })
 
 test('over HTTP, a retry, a redirect and gzip work, and no internal header is sent', async (t) => {
@@ -166,7 +166,7 @@ test('over HTTP, a retry, a redirect and gzip work, and no internal header is se
   const address = server.address()
   assert.ok(typeof address === 'object' && address !== null)
   const resolve = (): string => `http://127.0.0.1:${address.port}`
-  const call = standaloneCaller({ world: nodeWorld(network), resolve, foreign: ['api'] })
+  const call = createClient({ world: nodeWorld(network), resolve, external: ['api'] })
 
   assert.deepEqual(await call.outcome(edge(api, { deadline: '60s' }).charge, {}), DONE)
 
@@ -183,8 +183,8 @@ test('in the simulator, redirects and gzip work, and an error body does not reac
   const shop = contract('shop', { look: query({ input: z.object({}), output: z.string() }) })
   const shopService = service(shop, database, {
     uses: [apiEdge],
-    handle: {
-      look: after(
+    handlers: {
+      look: withPrepare(
         async ({ call }) => {
           const charge = await call.outcome(apiEdge.charge, {})
           return charge.kind === 'refused' ? call(apiEdge.read, {}) : undefined
@@ -196,11 +196,11 @@ test('in the simulator, redirects and gzip work, and an error body does not reac
   const services = [shopService]
   const results: string[] = []
 
-  const { violations } = await simulate(system('shop', { services, foreign: [foreign(api)] }), {
+  const { violations } = await simulate(system('shop', { services, external: [external(api)] }), {
     seeds: 1,
     faults: [],
-    foreign: { api: () => ({ fetch: provider }) },
-    load: async (w) => {
+    stubs: { api: () => ({ fetch: provider }) },
+    workload: async (w) => {
       const result = await w.client(shop).look.outcome({})
       assert.ok('error' in result)
       results.push(JSON.stringify([result.error.message, result.error]))

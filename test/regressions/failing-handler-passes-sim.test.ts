@@ -8,27 +8,28 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { describe, test } from 'node:test'
 import { system } from 'holdfast'
-import { explain, type Load, simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { explain, type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import type { SimulationResult } from 'holdfast-dev/sim'
-import { commandLine } from '../support/command-line.ts'
+import { runCli } from '../support/command-line.ts'
+import { addresses, withProvider } from './failing-handler-passes-sim/external.ts'
 import { markedLine } from './failing-handler-passes-sim/lines.ts'
 import { app, reports, stock } from './failing-handler-passes-sim/system.ts'
 
 const FOLDER = 'test/regressions/failing-handler-passes-sim'
 
-type Workload = (w: Load) => Promise<unknown>
-type Options = Omit<SimulateOptions, 'load'>
+type Workload = (w: WorkloadContext) => Promise<unknown>
+type Options = Omit<SimulateOptions, 'workload'>
 
-async function run(load: Workload, options: Options = {}): Promise<SimulationResult> {
-  return simulate(app, { seeds: 1, faults: [], load, ...options })
+async function run(workload: Workload, options: Options = {}): Promise<SimulationResult> {
+  return simulate(app, { seeds: 1, faults: [], workload, ...options })
 }
 
-async function runProgram(load: Workload, options: Options = {}): Promise<SimulationResult> {
+async function runProgram(workload: Workload, options: Options = {}): Promise<SimulationResult> {
   const services = {
     shop: { entry: new URL(`../../${FOLDER}/program/server.ts`, import.meta.url) },
   }
   const programs = system('programs', { services: [] })
-  return simulate(programs, { seeds: 1, faults: [], services, load, ...options })
+  return simulate(programs, { seeds: 1, faults: [], programs: services, workload, ...options })
 }
 
 /** One raw request to `reports.works`, for example. */
@@ -39,7 +40,7 @@ function calling(operation: string, body: object = { n: 1 }): Workload {
 
 const idle: Workload = (w) => w.sleep('1s')
 
-const failingOnce: Workload = (w) => w.many(10, (n) => w.client(reports).throwsSometimes({ n }))
+const failingOnce: Workload = (w) => w.concurrently(10, (n) => w.client(reports).throwsSometimes({ n }))
 
 const invalid: Workload = async (w) => {
   await w.client(reports).works({ n: 1 })
@@ -65,6 +66,7 @@ describe('a handler failure that no fault explains is a violation', () => {
     ['reports.invalidEvent', /reports\.published/],
     ['reports.writesInQuery', /cannot execute INSERT in a read-only transaction/],
     ['reports.syntaxError', /syntax error/],
+    ['reports.tooFewParameters', /supplies 1 parameters/],
     ['reports.failsAtCommit', /duplicate key/],
     ['stock.unknownTable', /"missing" does not exist/],
   ]
@@ -123,7 +125,7 @@ describe('a handler failure that no fault explains is a violation', () => {
   test('a TypeError is reported among unrelated faults, and shrinks to one client', async () => {
     const options: SimulateOptions = {
       seeds: 5,
-      load: (w) => w.many(20, (n) => w.client(reports).throwsSometimes({ n })),
+      workload: (w) => w.concurrently(20, (n) => w.client(reports).throwsSometimes({ n })),
     }
 
     const violation = (await simulate(app, options)).violations.find(
@@ -138,11 +140,11 @@ describe('a handler failure that no fault explains is a violation', () => {
   test('failures that injected faults cause are not violations', async () => {
     const errors = new Set<string>()
     const { violations } = await simulate(app, {
-      seeds: 25,
-      faults: ['sql-error', 'connection-lost', 'refused', 'crash', 'corrupted-answer', 'dns-flip'],
-      load: (w) =>
-        w.many(40, (n) => w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n })),
-      observe: (fact) => void (fact.fact === 'failed' && errors.add(`${fact.work} ${fact.code}`)),
+      seeds: 50,
+      faults: ['sql-error', 'db-connection-lost', 'connection-refused', 'crash', 'response-corruption', 'dns-misroute'],
+      workload: (w) =>
+        w.concurrently(40, (n) => w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n })),
+      onTelemetry: (fact) => void (fact.type === 'error' && errors.add(`${fact.operation} ${fact.code}`)),
     })
 
     assert.deepEqual(violations, [])
@@ -176,7 +178,7 @@ describe('a handler failure that no fault explains is a violation', () => {
       { cwd: directory.path, encoding: 'utf8' },
     )
     const [, token = ''] = /holdfast replay (\S+)/.exec(out) ?? []
-    const replayed = await commandLine(['replay', token, path])
+    const replayed = await runCli(['replay', token, path])
 
     const report = new RegExp(`reports\\.throws.*TypeError.*${markedLine('throws')}`)
     assert.deepEqual([code, replayed.code], [1, 1])
@@ -185,12 +187,47 @@ describe('a handler failure that no fault explains is a violation', () => {
   })
 })
 
+describe('an external response that does not match its contract', () => {
+  const responding = (body: unknown): Options => ({
+    seeds: 1,
+    faults: [],
+    stubs: { geo: () => ({ fetch: () => Response.json(body) }) },
+  })
+
+  for (const [request, operation] of [
+    ['addresses.city', 'addresses.city'],
+    ['addresses.add', 'labels<addresses.added'],
+  ] as const) {
+    test(`is reported in ${operation}`, async () => {
+      const result = await simulate(withProvider, { ...responding(null), workload: calling(request) })
+
+      assert.deepEqual(checksOf(result), [`handler: ${operation} does not fail`])
+      assert.match(result.violations[0]?.detail ?? '', /geo .*does not match the output schema/)
+    })
+  }
+
+  test('is not reported if an injected fault corrupted it', async () => {
+    const failures: string[] = []
+
+    const { violations } = await simulate(withProvider, {
+      ...responding('Bern'),
+      seeds: 15,
+      faults: ['response-corruption'],
+      workload: (w) => w.concurrently(100, (n) => w.client(addresses).city({ n })),
+      onTelemetry: (each) => void (each.type === 'call.completed' && failures.push(`${each.edge} ${each.code}`)),
+    })
+
+    assert.deepEqual(violations, [])
+    assert.ok(failures.includes('addresses>geo.city HF_RESPONSE_INVALID'))
+  })
+})
+
 describe('every operation of the workload must produce a result', () => {
   test('a success and a business error are results, and an error code is not', async () => {
     const result = await run(invalid, { seeds: 2 })
 
     assert.deepEqual(result.outcomes, {
-      'reports.works': { done: 2 },
+      'reports.works': { ok: 2 },
       'stock.count': { HF_INPUT_INVALID: 2 },
       'stock.soldOut': { refused: 2 },
     })
@@ -236,7 +273,7 @@ describe('every operation of the workload must produce a result', () => {
   test('holdfast sim adds up the outcomes of its workers, and exits with 1', async () => {
     const args = ['sim', `${FOLDER}/program`, '--seeds', '20', '--workers', '2', '--json']
 
-    const { code, out } = await commandLine(args)
+    const { code, out } = await runCli(args)
 
     const result = JSON.parse(out) as SimulationResult
     assert.equal(code, 1)
@@ -248,12 +285,12 @@ describe('every operation of the workload must produce a result', () => {
   })
 
   test('the exhaustive modes print the outcomes and exit with 1', async () => {
-    const args = ['sim', `${FOLDER}/program`, '--seeds', '1', '--mode', 'crash-everywhere']
+    const args = ['sim', `${FOLDER}/program`, '--seeds', '1', '--mode', 'exhaustive-crash']
 
-    const { code, out } = await commandLine(args)
+    const { code, out } = await runCli(args)
 
     assert.equal(code, 1)
-    assert.match(out, /^outcome shop GET \/items\/:id +200 1×$/m)
+    assert.match(out, /^outcomes {2}shop GET \/items\/:id +200 1×$/m)
     assert.match(out, /^✗ shop GET \/item\/:id produces a result .*only 404 1×/m)
   })
 })

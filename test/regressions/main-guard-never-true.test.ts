@@ -74,10 +74,10 @@ for (const [file, guards] of Object.entries({
     const seen: unknown[] = []
 
     const { violations } = await simulate(plain, {
-      services: { one: service, two: service },
+      programs: { one: service, two: service },
       seeds: 2,
       faults: [],
-      load: async (w) => {
+      workload: async (w) => {
         for (const name of ['one', 'two']) seen.push((await w.request(name, { path: '/' })).json())
       },
     })
@@ -99,10 +99,10 @@ export const fetch = () => Response.json(isMain)`,
   const seen: unknown[] = []
 
   await simulate(plain, {
-    services: { one: { entry: files.url('one.js') }, two: { entry: files.url('two.js') } },
+    programs: { one: { entry: files.url('one.js') }, two: { entry: files.url('two.js') } },
     seeds: 1,
     faults: [],
-    load: async (w) => {
+    workload: async (w) => {
       for (const name of ['one', 'two']) seen.push((await w.request(name, { path: '/' })).json())
     },
   })
@@ -110,12 +110,12 @@ export const fetch = () => Response.json(isMain)`,
   assert.deepEqual(seen, [true, false])
 })
 
-const request: SimulateOptions['load'] = async (w) => w.request('app', { path: '/' })
-const ignoringErrors: SimulateOptions['load'] = async (w) => request(w)?.catch(() => undefined)
+const request: SimulateOptions['workload'] = async (w) => w.request('app', { path: '/' })
+const ignoringErrors: SimulateOptions['workload'] = async (w) => request(w)?.catch(() => undefined)
 
-async function violationsOf(entry: URL, load: SimulateOptions['load']): Promise<string[]> {
-  const services = { app: { entry } }
-  const { violations } = await simulate(plain, { services, seeds: 1, faults: [], calm: '1m', load })
+async function violationsOf(entry: URL, workload: SimulateOptions['workload']): Promise<string[]> {
+  const programs = { app: { entry } }
+  const { violations } = await simulate(plain, { programs, seeds: 1, faults: [], recoveryTimeout: '1m', workload })
   return violations.map(({ detail }) => detail)
 }
 

@@ -30,10 +30,10 @@ test('the simulator applies a Prisma folder in order', async (t) => {
   let rows: unknown
 
   const { violations } = await simulate(system('plain', { services: [] }), {
-    services: { app: { entry: files.url('app.js'), schema: files.url('db/') } },
+    programs: { app: { entry: files.url('app.js'), schema: files.url('db/') } },
     seeds: 1,
-    load: () => undefined,
-    settled: { 'notes can be read': async ({ sql }) => (rows = await sql('app')`table notes`) },
+    workload: () => undefined,
+    finally: { 'notes can be read': async ({ sql }) => (rows = await sql('app')`table notes`) },
   })
 
   assert.deepEqual(violations, [])

@@ -25,7 +25,7 @@ const IN_TRANSACTION = [
 
 interface Line {
   readonly ready?: true
-  readonly fact?: string
+  readonly type?: string
   readonly networkInTransaction?: { readonly operation: string; readonly line: string }
 }
 
@@ -57,9 +57,9 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   const consumed = Promise.withResolvers<void>()
   const reports: string[] = []
   createInterface(dev.stdout).on('line', (text) => {
-    const { ready: isReady, fact, networkInTransaction: access } = JSON.parse(text) as Line
+    const { ready: isReady, type, networkInTransaction: access } = JSON.parse(text) as Line
     if (isReady === true) ready.resolve()
-    if (fact === 'consumed') consumed.resolve()
+    if (type === 'event.consumed') consumed.resolve()
     if (access !== undefined) reports.push(`${access.operation} ${access.line}`)
   })
   await Promise.race([ready.promise, closed])

@@ -8,11 +8,11 @@ import {
   declaredRoutes,
   retireSubscriptions,
 } from '../../packages/holdfast/src/outbox/index.ts'
-import { skipStranded } from '../../packages/holdfast/src/messaging/index.ts'
+import { purgeOrphanedEvents } from '../../packages/holdfast/src/messaging/index.ts'
 import { nodeClock, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
-import { flush } from '../../packages/holdfast/src/outbox/writer.ts'
+import { writeEvents } from '../../packages/holdfast/src/outbox/writer.ts'
 import { pglite } from '../support/databases.ts'
-import { eventDatabase, manualWorld, siteOf } from '../support/event-world.ts'
+import { eventDatabase, manualWorld, createTestContext } from '../support/event-world.ts'
 import { Deployment, eventually, release } from '../support/releases.ts'
 
 const none = release()
@@ -23,7 +23,7 @@ const LONG = { timeoutMs: 60_000 }
 function producerSite(version: typeof none, database: Deployment['orders']) {
   const [service] = version.services
   assert.ok(service)
-  return siteOf(
+  return createTestContext(
     { system: version, service },
     { world: { ...manualWorld(), clock: nodeClock }, database },
   )
@@ -55,7 +55,7 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     ]
 
     await shop.orders.transaction(LONG, (tx) =>
-      flush(producerSite(none, shop.orders), tx, emissions),
+      writeEvents(producerSite(none, shop.orders), tx, emissions),
     )
     await eventually(async () => (await shop.waiting('due_at is null')) === 0)
     const early = await shop.seen()
@@ -180,17 +180,17 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     await shop.emit(placed, 'placed', 2)
 
     // One more counted failure would make it a dead letter.
-    await eventually(async () => (await shop.waiting('error is not null')) === 1)
+    await eventually(async () => (await shop.waiting('last_error is not null')) === 1)
     await eventually(async () => {
       await shop.orders.query(
-        `update hf.outbox set attempts = 11, error = 'rewound', due_at = now()
-         where error is not null and attempts < 11`,
+        `update hf.outbox set attempts = 11, last_error = 'rewound', due_at = now()
+         where last_error is not null and attempts < 11`,
       )
-      return (await shop.waiting(`attempts >= 11 and error like 'HF_EVENT_UNKNOWN%'`)) === 1
+      return (await shop.waiting(`attempts >= 11 and last_error like 'HF_EVENT_NO_SUBSCRIPTION%'`)) === 1
     })
     const dead = await shop.waiting(`due_at = 'infinity'`)
     await shop.start('ledger', both)
-    await shop.orders.query('update hf.outbox set due_at = now() where error is not null')
+    await shop.orders.query('update hf.outbox set due_at = now() where last_error is not null')
     await shop.drained()
 
     assert.deepEqual([dead, await shop.seen()], [0, [1, 2]])
@@ -211,7 +211,7 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     await shop.drained()
 
     assert.equal(relay?.status, 'degraded')
-    assert.match(relay.problems[0]?.reason ?? '', /orders\.placed.*skip-edge 'orders>ledger'/)
+    assert.match(relay.problems[0]?.reason ?? '', /orders\.placed.*purge 'orders>ledger'/)
     assert.deepEqual(await shop.seen(), [1, 2])
   })
 
@@ -240,7 +240,7 @@ describe('a new subscriber', { concurrency: 4 }, () => {
 
     await assert.rejects(shop.emit(none, 'limited', 3), {
       code: 'HF_OUTBOX_FULL',
-      fix: /skip-edge 'orders>ledger'/,
+      fix: /purge 'orders>ledger'/,
     })
     assert.deepEqual(await shop.emit(none, 'optional', 4), ['orders>ledger'])
     assert.equal(await shop.waiting(), 2)
@@ -255,11 +255,11 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     const timing = { clock: nodeClock, timers: nodeTimers }
     await retireSubscriptions(shop.orders, timing, declaredRoutes(release('cancelled')))
     const decision = { by: 'ada', reason: 'removed' }
-    const skipped = await skipStranded(shop.orders, 'orders>ledger', decision, ['orders.placed'])
+    const skipped = await purgeOrphanedEvents(shop.orders, 'orders>ledger', decision, ['orders.placed'])
     await shop.emit(none, 'cancelled', 3)
     await shop.emit(none, 'placed', 4)
 
-    const { rows } = await shop.orders.query(`select body -> 'n' as n from hf.outbox order by seq`)
+    const { rows } = await shop.orders.query(`select payload -> 'n' as n from hf.outbox order by seq`)
     assert.deepEqual([skipped, rows], [1, [{ n: 1 }, { n: 4 }]])
   })
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { command, contract, edge, event, service, when } from 'holdfast'
+import { command, contract, edge, event, service, subscribe } from 'holdfast'
 import { z } from 'zod'
 import { database, received, startServices, type ValueSystem } from '../support/value-system.ts'
 
@@ -14,13 +14,13 @@ const Order = z.object({
 })
 const orders = contract('orders', {
   place: command({ input: Order }),
-  echo: command({ input: Order, output: Order, key: ({ id }) => id }),
-  placed: event({ payload: Order, key: ({ id }) => id.slice(0, 8) }),
+  echo: command({ input: Order, output: Order, idempotencyKey: ({ id }) => id }),
+  placed: event({ payload: Order, orderingKey: ({ id }) => id.slice(0, 8) }),
 })
 const events: unknown[] = []
 const provider = service(orders, database, {
-  handle: { place: ({ input, emit }) => emit.placed(input), echo: ({ input }) => input },
-  when: [when(orders.placed, ({ event: payload }) => void events.push(payload))],
+  handlers: { place: ({ input, emit }) => emit.placed(input), echo: ({ input }) => input },
+  subscriptions: [subscribe(orders.placed, ({ event: payload }) => void events.push(payload))],
 })
 const HALF = '🙂'.slice(0, 1)
 
@@ -41,7 +41,7 @@ describe('nul-in-payload', () => {
     test(`${name} is rejected with the names of the event and the field`, async () => {
       const outcome = await running.call.outcome(api.place, Order.parse(order))
 
-      assert.ok(outcome.kind === 'unsent')
+      assert.ok(outcome.kind === 'failed')
       assert.equal(outcome.error.code, 'HF_EVENT_INVALID')
       assert.ok(outcome.error.detail.includes(`orders.placed: ${message}`), outcome.error.detail)
     })

@@ -6,8 +6,8 @@ import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import { type } from 'arktype'
-import { command, contract, edge, event, query, service, system, when } from 'holdfast'
-import { httpNetwork, nodeWorld, standaloneCaller } from 'holdfast/node'
+import { command, contract, edge, event, query, service, system, subscribe } from 'holdfast'
+import { httpNetwork, nodeWorld, createClient } from 'holdfast/node'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { database, received, startServices, type ValueSystem } from '../support/value-system.ts'
@@ -29,19 +29,19 @@ const prices = contract('prices', {
     input: Id,
     output: Money,
     refuses: { tooMuch: Money },
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
     http: { route: 'POST /charges' },
   }),
   create: command({
     input: z.object({ id: z.string().default(() => crypto.randomUUID()) }),
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
   }),
-  record: command({ input: Id, key: 'from-caller', output: z.void() }),
+  record: command({ input: Id, idempotencyKey: 'from-caller', output: z.void() }),
   changed: event({ payload: Money }),
 })
 const events: unknown[] = []
 const provider = service(prices, database, {
-  handle: {
+  handlers: {
     echo: ({ input }) => input,
     price: () => row,
     stamp: () => ({ at }),
@@ -49,7 +49,7 @@ const provider = service(prices, database, {
     create: () => {},
     record: ({ emit }) => emit.changed(row),
   },
-  when: [when(prices.changed, ({ event: payload }) => void events.push(payload))],
+  subscriptions: [subscribe(prices.changed, ({ event: payload }) => void events.push(payload))],
 })
 
 describe('output-transformed-twice', () => {
@@ -97,7 +97,7 @@ describe('output-transformed-twice', () => {
   })
 
   test('a cached response is transformed once, and each caller gets its own Date', async () => {
-    const cache = { fresh: '10m' } as const
+    const cache = { maxAge: '10m' } as const
     const cached = edge(prices, { deadline: '30s', ops: { price: { cache }, stamp: { cache } } })
 
     await running.call(cached.price, { id: 'a' })
@@ -116,9 +116,9 @@ describe('output-transformed-twice', () => {
 test('a fallback is transformed once and loses its undeclared fields', async () => {
   const output = type({ amount: type('number').pipe((euros) => euros * 100) })
   const down = contract('down', { price: query({ input: Id, output }) })
-  const api = edge(down, { deadline: '30s', ops: { price: { retry: 1, fallback: row } } })
+  const api = edge(down, { deadline: '30s', ops: { price: { maxAttempts: 1, fallback: row } } })
   const network = httpNetwork()
-  const call = standaloneCaller({ world: nodeWorld(network), resolve: () => 'http://127.0.0.1:1' })
+  const call = createClient({ world: nodeWorld(network), resolve: () => 'http://127.0.0.1:1' })
 
   assert.deepEqual(await call(api.price, { id: 'a' }), { amount: 500 })
   await network.close()
@@ -141,7 +141,7 @@ test('an external service receives the parsed input, without undeclared fields',
   const http = { route: 'POST /pay' } as const
   const bank = contract('bank', { pay: command({ input: Money.extend({ at: z.date() }), http }) })
   const resolve = (): string => `http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}`
-  const call = standaloneCaller({ world: nodeWorld(network), resolve, foreign: ['bank'] })
+  const call = createClient({ world: nodeWorld(network), resolve, external: ['bank'] })
 
   await call(edge(bank, { deadline: '30s' }).pay, { ...row, at })
 
@@ -154,7 +154,7 @@ test('the simulator applies the same rule', async () => {
   const { violations } = await simulate(system('shop', { services: [provider] }), {
     seeds: 1,
     faults: [],
-    load: async (world) => {
+    workload: async (world) => {
       const client = world.client(prices)
       seen.push(await client.price({ id: 'a' }), await client.stamp({ id: 'a' }))
     },

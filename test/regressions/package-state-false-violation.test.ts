@@ -17,10 +17,10 @@ const count = open()
 export const fetch = () => Response.json(count)`,
     'app.sim.js': `let count
 export const scenario = {
-  services: { app: { entry: new URL('app.js', import.meta.url) } },
+  programs: { app: { entry: new URL('app.js', import.meta.url) } },
   faults: [],
-  load: async (w) => (count = (await w.request('app', { path: '/' })).json()),
-  settled: { 'the count is right': () => ${check} },
+  workload: async (w) => (count = (await w.request('app', { path: '/' })).json()),
+  finally: { 'the count is right': () => ${check} },
   ${options}
 }`,
   })
@@ -42,12 +42,12 @@ test('with several workers and --json, the leak is an error and there are no vio
 
   const { output } = await files.holdfast(...SIM, '--seeds', '20', '--workers', '2', '--json')
 
-  const { violations, told, error } = JSON.parse(output.split('\n', 1)[0] ?? '')
-  assert.deepEqual([violations, told, error.code], [[], undefined, 'HF_SIM_STATE_LEAK'])
+  const { violations, failureReport, error } = JSON.parse(output.split('\n', 1)[0] ?? '')
+  assert.deepEqual([violations, failureReport, error.code], [[], undefined, 'HF_SIM_STATE_LEAK'])
 })
 
 test('isolating the package fixes it', async (t) => {
-  const files = await counted(t, 'count === 1', "isolated: ['registry']")
+  const files = await counted(t, 'count === 1', "isolatedPackages: ['registry']")
 
   const { code, output } = await files.holdfast(...SIM)
 
@@ -62,12 +62,12 @@ test('a real failure that leaked state hides from the shrinker has a replay comm
   const replayed = await files.holdfast(...replay.split(' '))
 
   assert.match(output, /FAIL.*the count is right/)
-  assert.match(replayed.output, /violated/)
+  assert.match(replayed.output, /violation found/)
   assert.deepEqual([code, replayed.code], [1, 1])
 })
 
 test('simulate() rejects `isolated` where it would have no effect', async () => {
-  await assert.rejects(simulate(counting, { isolated: ['registry'], load: () => undefined }), {
+  await assert.rejects(simulate(counting, { isolatedPackages: ['registry'], workload: () => undefined }), {
     code: 'HF_CONFIG_INVALID',
     message: /`isolated` has no effect/,
   })

@@ -13,11 +13,11 @@ import {
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { onceIn } from '../../packages/holdfast/src/execution/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { runOnce } from '../../packages/holdfast/src/execution/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import {
-  after as afterAsking,
+  withPrepare,
   command,
   contract,
   event,
@@ -25,20 +25,20 @@ import {
   sql,
   type SqlExecutor,
   system,
-  when,
-  whenBatch,
+  subscribe,
+  subscribeBatch,
 } from '../../packages/holdfast/src/model/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   CLOUD_EVENTS,
   writeEnvelopes,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
-import { exchange } from '../../packages/holdfast/src/outbox/reader.ts'
-import { incoming, siteOf } from '../support/event-world.ts'
+import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
+import { incomingRequest, createTestContext } from '../support/event-world.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 
 const Item = z.object({ id: z.string() })
-const keyed = command({ input: Item, key: ({ id }) => id })
+const keyed = command({ input: Item, idempotencyKey: ({ id }) => id })
 const feed = contract('feed', {
   plain: event({ payload: Item }),
   prepared: event({ payload: Item }),
@@ -51,27 +51,27 @@ const save = async (tx: SqlExecutor, id: string): Promise<void> => {
 }
 const nothing = async (): Promise<void> => {}
 const storeService = service(store, db, {
-  handle: {
+  handlers: {
     plain: ({ tx, input }) => save(tx, input.id),
-    prepared: afterAsking(nothing, ({ tx, input }) => save(tx, input.id)),
+    prepared: withPrepare(nothing, ({ tx, input }) => save(tx, input.id)),
   },
-  when: [
-    when(feed.plain, ({ tx, id }) => save(tx, id)),
-    when(
+  subscriptions: [
+    subscribe(feed.plain, ({ tx, id }) => save(tx, id)),
+    subscribe(
       feed.prepared,
-      afterAsking(nothing, ({ tx, id }) => save(tx, id)),
+      withPrepare(nothing, ({ tx, id }) => save(tx, id)),
     ),
-    whenBatch(feed.batched, async ({ tx, events }) => {
+    subscribeBatch(feed.batched, async ({ tx, events }) => {
       await Promise.all(events.map(({ id }) => save(tx, id)))
     }),
   ],
 })
-const shop = system('shop', { services: [service(feed, db, { handle: {} }), storeService] })
+const shop = system('shop', { services: [service(feed, db, { handlers: {} }), storeService] })
 
 const cluster = await startCluster()
 const { primary, standby } = cluster
 const world = nodeWorld(httpNetwork())
-const database = openDatabase(connectPostgres({ url: primary.url, sessionsMax: 20 }), world)
+const database = openDatabase(connectPostgres({ url: primary.url, poolSize: 20 }), world)
 after(async () => {
   await cluster[Symbol.asyncDispose]()
   await database.close()
@@ -79,12 +79,12 @@ after(async () => {
 await migrate(database, [
   { number: 1, name: 'item', sql: 'create table item (id text primary key)' },
 ])
-const site = siteOf({ system: shop, service: storeService }, { world, database })
+const serviceContext = createTestContext({ system: shop, service: storeService }, { world, database })
 
 /** A new server each time, so that admission control has no history. */
 async function post(path: string, body: Uint8Array | string, type: string, timeoutMs: number) {
   const headers = { 'content-type': type, 'holdfast-deadline-ms': String(timeoutMs) }
-  return server(site).handle({ ...incoming(body, headers), path })
+  return createServiceServer(serviceContext).handle({ ...incomingRequest(body, headers), path })
 }
 
 async function call(name: string, id: string, timeoutMs: number): Promise<boolean> {
@@ -121,7 +121,7 @@ const paths: Record<string, (timeoutMs: number) => Promise<boolean>> = {
   batch: (ms) => deliver('batched', ['e', 'f'], ms),
   'caller-managed transaction': (timeoutMs) =>
     database
-      .transaction({ timeoutMs }, (tx) => onceIn(tx, 'g', () => save(tx, 'g')))
+      .transaction({ timeoutMs }, (tx) => runOnce(tx, 'g', () => save(tx, 'g')))
       .then(
         () => true,
         () => false,
@@ -168,15 +168,15 @@ test('the relay does not read an event until a standby has it', async () => {
   await standby.crash()
   const inserted = queryOnce(
     primary.url,
-    `insert into hf.outbox (edge, part, id, body) values ('store>feed', 0, 'e', '{}')`,
+    `insert into hf.outbox (edge, partition, id, payload) values ('store>feed', 0, 'e', '{}')`,
   )
   await untilWaiting(1, inserted)
   await queryOnce(primary.url, `select pg_cancel_backend(pid) ${WAITING_FOR_STANDBY}`)
   await inserted
 
-  const read = exchange(
+  const read = deleteAndFetch(
     database,
-    { edge: 'store>feed', parts: [0] },
+    { edge: 'store>feed', partitions: [0] },
     { limit: 1, skips: [], delivered: [] },
   )
   await untilWaiting(1, read)

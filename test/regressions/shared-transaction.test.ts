@@ -11,7 +11,7 @@ import {
   httpNetwork,
   nodeWorld,
 } from '../../packages/holdfast/src/adapters/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import {
   command,
   contract,
@@ -19,7 +19,7 @@ import {
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
@@ -27,7 +27,7 @@ import {
   writeEnvelopes,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { incoming, siteOf } from '../support/event-world.ts'
+import { incomingRequest, createTestContext } from '../support/event-world.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 
 const SCHEMA = `
@@ -69,39 +69,40 @@ const adminUrl = await freshPostgresUrl()
 const url = Object.assign(new URL(adminUrl), { username: 'tenant_app', password: 'test' })
 await queryOnce(
   adminUrl,
-  `create role tenant_app login password 'test'; alter database ${url.pathname.slice(1)} owner to tenant_app`,
+  `create role tenant_app login password 'test'; create role tenant_user role tenant_app;
+   alter database ${url.pathname.slice(1)} owner to tenant_app`,
 )
 const world = nodeWorld(httpNetwork())
-const database = openDatabase(connectPostgres({ url: url.href, sessionsMax: 10 }), world)
+const database = openDatabase(connectPostgres({ url: url.href, poolSize: 10 }), world)
 after(() => database.close())
 await migrate(database, [{ number: 1, name: 'cases', sql: SCHEMA }])
 
 const Statements = z.object({ id: z.string(), statements: z.array(z.string()) })
 const feed = contract('feed', { changed: event({ payload: Statements }) })
 const docs = contract('docs', {
-  run: command({ input: Statements, output: z.string(), key: ({ id }) => id }),
+  run: command({ input: Statements, output: z.string(), idempotencyKey: ({ id }) => id }),
 })
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
 /** The ID of each handler invocation. */
 const started: string[] = []
 const docsService = service(docs, db, {
-  handle: {
+  handlers: {
     run: async ({ tx, input }) => {
       started.push(input.id)
       const results = await Promise.all(input.statements.map((text) => tx.query(text)))
       return Object.values(results.at(-1)?.rows[0] ?? {}).join()
     },
   },
-  when: [
-    when(feed.changed, async ({ tx, event: { id, statements } }) => {
+  subscriptions: [
+    subscribe(feed.changed, async ({ tx, event: { id, statements } }) => {
       started.push(id)
       await Promise.all(statements.map((text) => tx.query(text)))
     }),
   ],
 })
-const shop = system('shop', { services: [service(feed, db, { handle: {} }), docsService] })
-const site = siteOf({ system: shop, service: docsService }, { world, database })
+const shop = system('shop', { services: [service(feed, db, { handlers: {} }), docsService] })
+const serviceContext = createTestContext({ system: shop, service: docsService }, { world, database })
 const DEADLINE = { 'holdfast-deadline-ms': '30000' }
 let ids = 0
 const newId = (): string => `id-${(ids += 1)}`
@@ -109,9 +110,9 @@ const newId = (): string => `id-${(ids += 1)}`
 /** Runs the statements as one command. Returns the last row as text, or the status of a failure. */
 async function run(statements: readonly string[], id = newId()): Promise<string | number> {
   const headers = { 'content-type': 'application/json', ...DEADLINE }
-  const request = { ...incoming(JSON.stringify({ id, statements }), headers), path: '/docs/run' }
+  const request = { ...incomingRequest(JSON.stringify({ id, statements }), headers), path: '/docs/run' }
   // A new server each time, so that admission control has no history.
-  const { status, body } = await server(site).handle(request)
+  const { status, body } = await createServiceServer(serviceContext).handle(request)
   return status === 200 ? z.string().parse(JSON.parse(new TextDecoder().decode(body))) : status
 }
 
@@ -134,7 +135,7 @@ async function deliver(events: readonly z.infer<typeof Statements>[]): Promise<v
     attempt: 1,
   }))
   const headers = { 'content-type': CLOUD_EVENTS, ...DEADLINE }
-  const { status } = await server(site).handle(incoming(writeEnvelopes(messages, 'feed'), headers))
+  const { status } = await createServiceServer(serviceContext).handle(incomingRequest(writeEnvelopes(messages, 'feed'), headers))
   assert.equal(status, 204)
 }
 
@@ -222,4 +223,23 @@ test("a handler's code does not start for a duplicate", async () => {
   await deliver([{ id, statements: ['select 1'] }])
 
   assert.deepEqual(started, [key, id])
+})
+
+test('SET LOCAL ROLE lasts until the commit, and does not stop the response from being stored', async () => {
+  await database.transaction({ timeoutMs: 30_000 }, (tx) =>
+    tx.script(`
+      create table note (author text);
+      grant insert on note to tenant_user;
+      create function check_role() returns trigger language plpgsql as $$
+        begin assert current_user = 'tenant_user'; return null; end $$;
+      create constraint trigger as_tenant after insert on note
+        deferrable initially deferred for each row execute function check_role()`),
+  )
+  const statements = ['set local role tenant_user', `insert into note values ('ada')`, 'select current_user']
+  const id = newId()
+
+  const results = [await run(statements, id), await run(statements, id), await run(['select current_user'])]
+
+  assert.deepEqual(results, ['tenant_user', 'tenant_user', 'tenant_app'])
+  assert.equal((await database.query('select from note')).rowCount, 1)
 })

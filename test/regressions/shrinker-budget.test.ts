@@ -12,14 +12,14 @@ async function failingAfter(t: TestContext, failures: number, events: number): P
     'app.js': 'export const fetch = () => new Response()',
     'app.sim.js': `let failed
 export const scenario = {
-  services: { app: { entry: new URL('app.js', import.meta.url) } },
-  faults: ['refused'],
-  load: async (w) => {
+  programs: { app: { entry: new URL('app.js', import.meta.url) } },
+  faults: ['connection-refused'],
+  workload: async (w) => {
     failed = 0
     for (let n = 0; n < 200; n += 1) await w.request('app', { path: '/' }).catch(() => (failed += 1))
     for (let n = 0; n < ${events}; n += 1) await w.sleep('1ms')
   },
-  settled: { 'few requests fail': () => failed < ${failures} },
+  finally: { 'few requests fail': () => failed < ${failures} },
 }`,
   })
 }
@@ -30,14 +30,14 @@ test('a search that ran out of budget says so in the text, the JSON and the HTML
   const files = await failingAfter(t, 6, 20_000)
 
   const [text, json] = await Promise.all([files.holdfast(...SIM), files.holdfast(...SIM, '--json')])
-  const { told } = JSON.parse(json.output)
+  const { failureReport: told } = JSON.parse(json.output)
   const html = await readFile(files.url(told.file), 'utf8')
 
   assert.equal(told.isMinimal, false)
   assert.match(text.output, /FAIL.*reproduces with \d+ of \d+ faults, not fully shrunk/)
   for (const report of [text.output, json.output, html]) {
     assert.match(report, /ran out of budget, so fewer faults may be enough/)
-    assert.doesNotMatch(report, /faults needed|It takes/)
+    assert.doesNotMatch(report, /faults needed|The failure needs/)
   }
 })
 

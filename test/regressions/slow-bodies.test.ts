@@ -8,7 +8,7 @@ import { createServer } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { after, contract, query, service } from '../../packages/holdfast/src/model/index.ts'
+import { withPrepare, contract, query, service } from '../../packages/holdfast/src/model/index.ts'
 import { sleep } from '../../packages/holdfast/src/world/index.ts'
 import { shareConnections } from '../../packages/holdfast/src/adapters/http/server.ts'
 import { noDatabase, startServices, type TestRequest } from '../support/manual-services.ts'
@@ -24,12 +24,12 @@ async function start() {
   const world = new ManualWorld()
   const runs: unknown[] = []
   const own = service(notes, noDatabase, {
-    handle: {
+    handlers: {
       check: ({ input }) => {
         runs.push(input)
         return null
       },
-      wait: after(
+      wait: withPrepare(
         () => sleep(world.timers, 4_000),
         () => null,
       ),

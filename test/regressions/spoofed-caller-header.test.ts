@@ -37,18 +37,18 @@ const vouchers = contract('vouchers', {
   issue: command({
     input: z.object({ cents: z.int() }),
     output: z.string(),
-    key: 'from-caller',
+    idempotencyKey: 'from-caller',
     http: { route: 'POST /vouchers' },
   }),
 })
 
 async function voucherService(
   t: TestContext,
-  options: { quota?: { perSecond: number; burst: number; isShared: boolean } } = {},
+  options: { quota?: { perSecond: number; burst: number; scope: 'instance' | 'global' } } = {},
 ): Promise<ManualServices> {
   const own = service(vouchers, noDatabase, {
     ...options,
-    handle: { issue: async () => crypto.randomUUID() },
+    handlers: { issue: async () => crypto.randomUUID() },
   })
   const world = new ManualWorld()
   const database = await manualDatabase(world, 'select 1')
@@ -83,7 +83,7 @@ for (const caller of ['billing', 'anonymous']) {
 }
 
 test('a public client does not use up the shared quota of an internal caller', async (t) => {
-  const shop = await voucherService(t, { quota: { perSecond: 0.001, burst: 1, isShared: true } })
+  const shop = await voucherService(t, { quota: { perSecond: 0.001, burst: 1, scope: 'global' } })
   await shop.sendPublic(issue('anonymous', 'k1'))
 
   assert.equal((await shop.sendInternal(issue('anonymous', 'k2'))).status, 200)
@@ -94,7 +94,7 @@ const pages = contract('pages', {
 })
 const limited = service(pages, noDatabase, {
   quota: { perSecond: 1, burst: 2 },
-  handle: { read: () => null },
+  handlers: { read: () => null },
 })
 
 /** Sends ten public requests at one moment, and returns how many were served. */
@@ -173,7 +173,7 @@ test('HOST exposes the public port only, and that port applies HOLDFAST_TRUSTED_
     world: { clock, timers, random, network },
     config: readConfig(environment, shop),
     connect: () => pglite.fresh(),
-    observe: () => {},
+    onTelemetry: () => {},
     lookup: () => assert.fail('nothing is looked up'),
     announce: async () => ({ stop: async () => {} }),
   })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
-import { after, contract, edge, query, service } from '../../packages/holdfast/src/model/index.ts'
+import { withPrepare, contract, edge, query, service } from '../../packages/holdfast/src/model/index.ts'
 import { currentContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
@@ -34,7 +34,7 @@ async function observe(
 ) {
   const world = new ManualWorld()
   const contexts: ReturnType<typeof currentContext>[] = []
-  const work = after(
+  const work = withPrepare(
     async ({ call }) => {
       contexts.push(currentContext())
       return call(toBack.work, {})
@@ -44,8 +44,8 @@ async function observe(
   const running = await startServices(
     world,
     [
-      service(front, noDatabase, { uses: [toBack], handle: { work } }),
-      service(back, noDatabase, { handle: { work: () => null } }),
+      service(front, noDatabase, { uses: [toBack], handlers: { work } }),
+      service(back, noDatabase, { handlers: { work: () => null } }),
     ],
     { public: options },
   )
@@ -59,7 +59,7 @@ test('an internal caller sets the priority, the trace and the baggage', async ()
   const { context, forwarded } = await observe('sendInternal', claims)
 
   assert.deepEqual(
-    [context.criticality, context.rank, context.trace.traceId, forwarded?.['baggage']],
+    [context.criticality, context.userPriority, context.trace.traceId, forwarded?.['baggage']],
     ['critical-plus', 0, TRACE_ID, 'tenant=admin'],
   )
 })

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { command, contract, edge, event, query, service, when } from 'holdfast'
-import { once } from 'holdfast/node'
+import { command, contract, edge, event, query, service, subscribe } from 'holdfast'
+import { runOnce } from 'holdfast/node'
 import { z } from 'zod'
 import { database, received, startServices, type ValueSystem } from '../support/value-system.ts'
 
@@ -36,11 +36,11 @@ const orders = contract('orders', {
   huge: command({ input: z.object({}), output: z.string() }),
   store: command({ input: z.object({}) }),
   sent: event({ payload: Anything }),
-  timed: event({ payload: Times, key: ({ date }) => date.toISOString() }),
+  timed: event({ payload: Times, orderingKey: ({ date }) => date.toISOString() }),
 })
 const events: unknown[] = []
 const provider = service(orders, database, {
-  handle: {
+  handlers: {
     send: async ({ tx, input, emit, refuse }) => {
       const payload = { value: rejected[input.name]?.[0] }
       await tx.query("insert into writes values ('send')")
@@ -49,7 +49,7 @@ const provider = service(orders, database, {
       return input.as === 'output' ? payload : undefined
     },
     take: () => {},
-    count: async ({ db }) => (await db.query('select from writes')).rows.length,
+    count: async ({ tx }) => (await tx.query('select from writes')).rows.length,
     now: async ({ tx, emit }) => {
       const { rows } = await tx.query<z.input<typeof Times>>(
         'select t as date, t as coerced, t as text, t as extra from to_timestamp(1) as t',
@@ -62,11 +62,11 @@ const provider = service(orders, database, {
       await tx.query("insert into writes values ('huge')")
       return 'x'.repeat(9_000_000)
     },
-    store: async ({ tx }) => void (await once(tx, 'key', async () => ({ at: new Date(0) }))),
+    store: async ({ tx }) => void (await runOnce(tx, 'key', async () => ({ at: new Date(0) }))),
   },
-  when: [
-    when(orders.sent, () => {}),
-    when(orders.timed, ({ event: payload }) => void events.push(payload)),
+  subscriptions: [
+    subscribe(orders.sent, () => {}),
+    subscribe(orders.timed, ({ event: payload }) => void events.push(payload)),
   ],
 })
 
@@ -81,7 +81,7 @@ describe('values-that-json-changes', () => {
   for (const [name, [value, message]] of Object.entries(rejected)) {
     for (const as of ['event', 'output', 'error'] as const) {
       test(`${name} in an ${as} is rejected before the commit, with its path`, async () => {
-        assert.equal((await running.call.outcome(api.send, { name, as })).kind, 'unsent')
+        assert.equal((await running.call.outcome(api.send, { name, as })).kind, 'failed')
 
         assert.match(running.failures.at(-1) ?? '', message)
         assert.equal(await running.call(api.count, {}), 0)
@@ -101,13 +101,13 @@ describe('values-that-json-changes', () => {
   })
 
   test('an output that is too large for its caller is rejected before the commit', async () => {
-    assert.equal((await running.call.outcome(api.huge, {})).kind, 'unsent')
+    assert.equal((await running.call.outcome(api.huge, {})).kind, 'failed')
 
     assert.equal(await running.call(api.count, {}), 0)
   })
 
   test('`once` rejects a result that a replay would change', async () => {
-    assert.equal((await running.call.outcome(api.store, {})).kind, 'unsent')
+    assert.equal((await running.call.outcome(api.store, {})).kind, 'failed')
 
     assert.match(running.failures.at(-1) ?? '', /at: this Date would arrive as a string/)
   })

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { EVENTS_PATH } from '../../packages/holdfast/src/rpc/index.ts'
 import type { ServiceHost } from '../../packages/holdfast/src/host/index.ts'
-import { databaseLeases } from '../../packages/holdfast/src/coordination/index.ts'
+import { createLeaseStore } from '../../packages/holdfast/src/coordination/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
-import { incoming, manualWorld } from '../support/event-world.ts'
+import { incomingRequest, manualWorld } from '../support/event-world.ts'
 import { Deployment, eventually, release } from '../support/releases.ts'
 
 const placed = release('placed')
@@ -36,7 +36,7 @@ async function prepared(shop: Deployment, role: string): Promise<string> {
 }
 
 async function get(host: ServiceHost, path: string): Promise<{ status: number; body: string }> {
-  const { status, body } = await host.handle({ ...incoming('', {}), method: 'GET', path })
+  const { status, body } = await host.handle({ ...incomingRequest('', {}), method: 'GET', path })
   return { status, body: new TextDecoder().decode(body) }
 }
 
@@ -62,7 +62,7 @@ describe('without the WAL functions', { concurrency: 3 }, () => {
     await shop.start('orders', release())
     const world = manualWorld()
     const store = (holder: string) =>
-      databaseLeases({ database: shop.orders, clock: world.clock, holder, ttlMs: 60_000 })
+      createLeaseStore({ database: shop.orders, clock: world.clock, holder, ttlMs: 60_000 })
     const [first, second] = [store('a'), store('b')]
     const take = async (from: typeof first, name = 'x'): Promise<bigint | undefined> => {
       const leases = await from.acquire([name])

@@ -29,7 +29,7 @@ const BAD: Readonly<Record<string, Bad>> = {
   socket: {
     top: `import net from 'node:net'`,
     body: `net.connect(1)`,
-    told: /socket stays in the simulated world.* opened a real socket .*at \S+\/socket\.ts:4/,
+    told: /socket performs no unsimulated I\/O.* opened a real socket .*at \S+\/socket\.ts:4/,
     exit: 1,
   },
   thread: {
@@ -47,7 +47,7 @@ const BAD: Readonly<Record<string, Bad>> = {
   timer: {
     outside: `Reflect.set(globalThis, 'kept', setTimeout)`,
     body: `(globalThis as any).kept(() => {}, 1)`,
-    told: /started a real timer \(kept from before the simulation\) .*at \S+\/timer\.ts:4/,
+    told: /started a real timer \(using a function captured before the simulation\) .*at \S+\/timer\.ts:4/,
     exit: 1,
   },
   addon: {
@@ -57,7 +57,7 @@ const BAD: Readonly<Record<string, Bad>> = {
   },
   hangs: {
     body: `await new Promise(() => {})`,
-    told: /hangs has not answered GET \/work of client/,
+    told: /hangs has not responded to GET \/work from client/,
     exit: 1,
   },
   throws: {
@@ -135,8 +135,8 @@ http.createServer(async (request, response) => {
 }).listen(3000)`
   const scenario = `${outside}
 export const scenario = {
-  services: { ${name}: { entry: new URL('${name}.ts', import.meta.url) } },
-  load: (w: any) => w.many(2, () => w.request('${name}', { path: '/work', deadline: '1s' })),
+  programs: { ${name}: { entry: new URL('${name}.ts', import.meta.url) } },
+  workload: (w: any) => w.concurrently(2, () => w.request('${name}', { path: '/work', deadline: '1s' })),
   ${checks}
 }`
   await writeFile(join(folder, `${name}.ts`), program)

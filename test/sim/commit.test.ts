@@ -4,17 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { failingInstead } from '../../packages/dev/src/sim/database/statement-faults.ts'
-import { Turn } from '../../packages/dev/src/sim/database/transaction-state.ts'
+import { chooseErrorQuery } from '../../packages/dev/src/sim/database/statement-faults.ts'
+import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { Faults } from '../../packages/dev/src/sim/faults/fault.ts'
 import { cents, Ground, query, READ, script } from './ground.ts'
 
 /** Each of them happens. */
 class AllFaults extends Faults {
   constructor() {
-    super({ seed: 1, allowed: [], only: undefined, note: () => undefined })
+    super({ seed: 1, allowed: [], only: undefined, onInject: () => undefined })
   }
-  override fires(): boolean {
+  override maybeInject(): boolean {
     return true
   }
 }
@@ -25,20 +25,20 @@ describe('a COMMIT', () => {
   test('E5: two that each write unless the other did both write, as their COMMIT takes time', () => {
     const seats = query('select count(*)::int as cents from guest')
     const book = query('insert into guest select 1 where not exists (select from guest)')
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, book)
-    assert.deepEqual(shared.attempt(other, book), { not: 'busy' }, 'he may go on')
+    assert.deepEqual(shared.attempt(other, book), { status: 'blocked' }, 'he may go on')
 
-    assert.deepEqual(shared.attempt(one, script('commit')), { not: 'yet' })
-    assert.equal(cents(shared.attempt(new Turn(), seats)), 0)
-    assert.deepEqual(shared.attempt(other, book), { not: 'yet' }, 'one statement is a transaction')
-    assert.ok('answer' in shared.attempt(one, script('commit')))
+    assert.deepEqual(shared.attempt(one, script('commit')), { status: 'committing' })
+    assert.equal(cents(shared.attempt(new TransactionState(), seats)), 0)
+    assert.deepEqual(shared.attempt(other, book), { status: 'committing' }, 'one statement is a transaction')
+    assert.ok('result' in shared.attempt(one, script('commit')))
 
-    assert.equal(cents(shared.attempt(new Turn(), seats)), 1)
+    assert.equal(cents(shared.attempt(new TransactionState(), seats)), 1)
     const booked = shared.attempt(other, book)
-    assert.ok('answer' in booked && booked.answer.rowCount === 1)
-    assert.equal(cents(shared.attempt(new Turn(), seats)), 2)
+    assert.ok('result' in booked && booked.result.rowCount === 1)
+    assert.equal(cents(shared.attempt(new TransactionState(), seats)), 2)
   })
 
   test('whoever has written and gives up has given up, whatever others have done meanwhile', () => {
@@ -47,14 +47,14 @@ describe('a COMMIT', () => {
       ['rollback', 100],
       ['commit', 'deadlock'],
     ] as const) {
-      const [shared, one, other] = [ground.engine({ isGenerous: true }), new Turn(), new Turn()]
+      const [shared, one, other] = [ground.engine({ shouldYield: true }), new TransactionState(), new TransactionState()]
       shared.attempt(one, script('begin'))
       shared.attempt(one, raise)
       shared.attempt(other, query(`insert into account values ('b', 5)`))
 
-      const outcome = shared.attemptOrRefuse(one, script(end))
+      const outcome = shared.attemptOrDeadlock(one, script(end))
 
-      if (left === 100) assert.ok('answer' in outcome)
+      if (left === 100) assert.ok('result' in outcome)
       else assert.match('error' in outcome ? String(outcome.error) : '', /deadlock detected/)
       assert.equal(one.state, 'none', 'nothing is open')
       assert.equal(cents(shared.attempt(one, READ)), 100)
@@ -64,20 +64,20 @@ describe('a COMMIT', () => {
 
   test('whoever locks a table waits for those who commit, and keeps nobody out whom he needs', () => {
     const take = query('update account set cents = cents - (select 60)')
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
-    assert.deepEqual(shared.attempt(one, take), { not: 'yet' })
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
+    assert.deepEqual(shared.attempt(one, take), { status: 'committing' })
     shared.attempt(other, script('begin'))
 
-    assert.deepEqual(shared.attempt(other, query('lock table account')), { not: 'busy' })
-    assert.ok('answer' in shared.attempt(one, take))
+    assert.deepEqual(shared.attempt(other, query('lock table account')), { status: 'blocked' })
+    assert.ok('result' in shared.attempt(one, take))
 
-    assert.ok('answer' in shared.attempt(other, query('lock table account')))
+    assert.ok('result' in shared.attempt(other, query('lock table account')))
     assert.equal(cents(shared.attempt(other, READ)), 40)
     shared.attempt(other, script('rollback'))
   })
 
   test('a trigger that reads concerns the tables behind which it stands, and no other', () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     for (const text of [
       `create function counted() returns trigger language plpgsql as $$
          begin perform count(*) from guest; return new; end $$`,
@@ -103,15 +103,15 @@ describe('a COMMIT', () => {
       script('drop table invoice cascade; drop function next_no, counted cascade'),
     )
 
-    assert.deepEqual(seated, { not: 'yet' })
-    assert.ok('answer' in booked)
-    assert.deepEqual(numbered, { not: 'yet' }, 'a default behind a view reads, too')
+    assert.deepEqual(seated, { status: 'committing' })
+    assert.ok('result' in booked)
+    assert.deepEqual(numbered, { status: 'committing' }, 'a default behind a view reads, too')
   })
 
   test('one that is SERIALIZABLE may be refused, and its transaction is over', () => {
     const nth = { faults: new AllFaults(), seed: 1, server: 'bank', ordinal: 1 }
-    const refused = failingInstead(script('commit'), { ...nth, isStrict: true })
-    const [shared, one] = [ground.engine(), new Turn()]
+    const refused = chooseErrorQuery(script('commit'), { ...nth, isSerializable: true })
+    const [shared, one] = [ground.engine(), new TransactionState()]
     shared.attempt(one, script('begin isolation level serializable'))
     shared.attempt(one, query('update account set cents = 1'))
 
@@ -121,21 +121,21 @@ describe('a COMMIT', () => {
     assert.ok('error' in outcome)
     assert.match(String(outcome.error), /could not serialize access/)
     assert.equal(cents(shared.attempt(one, READ)), 100)
-    assert.equal(failingInstead(script('commit'), { ...nth, isStrict: false }), undefined)
+    assert.equal(chooseErrorQuery(script('commit'), { ...nth, isSerializable: false }), undefined)
   })
 
   test('E5: what a COMMIT that takes time has locked stays locked until it is done', () => {
     const take = query(`update account set cents = cents - (select 60) where cents >= 60`)
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
-    assert.deepEqual(shared.attempt(one, take), { not: 'yet' })
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
+    assert.deepEqual(shared.attempt(one, take), { status: 'committing' })
 
-    assert.deepEqual(shared.attempt(other, take), { not: 'busy' })
+    assert.deepEqual(shared.attempt(other, take), { status: 'blocked' })
     assert.ok(shared.isWaiting(other))
-    assert.ok('answer' in shared.attempt(one, take))
+    assert.ok('result' in shared.attempt(one, take))
 
-    assert.deepEqual(shared.attempt(other, take), { not: 'yet' })
+    assert.deepEqual(shared.attempt(other, take), { status: 'committing' })
     const taken = shared.attempt(other, take)
-    assert.ok('answer' in taken && taken.answer.rowCount === 0)
+    assert.ok('result' in taken && taken.result.rowCount === 0)
     assert.equal(cents(shared.attempt(other, READ)), 40)
   })
 })

@@ -24,7 +24,7 @@ test('three processes agree about several instances, a processor that is busy, a
   const seeds = Array.from({ length: 16 }, (_, index) => index + 1)
   const here = await runForHash(seeds, { isCrowded: true })
 
-  for (const kind of ['refused', 'reset', 'corrupted-answer', 'leave', 'slow-link', 'dns-flip'])
+  for (const kind of ['connection-refused', 'connection-reset', 'response-corruption', 'client-disconnect', 'slow-link', 'dns-misroute'])
     assert.ok((here.faultsFired[kind] ?? 0) > 0, `${kind}: ${JSON.stringify(here.faultsFired)}`)
   assert.equal(await elsewhere(seeds.join(), 'crowded'), here.traceHash)
   assert.equal(await elsewhere(seeds.join(), 'crowded'), here.traceHash)

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { after, contract, edge, query, service, sql, system } from 'holdfast'
+import { withPrepare, contract, edge, query, service, sql, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
@@ -15,7 +15,7 @@ const SECONDS = 60
 const EVERY_MS = 12.5
 
 /** Every other answer that the page gets: what is said twice is true. */
-const WRONG = [1, 3, 5].map((ordinal) => `dns-flicker:page>shelf#${ordinal}`)
+const WRONG = [1, 3, 5].map((ordinal) => `discovery-flap:page>shelf#${ordinal}`)
 
 const look = query({ input: z.object({ sku: z.string() }), output: z.object({ left: z.int() }) })
 const shelf = contract('shelf', { look })
@@ -25,13 +25,13 @@ const shelves = edge(shelf, { deadline: '1s' })
 
 const shop = system('shop', {
   services: [
-    service(shelf, database, { handle: { look: async () => ({ left: 7 }) } }),
+    service(shelf, database, { handlers: { look: async () => ({ left: 7 }) } }),
     service(page, database, {
       uses: [shelves],
-      handle: {
-        show: after(
+      handlers: {
+        show: withPrepare(
           async ({ input, call }) => call(shelves.look, input),
-          ({ asked }) => asked,
+          ({ prepared }) => prepared,
         ),
       },
     }),
@@ -44,10 +44,10 @@ test('whatever a directory forgets for a while, every call finds a neighbour who
     // In these worlds the database has more than one connection.
     seeds: [2, 3],
     plan: WRONG,
-    duration: '90s',
+    faultDuration: '90s',
     instances: { shelf: 3 },
     cpu: { shelf: '20ms' },
-    load: async (world) => {
+    workload: async (world) => {
       const asked: Promise<unknown>[] = []
       for (let n = 0; n < (SECONDS * 1_000) / EVERY_MS; n += 1) {
         const answer = world.client(page).show({ sku: `s${n}` })
@@ -61,6 +61,6 @@ test('whatever a directory forgets for a while, every call finds a neighbour who
 
   assert.deepEqual(violations, [])
   assert.deepEqual([...failed].slice(0, 5), [])
-  const struck = coverage.find(({ place }) => place === 'page>shelf')?.faults['dns-flicker'] ?? 0
+  const struck = coverage.find(({ target }) => target === 'page>shelf')?.faults['discovery-flap'] ?? 0
   assert.equal(struck, 2 * WRONG.length)
 })

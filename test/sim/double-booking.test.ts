@@ -31,7 +31,7 @@ async function book(tx: SqlExecutor, guest: string): Promise<void> {
 const halls = system('halls', {
   services: [
     service(hall, sql({ migrations: new URL('./hall/migrations/', import.meta.url) }), {
-      handle: {
+      handlers: {
         plain: async ({ tx, input }) => book(tx, input.guest),
         guarded: async ({ tx, input }) => {
           await tx.query('insert into guarded (seat, guest) values (1, $1)', [input.guest])
@@ -56,10 +56,10 @@ for (const [way, isSafe] of ways) {
     const { violations } = await simulate(halls, {
       seeds: SEEDS,
       faults: [],
-      load: async (world) => {
-        await world.many(GUESTS, async (n) => world.client(hall)[way]({ guest: `${n}` }))
+      workload: async (world) => {
+        await world.concurrently(GUESTS, async (n) => world.client(hall)[way]({ guest: `${n}` }))
       },
-      settled: {
+      finally: {
         'a seat has one guest': async ({ sql: read }) => {
           const [row] = await read('hall')`
             select (select count(*) from booking)::int + (select count(*) from guarded)::int as guests`

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { IDLE_US } from '../../packages/dev/src/sim/database/interleaver.ts'
-import { Turn } from '../../packages/dev/src/sim/database/transaction-state.ts'
+import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { cents, Ground, query, READ, script, settled, write } from './ground.ts'
 
 describe('one engine for several sessions', () => {
@@ -14,7 +14,7 @@ describe('one engine for several sessions', () => {
   const REPEATABLE = 'isolation level repeatable read'
 
   test('between a read and the write that follows, another transaction may commit', () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     assert.equal(cents(shared.attempt(one, READ)), 100)
 
@@ -30,20 +30,20 @@ describe('one engine for several sessions', () => {
 
   test('E1: who has written, or locked a row, keeps the engine until the end', () => {
     for (const first of [write(1), query(`select 1 from account for update`)]) {
-      const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+      const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
       shared.attempt(one, script('begin'))
       shared.attempt(one, first)
 
-      assert.deepEqual(shared.attempt(other, READ), { not: 'busy' })
+      assert.deepEqual(shared.attempt(other, READ), { status: 'blocked' })
 
       shared.attempt(one, script('rollback'))
-      assert.ok('answer' in shared.attempt(other, READ))
+      assert.ok('result' in shared.attempt(other, READ))
     }
   })
 
   test('E1: one that is generous makes room after it has written, and has the same number afterwards', () => {
     const book = query(`insert into entry default values returning id`)
-    const [shared, one, other] = [ground.engine({ isGenerous: true }), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine({ shouldYield: true }), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     const mine = shared.attempt(one, book)
     shared.attempt(one, READ)
@@ -58,19 +58,19 @@ describe('one engine for several sessions', () => {
   })
 
   test('E1: one that is generous later makes room behind a later statement', () => {
-    let isGenerous = false
+    let shouldYield = false
     const [shared, one, other] = [
-      ground.engine({ isGenerous: () => isGenerous }),
-      new Turn(),
-      new Turn(),
+      ground.engine({ shouldYield: () => shouldYield }),
+      new TransactionState(),
+      new TransactionState(),
     ]
     shared.attempt(one, script('begin'))
     shared.attempt(one, query('insert into entry default values'))
-    assert.deepEqual(shared.attempt(other, write(70)), { not: 'busy' })
-    isGenerous = true
+    assert.deepEqual(shared.attempt(other, write(70)), { status: 'blocked' })
+    shouldYield = true
 
     assert.equal(cents(shared.attempt(one, READ)), 100)
-    assert.ok('answer' in shared.attempt(other, script('begin')), 'which asks for no room')
+    assert.ok('result' in shared.attempt(other, script('begin')), 'which asks for no room')
     assert.equal(cents(shared.attempt(other, write(70))), 70)
     shared.attempt(other, script('commit'))
 
@@ -80,7 +80,7 @@ describe('one engine for several sessions', () => {
 
   test('chance gives nothing twice, though a transaction is put back and has the same once more', () => {
     const draw = query('select gen_random_uuid()::text as cents')
-    const [shared, one, other] = [ground.engine({ isGenerous: true }), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine({ shouldYield: true }), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, query('insert into entry default values'))
     const first = cents(shared.attempt(other, draw))
@@ -97,7 +97,7 @@ describe('one engine for several sessions', () => {
       query(`select 1 from account for key share`),
       query(`insert into entry select cents from account`),
     ]) {
-      const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+      const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
       shared.attempt(one, script('begin'))
       shared.attempt(one, first)
       const mine = shared.attempt(one, READ)
@@ -117,20 +117,20 @@ describe('one engine for several sessions', () => {
       script('do $$ begin update account set cents = 1; end $$'),
       script('select 1; update account set cents = 1'),
     ]) {
-      const [shared, one, other] = [ground.engine({ isGenerous: true }), new Turn(), new Turn()]
+      const [shared, one, other] = [ground.engine({ shouldYield: true }), new TransactionState(), new TransactionState()]
       shared.attempt(one, script('begin'))
       shared.attempt(one, first)
       time.nowUs += 2 * IDLE_US
       shared.attempt(other, READ)
 
-      assert.ok('answer' in shared.attempt(one, script('commit')), first.text)
+      assert.ok('result' in shared.attempt(one, script('commit')), first.text)
       assert.equal(cents(shared.attempt(other, READ)), 1, first.text)
       shared.attempt(other, write(100))
     }
   })
 
   test('a script that sets something and goes on is done once, and what it set stays', () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     const count = query('select count(*)::int as cents from entry')
     const first = cents(shared.attempt(one, count))
 
@@ -145,7 +145,7 @@ describe('one engine for several sessions', () => {
   })
 
   test('a query that calls a function can be put back in a transaction that only reads', () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(
       other,
       script('create function total() returns int language sql as $$ select 1 $$'),
@@ -161,7 +161,7 @@ describe('one engine for several sessions', () => {
   })
 
   test("a transaction that has failed is in nobody's way, and stays failed", () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, write(1))
     assert.ok('error' in shared.attempt(one, query(`insert into account values ('a', 1)`)))
@@ -176,65 +176,65 @@ describe('one engine for several sessions', () => {
   })
 
   test('E2: until somebody is back who has written what he read, others read and do not write', () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, query(`insert into entry select cents from account`))
     time.nowUs += 2 * IDLE_US
     assert.equal(cents(shared.attempt(other, READ)), 100)
 
-    assert.deepEqual(shared.attempt(other, write(70)), { not: 'busy' })
+    assert.deepEqual(shared.attempt(other, write(70)), { status: 'blocked' })
 
-    assert.ok('answer' in settled(shared, one, script('commit')))
+    assert.ok('result' in settled(shared, one, script('commit')))
     assert.equal(cents(shared.attempt(other, write(70))), 70)
   })
 
   test('E4: a deferred constraint that does not hold yet is no error before COMMIT', () => {
-    const [shared, one, other] = [ground.engine({ isGenerous: true }), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine({ shouldYield: true }), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, query('insert into seat values (1), (1)'))
 
-    assert.deepEqual(shared.attempt(other, READ), { not: 'busy' })
+    assert.deepEqual(shared.attempt(other, READ), { status: 'blocked' })
 
     shared.attempt(one, query('delete from seat'))
-    assert.ok('answer' in shared.attempt(one, script('commit')))
-    assert.ok('answer' in shared.attempt(other, READ))
+    assert.ok('result' in shared.attempt(one, script('commit')))
+    assert.ok('result' in shared.attempt(other, READ))
   })
 
   test('however many have written and wait for one row, each gets it in the end', () => {
-    const shared = ground.engine({ isGenerous: true })
+    const shared = ground.engine({ shouldYield: true })
     const steps = [
       script('begin'),
       query('insert into entry default values'),
       query(`update account set cents = cents - 1 where id = 'a'`),
       script('commit'),
     ]
-    const people = Array.from({ length: 25 }, () => ({ turn: new Turn(), done: 0 }))
+    const people = Array.from({ length: 25 }, () => ({ turn: new TransactionState(), done: 0 }))
     for (let round = 0; round < 100; round += 1) {
       for (const person of people) {
         const step = steps[person.done]
         if (step === undefined || shared.isWaiting(person.turn)) continue
         const outcome = shared.attempt(person.turn, step)
-        assert.ok('answer' in outcome || ('not' in outcome && outcome.not === 'busy'), step.text)
-        if ('answer' in outcome) person.done += 1
+        assert.ok('result' in outcome || ('status' in outcome && outcome.status === 'blocked'), step.text)
+        if ('result' in outcome) person.done += 1
       }
     }
 
     assert.ok(people.every(({ done }) => done === steps.length))
-    assert.equal(cents(shared.attempt(new Turn(), READ)), 75)
+    assert.equal(cents(shared.attempt(new TransactionState(), READ)), 75)
   })
 
   test('who has taken a number, and the first free row, still has them after he waited for another', () => {
     const free = query('select id from entry for update skip locked limit 1')
-    const [shared, holder, one] = [ground.engine({ isGenerous: true }), new Turn(), new Turn()]
+    const [shared, holder, one] = [ground.engine({ shouldYield: true }), new TransactionState(), new TransactionState()]
     shared.attempt(holder, query('insert into entry default values'))
     shared.attempt(holder, script('begin'))
     shared.attempt(holder, write(70))
     shared.attempt(one, script('begin'))
     const number = shared.attempt(one, query(`select nextval('entry_id_seq')`))
-    assert.ok('answer' in shared.attempt(one, free))
+    assert.ok('result' in shared.attempt(one, free))
 
-    assert.deepEqual(shared.attempt(one, write(50)), { not: 'busy' })
-    assert.ok('answer' in shared.attempt(holder, script('commit')))
+    assert.deepEqual(shared.attempt(one, write(50)), { status: 'blocked' })
+    assert.ok('result' in shared.attempt(holder, script('commit')))
 
     assert.equal(cents(shared.attempt(one, write(50))), 50)
     assert.deepEqual(
@@ -245,11 +245,11 @@ describe('one engine for several sessions', () => {
   })
 
   test('E1: an advisory lock keeps the engine, too', () => {
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, query('select pg_advisory_xact_lock(1)'))
 
-    assert.deepEqual(shared.attempt(other, READ), { not: 'busy' })
+    assert.deepEqual(shared.attempt(other, READ), { status: 'blocked' })
     shared.attempt(one, script('rollback'))
   })
 
@@ -258,18 +258,18 @@ describe('one engine for several sessions', () => {
       'begin isolation level serializable',
       'begin; set transaction isolation level serializable',
     ]) {
-      const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+      const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
       for (const part of begin.split('; ')) shared.attempt(one, script(part))
       shared.attempt(one, READ)
 
-      assert.deepEqual(shared.attempt(other, READ), { not: 'busy' })
+      assert.deepEqual(shared.attempt(other, READ), { status: 'blocked' })
       shared.attempt(one, script('rollback'))
     }
   })
 
   test('E2: at REPEATABLE READ a transaction sees the past, and may not change what others have changed', () => {
     for (const begin of [`begin ${REPEATABLE}`, `begin; set transaction ${REPEATABLE}`]) {
-      const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+      const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
       shared.attempt(other, write(100))
       for (const part of begin.split('; ')) shared.attempt(one, script(part))
       assert.equal(cents(shared.attempt(one, READ)), 100)
@@ -288,14 +288,14 @@ describe('one engine for several sessions', () => {
 
   test('a claim is put back; if another has the key meanwhile, the session is lost', () => {
     const claim = query(`insert into hf.inbox values ('k') on conflict do nothing`)
-    const [shared, one, other] = [ground.engine(), new Turn(), new Turn()]
+    const [shared, one, other] = [ground.engine(), new TransactionState(), new TransactionState()]
     shared.attempt(one, script('begin'))
     shared.attempt(one, claim)
     shared.attempt(other, READ)
-    assert.ok('answer' in shared.attempt(one, READ), 'nobody took the key')
+    assert.ok('result' in shared.attempt(one, READ), 'nobody took the key')
 
     shared.attempt(other, claim)
 
-    assert.deepEqual(shared.attempt(one, write(1)), { not: 'lost' })
+    assert.deepEqual(shared.attempt(one, write(1)), { status: 'lost' })
   })
 })

@@ -5,25 +5,25 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import {
-  everywhere,
-  type Everywhere,
+  simulateExhaustively,
+  type ExhaustiveFaultKind,
   type SimulationResult,
 } from '../../packages/dev/src/sim/index.ts'
 import type { SimulateOptions } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 async function all(
-  kind: Everywhere,
+  kind: ExhaustiveFaultKind,
   options: Omit<SimulateOptions, 'seeds'>,
 ): Promise<SimulationResult> {
   const runs = { seeds: [1], postgres: openPgliteMemory, kind, runsMax: 30 }
-  return everywhere(smallSystem, { ...options, ...runs })
+  return simulateExhaustively(smallSystem, { ...options, ...runs })
 }
 
 /** Repeats a command without a key until it is answered. */
 const ticking: Omit<SimulateOptions, 'seeds'> = {
-  load: async (world) =>
-    world.many(2, async () => {
+  workload: async (world) =>
+    world.concurrently(2, async () => {
       for (let tries = 0; tries < 20; tries += 1) {
         const answer = await world
           .request('bank', { method: 'POST', path: '/tick', body: {}, deadline: '1s' })
@@ -31,7 +31,7 @@ const ticking: Omit<SimulateOptions, 'seeds'> = {
         if (answer?.status === 200) return
       }
     }),
-  settled: {
+  finally: {
     'one intent ticks once': async ({ sql }) =>
       Number((await sql('bank')`select ticks from meter`)[0]?.['ticks']) === 2,
   },
@@ -50,10 +50,10 @@ test('a crash at each commit, or a cut before each answer, finds the command wit
 })
 
 test('a keyed command survives a crash at each of its moments', async () => {
-  const { seeds, violations, faultsFired, moments } = await all('crash', {
-    load: async (world) =>
-      world.many(2, async (index) => world.client(bank).deposit({ id: `d${index}`, cents: 5 })),
-    settled: {
+  const { seeds, violations, faultsFired, injectionPoints } = await all('crash', {
+    workload: async (world) =>
+      world.concurrently(2, async (index) => world.client(bank).deposit({ id: `d${index}`, cents: 5 })),
+    finally: {
       'whoever heard of a deposit heard of one that was made': async ({ sql }) => {
         const made = await sql('bank')`select id from deposit`
         const seen = await sql('audit')`select id from seen`
@@ -64,6 +64,6 @@ test('a keyed command survives a crash at each of its moments', async () => {
 
   assert.deepEqual(violations, [])
   assert.equal(faultsFired['crash'], seeds - 1)
-  assert.equal(moments?.tried, seeds - 1)
-  assert.ok(moments.all >= moments.tried)
+  assert.equal(injectionPoints?.tried, seeds - 1)
+  assert.ok(injectionPoints.all >= injectionPoints.tried)
 })

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory as postgres } from '../../packages/dev/src/pglite/index.ts'
-import { everywhere, readToken } from '../../packages/dev/src/sim/index.ts'
+import { simulateExhaustively, parseReproToken } from '../../packages/dev/src/sim/index.ts'
 import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { system } from 'holdfast'
 import { scenario as ofBank } from '../../examples/bank/bank.sim.ts'
@@ -18,9 +18,9 @@ let intents = 0
 /** Twenty clients who repeat a command without a key until they hear of it. */
 const ticking: SimulateOptions = {
   seeds: 5,
-  load: async (world) => {
+  workload: async (world) => {
     intents = 0
-    await world.many(20, async () => {
+    await world.concurrently(20, async () => {
       intents += 1
       for (let tries = 0; tries < 20; tries += 1) {
         const answer = await world
@@ -39,7 +39,7 @@ const ticking: SimulateOptions = {
 }
 
 test('a bug that needs one fault is shrunk to one fault and one client, and the edge is named', async () => {
-  const options = { ...ticking, faults: ['loss', 'delay', 'duplicate', 'crash'] as const }
+  const options = { ...ticking, faults: ['request-loss', 'delay', 'duplicate', 'crash'] as const }
   const { violations } = await simulate(smallSystem, options)
   const richest = violations.toSorted((one, other) => other.faults.length - one.faults.length)[0]
   assert.ok(richest !== undefined && richest.faults.length > 3)
@@ -48,9 +48,9 @@ test('a bug that needs one fault is shrunk to one fault and one client, and the 
 
   assert.ok(explained !== undefined)
   assert.deepEqual([explained.faults.length, explained.clients?.length], [1, 1])
-  assert.match(explained.story[0], /“one intent ticks at most once” was not true/)
-  assert.match(explained.story[1], /^It takes 1 fault of \d+/)
-  assert.match(explained.story[2], /client>bank: bank served POST \/tick \d+ times/)
+  assert.match(explained.summary[0], /“one intent ticks at most once” failed after/)
+  assert.match(explained.summary[1], /^The failure needs 1 of \d+ injected fault/)
+  assert.match(explained.summary[2], /client>bank: bank handled the same POST \/tick request \d+ times/)
 })
 
 test('a token runs what it was made of', async () => {
@@ -58,7 +58,7 @@ test('a token runs what it was made of', async () => {
   const { violations } = await simulate(smallSystem, options)
   assert.ok(violations[0])
   const explained = await explain(smallSystem, options, violations[0])
-  const repro = readToken(explained?.token ?? '')
+  const repro = parseReproToken(explained?.token ?? '')
   assert.ok(repro !== undefined)
 
   const { seed, onlyFaults, plan, onlyClients } = repro
@@ -75,7 +75,7 @@ test('a token runs what it was made of', async () => {
 
 test('a token of a planned fault runs it, however short it became', async () => {
   const repeated = {
-    load: async (world) => {
+    workload: async (world) => {
       const tick = () => world.request('bank', { method: 'POST', path: '/tick', body: {} })
       await tick().catch(async () => world.sleep('3s').then(tick))
     },
@@ -85,11 +85,11 @@ test('a token of a planned fault runs it, however short it became', async () => 
     },
   } satisfies SimulateOptions
   const everyCrash = { ...repeated, postgres, seeds: [1], kind: 'crash', runsMax: 9 } as const
-  const { violations } = await everywhere(smallSystem, everyCrash)
+  const { violations } = await simulateExhaustively(smallSystem, everyCrash)
   const [{ plan = [] } = {}] = violations
   assert.ok(violations[0])
   const { token = '' } = (await explain(smallSystem, { ...repeated, plan }, violations[0])) ?? {}
-  const repro = readToken(token)
+  const repro = parseReproToken(token)
   assert.ok(repro?.plan !== undefined)
   assert.match(token, /~\d/)
 
@@ -109,15 +109,15 @@ test('a lost update needs no fault, and few clients', async () => {
 
   assert.deepEqual(explained?.faults, [])
   assert.ok((explained?.clients?.length ?? 99) <= 8, String(explained?.clients))
-  assert.match(explained?.story[1] ?? '', /so this is a race/)
-  assert.match(explained?.story[2] ?? '', /db:bank/)
+  assert.match(explained?.summary[1] ?? '', /so this is a race/)
+  assert.match(explained?.summary[2] ?? '', /db:bank/)
 })
 
 test('what is not a token is refused', () => {
   for (const text of ['', '12', 'hf1', 'hf1.zz.none', 'hf2.1.none', 'hf1.1.abc']) {
-    assert.equal(readToken(text), undefined, text)
+    assert.equal(parseReproToken(text), undefined, text)
   }
-  assert.deepEqual(readToken('hf1.ff.none.c1-3_7'), {
+  assert.deepEqual(parseReproToken('hf1.ff.none.c1-3_7'), {
     seed: 255,
     onlyFaults: [],
     plan: undefined,

@@ -26,17 +26,17 @@ async function deposits(options: Partial<SimulateOptions>): Promise<Seen> {
   const result = await simulate(smallSystem, {
     seeds: SEEDS,
     faults: ['failover'],
-    load: async (world) => {
+    workload: async (world) => {
       done.length = 0
       for (let index = 0; index < DEPOSITS; index += 1) {
         // oxlint-disable-next-line no-await-in-loop -- one after another is the point.
         const { kind } = await world.client(bank).deposit.outcome({ id: `d${index}`, cents: 5 })
-        if (kind === 'done') done.push(index)
+        if (kind === 'ok') done.push(index)
         // oxlint-disable-next-line no-await-in-loop -- as above.
         await world.sleep('50ms')
       }
     },
-    settled: {
+    finally: {
       'is looked at': async ({ sql }) => {
         const rows = await sql('bank')`select id from deposit`
         const made = new Set(rows.map(({ id }) => Number(String(id).slice(1))))
@@ -78,14 +78,14 @@ test('what a failover loses is the same each time, and is listed among what stru
 
   assert.equal(one.result.traceHash, other.result.traceHash)
   assert.deepEqual(one.lost, other.lost)
-  const struck = one.result.coverage.find(({ place }) => place === 'db:bank')
+  const struck = one.result.coverage.find(({ target }) => target === 'db:bank')
   assert.ok((struck?.faults['failover'] ?? 0) > 0)
 })
 
 test('under all faults together a failover leaves nothing stuck', async () => {
   const { result } = await deposits({
     standby: { bank: '300ms', audit: '50ms' },
-    faults: ['failover', 'crash', 'connection-lost', 'sql-error', 'lost-answer', 'duplicate'],
+    faults: ['failover', 'crash', 'db-connection-lost', 'sql-error', 'response-loss', 'duplicate'],
     seeds: 5,
   })
 
@@ -113,7 +113,7 @@ test('A3: a failover that outlasts the load is over before anything is judged', 
       faults: ['failover'],
       standby: { bank: '60s' },
       keepTrace: true,
-      load: async (world) => world.sleep('3s'),
+      workload: async (world) => world.sleep('3s'),
     })
     if (trace.some((line) => line.includes('failover:bank#'))) struck.push(`seed ${seed}`)
     if (trace.some((line) => line.includes('the standby is the primary bank')))

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, before } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
-import { DatabaseActor } from '../../packages/dev/src/sim/database/server-clock.ts'
-import { Engine, type Outcome } from '../../packages/dev/src/sim/database/interleaver.ts'
-import { type Run, runOn } from '../../packages/dev/src/sim/database/execute.ts'
-import type { Turn, Work } from '../../packages/dev/src/sim/database/transaction-state.ts'
+import { DatabaseContext } from '../../packages/dev/src/sim/database/server-clock.ts'
+import { Interleaver, type AttemptOutcome } from '../../packages/dev/src/sim/database/interleaver.ts'
+import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/database/execute.ts'
+import type { TransactionState, Query } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
 
 /** Opens it before the tests of a file, and makes it as it was after each. */
@@ -15,15 +15,15 @@ export class Ground {
   /** What the sessions believe to be the time. */
   readonly time = { nowUs: 0 }
   #postgres: Awaited<ReturnType<typeof openPgliteMemory>> | undefined
-  #run: Run | undefined
+  #run: QueryRunner | undefined
 
   constructor() {
     const restores: (() => void)[] = []
     before(async () => {
       const memory = await openPgliteMemory({ isExact: false })
       this.#postgres = memory
-      const actor = new DatabaseActor('db', 1, this.time, undefined, () => memory.cancel())
-      this.#run = runOn(memory, actor, 1)
+      const actor = new DatabaseContext('db', 1, this.time, undefined, () => memory.cancel())
+      this.#run = createQueryRunner(memory, actor, 1)
       restores.push(installGlobals())
       memory.script(`create schema hf; create table hf.inbox (id text primary key);
         create table account (id text primary key, cents int); insert into account values ('a', 100);
@@ -39,13 +39,13 @@ export class Ground {
     return this.#open.query('select gid from pg_prepared_xacts', []).rows.map(({ gid }) => gid)
   }
 
-  engine({ isGenerous = false }: { isGenerous?: boolean | (() => boolean) } = {}): Engine {
+  engine({ shouldYield = false }: { shouldYield?: boolean | (() => boolean) } = {}): Interleaver {
     assert.ok(this.#run)
-    return new Engine({
+    return new Interleaver({
       run: this.#run,
       nowUs: () => this.time.nowUs++,
       isInTransaction: () => this.#open.isInTransaction,
-      isGenerous: () => (typeof isGenerous === 'boolean' ? isGenerous : isGenerous()),
+      shouldYield: () => (typeof shouldYield === 'boolean' ? shouldYield : shouldYield()),
       note: () => undefined,
     })
   }
@@ -63,26 +63,26 @@ export class Ground {
   }
 }
 
-export const READ: Work = query(`select cents from account where id = 'a'`)
+export const READ: Query = query(`select cents from account where id = 'a'`)
 
-export function write(to: number): Work {
+export function write(to: number): Query {
   return query(`update account set cents = ${to} where id = 'a' returning cents`)
 }
 
-export function script(text: string): Work {
+export function script(text: string): Query {
   return { text, params: undefined }
 }
 
-export function query(text: string): Work {
+export function query(text: string): Query {
   return { text, params: [] }
 }
 
-export function cents(outcome: Outcome): unknown {
-  return 'answer' in outcome ? outcome.answer.rows[0]?.['cents'] : outcome
+export function cents(outcome: AttemptOutcome): unknown {
+  return 'result' in outcome ? outcome.result.rows[0]?.['cents'] : outcome
 }
 
 /** Attempts it, and once more if it commits, which takes time. */
-export function settled(engine: Engine, turn: Turn, work: Work): Outcome {
+export function settled(engine: Interleaver, turn: TransactionState, work: Query): AttemptOutcome {
   const outcome = engine.attempt(turn, work)
-  return 'not' in outcome && outcome.not === 'yet' ? engine.attempt(turn, work) : outcome
+  return 'status' in outcome && outcome.status === 'committing' ? engine.attempt(turn, work) : outcome
 }

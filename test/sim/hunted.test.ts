@@ -15,8 +15,8 @@ const MORTAL = `
   const { pid } = process
   const kill = process.kill.bind(process)
   export const scenario = {
-    services: {},
-    load: async () => {
+    programs: {},
+    workload: async () => {
       runs += 1
       if (process.connected && runs > 5) kill(pid, 'SIGKILL')
       throw new Error('the till is empty')
@@ -47,8 +47,8 @@ suite('what was found is told', () => {
     rmSync(join(root, '.holdfast'))
     assert.equal(status, 1, stderr)
     assert.match(stdout, /the till is empty/)
-    assert.match(stdout, /again {4}holdfast replay hf1\.1\.\S+ mortal\.sim\.ts/)
-    assert.match(stderr, /^! what was found is not kept in \.holdfast\/sim: .*\n$/)
+    assert.match(stdout, /replay {3}holdfast replay hf1\.1\.\S+ mortal\.sim\.ts/)
+    assert.match(stderr, /^! could not save the results in \.holdfast\/sim: .*\n$/)
   })
 
   test('R3: what was finished before a worker died is told, and so is a seed that was remembered', () => {
@@ -58,12 +58,12 @@ suite('what was found is told', () => {
     const { status, stdout, stderr } = sim('--seeds', '40', '--workers', '2')
 
     assert.equal(status, 1, stderr)
-    assert.match(stdout, /\d seeds: 40, \d/)
-    assert.match(stderr, /a simulation worker failed: it ended with SIGKILL/)
+    assert.match(stdout, /\d seeds \(40, \d/)
+    assert.match(stderr, /a simulation worker failed: it exited with SIGKILL/)
   })
 
   test('a mode that the others would ignore is refused', () => {
-    for (const other of ['--hunt', '--repeat'])
-      assert.match(sim(other, '1', '--mode', 'crash-everywhere').stderr, /--mode .* goes neither/)
+    for (const other of ['--duration', '--check-determinism'])
+      assert.match(sim(other, '1', '--mode', 'exhaustive-crash').stderr, /--mode .* cannot be used with/)
   })
 })

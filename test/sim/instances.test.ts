@@ -21,14 +21,14 @@ async function deposits(options: Partial<SimulateOptions>): Promise<SimulationRe
   return simulate(smallSystem, {
     seeds: 3,
     instances: { bank: 3, audit: 2 },
-    load: async (world) => {
+    workload: async (world) => {
       done.clear()
-      await world.many(OPERATIONS, async (index) => {
+      await world.concurrently(OPERATIONS, async (index) => {
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
         done.add(`d${index}`)
       })
     },
-    settled: {
+    finally: {
       'what was acknowledged was made, and the auditor heard of it once': async ({ sql }) => {
         const made = (await sql('bank')`select id from deposit order by id`).map(idOf)
         assert.deepEqual((await sql('audit')`select id from seen order by id`).map(idOf), made)
@@ -68,8 +68,8 @@ test('every fault strikes instances one by one, and nothing is lost or doubled',
   const { violations, coverage } = await deposits({ seeds: 12 })
 
   assert.deepEqual(violations, [])
-  const crashes = coverage.flatMap(({ place, faults }) =>
-    (faults['crash'] ?? 0) > 0 ? [place] : [],
+  const crashes = coverage.flatMap(({ target, faults }) =>
+    (faults['crash'] ?? 0) > 0 ? [target] : [],
   )
   for (const name of ['bank-1', 'bank-2', 'bank-3', 'audit-1', 'audit-2'])
     assert.ok(crashes.includes(name), `${name} never crashed: ${crashes.join()}`)
@@ -94,10 +94,10 @@ async function charges(
   const { violations } = await simulate(system('plain', { services: [] }), {
     seeds: 2,
     faults: [],
-    services: { till: { entry: here('memory.ts'), schema: here(schema) } },
+    programs: { till: { entry: here('memory.ts'), schema: here(schema) } },
     instances: { till: instances },
-    load: async (world) =>
-      world.many(10, async (n) => {
+    workload: async (world) =>
+      world.concurrently(10, async (n) => {
         await world.request('till', { path: `/${n}` })
         await world.request('till', { path: `/${n}` })
       }),
@@ -105,7 +105,7 @@ async function charges(
       'nobody is charged twice': async ({ sql }) =>
         (await sql('till')`select id from charges group by id having count(*) > 1`).length === 0,
     },
-    settled: {
+    finally: {
       'everybody is charged': async ({ sql }) =>
         (await sql('till')`select distinct id from charges`).length === 10,
     },
@@ -121,10 +121,10 @@ test('what a process only remembers is enough for one instance, and for two it i
 })
 
 test('instances of nobody, or too many, are refused by name', async () => {
-  await assert.rejects(deposits({ instances: { bnak: 2 } }), refused(/instances names 'bnak'/))
-  await assert.rejects(deposits({ cpu: { bnak: '1ms' } }), refused(/cpu names 'bnak'/))
-  await assert.rejects(deposits({ instances: { bank: 17 } }), refused(/'bank' was given 17/))
-  await assert.rejects(deposits({ instances: { bank: [3, 2] } }), refused(/'bank' was given 3,2/))
+  await assert.rejects(deposits({ instances: { bnak: 2 } }), refused(/instances option names an unknown service 'bnak'/))
+  await assert.rejects(deposits({ cpu: { bnak: '1ms' } }), refused(/cpu option names an unknown service 'bnak'/))
+  await assert.rejects(deposits({ instances: { bank: 17 } }), refused(/invalid instance count 17 for 'bank'/))
+  await assert.rejects(deposits({ instances: { bank: [3, 2] } }), refused(/invalid instance count 3,2 for 'bank'/))
 })
 
 function refused(detail: RegExp): (error: unknown) => boolean {

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, service, sql, type SqlExecutor, system, when } from 'holdfast'
-import { type Load, simulate } from 'holdfast-dev/sim'
+import { command, contract, event, service, sql, type SqlExecutor, system, subscribe } from 'holdfast'
+import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const SEEDS = 20
@@ -17,12 +17,12 @@ const AT_ONCE = 8
 const Tick = z.object({ id: z.string() })
 const meter = contract('meter', {
   plain: command({ input: Tick }),
-  keyed: command({ input: Tick, key: ({ id }) => id }),
+  keyed: command({ input: Tick, idempotencyKey: ({ id }) => id }),
   refusing: command({ input: Tick, refuses: { broken: z.object({}) } }),
   entered: command({ input: Tick }),
   united: command({ input: Tick }),
-  told: command({ input: Tick, key: ({ id }) => id }),
-  ticked: event({ payload: Tick, key: ({ id }) => id }),
+  told: command({ input: Tick, idempotencyKey: ({ id }) => id }),
+  ticked: event({ payload: Tick, orderingKey: ({ id }) => id }),
 })
 
 async function tick(tx: SqlExecutor): Promise<void> {
@@ -33,7 +33,7 @@ async function tick(tx: SqlExecutor): Promise<void> {
 const clock = system('clock', {
   services: [
     service(meter, sql({ migrations: new URL('./meter/migrations/', import.meta.url) }), {
-      handle: {
+      handlers: {
         plain: async ({ tx }) => tick(tx),
         keyed: async ({ tx }) => tick(tx),
         refusing: async ({ tx }) => tick(tx),
@@ -48,12 +48,12 @@ const clock = system('clock', {
         },
         told: ({ input, emit }) => emit.ticked(input),
       },
-      when: [when(meter.ticked, async ({ tx }) => tick(tx))],
+      subscriptions: [subscribe(meter.ticked, async ({ tx }) => tick(tx))],
     }),
   ],
 })
 
-type Way = (world: Load, id: string) => Promise<unknown>
+type Way = (world: WorkloadContext, id: string) => Promise<unknown>
 
 const ways: Readonly<Record<string, Way>> = {
   'commands without a key': async (w, id) => w.client(meter).plain({ id }),
@@ -70,12 +70,12 @@ for (const [who, way] of Object.entries(ways)) {
     const { violations } = await simulate(clock, {
       seeds: SEEDS,
       faults: [],
-      load: async (world) => {
-        await world.many(AT_ONCE, async (n) => {
+      workload: async (world) => {
+        await world.concurrently(AT_ONCE, async (n) => {
           for (let time = 0; time < 3; time += 1) await way(world, `${n}-${time}`)
         })
       },
-      settled: {
+      finally: {
         'every tick counts': async ({ sql: read }) => {
           const [row] = await read('meter')`select ticks from meter`
           return row?.['ticks'] === 3 * AT_ONCE

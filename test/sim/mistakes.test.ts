@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, foreign, query, system } from 'holdfast'
+import { contract, external, query, system } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { bank, smallSystem, takes } from './small-system.ts'
@@ -11,17 +11,17 @@ import { bank, smallSystem, takes } from './small-system.ts'
 const stripe = contract('stripe', {
   look: query({ input: z.object({}), output: z.object({}), http: { route: 'GET /look' } }),
 })
-const withStripe = system('small', { services: smallSystem.services, foreign: [foreign(stripe)] })
+const withStripe = system('small', { services: smallSystem.services, external: [external(stripe)] })
 
 test('a foreign program that throws when it starts is reported, with what it threw', async () => {
   const { violations } = await simulate(withStripe, {
     seeds: 1,
-    foreign: {
+    stubs: {
       stripe: () => {
         throw new Error('no key')
       },
     },
-    load: () => {},
+    workload: () => {},
   })
 
   assert.equal(violations[0]?.kind, 'start')
@@ -31,16 +31,16 @@ test('a foreign program that throws when it starts is reported, with what it thr
 test('a program that waits turn by turn for what takes time is named: none passes between two turns', async () => {
   const { violations } = await simulate(withStripe, {
     seeds: 1,
-    foreign: {
+    stubs: {
       stripe: () => {
         void untilReady()
         return { fetch: () => new Response() }
       },
     },
-    load: () => {},
+    workload: () => {},
   })
 
-  assert.equal(violations[0]?.check, 'stripe leaves no error uncaught')
+  assert.equal(violations[0]?.check, 'stripe has no uncaught errors')
   assert.match(violations[0]?.detail ?? '', /HF_SIM_STALLED.*setImmediate/)
 })
 
@@ -55,13 +55,13 @@ test('a load that is not awaited is over when its clients are', async () => {
   const { violations } = await simulate(smallSystem, {
     seeds: 1,
     faults: [],
-    load: (world) => {
-      void world.many(3, async (index) => {
+    workload: (world) => {
+      void world.concurrently(3, async (index) => {
         await world.sleep(`${10 + index}s`)
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
       })
     },
-    settled: {
+    finally: {
       'all of them deposit': async ({ sql }) => {
         assert.equal((await sql('bank')`select id from deposit`).length, 3)
       },
@@ -72,13 +72,13 @@ test('a load that is not awaited is over when its clients are', async () => {
 })
 
 const misspelt: Readonly<Record<string, readonly [options: object, told: RegExp]>> = {
-  option: [{ settle: { 'all is well': () => false } }, /'settle'.*always, .*settled/],
+  option: [{ final: { 'all is well': () => false } }, /'final'.*always, .*finally/],
   fault: [{ faults: ['crashes'] }, /'crashes'.*loss, .*crash/],
 }
 
 for (const [name, [options, told]] of Object.entries(misspelt)) {
   test(`what is misspelt is refused, and not left out: ${name}`, async () => {
-    const given: Omit<SimulateOptions, 'seeds'> = { load: () => {}, ...options }
+    const given: Omit<SimulateOptions, 'seeds'> = { workload: () => {}, ...options }
 
     await assert.rejects(simulate(smallSystem, { seeds: 1, ...given }), {
       code: 'HF_CONFIG_INVALID',

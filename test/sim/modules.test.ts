@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
-import { loadSubject } from '../../packages/dev/src/cli/sim/load-target.ts'
+import { loadTarget } from '../../packages/dev/src/cli/sim/load-target.ts'
 import { counter, counting } from './counter/system.ts'
 
 async function countsOf(options: {
@@ -20,7 +20,7 @@ async function countsOf(options: {
     seeds: 2,
     faults: [],
     instances: { counter: 2 },
-    load: async (w) => {
+    workload: async (w) => {
       const { count } = w.client(counter)
       for (const _ of [1, 2, 3, 4]) counts.push((await count({})).count)
     },
@@ -51,8 +51,8 @@ test('the CLI isolates modules, even if they appear to hold no state, unless the
   await writeFile(join(folder, 'system.mjs'), `export * from '${source.href}'`)
   const countsWith = async (name: string, options: string): Promise<readonly number[]> => {
     const file = join(folder, `${name}.sim.mjs`)
-    await writeFile(file, `export const scenario = { load: async () => {}, ${options} }`)
-    const { scenario } = await loadSubject(file)
+    await writeFile(file, `export const scenario = { workload: async () => {}, ${options} }`)
+    const { scenario } = await loadTarget(file)
     return countsOf(scenario.modules === undefined ? {} : { modules: scenario.modules })
   }
 
@@ -73,11 +73,11 @@ test('P1: modules of CommonJS and isolated packages belong to one process, also 
   const seen: unknown[] = []
 
   await simulate(system('plain', { services: [] }), {
-    services: { one: lazy, two: lazy },
-    isolated: ['express'],
+    programs: { one: lazy, two: lazy },
+    isolatedPackages: ['express'],
     seeds: 2,
     faults: [],
-    load: async (w) => {
+    workload: async (w) => {
       for (const name of ['one', 'two', 'one']) {
         seen.push((await w.request(name, { path: '/' })).json())
       }

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { type FaultKind, type Load, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import { type FaultKind, type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
 const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)
@@ -19,12 +19,12 @@ const ORDERS = 30
 
 /** What each kind brings to light, and in which of the weak systems. */
 const HARM: readonly (readonly [FaultKind, 'hastes' | 'repeats', string])[] = [
-  ['refused', 'hastes', 'what is acknowledged is paid'],
-  ['dns-flip', 'hastes', 'what is acknowledged is paid'],
+  ['connection-refused', 'hastes', 'what is acknowledged is paid'],
+  ['dns-misroute', 'hastes', 'what is acknowledged is paid'],
   ['slow-link', 'hastes', 'nobody pays twice'],
-  ['leave', 'hastes', 'what is ordered is sent'],
-  ['reset', 'repeats', 'one intent ticks once'],
-  ['corrupted-answer', 'repeats', 'one intent ticks once'],
+  ['client-disconnect', 'hastes', 'what is ordered is sent'],
+  ['connection-reset', 'repeats', 'one intent ticks once'],
+  ['response-corruption', 'repeats', 'one intent ticks once'],
 ]
 
 for (const [kind, weakness, sentence] of HARM) {
@@ -49,8 +49,8 @@ for (const [kind, weakness, sentence] of HARM) {
 }
 
 /** Clients who come over eight seconds, so that links have time to fail. */
-async function spread(world: Load, work: (n: number) => Promise<unknown>): Promise<void> {
-  await world.many(ORDERS, async (n) => {
+async function spread(world: WorkloadContext, work: (n: number) => Promise<unknown>): Promise<void> {
+  await world.concurrently(ORDERS, async (n) => {
     await world.sleep(`${1 + 250 * n}ms`)
     await work(n)
   })
@@ -65,18 +65,18 @@ async function hasty(faults: readonly FaultKind[]): Promise<SimulationResult> {
     faults,
     // Long enough for somebody to leave meanwhile.
     cpu: { payments: '20ms' },
-    services: {
+    programs: {
       orders: { entry: here('hasty.ts'), schema: here('hasty.sql'), env },
       payments: { entry: here('memory.ts'), schema: here('memory-and-key.sql') },
     },
-    load: async (world) => {
+    workload: async (world) => {
       acknowledged.clear()
       await spread(world, async (n) => {
         const { status } = await world.request('orders', { method: 'POST', path: `/${n}` })
         if (status === 200) acknowledged.add(`/${n}`)
       })
     },
-    settled: {
+    finally: {
       'what is acknowledged is paid': async ({ sql }) => {
         const paid = await sql('payments')`select split_part(id, '?', 1) as id from charges`
         const ids = new Set(paid.map(({ id }) => id))
@@ -103,7 +103,7 @@ async function repeating(faults: readonly FaultKind[]): Promise<SimulationResult
   return simulate(smallSystem, {
     seeds: SEEDS,
     faults,
-    load: async (world) =>
+    workload: async (world) =>
       spread(world, async () => {
         for (let tries = 0; tries < 5; tries += 1) {
           // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
@@ -111,7 +111,7 @@ async function repeating(faults: readonly FaultKind[]): Promise<SimulationResult
           if (answer?.status === 200 && isReadable(answer.text)) return
         }
       }),
-    settled: {
+    finally: {
       'one intent ticks once': async ({ sql }) => {
         const [row] = await sql('bank')`select ticks from meter`
         return row?.['ticks'] === ORDERS
@@ -134,14 +134,14 @@ async function sound(faults: readonly FaultKind[]): Promise<SimulationResult> {
   return simulate(smallSystem, {
     seeds: SEEDS,
     faults,
-    load: async (world) => {
+    workload: async (world) => {
       made.clear()
       await spread(world, async (n) => {
         const { kind } = await world.client(bank).deposit.outcome({ id: `d${n}`, cents: 5 })
-        if (kind === 'done') made.add(`d${n}`)
+        if (kind === 'ok') made.add(`d${n}`)
       })
     },
-    settled: {
+    finally: {
       'what was acknowledged was made, and heard of once': async ({ sql }) => {
         const deposits = await sql('bank')`select id from deposit order by id`
         assert.deepEqual(await sql('audit')`select id from seen order by id`, deposits)

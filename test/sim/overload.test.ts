@@ -10,7 +10,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, query, service, sql, system, type System } from 'holdfast'
-import { type Load, simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const EVERY_MS = 14
@@ -25,7 +25,7 @@ const shelf = contract('shelf', { look })
 const declared = system('shelves', {
   services: [
     service(shelf, sql({ migrations: new URL('./audit/migrations/', import.meta.url) }), {
-      handle: { look: async () => ({ left: 7 }) },
+      handlers: { look: async () => ({ left: 7 }) },
     }),
   ],
 })
@@ -41,12 +41,12 @@ interface Seen {
 async function seen(
   world: System,
   options: Partial<SimulateOptions>,
-  ask: (load: Load) => Promise<boolean>,
+  ask: (load: WorkloadContext) => Promise<boolean>,
 ): Promise<Seen> {
   const [good, all]: [number[], number[]] = [[], []]
   const refused = Array.from({ length: Math.ceil(END_MS / 1_000) }, () => 0)
   let second = 0
-  const one = async (load: Load, begun: number): Promise<void> => {
+  const one = async (load: WorkloadContext, begun: number): Promise<void> => {
     all[begun] = (all[begun] ?? 0) + 1
     if (await ask(load)) good[begun] = (good[begun] ?? 0) + 1
   }
@@ -54,14 +54,14 @@ async function seen(
     seeds: [1],
     faults: [],
     cpu: { shelf: '10ms' },
-    observe: (fact) => {
+    onTelemetry: (fact) => {
       if (
-        fact.fact === 'served' &&
-        (fact.code === 'HF_OVERLOADED' || fact.code === 'HF_DEADLINE_EXHAUSTED')
+        fact.type === 'request.completed' &&
+        (fact.code === 'HF_OVERLOADED' || fact.code === 'HF_DEADLINE_EXPIRED')
       )
         refused[second] = (refused[second] ?? 0) + 1
     },
-    load: async (load) => {
+    workload: async (load) => {
       const callers: Promise<void>[] = []
       let atMs = 0
       while (atMs < END_MS) {
@@ -82,7 +82,7 @@ async function seen(
 }
 
 /** As everybody has written it once. */
-async function byHand(load: Load): Promise<boolean> {
+async function byHand(load: WorkloadContext): Promise<boolean> {
   for (let tries = 1; tries <= TRIES; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
     const answer = await load
@@ -93,12 +93,12 @@ async function byHand(load: Load): Promise<boolean> {
   return false
 }
 
-async function overAnEdge(load: Load): Promise<boolean> {
+async function overAnEdge(load: WorkloadContext): Promise<boolean> {
   const { look: asked } = load.client(shelf, { deadline: `${TRIES * PATIENCE_MS}ms` })
-  return (await asked.outcome({ sku: 's' })).kind === 'done'
+  return (await asked.outcome({ sku: 's' })).kind === 'ok'
 }
 
-const plain = { services: { shelf: { entry: new URL('plain/shelf.ts', import.meta.url) } } }
+const plain = { programs: { shelf: { entry: new URL('plain/shelf.ts', import.meta.url) } } }
 
 const before = (shares: readonly number[]): readonly number[] => shares.slice(0, 3)
 const after = (shares: readonly number[]): readonly number[] => shares.slice(8)
@@ -135,7 +135,7 @@ test('C2: who comes too fast is served one after the other, in the order of arri
     seeds: [1],
     faults: [],
     cpu: { shelf: { request: '1ms', handler: '9ms' } },
-    load: async (load) => {
+    workload: async (load) => {
       const sinceMs = performance.now()
       const one = async (_: unknown, n: number): Promise<void> => {
         await load.sleep(`${1 + 5 * n}ms`)

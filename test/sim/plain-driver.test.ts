@@ -15,10 +15,10 @@ async function asked(
 ): Promise<SimulationResult & { readonly status: number; readonly answer: string }> {
   let [status, answer] = [0, '']
   const result = await simulate(system('plain', { services: [] }), {
-    services: { one: { entry: here(entry), schema: here('drafts.sql') } },
+    programs: { one: { entry: here(entry), schema: here('drafts.sql') } },
     seeds: [1],
     faults: [],
-    load: async (w) => {
+    workload: async (w) => {
       const response = await w.request('one', { path })
       status = response.status
       answer = response.text
@@ -80,7 +80,7 @@ test('whoever has written reads over another connection what is committed, also 
 test('a limit of the simulation that breaks a connection is named', async () => {
   const { violations } = await asked('/stuck')
 
-  assert.match(violations[0]?.detail ?? '', /a limit of the simulation, after 5000 ms of waiting/)
+  assert.match(violations[0]?.detail ?? '', /a limit of the simulation was reached because the statement waited 5000 ms/)
 })
 
 test('what a function writes is a commit like any other', async () => {
@@ -101,7 +101,7 @@ test('a connection that is given back with its transaction open is a mistake wit
 
   assert.match(
     violations[0]?.detail ?? '',
-    /a connection is given back with its transaction open \(plain\/driver\.ts:\d+\)/,
+    /a connection was released with an open transaction \(plain\/driver\.ts:\d+\)/,
   )
 })
 
@@ -182,7 +182,7 @@ test('LISTEN is refused by name, and BEGIN over a pool is a mistake, each with i
   const [begin] = (await asked('/begin')).violations
 
   assert.match(listen?.detail ?? '', /used LISTEN, .* at plain\/driver\.ts:\d+/)
-  assert.match(begin?.detail ?? '', /with its transaction open \(plain\/driver\.ts:\d+\)/)
+  assert.match(begin?.detail ?? '', /with an open transaction \(plain\/driver\.ts:\d+\)/)
 })
 
 /** What a program hears that asks again and again, while connections are lost. */
@@ -192,11 +192,11 @@ async function lost(env: Readonly<Record<string, string>>): Promise<{
 }> {
   const heard = new Set<string>()
   const result = await simulate(system('plain', { services: [] }), {
-    services: { one: { entry: here('driver.ts'), schema: here('drafts.sql'), env } },
+    programs: { one: { entry: here('driver.ts'), schema: here('drafts.sql'), env } },
     seeds: 20,
-    faults: ['connection-lost'],
-    load: async (w) =>
-      w.many(20, async () => {
+    faults: ['db-connection-lost'],
+    workload: async (w) =>
+      w.concurrently(20, async () => {
         const response = await w.request('one', { path: '/lost', deadline: '1s' })
         heard.add(response.text)
       }),
@@ -224,11 +224,11 @@ test('a client that nobody uses hears that its connection is lost', async () => 
   const heard = new Set<string>()
 
   const { violations } = await simulate(system('plain', { services: [] }), {
-    services: { one: { entry: here('driver.ts'), schema: here('drafts.sql') } },
+    programs: { one: { entry: here('driver.ts'), schema: here('drafts.sql') } },
     seeds: 4,
     faults: ['failover'],
     standby: { one: '300ms' },
-    load: async (w) => {
+    workload: async (w) => {
       heard.add((await w.request('one', { path: '/idle', deadline: '30s' })).text)
     },
   })

@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { system } from 'holdfast'
 import {
   type Allow,
-  type Load,
-  type PlainService,
+  type WorkloadContext,
+  type Program,
   simulate,
   type SimulationResult,
 } from 'holdfast-dev/sim'
@@ -17,22 +17,22 @@ const SERVER = { entry: here('server.ts'), schema: here('notes.sql') }
 
 /** Runs a load against services in a world without faults. */
 async function inWorld(
-  services: Readonly<Record<string, PlainService>>,
-  load: (w: Load) => Promise<unknown>,
+  programs: Readonly<Record<string, Program>>,
+  workload: (w: WorkloadContext) => Promise<unknown>,
   { seed = 1, allow = {} }: { readonly seed?: number; readonly allow?: Allow } = {},
 ): Promise<SimulationResult> {
   const result = await simulate(system('plain', { services: [] }), {
-    services,
+    programs,
     seeds: [seed],
     faults: [],
     allow,
-    load,
+    workload,
   })
   assert.deepEqual(result.violations, [])
   return result
 }
 
-async function ask(w: Load, service: string, path: string): Promise<unknown> {
+async function ask(w: WorkloadContext, service: string, path: string): Promise<unknown> {
   return (await w.request(service, { path })).json()
 }
 
@@ -86,7 +86,7 @@ test('O2: a program that ends itself, however it does, ends no other, and its me
 test('the name of the load is not free for a service', async () => {
   await assert.rejects(
     inWorld({ client: SERVER }, async () => {}),
-    /'client' is the name of the load/,
+    /the name 'client' is reserved for the workload/,
   )
 })
 
@@ -158,7 +158,7 @@ test('O5: two instances have two names, on every machine', async () => {
 
 test('O4: a program that answers with its stack has one trace, in every run', async () => {
   const stacks: unknown[] = []
-  const load = async (w: Load): Promise<unknown> => stacks.push(await ask(w, 'one', '/stack'))
+  const load = async (w: WorkloadContext): Promise<unknown> => stacks.push(await ask(w, 'one', '/stack'))
 
   const first = await inWorld({ one: SERVER }, load)
   const second = await inWorld({ one: SERVER }, load)
@@ -217,10 +217,10 @@ test('services that name the same database share it', async () => {
 
 test('whoever is busy for ever ends his world after so many events, and what he never does is told', async () => {
   const { violations, events, simulatedMs } = await simulate(system('plain', { services: [] }), {
-    services: { one: { entry: here('busy.ts') } },
+    programs: { one: { entry: here('busy.ts') } },
     seeds: [1],
     faults: [],
-    load: async (w) => w.sleep('100ms'),
+    workload: async (w) => w.sleep('100ms'),
     eventually: { 'he gets an answer': () => false },
   })
 

@@ -13,8 +13,8 @@ async function ticks(faults: readonly FaultKind[]): Promise<SimulationResult> {
   return simulate(smallSystem, {
     seeds: 6,
     faults,
-    load: async (world) =>
-      world.many(INTENTS, async () => {
+    workload: async (world) =>
+      world.concurrently(INTENTS, async () => {
         for (let tries = 0; tries < 5; tries += 1) {
           const answer = await world
             .request('bank', { method: 'POST', path: '/tick', body: {}, deadline: '1s' })
@@ -22,7 +22,7 @@ async function ticks(faults: readonly FaultKind[]): Promise<SimulationResult> {
           if (answer?.status === 200) return
         }
       }),
-    settled: {
+    finally: {
       'one intent ticks once': async ({ sql }) => {
         const [row] = await sql(bank['~contract'])`select ticks from meter`
         assert.equal(row?.['ticks'], INTENTS)
@@ -31,7 +31,7 @@ async function ticks(faults: readonly FaultKind[]): Promise<SimulationResult> {
   })
 }
 
-for (const fault of ['lost-answer', 'duplicate'] as const) {
+for (const fault of ['response-loss', 'duplicate'] as const) {
   test(`a command without a key ticks twice, and '${fault}' finds it`, async () => {
     const { violations, faultsFired } = await ticks([fault])
 
@@ -53,9 +53,9 @@ test('a keyed command survives every fault, and every event arrives', async () =
   const done = new Set<string>()
   const { violations, faultsFired } = await simulate(smallSystem, {
     seeds: 6,
-    load: async (world) => {
+    workload: async (world) => {
       done.clear()
-      await world.many(10, async (index) => {
+      await world.concurrently(10, async (index) => {
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
         done.add(`d${index}`)
       })
@@ -70,7 +70,7 @@ test('a keyed command survives every fault, and every event arrives', async () =
         return seen.length === all.length
       },
     },
-    settled: {
+    finally: {
       'what was acknowledged was made, and the auditor knows all of it': async ({ sql }) => {
         const made = (await sql('bank')`select id from deposit order by id`).map(idOf)
         const seen = (await sql('audit', 'select id from seen order by id')).map(idOf)
@@ -90,14 +90,14 @@ test('a connection that breaks at a commit leaves the row or does not, and the k
   const known = new Set<string>()
   const { violations, trace = [] } = await simulate(smallSystem, {
     seeds: [8],
-    faults: ['connection-lost'],
+    faults: ['db-connection-lost'],
     keepTrace: true,
-    load: async (world) =>
-      world.many(60, async (index) => {
+    workload: async (world) =>
+      world.concurrently(60, async (index) => {
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
         known.add(`d${index}`)
       }),
-    settled: {
+    finally: {
       'every deposit that somebody heard of was made': async ({ sql }) => {
         const made = new Set((await sql('bank')`select id from deposit`).map(idOf))
         return known.size > 50 && [...known].every((id) => made.has(id))
@@ -107,7 +107,7 @@ test('a connection that breaks at a commit leaves the row or does not, and the k
 
   const faultAfterCommit = trace.findIndex(
     (line, index) =>
-      line.includes('connection-lost:after bank') && trace[index - 1]?.includes('commit ->'),
+      line.includes('db-connection-lost:after bank') && trace[index - 1]?.includes('commit ->'),
   )
   assert.ok(faultAfterCommit > 0, 'a connection was lost after a commit took effect')
   assert.deepEqual(violations, [])

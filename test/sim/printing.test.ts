@@ -7,11 +7,11 @@ import { command, contract, service, sql, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
-const parrot = contract('parrot', { say: command({ input: z.string(), key: String }) })
+const parrot = contract('parrot', { say: command({ input: z.string(), idempotencyKey: String }) })
 const birds = system('birds', {
   services: [
     service(parrot, sql({ migrations: new URL('./bank/migrations/', import.meta.url) }), {
-      handle: {
+      handlers: {
         say: ({ input }) => {
           console.log('%s, says the parrot', input)
         },
@@ -27,11 +27,11 @@ test('what a service prints stands in the trace, what the load prints on the ter
     seeds: [1],
     faults: [],
     keepTrace: true,
-    load: async (w) => {
+    workload: async (w) => {
       console.log('a load')
       await w.client(parrot).say('hello')
     },
-    settled: { 'nobody spoke': () => false },
+    finally: { 'nobody spoke': () => false },
   })
 
   assert.deepEqual(

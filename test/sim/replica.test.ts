@@ -29,14 +29,14 @@ async function notes(options: Partial<Scenario>, seed = 1): Promise<Seen> {
     seeds: [seed],
     faults: ['replica-lag'],
     replicas: { reader: { of: 'notes', lag: '1s' } },
-    services: {
+    programs: {
       notes: {
         entry: new URL('plain/reader.ts', import.meta.url),
         schema: new URL('plain/notes.sql', import.meta.url),
         env: { DATABASE_URL: 'postgres://main/notes', READER_URL: 'postgres://reader/notes' },
       },
     },
-    load: async (w) => {
+    workload: async (w) => {
       const ask = async (path: string): Promise<unknown> =>
         (await w.request('notes', { path })).json()
       for (let n = 0; n < NOTES; n += 1) {
@@ -72,14 +72,14 @@ test('a replica that never lags shows what was written a moment ago', async () =
 
 test('whoever has written and not committed reads on the replica what was there before', async () => {
   const answers: string[] = []
-  const load: Scenario['load'] = async (w) => {
+  const workload: Scenario['workload'] = async (w) => {
     for (let n = 0; n < 5; n += 1) {
       // oxlint-disable-next-line no-await-in-loop -- one after another is the point.
       answers.push((await w.request('notes', { path: `/inside/${n}` })).text)
     }
   }
 
-  await notes({ faults: [], load })
+  await notes({ faults: [], workload })
 
   assert.deepEqual(answers, ['0', '1', '2', '3', '4'])
 })
@@ -95,7 +95,7 @@ test('what a replica shows is the same in each run of a seed, and is listed amon
 
   assert.equal(one.result.traceHash, other.result.traceHash)
   assert.deepEqual(one.found, other.found)
-  const struck = one.result.coverage.find(({ place }) => place === 'db:reader')
+  const struck = one.result.coverage.find(({ target }) => target === 'db:reader')
   assert.equal(struck?.faults['replica-lag'], one.result.faultsFired['replica-lag'])
 })
 

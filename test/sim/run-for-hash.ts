@@ -24,9 +24,9 @@ export async function runForHash(
     seeds,
     keepTrace: isImpossible,
     ...(isCrowded && CROWDED),
-    load: async (world) => {
+    workload: async (world) => {
       const client = world.client(bank)
-      await world.many(10, async (index) => {
+      await world.concurrently(10, async (index) => {
         await client.deposit({ id: `d${index}`, cents: 1 + world.random.integer(100) })
       })
     },

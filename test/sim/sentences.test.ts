@@ -13,7 +13,7 @@ test('no sentence is looked at before the load has begun: what it wrote down is 
   const { violations, unreached } = await simulate(smallSystem, {
     seeds: 1,
     faults: [],
-    load: async (world) => {
+    workload: async (world) => {
       seen = ''
       await world.client(bank).deposit({ id: 'd', cents: 5 })
     },
@@ -30,7 +30,7 @@ test('what should come to pass may be what the load wrote down, and be so only i
   const { unreached } = await simulate(smallSystem, {
     seeds: 1,
     faults: [],
-    load: async (world) => {
+    workload: async (world) => {
       await world.client(bank).deposit({ id: 'd', cents: 5 })
       await world.sleep('10s')
       heard.push('no')
@@ -42,10 +42,10 @@ test('what should come to pass may be what the load wrote down, and be so only i
 })
 
 test('of what never came to pass it is told why not, a database that nobody has among it', async () => {
-  const { unreached, whyNot } = await simulate(smallSystem, {
+  const { unreached, unreachedReasons } = await simulate(smallSystem, {
     seeds: 1,
     faults: [],
-    load: async (world) => world.client(bank).deposit({ id: 'd', cents: 5 }),
+    workload: async (world) => world.client(bank).deposit({ id: 'd', cents: 5 }),
     sometimes: {
       'the bank is rich': async ({ sql: read }) => (await read('banc')`select 1`).length > 0,
       'it rains': () => false,
@@ -53,15 +53,15 @@ test('of what never came to pass it is told why not, a database that nobody has 
   })
 
   assert.deepEqual(unreached, ['the bank is rich', 'it rains'])
-  assert.deepEqual(Object.keys(whyNot), ['the bank is rich'])
-  assert.match(whyNot['the bank is rich'] ?? '', /'banc'; the services are bank, audit/)
+  assert.deepEqual(Object.keys(unreachedReasons), ['the bank is rich'])
+  assert.match(unreachedReasons['the bank is rich'] ?? '', /'banc'; use one of: bank, audit/)
 })
 
 test('C1: a transaction that stays open elsewhere hides nothing that is committed meanwhile', async () => {
   const archive = contract('archive', { copy: command({ input: z.object({}) }) })
   const migrations = new URL('./audit/migrations/', import.meta.url)
   const archiveService = service(archive, sql({ migrations }), {
-    handle: {
+    handlers: {
       copy: async ({ tx }) => {
         await tx.query(`insert into seen (id, cents) values ('all', 1)`)
         await takes(8_000)
@@ -75,7 +75,7 @@ test('C1: a transaction that stays open elsewhere hides nothing that is committe
     {
       seeds: 1,
       faults: [],
-      load: async (world) => {
+      workload: async (world) => {
         const copied = world.client(archive, { deadline: '20s' }).copy.outcome({})
         await world.sleep('2s')
         await world.request('bank', tick)

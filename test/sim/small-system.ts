@@ -4,16 +4,16 @@
  * `deposit` is keyed and therefore safe to repeat. `tick` is not: it stands for every handler that
  * somebody wrote without thinking of a lost answer.
  */
-import { command, contract, event, service, sql, system, type System, when } from 'holdfast'
+import { command, contract, event, service, sql, system, type System, subscribe } from 'holdfast'
 import { z } from 'zod'
 
 const Deposit = z.object({ id: z.string(), cents: z.int() })
 
 /** The bank's contract. */
 export const bank = contract('bank', {
-  deposit: command({ input: Deposit, key: (deposit) => deposit.id }),
+  deposit: command({ input: Deposit, idempotencyKey: (deposit) => deposit.id }),
   tick: command({ input: z.object({}), http: { route: 'POST /tick' } }),
-  deposited: event({ payload: Deposit, key: (deposit) => deposit.id }),
+  deposited: event({ payload: Deposit, orderingKey: (deposit) => deposit.id }),
 })
 
 /** The auditor's contract: it only listens. */
@@ -23,7 +23,7 @@ const bankService = service(
   bank,
   sql({ migrations: new URL('./bank/migrations/', import.meta.url) }),
   {
-    handle: {
+    handlers: {
       deposit: async ({ tx, input, emit }) => {
         await tx.query('insert into deposit (id, cents) values ($1, $2)', [input.id, input.cents])
         emit.deposited(input)
@@ -39,9 +39,9 @@ const auditService = service(
   audit,
   sql({ migrations: new URL('./audit/migrations/', import.meta.url) }),
   {
-    handle: {},
-    when: [
-      when(bank.deposited, async ({ tx, event: { id, cents } }) => {
+    handlers: {},
+    subscriptions: [
+      subscribe(bank.deposited, async ({ tx, event: { id, cents } }) => {
         await tx.query('insert into seen (id, cents) values ($1, $2)', [id, cents])
       }),
     ],

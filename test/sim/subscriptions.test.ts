@@ -12,7 +12,7 @@ import {
   type SqlExecutor,
   system,
   type System,
-  when,
+  subscribe,
 } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
@@ -20,9 +20,9 @@ import { z } from 'zod'
 const Tick = z.object({ n: z.int() })
 
 const bank = contract('bank', {
-  tick: command({ input: z.object({ id: z.string() }), key: ({ id }) => id }),
-  ticked: event({ payload: Tick, key: () => 'meter' }),
-  noted: event({ payload: Tick, key: () => 'meter' }),
+  tick: command({ input: z.object({ id: z.string() }), idempotencyKey: ({ id }) => id }),
+  ticked: event({ payload: Tick, orderingKey: () => 'meter' }),
+  noted: event({ payload: Tick, orderingKey: () => 'meter' }),
 })
 
 const migrations = (name: string) =>
@@ -31,7 +31,7 @@ const migrations = (name: string) =>
 /** Each tick takes the next number, and records it if the subscription to `ticked` is already active. */
 function release(...events: readonly ('ticked' | 'noted')[]): System {
   const producer = service(bank, migrations('bank'), {
-    handle: {
+    handlers: {
       tick: async ({ tx, input, emit }) => {
         const { rows } = await tx.query<{ n: number }>(
           'update meter set ticks = ticks + 1 returning ticks::int as n',
@@ -46,9 +46,9 @@ function release(...events: readonly ('ticked' | 'noted')[]): System {
     },
   })
   const consumer = service(contract('audit', {}), migrations('audit'), {
-    handle: {},
-    when: events.map((name) =>
-      when(bank[name], async ({ tx, event: { n } }: { tx: SqlExecutor; event: { n: number } }) => {
+    handlers: {},
+    subscriptions: events.map((name) =>
+      subscribe(bank[name], async ({ tx, event: { n } }: { tx: SqlExecutor; event: { n: number } }) => {
         const { rows } = await tx.query('select from seen')
         const id = `${name} ${String(rows.length).padStart(3, '0')}`
         await tx.query('insert into seen (id, cents) values ($1, $2)', [id, n])
@@ -61,8 +61,8 @@ function release(...events: readonly ('ticked' | 'noted')[]): System {
 const rollingDeploy = {
   seeds: 4,
   instances: { bank: 3, audit: 2 },
-  load: (world) =>
-    world.many(24, async (index) => {
+  workload: (world) =>
+    world.concurrently(24, async (index) => {
       await world.sleep(`${index * 400}ms`)
       await world.client(bank).tick.outcome({ id: `t${index}` })
     }),
@@ -70,7 +70,7 @@ const rollingDeploy = {
 
 const addition = {
   ...rollingDeploy,
-  settled: {
+  finally: {
     'every tick since the activation arrived, in order': async ({ sql: of }) => {
       const owed = await of('bank')`select cents from deposit order by cents`
       const seen = await of('audit')`select cents from seen where id like 'ticked%' order by id`
@@ -82,18 +82,18 @@ const addition = {
 } satisfies SimulateOptions
 
 const DEPLOYS: Readonly<Record<string, readonly [System, SimulateOptions]>> = {
-  'a first subscriber': [release('ticked'), { ...addition, older: release() }],
+  'a first subscriber': [release('ticked'), { ...addition, previousVersion: release() }],
   'a new event type on an edge': [
     release('noted', 'ticked'),
-    { ...addition, older: release('noted') },
+    { ...addition, previousVersion: release('noted') },
   ],
   'a new event type over a broker': [
     release('noted', 'ticked'),
-    { ...addition, older: release('noted'), broker: 'honest' },
+    { ...addition, previousVersion: release('noted'), broker: 'reliable' },
   ],
   'the removal of an event type': [
     release('ticked'),
-    { ...addition, older: release('noted', 'ticked') },
+    { ...addition, previousVersion: release('noted', 'ticked') },
   ],
 }
 

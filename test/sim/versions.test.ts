@@ -1,5 +1,5 @@
 /**
- * Goal: `holdfast sim --with git:REV` finds what breaks only while two versions of a system run together.
+ * Goal: `holdfast sim --previous-version git:REV` finds what breaks only while two versions of a system run together.
  * Method: a repository with two services and one commit is changed on disk. The same seeds pass alone;
  * beside the committed version, the change that both versions understand passes, the other one fails.
  */
@@ -50,7 +50,7 @@ suite('two versions of a system together', () => {
     write(root, RENAMED)
 
     const alone = sim(root, [])
-    const together = sim(root, ['--with', 'git:HEAD'])
+    const together = sim(root, ['--previous-version', 'git:HEAD'])
 
     assert.equal(alone.status, 0, alone.text)
     assert.equal(together.status, 1, together.text)
@@ -60,44 +60,44 @@ suite('two versions of a system together', () => {
   test('a new optional field passes beside the version that does not know it', () => {
     write(root, WIDENED)
 
-    const { status, text } = sim(root, ['--with', 'git:HEAD'])
+    const { status, text } = sim(root, ['--previous-version', 'git:HEAD'])
 
     assert.equal(status, 0, text)
   })
 
   test('a revision that is not there is named', () => {
-    const { status, text } = sim(root, ['--with', 'git:v9'])
+    const { status, text } = sim(root, ['--previous-version', 'git:v9'])
 
     assert.equal(status, 2)
-    assert.match(text, /'v9' is no revision of this repository/)
+    assert.match(text, /revision 'v9' does not exist in this repository/)
   })
 
   test('a version that is not of git is refused with an example', () => {
-    const { status, text } = sim(root, ['--with', 'v9'])
+    const { status, text } = sim(root, ['--previous-version', 'v9'])
 
     assert.equal(status, 2)
-    assert.match(text, /--with is git: and a branch, tag or commit, such as git:main, not 'v9'/)
+    assert.match(text, /--previous-version must be git: followed by a branch, tag or commit, such as git:main, not 'v9'/)
   })
 })
 
 function write(root: string, { input, sent }: Plan): void {
   writeFileSync(
     join(root, 'system.ts'),
-    `import { after, command, contract, edge, service, sql, system } from 'holdfast'
+    `import { command, contract, edge, service, sql, system, withPrepare } from 'holdfast'
      import { z } from 'zod'
      const db = () => sql({ migrations: new URL('./migrations/', import.meta.url) })
      const payments = contract('payments', {
-       charge: command({ input: z.object({ ${input} }), output: z.object({}), key: (i) => i.id ?? i.orderId }),
+       charge: command({ input: z.object({ ${input} }), output: z.object({}), idempotencyKey: (i) => i.id ?? i.orderId }),
      })
      export const orders = contract('orders', {
-       place: command({ input: z.object({ id: z.string() }), output: z.object({}), key: (i) => i.id }),
+       place: command({ input: z.object({ id: z.string() }), output: z.object({}), idempotencyKey: (i) => i.id }),
      })
      export const pay = edge(payments, { deadline: '1s' })
      export const shop = system('shop', { services: [
-       service(orders, db(), { uses: [pay], handle: {
-         place: after(async ({ input, call }) => call(pay.charge, { ${sent} }), async () => ({})),
+       service(orders, db(), { uses: [pay], handlers: {
+         place: withPrepare(async ({ input, call }) => call(pay.charge, { ${sent} }), async () => ({})),
        } }),
-       service(payments, db(), { handle: { charge: async () => ({}) } }),
+       service(payments, db(), { handlers: { charge: async () => ({}) } }),
      ] })`,
   )
   writeFileSync(
@@ -105,11 +105,11 @@ function write(root: string, { input, sent }: Plan): void {
     `import { orders } from './system.ts'
      export const scenario = {
        faults: [],
-       load: (w) => w.many(4, async (n) => {
+       workload: (w) => w.concurrently(4, async (n) => {
          await w.sleep(n * 1500 + 'ms')
          for (let tries = 0; tries < 100; tries += 1) {
            const { kind } = await w.client(orders).place.outcome({ id: 'o' + n })
-           if (kind === 'done') return
+           if (kind === 'ok') return
            await w.sleep('300ms')
          }
        }),
@@ -123,7 +123,7 @@ function sim(
 ): { readonly status: number | null; readonly text: string } {
   const main = new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
   // In seed 4 payments is old for seven seconds and orders is new, in seed 5 it is the other way round.
-  const seeds = ['--first', '4', '--seeds', '2', '--workers', '1']
+  const seeds = ['--seed', '4', '--seeds', '2', '--workers', '1']
   const flags = ['--conditions=holdfast-src', main, 'sim', '.', ...seeds]
   const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, ...options], {
     cwd: root,

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type SeedResult, summarized } from '../../packages/dev/src/sim/index.ts'
+import { type SeedResult, summarize } from '../../packages/dev/src/sim/index.ts'
 import { simulate } from 'holdfast-dev/sim'
 import { scenario } from '../../examples/bank/bank.sim.ts'
 import { banking } from '../../examples/bank/system.ts'
-import { inWorkers, resultsOf } from '../../packages/dev/src/cli/sim/workers.ts'
+import { runInWorkers, resultsOf } from '../../packages/dev/src/cli/sim/workers.ts'
 
 const SEEDS = [1, 2, 3, 4, 5, 6]
 const folder = fileURLToPath(new URL('../../examples/bank', import.meta.url))
@@ -17,7 +17,7 @@ test('R1: the trace hash does not depend on the number of processes', async () =
   const heard: SeedResult[] = []
   const here = await simulate(banking, { ...scenario, seeds: SEEDS })
 
-  const finished = await inWorkers({
+  const finished = await runInWorkers({
     path: folder,
     seeds: SEEDS,
     workers: 2,
@@ -25,12 +25,12 @@ test('R1: the trace hash does not depend on the number of processes', async () =
     onProgress: (some) => void heard.push(...some),
   })
 
-  assert.equal(summarized(resultsOf(finished), scenario, 0).traceHash, here.traceHash)
+  assert.equal(summarize(resultsOf(finished), scenario, 0).traceHash, here.traceHash)
   assert.equal(heard.length, SEEDS.length)
 })
 
-test('a few seeds go to all workers: --repeat compares processes', async () => {
-  const finished = await inWorkers({
+test('a few seeds go to all workers: --check-determinism compares processes', async () => {
+  const finished = await runInWorkers({
     path: fileURLToPath(new URL('./hoarder/hoarder.sim.ts', import.meta.url)),
     seeds: [1, 1, 1],
     workers: 2,
@@ -43,7 +43,7 @@ test('a few seeds go to all workers: --repeat compares processes', async () => {
 })
 
 test('R2: a worker is replaced where user code has kept much, and not before', async () => {
-  const finished = await inWorkers({
+  const finished = await runInWorkers({
     path: fileURLToPath(new URL('./hoarder/hoarder.sim.ts', import.meta.url)),
     seeds: Array.from({ length: 15 }, (_, index) => index + 1),
     workers: 1,
@@ -60,7 +60,7 @@ test('R2: a worker is replaced where user code has kept much, and not before', a
 })
 
 test('R3: what was stopped before it began is an empty result', async () => {
-  const { each, failure } = await inWorkers({
+  const { each, failure } = await runInWorkers({
     path: folder,
     seeds: SEEDS,
     workers: 1,

@@ -63,18 +63,18 @@ async function drain(
   const running = await startStressed({
     url,
     name,
-    sessionsMax: 12,
+    poolSize: 12,
     lostShare: 0,
     before: async (source) => fill(source, events),
-    observe: ({ fact }) => {
-      if (fact === 'delivered') delivered += 1
+    onTelemetry: ({ type }) => {
+      if (type === 'event.delivered') delivered += 1
     },
   })
   try {
     await takes(() => delivered >= WARM)
     const [from, atStart] = [delivered, heapMb()]
-    const tookMs = await takes(() => delivered >= Math.min(events, MEASURED) - 1_000)
-    const rate = Math.round(((delivered - from) * 1_000) / tookMs)
+    const durationMs = await takes(() => delivered >= Math.min(events, MEASURED) - 1_000)
+    const rate = Math.round(((delivered - from) * 1_000) / durationMs)
     const atEnd = heapMb()
     await running.stop()
     const counting = openAt(running.sourceUrl, 1)

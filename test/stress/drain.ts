@@ -40,7 +40,7 @@ export async function takes(isDone: () => boolean): Promise<number> {
 }
 
 const FILL = `
-  insert into hf.outbox (edge, part, id, body, head)
+  insert into hf.outbox (edge, partition, id, payload, headers)
   select 'writers>readers', n % 4, id, jsonb_build_object('id', id, 'key', ''), jsonb_build_object(
     'event', 'writers.loose', 'time', to_char(now(), 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'),
     'traceparent', '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01')

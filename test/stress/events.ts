@@ -56,11 +56,11 @@ export async function stressEvents(options: StressOptions): Promise<StressReport
   const running = await startStressed({
     url: options.url,
     name: options.name,
-    sessionsMax: options.writers + 12,
+    poolSize: options.writers + 12,
     lostShare: options.lostShare,
-    observe: (fact) => {
-      if (fact.fact === 'delivered') lags.push(fact.lagMs)
-      if (fact.fact === 'undelivered') undelivered += 1
+    onTelemetry: (fact) => {
+      if (fact.type === 'event.delivered') lags.push(fact.lagMs)
+      if (fact.type === 'event.delivery_failed') undelivered += 1
     },
   })
   try {
@@ -97,7 +97,7 @@ async function writeAll(
 ): Promise<void> {
   const end = new AbortController()
   const restarts = restartUntil(running, options.restartMs, end.signal)
-  const all = Array.from({ length: options.writers }, () => write(running.site, options, written))
+  const all = Array.from({ length: options.writers }, () => write(running.serviceContext, options, written))
   await Promise.all(all)
   end.abort()
   await restarts

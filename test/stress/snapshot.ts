@@ -38,11 +38,11 @@ export async function stressSnapshot(url: string, minutes: number): Promise<Snap
   const running = await startStressed({
     url,
     name: 'snapshot',
-    sessionsMax: 12,
+    poolSize: 12,
     lostShare: 0,
-    observe: (fact) => {
-      if (fact.fact === 'delivered') delivered += 1
-      if (fact.fact === 'failed' && fact.code === 'HF_DB_SNAPSHOT_HELD') report = String(fact.error)
+    onTelemetry: (fact) => {
+      if (fact.type === 'event.delivered') delivered += 1
+      if (fact.type === 'error' && fact.code === 'HF_DB_LONG_TRANSACTION') report = String(fact.error)
     },
   })
   const burst = async (): Promise<number> => {

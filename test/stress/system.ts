@@ -8,16 +8,16 @@ import {
   command,
   contract,
   event,
-  nothing,
+  voidSchema,
   service,
   sql,
   system,
-  when,
+  subscribe,
   type Schema,
   type Service,
   type System,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   type Network,
@@ -27,10 +27,10 @@ import {
   type World,
 } from '../../packages/holdfast/src/world/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { relay, httpPush } from '../../packages/holdfast/src/messaging/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { createRelay, httpPush } from '../../packages/holdfast/src/messaging/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
-import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
 import {
   connectPostgres,
   ensureDatabase,
@@ -55,24 +55,24 @@ const Mark: Schema<Mark> = {
 
 /** What the writers promise. */
 export const writers = contract('writers', {
-  write: command({ input: nothing }),
-  kept: event({ payload: Mark, key: (mark) => mark.key }),
+  write: command({ input: voidSchema }),
+  kept: event({ payload: Mark, orderingKey: (mark) => mark.key }),
   loose: event({ payload: Mark }),
 })
 
 const NOWHERE = sql({ migrations: new URL('file:///nowhere/') })
 
-const writing: Service = service(writers, NOWHERE, { handle: { write: () => {} } })
+const writing: Service = service(writers, NOWHERE, { handlers: { write: () => {} } })
 
 const SEEN = 'insert into seen (id, key) values ($1, $2)'
 
 const reading: Service = service(contract('readers', {}), NOWHERE, {
-  handle: {},
-  when: [
-    when(writers.kept, async ({ tx, event: mark }) => {
+  handlers: {},
+  subscriptions: [
+    subscribe(writers.kept, async ({ tx, event: mark }) => {
       await tx.query(SEEN, [mark.id, mark.key])
     }),
-    when(writers.loose, async ({ tx, event: mark }) => {
+    subscribe(writers.loose, async ({ tx, event: mark }) => {
       await tx.query(SEEN, [mark.id, ''])
     }),
   ],
@@ -82,7 +82,7 @@ const whole: System = system('stress', { services: [writing, reading] })
 
 /** The running system. */
 export interface Stressed {
-  readonly site: Site
+  readonly serviceContext: ServiceContext
   readonly source: Database
   readonly sourceUrl: string
   readonly target: Database
@@ -97,36 +97,36 @@ export interface StressedOptions {
   readonly url: string
   /** Begins the names of both. */
   readonly name: string
-  readonly sessionsMax: number
+  readonly poolSize: number
   /** Share of the answers that are lost after the consumer committed. */
   readonly lostShare: number
-  readonly observe: (fact: Fact) => void
+  readonly onTelemetry: (fact: TelemetryEvent) => void
   /** What stands in the source before its relay starts. */
   readonly before?: (source: Database) => Promise<void>
 }
 
 /** Two migrated databases, a consumer, and a relay that runs. */
 export async function startStressed(options: StressedOptions): Promise<Stressed> {
-  const { url, name, sessionsMax, lostShare, observe } = options
+  const { url, name, poolSize, lostShare, onTelemetry } = options
   const sourceUrl = await ensureDatabase(url, `${name}_writers`)
-  const source = await opened(sourceUrl, sessionsMax, WRITTEN)
+  const source = await opened(sourceUrl, poolSize, WRITTEN)
   await options.before?.(source)
-  const target = await opened(await ensureDatabase(url, `${name}_readers`), sessionsMax, READ)
-  const consumer = server({ ...siteOf(reading, target, observe), resolve: () => '' })
-  const site = {
+  const target = await opened(await ensureDatabase(url, `${name}_readers`), poolSize, READ)
+  const consumer = createServiceServer({ ...siteOf(reading, target, onTelemetry), resolve: () => '' })
+  const serviceContext = {
     ...siteOf(
       writing,
       source,
-      observe,
+      onTelemetry,
       lossy((request) => consumer.handle(request), lostShare),
     ),
     wake: () => running.wake(),
   }
-  let running: Relay = relay(site, httpPush(site))
+  let running: Relay = createRelay(serviceContext, httpPush(serviceContext))
   running.start()
   const restart = async (): Promise<void> => {
     const former = running
-    running = relay(site, httpPush(site))
+    running = createRelay(serviceContext, httpPush(serviceContext))
     running.start()
     await former.stop()
   }
@@ -135,7 +135,7 @@ export async function startStressed(options: StressedOptions): Promise<Stressed>
     await consumer.drain()
     await Promise.all([source.close(), target.close()])
   }
-  return { site, source, sourceUrl, target, restart, stop }
+  return { serviceContext, source, sourceUrl, target, restart, stop }
 }
 
 const WRITTEN = `
@@ -145,12 +145,12 @@ const WRITTEN = `
 const READ = 'create table seen (place bigserial primary key, id text not null, key text not null)'
 
 /** A database of the real server, as it is. */
-export function openAt(url: string, sessionsMax: number): Database {
-  return openDatabase(connectPostgres({ url, sessionsMax }), worldOver(NO_NETWORK))
+export function openAt(url: string, poolSize: number): Database {
+  return openDatabase(connectPostgres({ url, poolSize }), worldOver(NO_NETWORK))
 }
 
-async function opened(url: string, sessionsMax: number, tables: string): Promise<Database> {
-  const database = openAt(url, sessionsMax)
+async function opened(url: string, poolSize: number, tables: string): Promise<Database> {
+  const database = openAt(url, poolSize)
   await migrate(database, [{ number: 1, name: 'stress', sql: tables }])
   return database
 }
@@ -158,16 +158,16 @@ async function opened(url: string, sessionsMax: number, tables: string): Promise
 function siteOf(
   one: Service,
   database: Database,
-  observe: (fact: Fact) => void,
+  onTelemetry: (fact: TelemetryEvent) => void,
   send: Network['send'] = NO_NETWORK,
-): Site {
+): ServiceContext {
   return {
     service: one,
     system: whole,
     world: worldOver(send),
     database,
     resolve: (target) => `http://${target}`,
-    observe,
+    onTelemetry,
     wake: () => {},
   }
 }
@@ -186,7 +186,7 @@ function worldOver(send: Network['send']): World {
 }
 
 /** Carries every request to the consumer, and loses some of the answers. */
-function lossy(handle: ReturnType<typeof server>['handle'], lostShare: number): Network['send'] {
+function lossy(handle: ReturnType<typeof createServiceServer>['handle'], lostShare: number): Network['send'] {
   return async (_, { method, path, headers, body, signal }) => {
     const answer = await handle({
       method,
@@ -196,6 +196,6 @@ function lossy(handle: ReturnType<typeof server>['handle'], lostShare: number): 
       signal,
     })
     if (nodeRandom.float() >= lostShare) return answer
-    throw new HoldfastError('HF_CALL_LOST', { detail: 'the stress run lost this answer' })
+    throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'the stress run lost this answer' })
   }
 }

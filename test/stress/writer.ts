@@ -5,7 +5,7 @@
  * some of them, fails at the end one time in twenty, and sleeps between drawing `seq` and the commit.
  * What it believes to have committed stands in `written`, in the same transaction.
  */
-import { once } from '../../packages/holdfast/src/execution/index.ts'
+import { executeCommand } from '../../packages/holdfast/src/execution/index.ts'
 import type { SqlExecutor } from '../../packages/holdfast/src/model/index.ts'
 import type { Database, Statement } from '../../packages/holdfast/src/db/index.ts'
 import {
@@ -15,8 +15,8 @@ import {
   sleep,
   uuid,
 } from '../../packages/holdfast/src/world/index.ts'
-import { type Emission, emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
-import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
+import { type PendingEvent, createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
 import { type Mark, writers } from './system.ts'
 
 /** How a writer behaves. */
@@ -45,17 +45,17 @@ const EVENTS_A_TRANSACTION_MAX = 5
 const TRANSACTION_MS_MAX = 30_000
 
 /** Writes until all writers together have written enough. */
-export async function write(site: Site, options: WriterOptions, written: Written): Promise<void> {
-  const paused = { ...site, database: pausing(site.database, options) }
+export async function write(serviceContext: ServiceContext, options: WriterOptions, written: Written): Promise<void> {
+  const paused = { ...serviceContext, database: pausing(serviceContext.database, options) }
   while (written.events < options.events) {
     const marks = freshMarks(options.keys)
     // Counted before, so that the writers together do not overshoot.
     written.events += marks.length
     try {
-      await once(paused, { claim: undefined, timeoutMs: TRANSACTION_MS_MAX }, async (tx) => ({
+      await executeCommand(paused, { claim: undefined, timeoutMs: TRANSACTION_MS_MAX }, async (tx) => ({
         status: 200,
-        reply: undefined,
-        emissions: await inOneTransaction(tx, marks, options),
+        body: undefined,
+        events: await inOneTransaction(tx, marks, options),
         isRefused: false,
       }))
     } catch (error) {
@@ -78,8 +78,8 @@ async function inOneTransaction(
   tx: SqlExecutor,
   marks: readonly Mark[],
   options: WriterOptions,
-): Promise<readonly Emission[]> {
-  const emitted = emitter(writers)
+): Promise<readonly PendingEvent[]> {
+  const emitted = createEmitter(writers)
   if (options.savepoints) {
     await tx.query('insert into effort values (1)')
     await pause(options)

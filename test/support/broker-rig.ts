@@ -1,17 +1,18 @@
 /**
- * An emitter and a consumer, each with a database on a real PostgreSQL, and a broker between them. Time
- * is real: the brokers of others have clocks of their own.
+ * A test rig with an emitter, a consumer and a broker between them. Each service has a database on
+ * a real PostgreSQL server. The rig runs in real time, because external brokers have their own
+ * clocks.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type BrokerOf, listDead, relay } from '../../packages/holdfast/src/messaging/index.ts'
+import { type BrokerFactory, listDeadLetters, createRelay } from '../../packages/holdfast/src/messaging/index.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
 import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
-import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import {
   nodeClock,
@@ -25,43 +26,43 @@ import {
   emitSteps,
   eventDatabase,
   eventSystem,
-  siteOf,
+  createTestContext,
   type Step,
 } from './event-world.ts'
 
-/** A broker, as a rig needs it. */
-export interface Carrier {
-  readonly brokerOf: BrokerOf
-  /** Lets it fail for a moment, in the middle of whatever it does, and resolves when it works again. */
+/** The broker under test. */
+export interface TestBroker {
+  readonly createBroker: BrokerFactory
+  /** Interrupts the broker briefly, whatever it is doing, and resolves when it works again. */
   readonly interrupt: () => Promise<void>
-  /** Messages that it keeps for the consumer at this moment. */
-  readonly kept: () => Promise<number>
+  /** Counts the messages that the broker currently stores for the consumer. */
+  readonly countStored: () => Promise<number>
 }
 
-/** What may be said about a rig. */
+/** The options of a rig. */
 export interface RigOptions extends SubscriptionOptions {
   readonly consume?: Consume
 }
 
-/** The longest that a test waits for something that must happen, in ms. */
+/** The maximum time that a test waits for a condition, in milliseconds. */
 const WAIT_MS_MAX = 60_000
 
-/** Orders, which emits, and inventory, which listens, over one broker. */
+/** Runs the emitter `orders` and the consumer `inventory` over one broker. */
 export class Rig {
-  readonly orders: Site & { readonly facts: Fact[] }
-  readonly inventory: Site & { readonly facts: Fact[] }
-  readonly #carrierOf: (rig: Rig) => Carrier
-  #carrier: Carrier | undefined
-  #consumerEnds: (() => Promise<void>) | undefined
+  readonly orders: ServiceContext & { readonly telemetry: TelemetryEvent[] }
+  readonly inventory: ServiceContext & { readonly telemetry: TelemetryEvent[] }
+  readonly #createTestBroker: (rig: Rig) => TestBroker
+  #testBroker: TestBroker | undefined
+  #stopConsumer: (() => Promise<void>) | undefined
   #wake: () => void = () => {}
-  #ends: (() => Promise<void>)[] = []
-  /** False while the consumer cannot be reached by the emitter's network. */
+  #stops: (() => Promise<void>)[] = []
+  /** False while the emitter's network cannot reach the consumer. */
   isReachable = true
 
   private constructor(
     databases: { readonly emitter: Database; readonly consumer: Database },
     { consume, ...subscription }: RigOptions,
-    carrierOf: (rig: Rig) => Carrier,
+    createTestBroker: (rig: Rig) => TestBroker,
   ) {
     const { system, orders, inventory } = eventSystem(consume, subscription)
     const world = {
@@ -71,123 +72,123 @@ export class Rig {
       network: this.#network,
     }
     this.orders = {
-      ...siteOf({ system, service: orders }, { world, database: databases.emitter }),
+      ...createTestContext({ system, service: orders }, { world, database: databases.emitter }),
       wake: () => this.#wake(),
     }
-    this.inventory = siteOf({ system, service: inventory }, { world, database: databases.consumer })
-    this.#carrierOf = carrierOf
+    this.inventory = createTestContext({ system, service: inventory }, { world, database: databases.consumer })
+    this.#createTestBroker = createTestBroker
   }
 
-  /** Builds both and starts them. */
-  static async start(carrierOf: (rig: Rig) => Carrier, options: RigOptions = {}): Promise<Rig> {
+  /** Creates and starts both services. */
+  static async start(createTestBroker: (rig: Rig) => TestBroker, options: RigOptions = {}): Promise<Rig> {
     const [emitter, consumer] = await Promise.all([
       eventDatabase(await postgres.fresh()),
       eventDatabase(await postgres.fresh()),
     ])
-    const rig = new Rig({ emitter, consumer }, options, carrierOf)
-    await rig.comeBack()
+    const rig = new Rig({ emitter, consumer }, options, createTestBroker)
+    await rig.startConsumer()
     await rig.run(rig.orders)
     return rig
   }
 
-  get carrier(): Carrier {
-    this.#carrier ??= this.#carrierOf(this)
-    return this.#carrier
+  get testBroker(): TestBroker {
+    this.#testBroker ??= this.#createTestBroker(this)
+    return this.#testBroker
   }
 
-  /** Runs a service, and gives its end. */
-  async run(site: Site): Promise<() => Promise<void>> {
-    let carrying: Relay | undefined
-    const served = { ...site, wake: () => carrying?.wake() }
-    const inbox = server(served)
-    const broker = this.carrier.brokerOf(served)
-    const running = relay(served, broker)
-    carrying = running
-    if (site.service.name === 'inventory') this.#inbox = inbox
+  /** Starts a service and returns a function that stops it. */
+  async run(serviceContext: ServiceContext): Promise<() => Promise<void>> {
+    let relay: Relay | undefined
+    const context = { ...serviceContext, wake: () => relay?.wake() }
+    const inbox = createServiceServer(context)
+    const broker = this.testBroker.createBroker(context)
+    const running = createRelay(context, broker)
+    relay = running
+    if (serviceContext.service.name === 'inventory') this.#inbox = inbox
     else this.#wake = () => running.wake()
     this.isReachable = true
-    await broker.intake?.start(inbox.handle)
+    await broker.receiver?.start(inbox.handle)
     running.start()
-    const end = async (): Promise<void> => {
-      this.#ends = this.#ends.filter((each) => each !== end)
-      await broker.intake?.stop()
+    const stopService = async (): Promise<void> => {
+      this.#stops = this.#stops.filter((each) => each !== stopService)
+      await broker.receiver?.stop()
       await inbox.drain()
       await running.stop()
-      await broker.intake?.close()
+      await broker.receiver?.close()
     }
-    this.#ends.push(end)
-    return end
+    this.#stops.push(stopService)
+    return stopService
   }
 
-  /** The consumer goes away. */
-  async leave(): Promise<void> {
+  /** Stops the consumer. */
+  async stopConsumer(): Promise<void> {
     this.isReachable = false
-    await this.#consumerEnds?.()
+    await this.#stopConsumer?.()
   }
 
-  /** The consumer runs again, over the same database. */
-  async comeBack(): Promise<void> {
-    this.#consumerEnds = await this.run(this.inventory)
+  /** Starts the consumer, keeping its database. */
+  async startConsumer(): Promise<void> {
+    this.#stopConsumer = await this.run(this.inventory)
   }
 
   async emit(name: 'placed' | 'noted', steps: readonly Step[]): Promise<void> {
     await emitSteps(this.orders, name, steps)
   }
 
-  /** How much the consumer wrote down. */
+  /** Counts the consumed steps. */
   async count(): Promise<number> {
     const text = 'select count(*)::int as n from seen'
     return (await this.inventory.database.query<{ n: number }>(text)).rows[0]?.n ?? 0
   }
 
-  /** What the consumer wrote down, in order. */
+  /** Returns the consumed steps, in order. */
   async seen(): Promise<Step[]> {
     const text = 'select key, n from seen order by place'
     return (await this.inventory.database.query<Step>(text)).rows
   }
 
-  /** The emitter's rows for the consumer. */
-  async waiting(): Promise<readonly { readonly n: number; readonly error: string | null }[]> {
-    const text = `select (body ->> 'n')::int as n, error from hf.outbox where edge = $1 order by seq`
+  /** Returns the rows of the emitter's outbox that are addressed to the consumer. */
+  async outboxRows(): Promise<readonly { readonly n: number; readonly error: string | null }[]> {
+    const text = `select (payload ->> 'n')::int as n, last_error as error from hf.outbox where edge = $1 order by seq`
     return (await this.orders.database.query<{ n: number; error: string | null }>(text, [EDGE]))
       .rows
   }
 
-  /** The dead letters of the edge, with the database that keeps them. */
-  async dead(): Promise<readonly { readonly database: Database; readonly id: string }[]> {
+  /** Returns the dead letters of the edge, each with the database that stores it. */
+  async deadLetters(): Promise<readonly { readonly database: Database; readonly id: string }[]> {
     const databases = [this.orders.database, this.inventory.database]
     const found = await Promise.all(
       databases.map(async (database) =>
-        (await listDead(database, { edge: EDGE })).map(({ id }) => ({ database, id })),
+        (await listDeadLetters(database, { edge: EDGE })).map(({ id }) => ({ database, id })),
       ),
     )
     return found.flat()
   }
 
-  /** Lets what failed be tried again now, and, where so many tries are named, count as that many. */
-  async hurry(attempts?: number): Promise<void> {
+  /** Makes failed events due now. If `attempts` is given, also sets their attempt count. */
+  async retryNow(attempts?: number): Promise<void> {
     for (const { database } of [this.orders, this.inventory]) {
       // oxlint-disable-next-line no-await-in-loop -- two small statements.
       await database.query(
         `update hf.outbox set due_at = clock_timestamp(), attempts = coalesce($2, attempts)
-         where edge = $1 and error is not null and due_at < 'infinity'`,
+         where edge = $1 and last_error is not null and due_at < 'infinity'`,
         [EDGE, attempts ?? null],
       )
     }
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#ends.map((end) => end()))
+    await Promise.all(this.#stops.map((stopService) => stopService()))
     await Promise.all([this.orders.database.close(), this.inventory.database.close()])
   }
 
-  #inbox: ReturnType<typeof server> | undefined
+  #inbox: ReturnType<typeof createServiceServer> | undefined
 
   readonly #network: Network = {
-    listen: () => Promise.reject(new Error('nobody listens here')),
+    listen: () => Promise.reject(new Error('the rig has no ports')),
     send: async (origin, { method, path, headers, body, signal }) => {
       if (origin !== 'http://inventory' || !this.isReachable || this.#inbox === undefined)
-        throw new HoldfastError('HF_CALL_NOT_SENT', { detail: `${origin} is away` })
+        throw new HoldfastError('HF_CALL_NOT_SENT', { detail: `${origin} is unreachable` })
       const readBody = async (bytesMax: number): Promise<Uint8Array> => {
         if ((body?.length ?? 0) > bytesMax)
           throw new HoldfastError('HF_BODY_TOO_LARGE', { detail: `over ${bytesMax} bytes` })
@@ -198,11 +199,11 @@ export class Rig {
   }
 }
 
-/** The edge of a rig. */
+/** The name of the rig's edge. */
 export const EDGE = 'orders>inventory'
 
-/** A message of the edge, as a relay would hand it to a broker. */
-export function messageOf(n: number, key = ''): Message {
+/** Builds a message on the edge, as a relay would pass it to a broker. */
+export function createMessage(n: number, key = ''): Message {
   return {
     id: `019a0000-0000-7000-8000-${String(n).padStart(12, '0')}`,
     edge: EDGE,
@@ -215,44 +216,44 @@ export function messageOf(n: number, key = ''): Message {
   }
 }
 
-/** Waits until it is so. */
-export async function soon(
+/** Polls until the condition holds, and fails after `limitMs`. */
+export async function waitUntil(
   what: string,
-  isSo: () => Promise<boolean> | boolean,
+  condition: () => Promise<boolean> | boolean,
   limitMs: number = WAIT_MS_MAX,
 ): Promise<void> {
-  const giveUpMs = performance.now() + limitMs
-  while (!(await isSo())) {
-    assert.ok(performance.now() < giveUpMs, `not within ${limitMs} ms: ${what}`)
+  const deadlineMs = performance.now() + limitMs
+  while (!(await condition())) {
+    assert.ok(performance.now() < deadlineMs, `timed out after ${limitMs} ms waiting for: ${what}`)
     await pause(20)
   }
 }
 
-/** The numbers of each key in the order in which they took effect. */
+/** Groups the step numbers by key, in the order in which they were consumed. */
 export function byKey(seen: readonly Step[]): Readonly<Record<string, readonly number[]>> {
   const keys = Map.groupBy(seen, ({ key }) => key)
   return Object.fromEntries([...keys].map(([key, steps]) => [key, steps.map(({ n }) => n)]))
 }
 
-/** What starting the intake of orders fails with. */
-export async function failureOfStart(brokerOf: BrokerOf): Promise<HoldfastError> {
+/** Starts the broker's receiver for `orders` and returns the error with which it fails. */
+export async function failureOfStart(createBroker: BrokerFactory): Promise<HoldfastError> {
   const { system, orders: service } = eventSystem()
   const network = {
     send: () => Promise.reject(new Error()),
     listen: () => Promise.reject(new Error()),
   }
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network }
-  // No statement is sent before the broker is found to be fit.
-  const { intake } = brokerOf(siteOf({ system, service }, { world, database: undefined as never }))
-  assert.ok(intake)
+  // The receiver checks the broker's configuration before it runs any SQL.
+  const { receiver } = createBroker(createTestContext({ system, service }, { world, database: undefined as never }))
+  assert.ok(receiver)
   try {
-    await intake.start(() => assert.fail('nothing is handed over'))
+    await receiver.start(() => assert.fail('no message should be delivered'))
   } catch (error) {
     assert.ok(error instanceof HoldfastError)
     assert.equal(error.effect, 'none')
     return error
   } finally {
-    await intake.close()
+    await receiver.close()
   }
-  return assert.fail('it started')
+  return assert.fail('the receiver should have failed to start')
 }

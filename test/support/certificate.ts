@@ -1,5 +1,5 @@
 /**
- * A certificate for this machine, and its key. Nobody trusts it but the tests that say so.
+ * A self-signed certificate for localhost and its private key, for tests only.
  */
 export const cert = `-----BEGIN CERTIFICATE-----
 MIIBmzCCAUGgAwIBAgIUZV5s+khhgqy3dnFhWcgaBQAwb8UwCgYIKoZIzj0EAwIw

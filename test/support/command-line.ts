@@ -1,22 +1,22 @@
 /**
- * The command line as a user runs it, without holding up the test process meanwhile.
+ * Runs the `holdfast` CLI in a child process, without blocking the test process.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 
-/** How a command ended, and what it said. */
-export interface Ended {
+/** The exit code and output of a command. */
+export interface CliResult {
   readonly code: number | string | null | undefined
   readonly out: string
   readonly errors: string
 }
 
-/** Runs `holdfast` from the sources. A stack trace in what it says is a failure of the test. */
-export async function commandLine(
+/** Runs `holdfast` from source. Fails the test if the output contains a stack trace. */
+export async function runCli(
   args: readonly string[],
   environment: Readonly<Record<string, string>> = {},
-): Promise<Ended> {
-  const ended = await new Promise<Ended>((resolve) => {
+): Promise<CliResult> {
+  const result = await new Promise<CliResult>((resolve) => {
     execFile(
       process.execPath,
       ['--conditions=holdfast-src', 'packages/holdfast/src/cli/main.ts', ...args],
@@ -24,6 +24,6 @@ export async function commandLine(
       (error, out, errors) => resolve({ code: error === null ? 0 : error.code, out, errors }),
     )
   })
-  assert.doesNotMatch(ended.out + ended.errors, /^\s+at .*:\d+:\d+\)?$/m, 'no stack trace is shown')
-  return ended
+  assert.doesNotMatch(result.out + result.errors, /^\s+at .*:\d+:\d+\)?$/m, 'no stack trace is shown')
+  return result
 }

@@ -1,29 +1,33 @@
 /**
- * Compiles texts as if they were files of this repository, and gives what the compiler says.
+ * Type-checks source text as if it were part of this repository, and returns the compiler's errors.
  *
- * The files are written below `.holdfast/`, which git ignores: inside the package, so that they may
- * import `'holdfast'` as a user does, and outside of `node_modules`, where a package has no name.
+ * The files are written under `.holdfast/`, which git ignores. They must be inside the repository
+ * so that they can import `'holdfast'` as a user does, and outside `node_modules`, where a package
+ * cannot import itself by name.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 
-/** One error of the compiler. */
-export interface Complaint {
+/** One compiler error. */
+export interface CompileError {
   readonly file: string
   readonly line: number
   /** All lines of the message. */
   readonly message: string
 }
 
-/** Longest that the compiler may take, in ms; it takes about one second. */
+/** The compiler's timeout, in milliseconds. It normally takes about one second. */
 const COMPILE_MS_MAX = 60_000
 
-/** Type-checks `files` (path to text) with the settings of the repository, under `.holdfast/name`. */
-export function complaints(
+/**
+ * Type-checks `files` (path to text) with the repository's settings, under
+ * `.holdfast/compile/<name>`.
+ */
+export function findCompileErrors(
   name: string,
   files: Readonly<Record<string, string>>,
-): readonly Complaint[] {
+): readonly CompileError[] {
   const folder = join('.holdfast', 'compile', name)
   rmSync(folder, { recursive: true, force: true })
   for (const [path, text] of Object.entries(files)) write(join(folder, path), text)
@@ -39,8 +43,8 @@ export function complaints(
   )
   if (error !== undefined) throw error
   const all = parse(stdout, folder)
-  // A compiler that fails without saying where would look like one that has nothing to say.
-  if (status !== 0 && all.length === 0) throw new Error(`tsc ended with ${status}: ${stdout}`)
+  // Otherwise a failure without a source location would look like a successful compilation.
+  if (status !== 0 && all.length === 0) throw new Error(`tsc exited with ${status}: ${stdout}`)
   return all
 }
 
@@ -49,10 +53,13 @@ function write(path: string, text: string): void {
   writeFileSync(path, text)
 }
 
-/** `path(12,3): error TS1: what`, and indented lines that go on. */
-function parse(output: string, folder: string): Complaint[] {
-  const heads = output.split(/^(?=\S+\(\d+,\d+\): error )/m)
-  return heads.flatMap((block) => {
+/**
+ * Parses errors of the form `path(12,3): error TS1: message`, including their indented continuation
+ * lines.
+ */
+function parse(output: string, folder: string): CompileError[] {
+  const blocks = output.split(/^(?=\S+\(\d+,\d+\): error )/m)
+  return blocks.flatMap((block) => {
     const [, path, line, message] = /^(\S+)\((\d+),\d+\): error ([\s\S]*)$/.exec(block) ?? []
     if (path === undefined || message === undefined) return []
     const file = relative(folder, path).replaceAll('\\', '/')

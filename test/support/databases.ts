@@ -1,10 +1,10 @@
 /**
- * A fresh, empty database on each engine, for any test that runs SQL.
+ * Provides an empty database on each engine, for tests that run SQL.
  *
- * PGlite runs in memory in this thread; one that a test has left in order is emptied and used again,
- * because a new one costs a third of a second. PostgreSQL is a real server (`postgres-server.ts`),
- * started once for the test process, when the first test asks for it, in a folder
- * that is gone afterwards; each test gets a database of its own in it.
+ * PGlite runs in memory on this thread. An instance is emptied and reused when possible, because
+ * starting one takes a third of a second. PostgreSQL is a real server (`postgres-server.ts`) in a
+ * temporary directory. It starts on first use, once per test process, and each test gets its own
+ * database on it.
  *
  * @example
  * for (const engine of engines) {
@@ -22,22 +22,22 @@ import {
   connectPostgres,
   ensureDatabase,
 } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import type { Connections } from '../../packages/holdfast/src/db/index.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/db/index.ts'
 import { type PostgresServer, startPostgres } from './postgres-server.ts'
 
-/** Connections to a database that nobody else uses, and that ends with the test. */
-export type FreshDatabase = Connections & AsyncDisposable & { readonly url: string | undefined }
+/** A connection pool for a database that belongs to one test. */
+export type FreshDatabase = ConnectionPool & AsyncDisposable & { readonly url: string | undefined }
 
-/** One kind of database. */
+/** A database engine on which tests can run. */
 export interface DatabaseEngine {
   readonly name: 'pglite' | 'postgres'
-  /** Sessions at once: with one, no transaction ever meets another. */
+  /** True if the engine has several connections, so that transactions can overlap. */
   readonly isConcurrent: boolean
   fresh(): Promise<FreshDatabase>
 }
 
-/** Sessions of one test's database on PostgreSQL. */
-const SESSIONS_MAX = 60
+/** The pool size of one test's database on PostgreSQL. */
+const POOL_SIZE = 60
 
 export const pglite: DatabaseEngine = {
   name: 'pglite',
@@ -55,7 +55,7 @@ export const postgres: DatabaseEngine = {
   isConcurrent: true,
   async fresh() {
     const url = await freshPostgresUrl()
-    return withUrl(connectPostgres({ url, sessionsMax: SESSIONS_MAX }), url)
+    return withUrl(connectPostgres({ url, poolSize: POOL_SIZE }), url)
   },
 }
 
@@ -67,7 +67,7 @@ export const engines: readonly DatabaseEngine[] = [
   ...(suite === 'unit' ? [] : [postgres]),
 ]
 
-/** The URL of a new, empty database on the test process's own PostgreSQL. */
+/** Creates an empty database on this process's PostgreSQL server and returns its URL. */
 export async function freshPostgresUrl(): Promise<string> {
   server ??= startPostgres()
   const { url } = await server
@@ -82,11 +82,12 @@ export function afterAllFiles(cleanup: () => Promise<unknown>): void {
 
 const cleanups: (() => Promise<unknown>)[] = []
 const TEMPLATES = join(tmpdir(), 'holdfast-templates')
-const spare: Connections[] = []
+const spare: ConnectionPool[] = []
 let server: Promise<PostgresServer> | undefined
 let databases = 0
 
-// Here and not where the server is started: there it would belong to the test that came first.
+// Registered at module level, because a hook registered when the server starts would belong to the
+// first test.
 after(async () => {
   await Promise.all(cleanups.map((cleanup) => cleanup()))
   await Promise.all(spare.map((connections) => connections.close()))
@@ -94,11 +95,14 @@ after(async () => {
   await (await server?.catch(() => undefined))?.stop()
 })
 
-/** Empties the database for the next test; ends it if that cannot be done, or the test has ended it. */
-async function recycle(connections: Connections): Promise<void> {
+/**
+ * Empties the database for the next test. Closes it if that fails, for example because the test has
+ * closed it.
+ */
+async function recycle(connections: ConnectionPool): Promise<void> {
   try {
     const connection = await connections.acquire(1_000)
-    await connection.script(EMPTY)
+    await connection.script(RESET_SQL)
     connection.release({ broken: false })
     spare.push(connections)
   } catch {
@@ -106,7 +110,7 @@ async function recycle(connections: Connections): Promise<void> {
   }
 }
 
-const EMPTY = `
+const RESET_SQL = `
   reset all;
   discard temp;
   do $$ declare name text; begin
@@ -116,7 +120,7 @@ const EMPTY = `
   end $$;
   create schema public`
 
-function withUrl(connections: Connections, url: string | undefined): FreshDatabase {
+function withUrl(connections: ConnectionPool, url: string | undefined): FreshDatabase {
   return {
     url,
     exclusive: connections.exclusive,

@@ -1,33 +1,34 @@
 /**
- * Processes that do one thing after the other, in virtual time, and stand still now and then.
+ * A model of single-threaded processes that run in virtual time and pause at random.
  *
- * Intuition: what an overloaded service loses it loses to pauses, because the garbage collector works or
- * others have the processor. Meanwhile requests and answers wait unread and timers become due, and the order in
- * which the process then looks at them decides who is late.
+ * An overloaded service misses deadlines mostly during pauses, caused by garbage collection or CPU
+ * contention. During a pause, requests and responses wait unread and timers become due. The order
+ * in which the process then handles them determines which requests are late.
  *
  * Invariants:
- *   V1. A process runs one thing at a time, in the order of Node: what arrived, turns, timers.
- *   V2. Before a timer runs, the process reads once more, as with the wheel of `#world`.
- *   V3. The same seeds give the same run.
+ *   V1. A process runs one task at a time, in Node's order: I/O, immediates, timers.
+ *   V2. A process polls for I/O once more before it runs a timer, as the timer wheel in `#world`
+ *       does.
+ *   V3. The same seeds produce the same run.
  */
 import { setImmediate as followed } from 'node:timers/promises'
 import type { Clock, Timers } from '../../packages/holdfast/src/world/index.ts'
 
-/** Something that a process will do. `run` is taken away where it was cancelled. */
+/** A scheduled task. `run` is cleared when the task is canceled. */
 interface Task {
   readonly atMs: number
   readonly costMs: number
   run: (() => void) | undefined
 }
 
-/** How often a process stands still in a second, and for how long, both in the mean. */
+/** The mean number of pauses per second, and their mean duration. */
 export interface Pauses {
   readonly perSecond: number
   readonly ms: number
-  readonly draw: () => number
+  readonly random: () => number
 }
 
-/** The time that some processes share. */
+/** A virtual clock that several processes share. */
 export class VirtualTime {
   nowMs = 0
   readonly clock: Clock = { monotonicMs: () => this.nowMs, wallMs: () => 1_700_000_000_000 }
@@ -39,29 +40,29 @@ export class VirtualTime {
     return loop
   }
 
-  /** Lets everything happen that is due before this moment. */
-  async pass(untilMs: number): Promise<void> {
+  /** Runs every task that is due before `untilMs`. */
+  async runUntil(untilMs: number): Promise<void> {
     for (;;) {
       const [first] = this.#loops.toSorted((one, other) => one.nextMs() - other.nextMs())
       if (first === undefined || first.nextMs() >= untilMs) return
       this.nowMs = Math.max(this.nowMs, first.nextMs())
-      // oxlint-disable-next-line no-await-in-loop -- one thing after the other.
+      // oxlint-disable-next-line no-await-in-loop -- tasks run one at a time.
       if (first.step()) await followed()
     }
   }
 }
 
-/** One process. */
+/** The event loop of one process. */
 export class EventLoop {
   readonly timers: Timers
   readonly #time: VirtualTime
   readonly #pauses: Pauses
-  readonly #arriving: Task[] = []
-  readonly #timed: Task[] = []
-  #turns: Task[] = []
-  /** What is done in this phase, and which one comes next. */
-  #doing: Task[] = []
-  #next: 'arrivals' | 'turns' | 'timers' = 'arrivals'
+  readonly #arrivals: Task[] = []
+  readonly #timerTasks: Task[] = []
+  #immediates: Task[] = []
+  /** The remaining tasks of the current phase. */
+  #phaseTasks: Task[] = []
+  #nextPhase: 'arrivals' | 'immediates' | 'timers' = 'arrivals'
   #freeAtMs = 0
   #pauseAtMs = 0
   #pausedMs = 0
@@ -72,84 +73,84 @@ export class EventLoop {
     this.#pauseAtMs = this.#pauseAfter(0)
     this.timers = {
       after: (delayMs, run) => this.#after(delayMs, run),
-      nextTurn: (run) => this.#turns.push({ atMs: 0, costMs: 0, run }),
+      nextIteration: (run) => this.#immediates.push({ atMs: 0, costMs: 0, run }),
     }
   }
 
-  /** For how long it stood still in all. */
+  /** The total duration of all pauses so far. */
   get pausedMs(): number {
     return this.#pausedMs
   }
 
-  /** Something comes over the network, and takes the process so long. */
-  arrives(inMs: number, costMs: number, run: () => void): void {
-    insert(this.#arriving, { atMs: this.#time.nowMs + inMs, costMs, run })
+  /** Schedules a network message that arrives in `inMs` and takes `costMs` to process. */
+  scheduleArrival(inMs: number, costMs: number, run: () => void): void {
+    insert(this.#arrivals, { atMs: this.#time.nowMs + inMs, costMs, run })
   }
 
-  /** When it can do something next, if it does not stand still. */
+  /** Returns the time of the next step, ignoring future pauses. */
   nextMs(): number {
-    const isWithin = this.#doing.length + this.#turns.length > 0 || this.#next !== 'arrivals'
-    const dueMs = Math.min(this.#arriving[0]?.atMs ?? Infinity, this.#timed[0]?.atMs ?? Infinity)
-    return isWithin ? this.#freeAtMs : Math.max(this.#freeAtMs, dueMs)
+    const isMidIteration = this.#phaseTasks.length + this.#immediates.length > 0 || this.#nextPhase !== 'arrivals'
+    const dueMs = Math.min(this.#arrivals[0]?.atMs ?? Infinity, this.#timerTasks[0]?.atMs ?? Infinity)
+    return isMidIteration ? this.#freeAtMs : Math.max(this.#freeAtMs, dueMs)
   }
 
-  /** Does one thing, begins the next phase, or stands still. True if anything may follow from it. */
+  /** Runs one task, begins the next phase, or pauses. Returns true if a task ran. */
   step(): boolean {
     const { nowMs } = this.#time
     if (nowMs >= this.#pauseAtMs) {
-      const { ms, draw } = this.#pauses
-      const lastsMs = ms * (0.5 + draw())
-      this.#freeAtMs = Math.max(nowMs, this.#pauseAtMs + lastsMs)
-      this.#pausedMs += lastsMs
+      const { ms, random } = this.#pauses
+      const durationMs = ms * (0.5 + random())
+      this.#freeAtMs = Math.max(nowMs, this.#pauseAtMs + durationMs)
+      this.#pausedMs += durationMs
       this.#pauseAtMs = this.#pauseAfter(this.#freeAtMs)
       return false
     }
-    const task = this.#doing.shift()
+    const task = this.#phaseTasks.shift()
     this.#freeAtMs = nowMs + (task?.costMs ?? 0)
-    if (task === undefined) this.#begin(nowMs)
+    if (task === undefined) this.#beginPhase(nowMs)
     task?.run?.()
     return task?.run !== undefined
   }
 
-  #begin(nowMs: number): void {
-    if (this.#next === 'arrivals') {
-      this.#doing = dueIn(this.#arriving, nowMs)
-      this.#next = 'turns'
-    } else if (this.#next === 'turns') {
-      this.#doing = this.#turns
-      this.#turns = []
-      this.#next = 'timers'
+  #beginPhase(nowMs: number): void {
+    if (this.#nextPhase === 'arrivals') {
+      this.#phaseTasks = takeDue(this.#arrivals, nowMs)
+      this.#nextPhase = 'immediates'
+    } else if (this.#nextPhase === 'immediates') {
+      this.#phaseTasks = this.#immediates
+      this.#immediates = []
+      this.#nextPhase = 'timers'
     } else {
-      this.#doing = dueIn(this.#timed, nowMs)
-      this.#next = 'arrivals'
+      this.#phaseTasks = takeDue(this.#timerTasks, nowMs)
+      this.#nextPhase = 'arrivals'
     }
   }
 
   #after(delayMs: number, run: () => void): () => void {
-    const told: Task = { atMs: 0, costMs: 0, run }
-    const readFirst = (): void => void this.#turns.push(told)
-    // Node's timers count whole milliseconds.
+    const callback: Task = { atMs: 0, costMs: 0, run }
+    const readFirst = (): void => void this.#immediates.push(callback)
+    // Node's timers have a resolution of one millisecond.
     const atMs = this.#time.nowMs + Math.ceil(Math.max(0, delayMs))
-    const alarm: Task = { atMs, costMs: 0, run: readFirst }
-    insert(this.#timed, alarm)
+    const timer: Task = { atMs, costMs: 0, run: readFirst }
+    insert(this.#timerTasks, timer)
     return () => {
-      alarm.run = undefined
-      told.run = undefined
+      timer.run = undefined
+      callback.run = undefined
     }
   }
 
   #pauseAfter(ms: number): number {
-    const { perSecond, draw } = this.#pauses
-    return perSecond === 0 ? Infinity : ms - (Math.log(1 - draw()) * 1_000) / perSecond
+    const { perSecond, random } = this.#pauses
+    return perSecond === 0 ? Infinity : ms - (Math.log(1 - random()) * 1_000) / perSecond
   }
 }
 
-/** In the order of time, and behind those of the same moment. */
+/** Inserts a task in time order, after any others with the same time. */
 function insert(tasks: Task[], task: Task): void {
   tasks.splice(tasks.findLastIndex(({ atMs }) => atMs <= task.atMs) + 1, 0, task)
 }
 
-function dueIn(tasks: Task[], nowMs: number): Task[] {
+function takeDue(tasks: Task[], nowMs: number): Task[] {
   const later = tasks.findIndex(({ atMs }) => atMs > nowMs)
   return tasks.splice(0, later === -1 ? tasks.length : later)
 }

@@ -1,23 +1,22 @@
 /**
- * Relays in the hand of a test: started over a real database, ended together, delivering to whoever
- * the test says.
+ * Helpers that start and stop relays on a real database and record what they deliver.
  */
 import { HTTP_PUSH } from '../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import type { Broker } from '../../packages/holdfast/src/messaging/broker/broker.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
-import { type Relay, relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
-import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
+import { type Relay, createRelay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
 import {
   eventSystem,
   type ManualWorld,
   manualWorld,
-  siteOf,
+  createTestContext,
   type Step,
   until,
 } from './event-world.ts'
 
-/** The edge that most tests look at. */
+/** The edge that most tests inspect. */
 export const EDGE = 'orders>inventory'
 
 /** The relays of one test. */
@@ -29,51 +28,52 @@ export class Relays {
     this.#database = database
   }
 
-  /** Orders with a relay of its own process, which delivers over `broker`. */
+  /** Starts a relay for `orders`, as a separate process would. It delivers through `broker`. */
   start(
     broker: Broker,
     world: ManualWorld,
     database: Database = this.#database,
-  ): { readonly site: ReturnType<typeof siteOf>; readonly relay: Relay } {
+  ): { readonly serviceContext: ReturnType<typeof createTestContext>; readonly relay: Relay } {
     const { system, orders: service } = eventSystem()
     let started: Relay | undefined
-    const wake: Site['wake'] = () => started?.wake()
-    const site = { ...siteOf({ system, service }, { world, database }), wake }
-    started = relay(site, broker)
+    const wake: ServiceContext['wake'] = () => started?.wake()
+    const serviceContext = { ...createTestContext({ system, service }, { world, database }), wake }
+    started = createRelay(serviceContext, broker)
     this.#running.push(started)
     started.start()
-    return { site, relay: started }
+    return { serviceContext, relay: started }
   }
 
-  /** Ends all of them. */
+  /** Stops all relays. */
   async stop(): Promise<void> {
     await Promise.all(this.#running.splice(0).map((each) => each.stop()))
   }
 
   /**
-   * Orders with a relay in a process that dies, as with `kill -9`, a moment after it was given what `kills` it. The
-   * leases of whoever died before have expired, and what waits is due.
+   * Runs a relay for `orders` that crashes, as with `kill -9`, shortly after it sends a message
+   * that matches `causesCrash`. First expires the leases of earlier relays and makes all pending
+   * events due.
    */
-  async liveUntil(kills: (message: Message) => boolean): Promise<void> {
+  async runUntilCrash(causesCrash: (message: Message) => boolean): Promise<void> {
     await this.#database.query(
       `update hf.lease set expires_at = 'epoch' where expires_at > clock_timestamp()`,
     )
     await this.makeDue()
     const world = manualWorld({ float: 0.002 })
-    const { database, die, isDead } = mortal(this.#database)
+    const { database, crash, hasCrashed } = makeCrashable(this.#database)
     const { system, orders: service } = eventSystem()
-    const site = siteOf({ system, service }, { world, database })
-    const broker = recorder((message) => {
-      if (!kills(message)) return undefined
-      world.timers.after(50, die)
+    const serviceContext = createTestContext({ system, service }, { world, database })
+    const broker = recordingBroker((message) => {
+      if (!causesCrash(message)) return undefined
+      world.timers.after(50, crash)
       return new Promise(() => {})
     })
-    // Never stopped: nobody is there any more who could be.
-    relay(site, broker).start()
-    await until(world, isDead)
+    // The relay is never stopped, because its process has crashed.
+    createRelay(serviceContext, broker).start()
+    await until(world, hasCrashed)
   }
 
-  /** Ends every wait but that of the dead. */
+  /** Makes every delayed or failed event due now, except for dead letters. */
   async makeDue(): Promise<void> {
     await this.#database.query(
       `update hf.outbox set due_at = clock_timestamp() where due_at < 'infinity'`,
@@ -81,50 +81,50 @@ export class Relays {
   }
 }
 
-/** The database as a process sees it that dies: from then on, no statement is sent. */
-function mortal(database: Database): {
+/** Wraps the database for a process that can crash. After the crash, no statement is sent. */
+function makeCrashable(database: Database): {
   readonly database: Database
-  readonly die: () => void
-  readonly isDead: () => boolean
+  readonly crash: () => void
+  readonly hasCrashed: () => boolean
 } {
-  let isDead = false
+  let hasCrashed = false
   const never = new Promise<never>(() => {})
   return {
     database: {
       ...database,
-      query: (...all) => (isDead ? never : database.query(...all)),
-      queryAll: (...all) => (isDead ? never : database.queryAll(...all)),
-      transaction: (...all) => (isDead ? never : database.transaction(...all)),
+      query: (...all) => (hasCrashed ? never : database.query(...all)),
+      queryAll: (...all) => (hasCrashed ? never : database.queryAll(...all)),
+      transaction: (...all) => (hasCrashed ? never : database.transaction(...all)),
     },
-    die: () => {
-      isDead = true
+    crash: () => {
+      hasCrashed = true
     },
-    isDead: () => isDead,
+    hasCrashed: () => hasCrashed,
   }
 }
 
-/** A broker that keeps what it was given; `receives` may wait or throw. */
-export function recorder(
-  receives: (message: Message) => Promise<void> | void = () => {},
+/** Creates a broker that records every message. `onMessage` can delay the delivery or throw. */
+export function recordingBroker(
+  onMessage: (message: Message) => Promise<void> | void = () => {},
 ): Broker & { readonly sent: Message[] } {
   const sent: Message[] = []
   return {
-    promises: HTTP_PUSH,
+    guarantees: HTTP_PUSH,
     sent,
     deliver: async (_, message) => {
       sent.push(message)
-      await receives(message)
+      await onMessage(message)
     },
   }
 }
 
-/** What was sent over the edge, in order. */
-export function steps({ sent }: { readonly sent: readonly Message[] }, edge: string): Step[] {
+/** Returns the steps that were sent on an edge, in order. */
+export function sentSteps({ sent }: { readonly sent: readonly Message[] }, edge: string): Step[] {
   // The payloads of these tests are steps.
   return sent.filter((each) => each.edge === edge).map((each) => each.payload as Step)
 }
 
-/** Steps 1 to `many` of one key. */
-export function counted(key: string, many: number): Step[] {
-  return Array.from({ length: many }, (_, index) => ({ key, n: index + 1 }))
+/** Returns steps 1 to `count` of one key. */
+export function numberedSteps(key: string, count: number): Step[] {
+  return Array.from({ length: count }, (_, index) => ({ key, n: index + 1 }))
 }

@@ -1,8 +1,10 @@
 /**
- * A small event system for tests: orders emits, inventory and mail listen, and time is in the test's hand.
+ * A small event system for tests, on a manual clock: `orders` emits, and `inventory` and `mail`
+ * subscribe.
  *
- * The databases are real and run in real time; every clock, timer and random number of Holdfast is the
- * test's. `until` lets both go on: it yields to the event loop and moves the clock, and never sleeps.
+ * The databases are real and run in real time, but the test controls Holdfast's clock, timers and
+ * random numbers. `until` drives both: it yields to the event loop and advances the clock, and
+ * never sleeps.
  */
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -14,16 +16,16 @@ import {
   command,
   contract,
   event,
-  nothing,
+  voidSchema,
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/model/service.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
-  type Connections,
+  type ConnectionPool,
   type Database,
   migrate,
   openDatabase,
@@ -36,17 +38,20 @@ import {
   nodeRandom,
   nodeTimers,
 } from '../../packages/holdfast/src/world/index.ts'
-import { emitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
-import { once } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
-import type { Site } from '../../packages/holdfast/src/context/service-context.ts'
+import { createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
 
-/** A world whose time moves only when the test says so. */
+/** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {
-  /** Moves the clock and runs what is due. */
+  /** Advances the clock and runs the timers that are due. */
   advance(ms: number): void
 }
 
-/** `float` decides every jitter (0: no delay at all), `send` is the network. */
+/**
+ * Creates a manual world. `float` is the value of every random number (0 disables jittered delays),
+ * and `send` is the network.
+ */
 export function manualWorld(
   options: { readonly float?: number; readonly send?: Network['send'] } = {},
 ): ManualWorld {
@@ -77,42 +82,46 @@ export function manualWorld(
   }
 }
 
-/** Steps of the clock after which a wait is called hopeless: 100 s of the test's time. */
+/** The number of clock steps after which `until` fails, equal to 100 s of manual time. */
 const STEPS_MAX = 20_000
 
 /**
- * Turns of the event loop after which it is, too: a relay in a tight loop never lets the clock run. Some
- * seconds: PostgreSQL takes one to find a deadlock between the relay and a test that moves its rows.
+ * The number of event loop iterations after which `until` fails, since a relay in a tight loop
+ * never lets the clock advance. This allows several seconds, because PostgreSQL takes one second to
+ * detect a deadlock between the relay and a test that updates its rows.
  */
-const TURNS_MAX = 3_000_000
+const ITERATIONS_MAX = 3_000_000
 
-/** The bound of a transaction during which the clock must go on. */
-export const HELD_MS = 9_999
+/**
+ * A transaction timeout that marks the transaction as held open by the test, so that the clock
+ * keeps advancing.
+ */
+export const HELD_OPEN_TIMEOUT_MS = 9_999
 
-/** Statements on the real databases that have not been answered. */
+/** Counts the statements that are in flight on the real databases. */
 const statements = { inFlight: 0 }
 
 /**
- * Lets the databases work and the clock run, 5 ms a step, until `isDone`. The clock stands still while
- * a database works: a slow machine must not make leases expire.
+ * Advances the clock in steps of 5 ms until `isDone` returns true. The clock stops while a
+ * statement is in flight, so that a slow machine does not make leases expire.
  */
 export async function until(
   world: ManualWorld,
   isDone: () => boolean | Promise<boolean>,
 ): Promise<void> {
-  for (let steps = 0, turns = 0; steps < STEPS_MAX && turns < TURNS_MAX; steps += 1) {
+  for (let steps = 0, iterations = 0; steps < STEPS_MAX && iterations < ITERATIONS_MAX; steps += 1) {
     if (await isDone()) return
     do {
       await turn()
-      turns += 1
-    } while (statements.inFlight > 0 && turns < TURNS_MAX)
+      iterations += 1
+    } while (statements.inFlight > 0 && iterations < ITERATIONS_MAX)
     world.advance(5)
   }
-  assert.fail(`not done after ${STEPS_MAX} steps of 5 ms, or ${TURNS_MAX} turns of the loop`)
+  assert.fail(`the condition did not hold after ${STEPS_MAX} steps of 5 ms or ${ITERATIONS_MAX} event loop iterations`)
 }
 
-/** Lets the clock stand still until this work of real transactions has ended, too. */
-export async function working<T>(work: Promise<T>): Promise<T> {
+/** Stops the clock until `work` settles. Use it for database work that `until` does not track. */
+export async function trackInFlight<T>(work: Promise<T>): Promise<T> {
   statements.inFlight += 1
   try {
     return await work
@@ -121,21 +130,24 @@ export async function working<T>(work: Promise<T>): Promise<T> {
   }
 }
 
-/** A transaction whose bound is `HELD_MS` is held open by the test on purpose, and is not waited for. */
-function counted(database: Database): Database {
+/**
+ * Wraps the database so that `until` waits for its statements, except for transactions whose
+ * timeout is `HELD_OPEN_TIMEOUT_MS`.
+ */
+function trackStatements(database: Database): Database {
   return {
     exclusive: database.exclusive,
-    query: (text, params, options) => working(database.query(text, params, options)),
-    queryAll: (all, options) => working(database.queryAll(all, options)),
+    query: (text, params, options) => trackInFlight(database.query(text, params, options)),
+    queryAll: (all, options) => trackInFlight(database.queryAll(all, options)),
     transaction: (options, work) => {
       const running = database.transaction(options, work)
-      return options.timeoutMs === HELD_MS ? running : working(running)
+      return options.timeoutMs === HELD_OPEN_TIMEOUT_MS ? running : trackInFlight(running)
     },
     close: () => database.close(),
   }
 }
 
-/** A schema that accepts what `accepts` accepts. */
+/** Creates a schema from a type guard. */
 function schemaOf<T>(accepts: (value: unknown) => value is T): Schema<T> {
   return {
     '~standard': {
@@ -147,7 +159,7 @@ function schemaOf<T>(accepts: (value: unknown) => value is T): Schema<T> {
   }
 }
 
-/** What the events carry. */
+/** The payload of every test event. */
 export interface Step {
   readonly key: string
   readonly n: number
@@ -159,12 +171,12 @@ function isStep(value: unknown): value is Step {
 
 const Step = schemaOf(isStep)
 
-/** What orders promises. */
+/** The contract of `orders`. */
 export const orders = contract('orders', {
-  touch: command({ input: nothing }),
-  placed: event({ payload: Step, key: (step) => step.key }),
+  touch: command({ input: voidSchema }),
+  placed: event({ payload: Step, orderingKey: (step) => step.key }),
   noted: event({ payload: Step }),
-  unheard: event({ payload: Step }),
+  unsubscribed: event({ payload: Step }),
 })
 
 const inventory = contract('inventory', { counted: event({ payload: Step }) })
@@ -172,10 +184,13 @@ const mail = contract('mail', {})
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
-/** What the consumer does with an event; a test may make it fail. */
+/** A hook that runs in the consumer's handler. It can throw to make the handler fail. */
 export type Consume = (step: Step) => void
 
-/** orders ~~> inventory (placed, noted), orders ~~> mail (placed), inventory ~~> mail (counted). */
+/**
+ * Builds the system. `inventory` subscribes to `placed` and `noted`, and `mail` to `placed` and
+ * `counted`.
+ */
 export function eventSystem(
   consume: Consume = () => {},
   subscription: SubscriptionOptions = {},
@@ -185,11 +200,11 @@ export function eventSystem(
   readonly inventory: Service
 } {
   const write = 'insert into seen (key, n) values ($1, $2)'
-  const ordersService = service(orders, db, { handle: { touch: () => {} } })
+  const ordersService = service(orders, db, { handlers: { touch: () => {} } })
   const inventoryService = service(inventory, db, {
-    handle: {},
-    when: [
-      when(
+    handlers: {},
+    subscriptions: [
+      subscribe(
         orders.placed,
         async ({ tx, event: step, emit }) => {
           await tx.query(write, [step.key, step.n])
@@ -198,15 +213,15 @@ export function eventSystem(
         },
         subscription,
       ),
-      when(orders.noted, async ({ tx, event: step }) => {
+      subscribe(orders.noted, async ({ tx, event: step }) => {
         await tx.query(write, ['', step.n])
         consume(step)
       }),
     ],
   })
   const mailService = service(mail, db, {
-    handle: {},
-    when: [when(orders.placed, () => {}), when(inventory.counted, () => {})],
+    handlers: {},
+    subscriptions: [subscribe(orders.placed, () => {}), subscribe(inventory.counted, () => {})],
   })
   return {
     system: system('shop', { services: [ordersService, inventoryService, mailService] }),
@@ -215,9 +230,9 @@ export function eventSystem(
   }
 }
 
-/** A migrated database over fresh connections, with the table that the consumer writes. */
-export async function eventDatabase(connections: Connections): Promise<Database> {
-  // The databases run in real time, and so does the bound of waiting for them.
+/** Opens and migrates a database, including the `seen` table that the consumer writes. */
+export async function eventDatabase(connections: ConnectionPool): Promise<Database> {
+  // The databases run in real time, so their timeouts do too.
   const database = openDatabase(connections, {
     clock: nodeClock,
     timers: nodeTimers,
@@ -226,28 +241,28 @@ export async function eventDatabase(connections: Connections): Promise<Database>
   await migrate(database, [
     { number: 1, name: 'seen', sql: 'create table seen (place serial, key text, n int)' },
   ])
-  return counted(database)
+  return trackStatements(database)
 }
 
-/** A site for a service, with the facts that it stated. */
-export function siteOf(
+/** Creates a service context that records its telemetry events. */
+export function createTestContext(
   running: { readonly service: Service; readonly system: System },
   { world, database }: { readonly world: World; readonly database: Database },
-): Site & { readonly facts: Fact[] } {
-  const facts: Fact[] = []
+): ServiceContext & { readonly telemetry: TelemetryEvent[] } {
+  const telemetry: TelemetryEvent[] = []
   return {
     ...running,
     world,
     database,
     resolve: (target) => `http://${target}`,
-    observe: (fact) => facts.push(fact),
+    onTelemetry: (telemetryEvent) => telemetry.push(telemetryEvent),
     wake: () => {},
-    facts,
+    telemetry,
   }
 }
 
-/** A request as the network would hand it to the consumer. */
-export function incoming(
+/** Builds a request as the network would pass it to the consumer. */
+export function incomingRequest(
   body: Uint8Array | string,
   headers: Readonly<Record<string, string>>,
 ): IncomingRequest {
@@ -261,27 +276,27 @@ export function incoming(
   }
 }
 
-/** Commits one transaction of orders that emits the steps under the event's name. */
+/** Commits one `orders` transaction that emits each step as the event `name`. */
 export async function emitSteps(
-  site: Site,
-  name: 'placed' | 'noted' | 'unheard',
+  serviceContext: ServiceContext,
+  name: 'placed' | 'noted' | 'unsubscribed',
   steps: readonly Step[],
   options?: EmitOptions,
 ): Promise<void> {
-  await once(site, { claim: undefined, timeoutMs: 10_000 }, async () => {
-    const emitted = emitter(orders)
+  await executeCommand(serviceContext, { claim: undefined, timeoutMs: 10_000 }, async () => {
+    const emitted = createEmitter(orders)
     for (const step of steps) emitted.emit[name]?.(step, options)
-    return { status: 200, reply: '', emissions: await emitted.collect(), isRefused: false }
+    return { status: 200, body: '', events: await emitted.collect(), isRefused: false }
   })
 }
 
-/** Empties everything between two tests. */
+/** Empties all tables between tests. */
 export async function clear(database: Database): Promise<void> {
   await database.query('truncate hf.outbox, hf.inbox, hf.lease, hf.subscription, seen')
 }
 
-/** How many rows the outbox has. */
-export async function waiting(database: Database): Promise<number> {
+/** Counts the rows in the outbox. */
+export async function outboxSize(database: Database): Promise<number> {
   const { rows } = await database.query<{ n: number }>('select count(*)::int as n from hf.outbox')
   return rows[0]?.n ?? 0
 }

@@ -2,7 +2,7 @@
  * An external service with scripted responses, on an in-memory network with a manual clock.
  */
 import { command, contract, edge, query } from 'holdfast'
-import { standaloneCaller, withHeaders } from 'holdfast/node'
+import { createClient, withHeaders } from 'holdfast/node'
 import { z } from 'zod'
 import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
 import { ManualWorld } from './manual-world.ts'
@@ -15,7 +15,7 @@ export const api = contract('api', {
   charge: command({
     input,
     output,
-    key,
+    idempotencyKey: key,
     refuses: {
       declined: z.object({ code: z.literal('card_declined'), message: z.string() }),
       expired: z.object({ code: z.literal('expired_card') }),
@@ -53,10 +53,10 @@ export async function externalService(...script: readonly WireHandler[]) {
   await network.listen({ host: 'api', port: 1 }, (request) =>
     (script[Math.min(sent.length, script.length) - 1] ?? respond(500))(request),
   )
-  const call = standaloneCaller({
+  const call = createClient({
     world: { clock, timers, random, network },
     resolve: () => 'http://api:1',
-    foreign: ['api'],
+    external: ['api'],
   })
   const outcome: typeof call.outcome = (operation, value) =>
     world.run(call.outcome(operation, value))

@@ -1,40 +1,41 @@
 /**
- * Ports of loopback for programs that must be told theirs.
+ * Allocates loopback ports for programs that must be given a port number in advance.
  *
- * Intuition: a port that is free now is taken only when its program has started, a second later, and is free again
- * while a test has killed it. So looking is not enough. Ports are given in blocks, and whoever got a block listens on
- * its last port until his process ends: the kernel keeps the book, for all processes at once.
+ * Checking that a port is free is not enough: the program binds it only a second later, and it is
+ * free again while a test has killed the program. Ports are therefore allocated in blocks. A
+ * process reserves a block by listening on its last port until it exits, so the kernel coordinates
+ * all processes.
  *
- * Invariant P1: no port is given twice while the process lives that got it.
+ * Invariant P1: no port is allocated twice while the process that received it is alive.
  */
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:net'
 
-/** Below those that a system gives to connections: from 32,768 on Linux, from 16,000 in gVisor. */
+/** Below the ephemeral port range, which starts at 32,768 on Linux and at 16,000 in gVisor. */
 const PORTS = { first: 11_000, end: 16_000 }
 const BLOCK = 10
 
-/** The first of `count` ports in a row, at most nine, that nobody listens on and nobody else is given. */
+/** Reserves `count` consecutive free ports, at most nine, and returns the first. */
 export async function freePorts(count: number): Promise<number> {
   assert.ok(count < BLOCK, `${count} ports do not fit into a block of ${BLOCK}`)
   for (let first = PORTS.first; first < PORTS.end; first += BLOCK) {
-    const claim = await listening(first + BLOCK - 1)
+    const claim = await tryListen(first + BLOCK - 1)
     if (claim === undefined) continue
     claim.unref()
     const ports = Array.from({ length: count }, (_, index) => first + index)
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return first
   }
-  throw new Error(`no ${count} free ports in a row from ${PORTS.first} to ${PORTS.end}`)
+  throw new Error(`could not find ${count} consecutive free ports between ${PORTS.first} and ${PORTS.end}`)
 }
 
 async function isFree(port: number): Promise<boolean> {
-  const probe = await listening(port)
+  const probe = await tryListen(port)
   await probe?.[Symbol.asyncDispose]()
   return probe !== undefined
 }
 
-/** `undefined` where the port is taken. */
-async function listening(port: number): Promise<Server | undefined> {
+/** Listens on the port, or returns `undefined` if it is in use. */
+async function tryListen(port: number): Promise<Server | undefined> {
   const server = createServer((socket) => socket.destroy())
   return new Promise((resolve) => {
     server.once('error', () => resolve(undefined))

@@ -1,5 +1,6 @@
 /**
- * The libraries in whose transactions Holdfast's outbox and inbox must work, each as its users open one.
+ * The SQL client libraries in whose transactions the outbox and inbox must work. Each opens a
+ * transaction in the way that its users do.
  */
 import { PGlite } from '@electric-sql/pglite'
 import { drizzle as drizzleOverPg } from 'drizzle-orm/node-postgres'
@@ -15,38 +16,41 @@ import { fromKysely } from '../../packages/holdfast/src/adapters/sql-clients/kys
 import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients/postgres-js.ts'
 import { FRAMEWORK_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
 
-/** A library, and how its users open a transaction. */
-export interface Library {
+/** A client library and its transaction API. */
+export interface SqlLibrary {
   readonly name: string
   /** Commits if `work` resolves, rolls back if it rejects. */
   transaction<T>(work: (executor: SqlExecutor) => Promise<T>): Promise<T>
-  /** How the library gives a timestamp, if it was not told otherwise. */
-  readonly moments: 'Date' | 'text'
-  /** And a `bigint` that is no safe number. */
+  /** How the library returns a timestamp by default. */
+  readonly timestamps: 'Date' | 'text'
+  /** How the library returns a `bigint` that is not a safe integer. */
   readonly bigints: 'text' | 'bigint'
   close(): Promise<void>
 }
 
-/** All of them, over a PostgreSQL that has Holdfast's tables, or a PGlite that gets them. */
-export async function lendingLibraries(url: string): Promise<readonly Library[]> {
+/**
+ * Opens every library, either on the migrated PostgreSQL database at `url` or on a new, migrated
+ * PGlite.
+ */
+export async function openSqlLibraries(url: string): Promise<readonly SqlLibrary[]> {
   return Promise.all([
-    overPg(url),
-    overPglite(),
-    overPostgresJs(url),
-    overKysely(url),
-    overDrizzleAndPg(url),
-    overDrizzleAndPostgresJs(url),
-    overDrizzleAndPglite(),
+    openPg(url),
+    openPglite(),
+    openPostgresJs(url),
+    openKysely(url),
+    openDrizzlePg(url),
+    openDrizzlePostgresJs(url),
+    openDrizzlePglite(),
   ])
 }
 
-async function overPg(url: string): Promise<Library> {
+async function openPg(url: string): Promise<SqlLibrary> {
   const client = new Client({ connectionString: url })
   await client.connect()
   return {
     name: 'pg',
     bigints: 'text',
-    moments: 'Date',
+    timestamps: 'Date',
     async transaction(work) {
       await client.query('begin')
       try {
@@ -62,25 +66,25 @@ async function overPg(url: string): Promise<Library> {
   }
 }
 
-async function overPglite(): Promise<Library> {
-  const pglite = await preparedPglite()
+async function openPglite(): Promise<SqlLibrary> {
+  const pglite = await createMigratedPglite()
   return {
     name: 'PGlite',
     bigints: 'text',
-    moments: 'Date',
+    timestamps: 'Date',
     transaction: (work) => pglite.transaction((tx) => work(fromPglite(tx))),
     close: () => pglite.close(),
   }
 }
 
-async function overPostgresJs(url: string): Promise<Library> {
+async function openPostgresJs(url: string): Promise<SqlLibrary> {
   const client = postgres(url, { max: 2, onnotice: () => {} })
   return {
     name: 'postgres.js',
     bigints: 'text',
-    moments: 'Date',
+    timestamps: 'Date',
     transaction: async (work) => {
-      // Its types would unwrap promises within the result; a box has none.
+      // The types of postgres.js unwrap promises in the result, so wrap the value in an object.
       const box = await client.begin(async (tx) => ({ value: await work(fromPostgresJs(tx)) }))
       return box.value
     },
@@ -88,7 +92,7 @@ async function overPostgresJs(url: string): Promise<Library> {
   }
 }
 
-async function overKysely(url: string): Promise<Library> {
+async function openKysely(url: string): Promise<SqlLibrary> {
   const kysely = new Kysely<unknown>({
     dialect: new PostgresDialect({ pool: new Pool({ connectionString: url, max: 2 }) }),
     plugins: [new CamelCasePlugin(), new ParseJSONResultsPlugin()],
@@ -96,49 +100,49 @@ async function overKysely(url: string): Promise<Library> {
   return {
     name: 'Kysely',
     bigints: 'text',
-    moments: 'Date',
+    timestamps: 'Date',
     transaction: (work) => kysely.transaction().execute((trx) => work(fromKysely(trx))),
     close: () => kysely.destroy(),
   }
 }
 
-async function overDrizzleAndPg(url: string): Promise<Library> {
+async function openDrizzlePg(url: string): Promise<SqlLibrary> {
   const pool = new Pool({ connectionString: url, max: 2 })
   const drizzle = drizzleOverPg({ client: pool })
   return {
     name: 'Drizzle over pg',
     bigints: 'text',
-    moments: 'text',
+    timestamps: 'text',
     transaction: (work) => drizzle.transaction((tx) => work(fromDrizzle(tx))),
     close: () => pool.end(),
   }
 }
 
-async function overDrizzleAndPostgresJs(url: string): Promise<Library> {
+async function openDrizzlePostgresJs(url: string): Promise<SqlLibrary> {
   const client = postgres(url, { max: 2, onnotice: () => {} })
   const drizzle = drizzleOverPostgresJs({ client })
   return {
     name: 'Drizzle over postgres.js',
     bigints: 'text',
-    moments: 'text',
+    timestamps: 'text',
     transaction: (work) => drizzle.transaction((tx) => work(fromDrizzle(tx))),
     close: () => client.end(),
   }
 }
 
-async function overDrizzleAndPglite(): Promise<Library> {
-  const pglite = await preparedPglite()
+async function openDrizzlePglite(): Promise<SqlLibrary> {
+  const pglite = await createMigratedPglite()
   const drizzle = drizzleOverPglite({ client: pglite })
   return {
     name: 'Drizzle over PGlite',
     bigints: 'bigint',
-    moments: 'text',
+    timestamps: 'text',
     transaction: (work) => drizzle.transaction((tx) => work(fromDrizzle(tx))),
     close: () => pglite.close(),
   }
 }
 
-async function preparedPglite(): Promise<PGlite> {
+async function createMigratedPglite(): Promise<PGlite> {
   const pglite = await PGlite.create()
   await pglite.exec(`create schema hf; ${FRAMEWORK_MIGRATIONS.map(({ sql }) => sql).join(';')}`)
   return pglite

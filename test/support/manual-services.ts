@@ -1,18 +1,20 @@
 /**
- * Runs services in a `ManualWorld`, connected by its in-memory network. Time stands still, so nothing depends on
- * the machine's speed. Without the `database` option, their operations must be queries that run no SQL.
+ * Runs services in a `ManualWorld`, connected by its in-memory network. The clock is manual, so
+ * nothing depends on the machine's speed. Without the `database` option, their operations must be
+ * queries that run no SQL.
  */
 import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
 import type { Server } from '../../packages/holdfast/src/rpc/index.ts'
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import {
   type DatabaseDeclaration,
+  type ExternalService,
   type Service,
   sql,
   type SqlExecutor,
   system,
 } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import {
   type Database,
   migrate,
@@ -31,7 +33,7 @@ export const noDatabase: DatabaseDeclaration<SqlExecutor> = sql({
 /** The parts of a request that a test chooses. The default is `GET` from 203.0.113.1. */
 export type TestRequest = Partial<IncomingRequest> & { readonly path: string }
 
-/** The parts of a response that tests look at. */
+/** The parts of a response that tests inspect. */
 export interface TestResponse {
   readonly status: number
   readonly text: string
@@ -40,7 +42,7 @@ export interface TestResponse {
 
 /** Running services. Requests go to the first one. */
 export interface ManualServices {
-  readonly facts: readonly Fact[]
+  readonly telemetry: readonly TelemetryEvent[]
   readonly sendPublic: (request: TestRequest) => Promise<TestResponse>
   readonly sendInternal: (request: TestRequest) => Promise<TestResponse>
 }
@@ -49,18 +51,18 @@ export interface ManualServices {
 export async function startServices(
   world: ManualWorld,
   services: readonly [Service, ...Service[]],
-  options: { readonly public?: PublicOptions; readonly database?: Database } = {},
+  options: { readonly public?: PublicOptions; readonly database?: Database; readonly external?: readonly ExternalService[] } = {},
 ): Promise<ManualServices> {
-  const facts: Fact[] = []
+  const telemetry: TelemetryEvent[] = []
   const start = (service: Service): Server =>
-    server({
+    createServiceServer({
       service,
-      system: system('test', { services }),
+      system: system('test', { services, external: options.external ?? [] }),
       world,
       database: options.database ?? database,
       public: options.public,
       resolve: (target) => `http://${target}:1`,
-      observe: (fact) => facts.push(fact),
+      onTelemetry: (event) => telemetry.push(event),
       wake: () => {},
     })
   const [first, ...others] = services
@@ -69,10 +71,10 @@ export async function startServices(
       world.network.listen({ host: service.name, port: 1 }, start(service).handle),
     ),
   )
-  const { handle, handleStranger } = start(first)
+  const { handle, handlePublic } = start(first)
   return {
-    facts,
-    sendPublic: (request) => send(handleStranger, request),
+    telemetry,
+    sendPublic: (request) => send(handlePublic, request),
     sendInternal: (request) => send(handle, request),
   }
 }

@@ -1,11 +1,11 @@
 /**
- * A world that stands still until the test moves it: one clock, one wheel of timers, seeded numbers,
- * and a network of handlers in memory.
+ * A world for tests, with a manual clock and timers, seeded random numbers, and an in-memory
+ * network.
  *
  * Invariants:
- *   M1. Time passes only in `advance` and `run`, to the moment of one timer after the other.
- *   M2. The same seed and the same calls give the same numbers.
- *   M3. What crosses the network is copied.
+ *   M1. Time passes only in `advance` and `run`, which move the clock from one timer to the next.
+ *   M2. The same seed and the same calls produce the same random numbers.
+ *   M3. Data that crosses the network is copied.
  */
 import { setImmediate } from 'node:timers/promises'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
@@ -27,7 +27,7 @@ interface Timer {
   readonly run: () => void
 }
 
-/** A world in the hand of a test. */
+/** A world that the test controls. */
 export class ManualWorld implements World {
   readonly clock: Clock
   readonly timers: Timers
@@ -45,41 +45,44 @@ export class ManualWorld implements World {
     }
     this.timers = { after: (delayMs, run) => this.#after(delayMs, run) }
     this.random = {
-      float: () => this.#draw() / 2 ** 32,
-      bytes: (length) => Uint8Array.from({ length }, () => this.#draw() & 0xff),
+      float: () => this.#nextRandom() / 2 ** 32,
+      bytes: (length) => Uint8Array.from({ length }, () => this.#nextRandom() & 0xff),
     }
   }
 
-  /** Timers that were neither run nor cancelled. */
+  /** The number of timers that have neither fired nor been canceled. */
   get timersPending(): number {
     return this.#timers.size
   }
 
-  /** Lets `ms` pass, timer by timer, and lets everything that follows from each happen before the next. */
+  /**
+   * Advances the clock by `ms`. The work that each timer triggers settles before the next timer
+   * fires.
+   */
   async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms
     await settle()
     for (let due = this.#next(); due !== undefined && due.atMs <= untilMs; due = this.#next()) {
       this.#fire(due)
-      // oxlint-disable-next-line no-await-in-loop -- the order of time is the point
+      // oxlint-disable-next-line no-await-in-loop -- timers must fire in order
       await settle()
     }
     this.#nowMs = untilMs
   }
 
-  /** Lets time pass, timer by timer, until the work has ended, and gives its result. */
+  /** Fires timers in order until `work` settles, and returns its result. */
   async run<T>(work: Promise<T>): Promise<T> {
     const progress = { isDone: false }
-    const mark = (): void => {
+    const markDone = (): void => {
       progress.isDone = true
     }
-    work.then(mark, mark)
+    work.then(markDone, markDone)
     await settle()
     while (!progress.isDone) {
       const due = this.#next()
-      if (due === undefined) throw new Error('the work waits for something that no timer brings')
+      if (due === undefined) throw new Error('the work is still pending, but no timers remain')
       this.#fire(due)
-      // oxlint-disable-next-line no-await-in-loop -- the order of time is the point
+      // oxlint-disable-next-line no-await-in-loop -- timers must fire in order
       await settle()
     }
     return work
@@ -92,7 +95,7 @@ export class ManualWorld implements World {
   }
 
   #next(): Timer | undefined {
-    // Timers of one moment run in the order in which they were set: sets keep that order.
+    // Timers with the same due time fire in creation order, which the set preserves.
     let next: Timer | undefined
     for (const timer of this.#timers) {
       if (next === undefined || timer.atMs < next.atMs) next = timer
@@ -106,8 +109,8 @@ export class ManualWorld implements World {
     timer.run()
   }
 
-  /** mulberry32: 32 bits of state, enough to be different and always the same. */
-  #draw(): number {
+  /** Returns the next value of mulberry32, a seeded generator with 32 bits of state. */
+  #nextRandom(): number {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0
     let mixed = this.#state
     mixed = Math.imul(mixed ^ (mixed >>> 15), mixed | 1)
@@ -116,21 +119,24 @@ export class ManualWorld implements World {
   }
 }
 
-/** Lets everything happen that needs no time. */
+/** Runs all pending work that does not wait for a timer. */
 export async function settle(): Promise<void> {
-  for (let turn = 0; turn < 3; turn += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- each turn may start what the next one ends
+  for (let iteration = 0; iteration < 3; iteration += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- each iteration can schedule work for the next
     await setImmediate()
   }
 }
 
-/** One request as it crossed the network. */
-export type Sent = Omit<OutgoingRequest, 'signal'> & { readonly origin: string }
+/** A recorded request. */
+export type SentRequest = Omit<OutgoingRequest, 'signal'> & { readonly origin: string }
 
-/** Handlers in memory, reached by their origin. What a handler throws is what `send` throws. */
+/**
+ * An in-memory network that routes requests to handlers by origin. If a handler throws, `send`
+ * throws the same error.
+ */
 export class ManualNetwork implements Network {
   /** Every request that was sent, in order. */
-  readonly sent: Sent[] = []
+  readonly sent: SentRequest[] = []
   readonly #handlers = new Map<string, WireHandler>()
   #portNext = 1_024
 
@@ -139,45 +145,45 @@ export class ManualNetwork implements Network {
     this.sent.push({ ...sent, origin })
     const handler = this.#handlers.get(origin)
     if (handler === undefined || signal.aborted) {
-      throw new HoldfastError('HF_CALL_NOT_SENT', { detail: `nobody listens at ${origin}` })
+      throw new HoldfastError('HF_CALL_NOT_SENT', { detail: `no server is listening at ${origin}` })
     }
-    const answer = await Promise.race([lost(signal), handler(arriving(request))])
-    if (answer.body.length <= request.answerBytesMax) {
-      return { ...answer, body: Uint8Array.from(answer.body) }
+    const response = await Promise.race([rejectOnAbort(signal), handler(toIncomingRequest(request))])
+    if (response.body.length <= request.responseBytesMax) {
+      return { ...response, body: Uint8Array.from(response.body) }
     }
-    throw new HoldfastError('HF_CALL_LOST', { detail: `over ${request.answerBytesMax} bytes` })
+    throw new HoldfastError('HF_CONNECTION_LOST', { detail: `over ${request.responseBytesMax} bytes` })
   }
 
   async listen({ host, port }: Address, handler: WireHandler): Promise<Listener> {
-    const taken = port === 0 ? (this.#portNext += 1) : port
-    const origin = `http://${host}:${taken}`
+    const boundPort = port === 0 ? (this.#portNext += 1) : port
+    const origin = `http://${host}:${boundPort}`
     if (this.#handlers.has(origin)) {
-      throw new HoldfastError('HF_PORT_IN_USE', { detail: `port ${taken} of ${host} is taken` })
+      throw new HoldfastError('HF_PORT_IN_USE', { detail: `port ${boundPort} of ${host} is taken` })
     }
-    let open = 0
-    let emptied: (() => void) | undefined
+    let inFlight = 0
+    let onIdle: (() => void) | undefined
     this.#handlers.set(origin, async (request) => {
-      open += 1
+      inFlight += 1
       try {
         return await handler(request)
       } finally {
-        open -= 1
-        if (open === 0) emptied?.()
+        inFlight -= 1
+        if (inFlight === 0) onIdle?.()
       }
     })
     const close = async (): Promise<void> => {
       this.#handlers.delete(origin)
-      if (open === 0) return
+      if (inFlight === 0) return
       await new Promise<void>((resolve) => {
-        emptied = resolve
+        onIdle = resolve
       })
     }
     return { origin, close }
   }
 }
 
-/** The request as the handler sees it. */
-function arriving({
+/** Converts an outgoing request to the form that a handler receives. */
+function toIncomingRequest({
   method,
   path,
   headers,
@@ -199,11 +205,11 @@ function arriving({
   }
 }
 
-function lost(signal: AbortSignal): Promise<never> {
+function rejectOnAbort(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     const onAbort = (): void =>
       reject(
-        new HoldfastError('HF_CALL_LOST', { detail: 'the caller gave up', cause: signal.reason }),
+        new HoldfastError('HF_CONNECTION_LOST', { detail: 'the caller gave up', cause: signal.reason }),
       )
     signal.addEventListener('abort', onAbort, { once: true })
   })

@@ -1,38 +1,39 @@
 /**
- * Systems for the tests of the map, written as what each service calls, emits and hears.
+ * Builds systems for the map tests from a short description of each service's calls and
+ * subscriptions.
  */
 import {
-  after,
+  withPrepare,
   contract,
   type Criticality,
   edge,
   type Edge,
   event,
-  nothing,
+  voidSchema,
   query,
   type Service,
   service,
   sql,
   system,
   type System,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 
 /** How a service calls another one. */
 interface CallPlan {
-  readonly retry?: 1 | 2 | 3 | 4 | 5
+  readonly maxAttempts?: 1 | 2 | 3 | 4 | 5
   readonly deadline?: `${number}${'ms' | 's'}`
   readonly hasFallback?: boolean
   readonly hedge?: `${number}ms`
   readonly criticality?: Criticality
 }
 
-/** One service: its operation is `ask`, its event is `told`. */
+/** One service. Every service has a query named `ask` and an event named `told`. */
 interface ServicePlan {
   readonly calls?: Readonly<Record<string, CallPlan>>
-  readonly hears?: readonly string[]
-  /** True if what it hears makes it call. */
-  readonly asksWhenItHears?: boolean
+  readonly subscribesTo?: readonly string[]
+  /** True if the service's event handlers call its dependencies. */
+  readonly callsFromSubscriptions?: boolean
   readonly route?: `GET /${string}`
   /** Name of its database. @defaultValue its own name */
   readonly store?: string
@@ -42,45 +43,45 @@ interface ServicePlan {
 /** Services by name. */
 export type Plan = Readonly<Record<string, ServicePlan>>
 
-/** A contract with one query and one event. */
-function contractOf(name: string, { route }: ServicePlan): ReturnType<typeof plain> {
-  return plain(name, route === undefined ? {} : { http: { route } })
+/** Builds a contract with one query and one event. */
+function contractOf(name: string, { route }: ServicePlan): ReturnType<typeof createContract> {
+  return createContract(name, route === undefined ? {} : { http: { route } })
 }
 
-function plain(name: string, options: { readonly http?: { readonly route: `GET /${string}` } }) {
+function createContract(name: string, options: { readonly http?: { readonly route: `GET /${string}` } }) {
   return contract(name, {
-    ask: query({ input: nothing, output: nothing, ...options }),
-    told: event({ payload: nothing, key: () => 'one' }),
+    ask: query({ input: voidSchema, output: voidSchema, ...options }),
+    told: event({ payload: voidSchema, orderingKey: () => 'one' }),
   })
 }
 
-const asking = after(
+const callingHandler = withPrepare(
   async () => {},
   () => undefined,
 )
 
-/** The system that a plan describes. */
-export function planned(plan: Plan): System {
+/** Builds the system that a plan describes. */
+export function buildSystem(plan: Plan): System {
   const contracts = new Map(
     Object.entries(plan).map(([name, each]) => [name, contractOf(name, each)]),
   )
-  const named = (name: string): ReturnType<typeof plain> => {
+  const findContract = (name: string): ReturnType<typeof createContract> => {
     const found = contracts.get(name)
-    if (found === undefined) throw new Error(`the plan has no ${name}`)
+    if (found === undefined) throw new Error(`the plan has no service named ${name}`)
     return found
   }
   const services = Object.entries(plan).map(([name, each]): Service => {
-    const uses = Object.entries(each.calls ?? {}).map(([to, call]) => edgeTo(named(to), call))
-    const isAsking = uses.length > 0
+    const uses = Object.entries(each.calls ?? {}).map(([to, call]) => edgeTo(findContract(to), call))
+    const hasDependencies = uses.length > 0
     return service(
-      named(name),
+      findContract(name),
       sql({ migrations: new URL(`file:///databases/${each.store ?? name}/`) }),
       {
         uses,
         ...(each.team === undefined ? {} : { team: each.team }),
-        handle: { ask: isAsking ? asking : () => undefined },
-        when: (each.hears ?? []).map((other) =>
-          when(named(other).told, each.asksWhenItHears === true ? asking : () => undefined),
+        handlers: { ask: hasDependencies ? callingHandler : () => undefined },
+        subscriptions: (each.subscribesTo ?? []).map((other) =>
+          subscribe(findContract(other).told, each.callsFromSubscriptions === true ? callingHandler : () => undefined),
         ),
       },
     )
@@ -89,15 +90,15 @@ export function planned(plan: Plan): System {
 }
 
 function edgeTo(
-  target: ReturnType<typeof plain>,
-  { retry, deadline = '1s', hasFallback, hedge, criticality }: CallPlan,
+  target: ReturnType<typeof createContract>,
+  { maxAttempts, deadline = '1s', hasFallback, hedge, criticality }: CallPlan,
 ): Edge {
   return edge(target, {
     deadline,
     ...(criticality === undefined ? {} : { criticality }),
     ops: {
       ask: {
-        ...(retry === undefined ? {} : { retry }),
+        ...(maxAttempts === undefined ? {} : { maxAttempts }),
         ...(hedge === undefined ? {} : { hedge }),
         ...(hasFallback === true ? { fallback: undefined } : {}),
       },
@@ -105,7 +106,7 @@ function edgeTo(
   })
 }
 
-/** A chain: each service calls the next one, all in the same way. */
+/** Builds a plan in which each service calls the next one with the same options. */
 export function chain(names: readonly string[], call: CallPlan = {}): Plan {
   return Object.fromEntries(
     names.map((name, index) => {

@@ -1,111 +1,111 @@
 /**
- * A broker that keeps messages in memory, in the time of a test's world: honest, or a liar.
+ * An in-memory broker on a manual clock. It can be reliable, or lose and duplicate messages.
  */
 import { assert } from '../../packages/holdfast/src/errors/index.ts'
-import type { Parcel, Queues, Taken } from '../../packages/holdfast/src/messaging/index.ts'
+import type { BrokerMessage, Queues, ReceivedMessage } from '../../packages/holdfast/src/messaging/index.ts'
 import type { Partition } from '../../packages/holdfast/src/outbox/index.ts'
-import type { BrokerPromises } from '../../packages/holdfast/src/model/index.ts'
+import type { BrokerGuarantees } from '../../packages/holdfast/src/model/index.ts'
 import type { ManualWorld } from './event-world.ts'
 
-/** What a broker may do to a parcel that it has acknowledged. */
-export type Fate = 'kept' | 'lost' | 'doubled'
+/** What the broker does with a message after acknowledging it. */
+export type MessageOutcome = 'kept' | 'lost' | 'doubled'
 
-interface Kept extends Parcel {
-  returns: number
+interface StoredMessage extends BrokerMessage {
+  redeliveries: number
   isTaken: boolean
 }
 
-const PROMISES: BrokerPromises = {
-  name: 'a broker in memory',
-  acknowledged: 'broker',
+const GUARANTEES: BrokerGuarantees = {
+  name: 'an in-memory broker',
+  ack: 'broker',
   durability: 'the process ends',
   order: 'per key',
   dedupeMs: 120_000,
   messageBytesMax: 1_048_576,
-  notPromised: [],
+  notGuaranteed: [],
 }
 
 /** Queues that several services share. */
 export class MemoryBroker {
   readonly #world: ManualWorld
-  readonly #fateOf: (ordinal: number) => Fate
-  readonly #queues = new Map<string, Kept[]>()
-  readonly #ears = new Map<string, (ticket: string, body: Uint8Array) => void>()
-  /** The ids that it has acknowledged: those of parcels that it lost, too, as a real one would. */
-  readonly #known = new Set<string>()
+  readonly #outcomeOf: (ordinal: number) => MessageOutcome
+  readonly #queues = new Map<string, StoredMessage[]>()
+  readonly #listeners = new Map<string, (ticket: string, body: Uint8Array) => void>()
+  /** The acknowledged message IDs. As in a real broker, they include those of lost messages. */
+  readonly #knownIds = new Set<string>()
   #acknowledged = 0
   lost = 0
-  swallowed = 0
+  deduplicated = 0
 
-  constructor(world: ManualWorld, fateOf: (ordinal: number) => Fate = () => 'kept') {
+  constructor(world: ManualWorld, outcomeOf: (ordinal: number) => MessageOutcome = () => 'kept') {
     this.#world = world
-    this.#fateOf = fateOf
+    this.#outcomeOf = outcomeOf
   }
 
-  /** One service's end of it. */
+  /** Returns one service's connection to the broker. */
   queues(): Queues {
     return {
-      promises: PROMISES,
+      guarantees: GUARANTEES,
       open: async () => {},
       close: async () => {},
-      put: async (queue, parcel) => this.#put(queue, parcel),
+      put: async (queue, message) => this.#put(queue, message),
       take: async (queue, waitMs, signal) => this.#take(queue, waitMs, signal),
-      listen: (hear) => {
-        const address = `process${this.#ears.size}`
-        this.#ears.set(address, hear)
+      listen: (onReply) => {
+        const address = `process${this.#listeners.size}`
+        this.#listeners.set(address, onReply)
         return address
       },
-      answer: (answerTo, body) => {
-        const [address = '', ticket = ''] = answerTo.split('.')
-        this.#ears.get(address)?.(ticket, body)
+      reply: (replyTo, body) => {
+        const [address = '', ticket = ''] = replyTo.split('.')
+        this.#listeners.get(address)?.(ticket, body)
       },
     }
   }
 
-  /** Parcels that it keeps. */
-  get kept(): number {
+  /** The number of stored messages. */
+  get storedCount(): number {
     return [...this.#queues.values()].reduce((sum, each) => sum + each.length, 0)
   }
 
-  #put(queue: Partition, parcel: Parcel): void {
-    if (this.#known.has(parcel.id)) {
-      this.swallowed += 1
+  #put(queue: Partition, message: BrokerMessage): void {
+    if (this.#knownIds.has(message.id)) {
+      this.deduplicated += 1
       return
     }
-    this.#known.add(parcel.id)
+    this.#knownIds.add(message.id)
     this.#acknowledged += 1
-    const fate = this.#fateOf(this.#acknowledged)
-    if (fate === 'lost') this.lost += 1
-    const copies = { lost: 0, kept: 1, doubled: 2 }[fate]
+    const outcome = this.#outcomeOf(this.#acknowledged)
+    if (outcome === 'lost') this.lost += 1
+    const copies = { lost: 0, storedCount: 1, doubled: 2 }[outcome]
     for (let copy = 0; copy < copies; copy += 1)
-      this.#at(queue).push({ ...parcel, returns: 0, isTaken: false })
+      this.#queueFor(queue).push({ ...message, redeliveries: 0, isTaken: false })
   }
 
-  async #take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<Taken | undefined> {
-    const waiting = this.#at(queue)
-    for (let waited = 0; waited < waitMs && !signal.aborted; waited += TICK_MS) {
+  async #take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    const waiting = this.#queueFor(queue)
+    for (let waited = 0; waited < waitMs && !signal.aborted; waited += POLL_INTERVAL_MS) {
       const [first] = waiting
-      if (first !== undefined && !first.isTaken) return this.#hand(waiting, first)
-      // oxlint-disable-next-line no-await-in-loop -- one look after another.
+      if (first !== undefined && !first.isTaken) return this.#deliver(waiting, first)
+      // oxlint-disable-next-line no-await-in-loop -- polling.
       await new Promise<void>((resolve) => {
-        const cancel = this.#world.timers.after(TICK_MS, resolve)
+        const cancel = this.#world.timers.after(POLL_INTERVAL_MS, resolve)
         signal.addEventListener('abort', () => resolve(cancel()), { once: true })
       })
     }
     return undefined
   }
 
-  #hand(waiting: Kept[], first: Kept): Taken {
+  #deliver(waiting: StoredMessage[], first: StoredMessage): ReceivedMessage {
     first.isTaken = true
     return {
       ...first,
-      keep: () => {},
-      done: async () => {
-        assert(waiting[0] === first, 'the first of a queue is taken out first')
+      keepAlive: () => {},
+      ack: async () => {
+        assert(waiting[0] === first, 'messages are acknowledged in queue order')
         waiting.shift()
       },
-      again: (delayMs) => {
-        first.returns += 1
+      nack: (delayMs) => {
+        first.redeliveries += 1
         this.#world.timers.after(delayMs, () => {
           first.isTaken = false
         })
@@ -113,13 +113,13 @@ export class MemoryBroker {
     }
   }
 
-  #at({ edge, part }: Partition): Kept[] {
-    const name = `${edge}:${part}`
+  #queueFor({ edge, partition }: Partition): StoredMessage[] {
+    const name = `${edge}:${partition}`
     const found = this.#queues.get(name) ?? []
     this.#queues.set(name, found)
     return found
   }
 }
 
-/** Between two looks at a queue, in the world's ms. */
-const TICK_MS = 10
+/** The interval between two polls of a queue, in milliseconds of manual time. */
+const POLL_INTERVAL_MS = 10

@@ -1,5 +1,5 @@
 /**
- * Real NATS servers for tests: one, or a cluster on loopback, each in a folder that is gone afterwards.
+ * Runs real NATS servers for tests, alone or as a cluster on loopback, in a temporary directory.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -11,7 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { requireServer } from '../../tools/test/servers.ts'
 import { freePorts } from './free-ports.ts'
 
-/** Servers of one cluster, or one alone. */
+/** A cluster of one or more servers. */
 export class NatsCluster {
   readonly urls: readonly string[]
   readonly #servers: readonly Server[]
@@ -23,19 +23,19 @@ export class NatsCluster {
     this.urls = servers.map(({ port }) => `nats://127.0.0.1:${port}`)
   }
 
-  /** Starts so many servers; `more` are further options of each. */
-  static async start(count: number, more: readonly string[] = ['-js']): Promise<NatsCluster> {
+  /** Starts `count` servers and passes `extraArgs` to each. */
+  static async start(count: number, extraArgs: readonly string[] = ['-js']): Promise<NatsCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-nats-'))
     const first = await freePorts(2 * count)
     const routes = Array.from(
       { length: count },
-      (_, at) => `nats://127.0.0.1:${first + count + at}`,
+      (_, index) => `nats://127.0.0.1:${first + count + index}`,
     )
-    const servers = routes.map((route, at) => {
-      const own = ['-a', '127.0.0.1', '-p', String(first + at), '-n', `n${at}`, ...more]
-      const store = ['-sd', join(directory, `n${at}`)]
+    const servers = routes.map((route, index) => {
+      const own = ['-a', '127.0.0.1', '-p', String(first + index), '-n', `n${index}`, ...extraArgs]
+      const store = ['-sd', join(directory, `n${index}`)]
       const cluster = ['-cluster_name', 'test', '-cluster', route, '-routes', routes.join(',')]
-      return new Server(first + at, [...own, ...store, ...(count > 1 ? cluster : [])])
+      return new Server(first + index, [...own, ...store, ...(count > 1 ? cluster : [])])
     })
     const started = new NatsCluster(directory, servers)
     for (const each of servers) each.start()
@@ -43,10 +43,10 @@ export class NatsCluster {
     return started
   }
 
-  /** `n0`, `n1`, … by their names. */
+  /** Returns a server by name: `n0`, `n1`, and so on. */
   server(name: string): Server {
     const found = this.#servers[Number(name.slice(1))]
-    assert.ok(found, `a server is called ${name}`)
+    assert.ok(found, `the cluster has no server named ${name}`)
     return found
   }
 
@@ -60,7 +60,7 @@ export class NatsCluster {
   }
 }
 
-/** One server, as a process. */
+/** One server process. */
 class Server {
   readonly port: number
   readonly #args: readonly string[]
@@ -72,9 +72,9 @@ class Server {
     this.#args = args
   }
 
-  /** `more`: options that it has this time only. */
-  start(more: readonly string[] = []): void {
-    const child = spawn(requireServer('nats-server'), [...this.#args, ...more], {
+  /** Starts the process. `extraArgs` apply to this start only. */
+  start(extraArgs: readonly string[] = []): void {
+    const child = spawn(requireServer('nats-server'), [...this.#args, ...extraArgs], {
       stdio: ['ignore', 'ignore', 'pipe'],
     })
     child.stderr?.on('data', (chunk: Buffer) => {
@@ -83,27 +83,29 @@ class Server {
     this.#process = child
   }
 
-  /** Waits until it takes connections. */
+  /** Waits until the server accepts connections. */
   async ready(): Promise<void> {
-    for (let tries = 0; tries < 200; tries += 1) {
+    for (let attempts = 0; attempts < 200; attempts += 1) {
       if (this.#output.includes('Server is ready')) return
       await pause(50)
     }
     assert.fail(`a NATS server was not ready within 10 s:\n${this.#output}`)
   }
 
-  /** `kill -9`. */
+  /** Kills the process with SIGKILL. */
   async kill(): Promise<void> {
     const child = this.#process
     this.#process = undefined
     this.#output = ''
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
-    const ended = once(child, 'exit')
+    const exited = once(child, 'exit')
     child.kill('SIGKILL')
-    await ended
+    await exited
   }
 
-  /** Lets it stand still, as a long pause of the machine does, until the result is called. */
+  /**
+   * Suspends the process, as a long machine pause would, and returns a function that resumes it.
+   */
   pause(): () => void {
     const child = this.#process
     child?.kill('SIGSTOP')
@@ -111,7 +113,7 @@ class Server {
   }
 }
 
-/** The version of the server that is installed, for people. */
+/** Returns the installed server's version, for display. */
 export function natsVersion(): string {
   return spawnSync(requireServer('nats-server'), ['--version'], { encoding: 'utf8' }).stdout.trim()
 }

@@ -1,9 +1,10 @@
 /**
- * A small provider for the tests of the call edge: one operation of each kind that differs on an edge.
+ * A small `payments` service for the call edge tests. It has one operation of each kind that an
+ * edge treats differently.
  */
 import { z } from 'zod'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   edge,
@@ -18,16 +19,16 @@ import {
 
 const Charge = z.object({ orderId: z.string(), cents: z.number().int() })
 
-/** What payments promises. */
+/** The contract of `payments`. */
 export const payments = contract('payments', {
   authorize: command({
     input: Charge,
     output: z.object({ authId: z.string() }),
     refuses: { declined: z.object({ reason: z.string() }) },
-    key: ({ orderId }) => orderId,
+    idempotencyKey: ({ orderId }) => orderId,
     http: { route: 'PUT /authorizations/:orderId', status: 201 },
   }),
-  pay: command({ input: Charge, output: z.object({ count: z.number() }), key: 'from-caller' }),
+  pay: command({ input: Charge, output: z.object({ count: z.number() }), idempotencyKey: 'from-caller' }),
   ping: command({ input: z.object({}), output: z.object({ count: z.number() }) }),
   balance: query({
     input: z.object({ account: z.string() }),
@@ -36,55 +37,55 @@ export const payments = contract('payments', {
   }),
 })
 
-/** How its consumers use it. */
+/** The edge over which callers use `payments`. */
 export const pay = edge(payments, { deadline: '1s' })
 
 const audits = contract('audits', {
   check: query({ input: z.object({ orderId: z.string() }), output: z.object({ ok: z.boolean() }) }),
-  note: command({ input: z.object({ orderId: z.string() }), key: ({ orderId }) => orderId }),
+  note: command({ input: z.object({ orderId: z.string() }), idempotencyKey: ({ orderId }) => orderId }),
 })
 
-/** The edge over which payments asks audits. */
-export const audit = edge(audits, { deadline: '1s', ops: { check: { retry: 1 } } })
+/** The edge over which `payments` calls `audits`. */
+export const audit = edge(audits, { deadline: '1s', ops: { check: { maxAttempts: 1 } } })
 
-/** What the handlers of one payments service are made of, so that a test can break one of them. */
-export interface Behaviour {
-  /** Runs in `authorize` after its row was written, before it answers. */
-  readonly authorized?: () => Promise<void>
-  /** What `ping` answers. */
+/** Hooks with which a test changes or breaks individual handlers. */
+export interface PaymentsHooks {
+  /** Runs in `authorize` after the row is written and before the handler returns. */
+  readonly afterAuthorize?: () => Promise<void>
+  /** Replaces the result of `ping`. */
   readonly pong?: () => unknown
-  /** What `balance` returns, instead of what it has counted. */
+  /** Replaces the result of `balance`. */
   readonly balance?: () => unknown
-  /** Runs in the `ask` of `pay`. */
+  /** Runs in the prepare step of `pay`. */
   readonly beforePay?: (
-    call: Parameters<Parameters<typeof after>[0]>[0]['call'],
+    call: Parameters<Parameters<typeof withPrepare>[0]>[0]['call'],
   ) => Promise<unknown>
 }
 
-/** The tables of payments. */
+/** The SQL that creates the service's tables. */
 export const paymentsTables = `
 create table charge (n serial primary key, order_id text not null, cents int not null check (cents < 1000000));
 create table ping (n serial primary key);`
 
-/** Forgets everything that happened. */
-export const paymentsEmptied = 'truncate charge, ping, hf.inbox restart identity'
+/** The SQL that empties the service's tables and its inbox. */
+export const truncatePayments = 'truncate charge, ping, hf.inbox restart identity'
 
-/** Payments, on SQL. Charges over 100,000 cents are declined after their row was written. */
-export function paymentsService(behaviour: Behaviour = {}): Service {
-  const { authorized, pong, balance, beforePay } = behaviour
+/** Builds the service. It declines charges over 100,000 cents after writing their row. */
+export function paymentsService(hooks: PaymentsHooks = {}): Service {
+  const { afterAuthorize, pong, balance, beforePay } = hooks
   return service(payments, sql({ migrations: new URL('file:///nowhere/') }), {
     uses: [audit],
-    handle: {
+    handlers: {
       authorize: async ({ tx, input, refuse }) => {
         const { rows } = await tx.query<{ n: number }>(
           'insert into charge (order_id, cents) values ($1, $2) returning n',
           [input.orderId, input.cents],
         )
-        await authorized?.()
+        await afterAuthorize?.()
         if (input.cents > 100_000) return refuse.declined({ reason: 'over the limit' })
         return { authId: `a${rows[0]?.n}` }
       },
-      pay: after(
+      pay: withPrepare(
         async ({ call }) => beforePay?.(call),
         async ({ tx, input }) => {
           await tx.query('insert into charge (order_id, cents) values ($1, $2)', [
@@ -96,11 +97,11 @@ export function paymentsService(behaviour: Behaviour = {}): Service {
       ),
       ping: async ({ tx }) => {
         await tx.query('insert into ping default values')
-        // A handler that breaks its contract is what some tests are about.
+        // Some tests need a handler that violates its contract.
         if (pong !== undefined) return pong() as { count: number }
         return count(await tx.query<{ count: number }>('select count(*)::int from ping'))
       },
-      balance: ({ db, input }) => (balance?.() ?? counted(db, input)) as Promise<Balance>,
+      balance: ({ tx, input }) => (balance?.() ?? sumCharges(tx, input)) as Promise<Balance>,
     },
   })
 }
@@ -109,7 +110,7 @@ interface Balance {
   readonly cents: number
 }
 
-async function counted(db: SqlExecutor, input: { readonly account: string }): Promise<Balance> {
+async function sumCharges(db: SqlExecutor, input: { readonly account: string }): Promise<Balance> {
   const { rows } = await db.query<{ cents: number }>(
     'select coalesce(sum(cents), 0)::int as cents from charge where order_id = $1',
     [input.account],
@@ -121,10 +122,10 @@ function count({ rows }: { readonly rows: readonly { count: number }[] }): { cou
   return { count: rows[0]?.count ?? 0 }
 }
 
-/** A system in which payments is alone with the audits that it asks. */
+/** Builds a system that contains only `payments` and its dependency `audits`. */
 export function paymentsSystem(provider: Service): System {
   const auditor = service(audits, sql({ migrations: new URL('file:///nowhere/') }), {
-    handle: { check: () => ({ ok: true }), note: () => undefined },
+    handlers: { check: () => ({ ok: true }), note: () => undefined },
   })
   return system('shop', { services: [provider, auditor] })
 }

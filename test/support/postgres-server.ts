@@ -34,7 +34,7 @@ const SETTINGS = [
   'fsync=off',
   'max_connections=400',
   'max_prepared_transactions=2',
-  // The stress run asks the server itself who committed first.
+  // The stress run uses commit timestamps to find out which transaction committed first.
   'track_commit_timestamp=on',
 ]
 
@@ -43,7 +43,7 @@ export async function createPostgresDirectory(): Promise<PostgresDirectory> {
   const bin = dirname(requireServer(...postgresServers()))
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   // PostgreSQL refuses to run as root.
-  const user = process.getuid?.() === 0 ? { uid: nobody('-u'), gid: nobody('-g') } : undefined
+  const user = process.getuid?.() === 0 ? { uid: unprivilegedId('-u'), gid: unprivilegedId('-g') } : undefined
   await writeFile(join(cwd, 'password'), PASSWORD)
   if (user !== undefined) {
     await Promise.all([cwd, join(cwd, 'password')].map((path) => chown(path, user.uid, user.gid)))
@@ -102,6 +102,6 @@ export async function startPostgres(settings: readonly string[] = []): Promise<P
   return { url: `postgres://postgres:${PASSWORD}@127.0.0.1:${port}/postgres`, stop }
 }
 
-function nobody(flag: '-u' | '-g'): number {
+function unprivilegedId(flag: '-u' | '-g'): number {
   return Number(execFileSync('id', [flag, 'nobody'], { encoding: 'utf8' }))
 }

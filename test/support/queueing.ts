@@ -1,7 +1,7 @@
 /**
- * The smallest simulator in which a policy can be measured: events in order of time, seeded chance.
+ * A minimal discrete-event simulator with seeded randomness, for measuring policies.
  *
- * Time is a number, so an hour costs what its events cost.
+ * Time is virtual, so the cost of a run depends only on its number of events.
  */
 
 interface Event {
@@ -10,30 +10,33 @@ interface Event {
   readonly run: () => void
 }
 
-/** Runs events in order of time; those of one moment in the order in which they were planned. */
-export class Queueing {
+/**
+ * Runs events in time order. Events with the same time run in the order in which they were
+ * scheduled.
+ */
+export class QueueSimulator {
   nowMs = 0
-  readonly draw: () => number
+  readonly random: () => number
   readonly #heap: Event[] = []
-  #planned = 0
+  #scheduled = 0
 
   constructor(seed: number) {
-    this.draw = seeded(seed)
+    this.random = seededRandom(seed)
   }
 
   after(delayMs: number, run: () => void): void {
-    this.#planned += 1
-    this.#heap.push({ atMs: this.nowMs + delayMs, number: this.#planned, run })
+    this.#scheduled += 1
+    this.#heap.push({ atMs: this.nowMs + delayMs, number: this.#scheduled, run })
     let child = this.#heap.length - 1
     while (child > 0 && this.#swap(child, (child - 1) >> 1)) child = (child - 1) >> 1
   }
 
-  /** A delay whose mean is `meanMs`, as between independent arrivals. */
+  /** Returns an exponentially distributed delay with the mean `meanMs`. */
   exponentialMs(meanMs: number): number {
-    return -meanMs * Math.log(1 - this.draw())
+    return -meanMs * Math.log(1 - this.random())
   }
 
-  /** Calls `arrive` at independent moments, `perMs()` of them in a millisecond. */
+  /** Calls `arrive` as a Poisson process with a rate of `perMs()` per millisecond. */
   arrivals(perMs: () => number, arrive: () => void): void {
     this.after(this.exponentialMs(1 / perMs()), () => {
       arrive()
@@ -83,8 +86,8 @@ export class Queueing {
   }
 }
 
-/** Numbers in [0, 1) that look random and are the same for each seed (mulberry32). */
-export function seeded(seed: number): () => number {
+/** Creates a seeded generator of pseudorandom numbers in [0, 1), using mulberry32. */
+export function seededRandom(seed: number): () => number {
   let state = seed
   return () => {
     state = (state + 0x6d2b79f5) >>> 0
@@ -94,8 +97,8 @@ export function seeded(seed: number): () => number {
   }
 }
 
-/** The value that `share` of the values do not exceed. */
-export function percentile(values: readonly number[], share: number): number {
+/** Returns the value that the given fraction of the values does not exceed. */
+export function percentile(values: readonly number[], fraction: number): number {
   const sorted = values.toSorted((one, other) => one - other)
-  return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? Number.NaN
+  return sorted[Math.min(sorted.length - 1, Math.floor(fraction * sorted.length))] ?? Number.NaN
 }

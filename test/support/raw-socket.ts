@@ -1,13 +1,15 @@
 /**
- * Both ends of a connection without HTTP between, for whatever HTTP would not say.
+ * A raw TCP server and client, for tests that send bytes that an HTTP library would not.
  */
 import { connect, createServer, type Socket } from 'node:net'
 
 /** The loopback address. */
 export const HOST = '127.0.0.1'
 
-/** A server of raw sockets: for every way in which a connection can end. */
-export async function raw(
+/**
+ * Starts a TCP server that passes each socket to `serve`, which can end the connection in any way.
+ */
+export async function startRawServer(
   serve: (socket: Socket) => void,
 ): Promise<AsyncDisposable & { readonly origin: string }> {
   const sockets = new Set<Socket>()
@@ -27,8 +29,10 @@ export async function raw(
   }
 }
 
-/** Sends bytes as they are and gives everything that comes back. */
-export async function exchange(
+/**
+ * Sends the bytes unchanged and returns everything that is received until the connection closes.
+ */
+export async function sendRaw(
   origin: string,
   ...parts: readonly (string | Uint8Array)[]
 ): Promise<string> {

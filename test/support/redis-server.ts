@@ -7,31 +7,31 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import {
-  type Answer,
+  type RedisReply,
   RedisConnection,
-  textOf,
-  type Word,
+  replyToString,
+  type RedisArgument,
 } from '../../packages/holdfast/src/adapters/redis/connection.ts'
 import { requireServer } from '../../tools/test/servers.ts'
 import { freePorts } from './free-ports.ts'
 
-/** One server, whose log is flushed before it answers. */
+/** A server that syncs its append-only file before it responds. */
 export class RedisServer {
   readonly #port: number
   readonly #directory: string
-  readonly #more: readonly string[]
+  readonly #extraArgs: readonly string[]
   #process: ChildProcess | undefined
 
-  private constructor(port: number, directory: string, more: readonly string[]) {
+  private constructor(port: number, directory: string, extraArgs: readonly string[]) {
     this.#port = port
     this.#directory = directory
-    this.#more = more
+    this.#extraArgs = extraArgs
   }
 
-  /** Starts one; `more` are further settings. */
-  static async start(more: readonly string[] = []): Promise<RedisServer> {
+  /** Starts a server with additional command-line arguments. */
+  static async start(extraArgs: readonly string[] = []): Promise<RedisServer> {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-redis-'))
-    const server = new RedisServer(await freePorts(1), directory, more)
+    const server = new RedisServer(await freePorts(1), directory, extraArgs)
     await server.run()
     return server
   }
@@ -40,28 +40,28 @@ export class RedisServer {
     return `redis://127.0.0.1:${this.#port}`
   }
 
-  /** Starts it, again after a kill, and resolves when it answers. */
+  /** Starts the process, or restarts it after `kill`, and resolves when it responds. */
   async run(): Promise<void> {
-    const place = ['--port', String(this.#port), '--bind', '127.0.0.1', '--dir', this.#directory]
-    const kept = ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always']
-    this.#process = spawn(requireServer('redis-server'), [...place, ...kept, ...this.#more], {
+    const locationArgs = ['--port', String(this.#port), '--bind', '127.0.0.1', '--dir', this.#directory]
+    const persistenceArgs = ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always']
+    this.#process = spawn(requireServer('redis-server'), [...locationArgs, ...persistenceArgs, ...this.#extraArgs], {
       stdio: 'ignore',
     })
-    for (let tries = 0; tries < 200; tries += 1) {
-      // oxlint-disable no-await-in-loop -- until it answers.
-      const answer = await this.ask('PING').catch(() => undefined)
-      if (textOf(answer) === 'PONG') return
+    for (let attempts = 0; attempts < 200; attempts += 1) {
+      // oxlint-disable no-await-in-loop -- polling.
+      const reply = await this.command('PING').catch(() => undefined)
+      if (replyToString(reply) === 'PONG') return
       await pause(50)
       // oxlint-enable no-await-in-loop
     }
-    assert.fail('redis-server does not answer')
+    assert.fail('redis-server did not respond within 10 s')
   }
 
-  /** The answer to one command, over a connection of its own. */
-  async ask(...words: readonly Word[]): Promise<Answer> {
+  /** Runs one command on a new connection and returns the reply. */
+  async command(...args: readonly RedisArgument[]): Promise<RedisReply> {
     const connection = new RedisConnection(new URL(this.url))
     try {
-      return await connection.command(...words)
+      return await connection.command(...args)
     } finally {
       connection.close()
     }
@@ -70,9 +70,9 @@ export class RedisServer {
   async kill(): Promise<void> {
     const running = this.#process
     if (running === undefined || running.exitCode !== null || running.signalCode !== null) return
-    const ended = once(running, 'exit')
+    const exited = once(running, 'exit')
     running.kill('SIGKILL')
-    await ended
+    await exited
   }
 
   async stop(): Promise<void> {

@@ -1,21 +1,21 @@
 /**
- * References inside a document: `{ "$ref": "#/a/b" }` that lead nowhere.
+ * Finds JSON references, such as `{ "$ref": "#/a/b" }`, that do not resolve within their document.
  *
- * A shape with an `$id` is a document of its own: its references lead into it.
+ * A schema with an `$id` is a separate document, and its references resolve relative to it.
  */
 
-/** The references of a document that lead to nothing. */
-export function deadReferences(document: unknown, root: unknown = document): readonly string[] {
+/** Returns the references in a document that do not resolve. */
+export function findBrokenReferences(document: unknown, root: unknown = document): readonly string[] {
   if (typeof document !== 'object' || document === null) return []
-  const inside = '$id' in document ? document : root
+  const base = '$id' in document ? document : root
   const own =
-    '$ref' in document && typeof document.$ref === 'string' && !leads(inside, document.$ref)
+    '$ref' in document && typeof document.$ref === 'string' && !resolves(base, document.$ref)
       ? [document.$ref]
       : []
-  return [...own, ...Object.values(document).flatMap((each) => deadReferences(each, inside))]
+  return [...own, ...Object.values(document).flatMap((each) => findBrokenReferences(each, base))]
 }
 
-function leads(root: unknown, reference: string): boolean {
+function resolves(root: unknown, reference: string): boolean {
   if (!reference.startsWith('#')) return false
   let found = root
   for (const key of reference.split('/').slice(1)) {

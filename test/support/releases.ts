@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { hostService, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   contract,
   event,
@@ -15,7 +15,7 @@ import {
   type SqlExecutor,
   type System,
   system,
-  when,
+  subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
@@ -28,16 +28,16 @@ import {
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { outboxOf } from '../../packages/holdfast/src/execution/external-transaction.ts'
 import { freshPostgresUrl } from './databases.ts'
-import { incoming } from './event-world.ts'
+import { incomingRequest } from './event-world.ts'
 
 const Step = z.object({ key: z.string(), n: z.int() })
 
 /** The producer's contract. */
 export const orders = contract('orders', {
-  placed: event({ payload: Step, key: ({ key }) => key }),
-  cancelled: event({ payload: Step, key: ({ key }) => key }),
-  limited: event({ payload: Step, backlog: { events: 2 } }),
-  optional: event({ payload: Step, backlog: { events: 2, full: 'shed' } }),
+  placed: event({ payload: Step, orderingKey: ({ key }) => key }),
+  cancelled: event({ payload: Step, orderingKey: ({ key }) => key }),
+  limited: event({ payload: Step, backlog: { maxEvents: 2 } }),
+  optional: event({ payload: Step, backlog: { maxEvents: 2, overflow: 'drop' } }),
 })
 
 /** The name of an event of `orders`. */
@@ -54,14 +54,14 @@ interface Delivered {
 /** A release in which `ledger` subscribes to these events. */
 export function release(...events: readonly EventName[]): System {
   const subscriptions = events.map((name) =>
-    when(orders[name], async ({ tx, event: { key, n } }: Delivered) => {
+    subscribe(orders[name], async ({ tx, event: { key, n } }: Delivered) => {
       await tx.query('insert into seen (key, n) values ($1, $2)', [key, n])
     }),
   )
   return system('shop', {
     services: [
-      service(orders, db, { handle: {} }),
-      service(contract('ledger', {}), db, { handle: {}, when: subscriptions }),
+      service(orders, db, { handlers: {} }),
+      service(contract('ledger', {}), db, { handlers: {}, subscriptions }),
     ],
   })
 }
@@ -90,7 +90,7 @@ export class Deployment implements AsyncDisposable {
     const send: Network['send'] = async (_origin, { method, headers, body }) => {
       if (this.#consumer === undefined)
         throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'the consumer is down' })
-      return this.#consumer.handle({ ...incoming(body ?? '', headers), method })
+      return this.#consumer.handle({ ...incomingRequest(body ?? '', headers), method })
     }
     this.#world = {
       clock: nodeClock,
@@ -104,7 +104,7 @@ export class Deployment implements AsyncDisposable {
     this.ledger = openDatabase(connectPostgres({ url: urls.ledger }), timing)
   }
 
-  /** Two empty databases. */
+  /** Creates a deployment with two empty databases. */
   static async create(): Promise<Deployment> {
     return new Deployment({ orders: await freshPostgresUrl(), ledger: await freshPostgresUrl() })
   }
@@ -113,14 +113,14 @@ export class Deployment implements AsyncDisposable {
   async start(name: Name, version: System, url = this.urls[name]): Promise<ServiceHost> {
     const declared = version.services.find((each) => each.name === name)
     assert.ok(declared)
-    const host = hostService({
+    const host = createServiceHost({
       service: declared,
       system: version,
       world: this.#world,
       connections: connectPostgres({ url }),
       migrations: [SEEN],
       resolve: (target) => `http://${target}`,
-      observe: () => {},
+      onTelemetry: () => {},
     })
     this.#hosts.push(host)
     await host.start()

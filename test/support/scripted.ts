@@ -1,41 +1,44 @@
 /**
- * A provider that answers by a script, and a program that calls it, in a world that the test moves.
+ * A `payments` server with scripted responses, and a client that calls it, in a manual world.
  */
-import { standaloneCaller } from '../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Call } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import type { WireHandler, WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { ManualWorld } from './manual-world.ts'
 
-/** Where the provider listens. */
+/** The origin at which the server listens. */
 export const ORIGIN = 'http://payments:1'
-/** An order that is paid for. */
+/** A sample charge. */
 export const charge = { orderId: 'o1', cents: 500 }
 
-/** One step for each request; the last one answers all that follow. */
-export async function scripted(...script: readonly WireHandler[]): Promise<{
+/**
+ * Starts a server that uses one handler for each request. The last handler serves all remaining
+ * requests.
+ */
+export async function startScripted(...script: readonly WireHandler[]): Promise<{
   readonly world: ManualWorld
   readonly call: Call
-  readonly facts: readonly Fact[]
+  readonly telemetry: readonly TelemetryEvent[]
 }> {
   const world = new ManualWorld()
-  const facts: Fact[] = []
+  const telemetry: TelemetryEvent[] = []
   const steps = [...script]
   await world.network.listen({ host: 'payments', port: 1 }, (request) => {
-    const step = (steps.length > 1 ? steps.shift() : steps[0]) ?? silence
+    const step = (steps.length > 1 ? steps.shift() : steps[0]) ?? neverRespond
     return step(request)
   })
-  const call = standaloneCaller({
+  const call = createClient({
     world,
     resolve: () => ORIGIN,
-    observe: (fact) => facts.push(fact),
+    onTelemetry: (event) => telemetry.push(event),
     name: 'orders',
   })
-  return { world, call, facts }
+  return { world, call, telemetry }
 }
 
-/** An answer in JSON. */
+/** Responds with JSON. */
 export function json(
   status: number,
   value: unknown,
@@ -48,7 +51,7 @@ export function json(
   })
 }
 
-/** An answer that is a problem document. */
+/** Responds with problem details. */
 export function problem(
   status: number,
   value: object,
@@ -57,47 +60,47 @@ export function problem(
   return json(status, value, { 'content-type': 'application/problem+json', ...headers })
 }
 
-/** Never answers. */
-export const silence: WireHandler = () => new Promise<WireResponse>(() => {})
+/** Never responds. */
+export const neverRespond: WireHandler = () => new Promise<WireResponse>(() => {})
 
-/** Acts, perhaps, and its answer is lost. */
-export const lost: WireHandler = () => {
-  throw new HoldfastError('HF_CALL_LOST', { detail: 'the connection broke' })
+/** Loses the connection, so the request may or may not have taken effect. */
+export const loseConnection: WireHandler = () => {
+  throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'the connection broke' })
 }
 
-/** Cannot be reached. */
+/** Fails before the request is sent. */
 export const notSent: WireHandler = () => {
   throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'connection refused' })
 }
 
-/** Several instances of payments, each with its own behaviour. */
-export async function instances(...handlers: readonly WireHandler[]): Promise<Instances> {
-  return instancesIn(new ManualWorld(), handlers)
+/** Starts one instance of `payments` for each handler. */
+export async function startInstances(...handlers: readonly WireHandler[]): Promise<Instances> {
+  return startInstancesIn(new ManualWorld(), handlers)
 }
 
-/** What a test does with them. */
+/** The running instances and a client that calls them. */
 export interface Instances {
   readonly world: ManualWorld
   readonly call: Call
   readonly sentTo: () => string
 }
 
-/** The same in a world of the test's own. */
-export async function instancesIn(
+/** Like `startInstances`, but in the given world. */
+export async function startInstancesIn(
   world: ManualWorld,
   handlers: readonly WireHandler[],
 ): Promise<Instances> {
   const origins = handlers.map((_, index) => `http://payments:${index + 1}`)
   for (const [index, handler] of handlers.entries())
-    // oxlint-disable-next-line no-await-in-loop -- in their order
+    // oxlint-disable-next-line no-await-in-loop -- the instances start in order
     await world.network.listen({ host: 'payments', port: index + 1 }, handler)
-  const call = standaloneCaller({ world, resolve: () => origins })
+  const call = createClient({ world, resolve: () => origins })
   const sentTo = (): string => world.network.sent.map(({ origin }) => origin.slice(-1)).join('')
   return { world, call, sentTo }
 }
 
-/** Answers after so long. */
-export const after =
+/** Runs the handler `then` after a delay of `ms`. */
+export const respondAfter =
   (world: () => ManualWorld, ms: number, then: WireHandler): WireHandler =>
   async (request) => {
     await new Promise<void>((resolve) => world().timers.after(ms, resolve))

@@ -1,11 +1,11 @@
 /**
- * One service behind its `handle`, on a real database, without a network: for tests of the incoming way.
+ * Runs one service on a real database without a network, for tests of the server pipeline.
  */
-import { server } from '../../packages/holdfast/src/host/service-server.ts'
-import type { Site } from '../../packages/holdfast/src/context/index.ts'
+import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
-import type { Fact } from '../../packages/holdfast/src/telemetry/index.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
   nodeClock,
@@ -18,86 +18,86 @@ import {
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 
-/** What a test sends; the rest is what an honest caller would send. */
-export interface Sending {
+/** The parts of a request that a test chooses. The rest are those of a well-behaved caller. */
+export interface RequestOptions {
   readonly method?: string
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
-  /** A string or bytes as they are; anything else as JSON. */
+  /** Strings and bytes are sent unchanged, and any other value as JSON. */
   readonly body?: unknown
   readonly signal?: AbortSignal
 }
 
-/** An answer, read. */
-export interface Answered {
+/** A response with its body parsed. */
+export interface ParsedResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly text: string
   readonly json: Readonly<Record<string, unknown>>
 }
 
-/** A service that runs, and what it said about itself. */
-export interface Served {
+/** A running service and its recorded telemetry events. */
+export interface TestServer {
   readonly database: Database
-  readonly facts: Fact[]
+  readonly telemetry: TelemetryEvent[]
   readonly network: ManualNetwork
   readonly handle: WireHandler
   readonly drain: () => Promise<void>
   readonly inFlight: () => number
-  send(sending: Sending): Promise<Answered>
-  /** The same from somebody who is not of the system. */
-  sendAsStranger(sending: Sending): Promise<Answered>
-  /** The first column of the first row. */
-  number(text: string): Promise<number>
+  send(request: RequestOptions): Promise<ParsedResponse>
+  /** Sends the request to the public port, as an external client. */
+  sendPublic(request: RequestOptions): Promise<ParsedResponse>
+  /** Evaluates a scalar SQL query as an integer. */
+  queryNumber(text: string): Promise<number>
 }
 
-/** Puts a service in front of a database that has its tables. */
-export function served(
+/** Serves a service on a database that already has its tables. */
+export function createTestServer(
   database: Database,
   options: { readonly service: Service; readonly system: System },
-): Served {
+): TestServer {
   const network = new ManualNetwork()
-  const facts: Fact[] = []
-  const site: Site = {
+  const telemetry: TelemetryEvent[] = []
+  const serviceContext: ServiceContext = {
     ...options,
     world: realWorld(network),
     database,
     resolve: (target) => `http://${target}:1`,
-    observe: (fact) => facts.push(fact),
+    onTelemetry: (event) => telemetry.push(event),
     wake: () => {},
   }
-  const { handle, ...life } = server(site)
+  const { handle, ...server } = createServiceServer(serviceContext)
   return {
     database,
-    facts,
+    telemetry,
     network,
     handle,
-    drain: () => life.drain(),
-    inFlight: () => life.inFlight(),
-    send: async (sending) => read(await handle(requestOf(sending))),
-    sendAsStranger: async (sending) => read(await life.handleStranger(requestOf(sending))),
-    number: async (text) => {
+    drain: () => server.drain(),
+    inFlight: () => server.inFlight(),
+    send: async (request) => parseResponse(await handle(buildRequest(request))),
+    sendPublic: async (request) => parseResponse(await server.handlePublic(buildRequest(request))),
+    queryNumber: async (text) => {
       const { rows } = await database.query<{ n: number }>(`select (${text})::int as n`)
       return rows[0]?.n ?? 0
     },
   }
 }
 
-/** A fresh database with the framework's tables and these. */
-export async function withTables(engine: DatabaseEngine, tables: string): Promise<Database> {
+/** Creates a database with the framework's tables and the given ones. */
+export async function createDatabaseWithTables(engine: DatabaseEngine, tables: string): Promise<Database> {
   const database = openDatabase(await engine.fresh(), realWorld(new ManualNetwork()))
   await migrate(database, [{ number: 1, name: 'tables', sql: tables }])
   return database
 }
 
-/** A real database works in real time, so the clock is real, too. */
+/** Uses the real clock, because the database runs in real time. */
 function realWorld(network: ManualNetwork): World {
   return { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network }
 }
 
-function requestOf(sending: Sending): Parameters<Served['handle']>[0] {
-  const { method = 'POST', path, headers = {}, body, signal } = sending
-  const bytes = bytesOf(body)
+function buildRequest(request: RequestOptions): Parameters<TestServer['handle']>[0] {
+  const { method = 'POST', path, headers = {}, body, signal } = request
+  const bytes = encodeBody(body)
   const type = body === undefined ? {} : { 'content-type': 'application/json' }
   return {
     method,
@@ -111,13 +111,13 @@ function requestOf(sending: Sending): Parameters<Served['handle']>[0] {
   }
 }
 
-function bytesOf(body: unknown): Uint8Array {
+function encodeBody(body: unknown): Uint8Array {
   if (body === undefined) return new Uint8Array()
   if (body instanceof Uint8Array) return body
   return new TextEncoder().encode(typeof body === 'string' ? body : JSON.stringify(body))
 }
 
-function read({ status, headers, body }: WireResponse): Answered {
+function parseResponse({ status, headers, body }: WireResponse): ParsedResponse {
   const text = new TextDecoder().decode(body)
   const json: unknown = text === '' ? {} : JSON.parse(text)
   return { status, headers, text, json: Object.fromEntries(Object.entries(json ?? {})) }

@@ -1,9 +1,9 @@
 /**
- * Frames of a session, written by hand: also those that no program of ours would send.
+ * Builds and parses raw mux frames, including invalid ones that Holdfast would never send.
  */
 
-/** One frame. */
-export function frameOf(type: number, stream: number, payload: Uint8Array | string = ''): Buffer {
+/** Encodes one frame. */
+export function encodeFrame(type: number, stream: number, payload: Uint8Array | string = ''): Buffer {
   const body = Buffer.from(payload)
   const head = Buffer.alloc(8)
   head.writeUIntBE(body.length, 0, 3)
@@ -12,33 +12,33 @@ export function frameOf(type: number, stream: number, payload: Uint8Array | stri
   return Buffer.concat([head, body])
 }
 
-/** Whole numbers of four bytes. */
-export function numbers(...values: readonly number[]): Buffer {
+/** Encodes unsigned 32-bit integers in big-endian order. */
+export function encodeUint32s(...values: readonly number[]): Buffer {
   const bytes = Buffer.alloc(4 * values.length)
   for (const [index, value] of values.entries()) bytes.writeUInt32BE(value, 4 * index)
   return bytes
 }
 
-/** A head with its length, and a body behind it. */
-export function headed(head: string, body = ''): Buffer {
+/** Encodes a length-prefixed header block followed by a body. */
+export function encodeMessage(head: string, body = ''): Buffer {
   const length = Buffer.alloc(2)
   length.writeUInt16BE(head.length)
   return Buffer.concat([length, Buffer.from(head, 'latin1'), Buffer.from(body)])
 }
 
-/** What either end says first. */
-export const settingsFrame: Buffer = frameOf(1, 0, numbers(100, 65_536, 1_048_576))
+/** The settings frame that each end sends first. */
+export const settingsFrame: Buffer = encodeFrame(1, 0, encodeUint32s(100, 65_536, 1_048_576))
 
-/** The frames in these bytes. */
-export function framesIn(
+/** Splits the bytes into frames. */
+export function parseFrames(
   bytes: Buffer,
 ): readonly { readonly type: number; readonly stream: number; readonly payload: Buffer }[] {
   const found = []
-  for (let at = 0; at + 8 <= bytes.length;) {
-    const end = at + 8 + bytes.readUIntBE(at, 3)
-    const [type = 0, stream] = [bytes[at + 3], bytes.readUInt32BE(at + 4)]
-    found.push({ type, stream, payload: bytes.subarray(at + 8, end) })
-    at = end
+  for (let offset = 0; offset + 8 <= bytes.length;) {
+    const end = offset + 8 + bytes.readUIntBE(offset, 3)
+    const [type = 0, stream] = [bytes[offset + 3], bytes.readUInt32BE(offset + 4)]
+    found.push({ type, stream, payload: bytes.subarray(offset + 8, end) })
+    offset = end
   }
   return found
 }

@@ -1,38 +1,38 @@
 /**
- * Both ends of a session with a connection in memory between them, cut as the test says.
+ * Both ends of a mux connection, joined by an in-memory transport that the test controls.
  *
  * Invariants:
- *   P1. Nothing moves but in `move`; nothing waits for real time.
- *   P2. What crosses is copied, in pieces of the size that the test chose.
+ *   P1. Bytes move only in `flush` and `tick`, and nothing waits for real time.
+ *   P2. Bytes are copied, and arrive in chunks of the size that the test chose.
  */
 import { setImmediate } from 'node:timers/promises'
 import type { OutgoingRequest, WireHandler } from '../../packages/holdfast/src/world/index.ts'
-import { Answering } from '../../packages/holdfast/src/adapters/mux/server-connection.ts'
-import { Calling } from '../../packages/holdfast/src/adapters/mux/client-connection.ts'
-import type { Link, Wire } from '../../packages/holdfast/src/adapters/mux/connection.ts'
+import { ServerConnection } from '../../packages/holdfast/src/adapters/mux/server-connection.ts'
+import { ClientConnection } from '../../packages/holdfast/src/adapters/mux/client-connection.ts'
+import type { Connection, Transport } from '../../packages/holdfast/src/adapters/mux/connection.ts'
 import { ManualWorld } from './manual-world.ts'
 
-/** One direction of a connection, as the writing end sees it. */
-export class MemoryWire implements Wire {
-  /** Written and not yet moved. */
-  readonly waiting: Buffer[] = []
-  /** All that was ever written. */
+/** One direction of a connection, as seen by the end that writes. */
+export class MemoryTransport implements Transport {
+  /** Bytes that have been written but not yet delivered. */
+  readonly pending: Buffer[] = []
+  /** All bytes that have been written. */
   readonly log: Buffer[] = []
   isEnded = false
   isDestroyed = false
   isPaused = false
-  isHeld = true
-  /** Once so many bytes wait, the connection asks to wait. */
-  takesBytes = Infinity
+  isReferenced = true
+  /** `write` signals backpressure once this many bytes are pending. */
+  highWaterMark = Infinity
 
   write(bytes: Buffer): boolean {
-    this.waiting.push(Buffer.from(bytes))
+    this.pending.push(Buffer.from(bytes))
     this.log.push(Buffer.from(bytes))
-    return this.waitingBytes < this.takesBytes
+    return this.pendingBytes < this.highWaterMark
   }
 
-  get waitingBytes(): number {
-    return this.waiting.reduce((sum, each) => sum + each.length, 0)
+  get pendingBytes(): number {
+    return this.pending.reduce((sum, each) => sum + each.length, 0)
   }
 
   end(): void {
@@ -41,7 +41,7 @@ export class MemoryWire implements Wire {
 
   destroy(): void {
     this.isDestroyed = true
-    this.waiting.length = 0
+    this.pending.length = 0
   }
 
   pause(): void {
@@ -52,82 +52,85 @@ export class MemoryWire implements Wire {
     this.isPaused = false
   }
 
-  hold(isHeld: boolean): void {
-    this.isHeld = isHeld
+  setReferenced(isReferenced: boolean): void {
+    this.isReferenced = isReferenced
   }
 }
 
-/** A session in the hand of a test. */
-export class SessionPair {
+/** A connected mux client and server. */
+export class MuxPair {
   readonly world: ManualWorld = new ManualWorld()
-  readonly toCallee: MemoryWire = new MemoryWire()
-  readonly toCaller: MemoryWire = new MemoryWire()
-  readonly calling: Calling
-  readonly answering: Answering
-  readonly #turns: (() => void)[] = []
-  readonly #pieceBytes: number
+  readonly toServer: MemoryTransport = new MemoryTransport()
+  readonly toClient: MemoryTransport = new MemoryTransport()
+  readonly client: ClientConnection
+  readonly server: ServerConnection
+  readonly #callbacks: (() => void)[] = []
+  readonly #chunkBytes: number
 
   constructor(
     handle: WireHandler,
-    { pieceBytes = Infinity }: { readonly pieceBytes?: number } = {},
+    { chunkBytes = Infinity }: { readonly chunkBytes?: number } = {},
   ) {
-    this.#pieceBytes = pieceBytes
-    const later = (run: () => void): void => void this.#turns.push(run)
+    this.#chunkBytes = chunkBytes
+    const later = (run: () => void): void => void this.#callbacks.push(run)
     const { clock, timers } = this.world
-    const surroundings = { clock, timers, atEndOfTurn: later, afterPromises: later }
-    const events = { ready: (): void => {}, closing: (): void => {} }
-    this.calling = new Calling('callee', events, this.toCallee, surroundings)
-    this.answering = new Answering({ handle, onEnded: () => {} }, this.toCaller, surroundings)
+    const environment = { clock, timers, atEndOfTick: later, afterPromises: later }
+    const events = { onReady: (): void => {}, onClosing: (): void => {} }
+    this.client = new ClientConnection('callee', events, this.toServer, environment)
+    this.server = new ServerConnection({ handle, onClosed: () => {} }, this.toClient, environment)
   }
 
-  /** Lets everything happen that follows from what happened, until nothing moves. */
-  async move(): Promise<void> {
-    // oxlint-disable-next-line no-await-in-loop -- one turn after the other
-    while (await this.turn());
+  /** Runs ticks until no bytes or callbacks are pending. */
+  async flush(): Promise<void> {
+    // oxlint-disable-next-line no-await-in-loop -- ticks run in order
+    while (await this.tick());
   }
 
-  /** One turn of the event loop on both sides; true if something moved. */
-  async turn(): Promise<boolean> {
-    for (const run of this.#turns.splice(0)) {
+  /**
+   * Runs one event loop iteration on both ends. Returns true if bytes moved or callbacks are
+   * pending.
+   */
+  async tick(): Promise<boolean> {
+    for (const run of this.#callbacks.splice(0)) {
       run()
-      // What it has brought about goes on before the next, as between two callbacks of Node.
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
+      // Let the callback's promises settle before the next callback runs, as Node does.
+      // oxlint-disable-next-line no-await-in-loop -- callbacks run in order
       await setImmediate()
     }
-    const toCallee = this.#carry(this.toCallee, this.answering.link, this.calling.link)
-    const toCaller = this.#carry(this.toCaller, this.calling.link, this.answering.link)
+    const toServer = this.#transfer(this.toServer, this.server.connection, this.client.connection)
+    const toClient = this.#transfer(this.toClient, this.client.connection, this.server.connection)
     await setImmediate()
-    return toCallee || toCaller || this.#turns.length > 0
+    return toServer || toClient || this.#callbacks.length > 0
   }
 
-  /** From now on nothing arrives anywhere, and nobody is told. */
+  /** Silently stops delivering bytes in both directions. */
   blackHole(): void {
-    this.toCallee.isPaused = true
-    this.toCaller.isPaused = true
+    this.toServer.isPaused = true
+    this.toClient.isPaused = true
   }
 
-  #carry(wire: MemoryWire, to: Link, from: Link): boolean {
-    const other = wire === this.toCallee ? this.toCaller : this.toCallee
-    if (other.isPaused || wire.waiting.length === 0) return false
-    const bytes = Buffer.concat(wire.waiting.splice(0))
-    const pieceBytes = Math.min(this.#pieceBytes, bytes.length)
-    for (let at = 0; at < bytes.length; at += pieceBytes)
-      to.receive(bytes.subarray(at, at + pieceBytes))
-    from.drained()
-    if (wire.isEnded && wire.waiting.length === 0) to.lost('the other end closed the connection')
+  #transfer(transport: MemoryTransport, to: Connection, from: Connection): boolean {
+    const other = transport === this.toServer ? this.toClient : this.toServer
+    if (other.isPaused || transport.pending.length === 0) return false
+    const bytes = Buffer.concat(transport.pending.splice(0))
+    const chunkBytes = Math.min(this.#chunkBytes, bytes.length)
+    for (let offset = 0; offset < bytes.length; offset += chunkBytes)
+      to.receive(bytes.subarray(offset, offset + chunkBytes))
+    from.onDrain()
+    if (transport.isEnded && transport.pending.length === 0) to.onDisconnect('the other end closed the connection')
     return true
   }
 }
 
-/** A request, with what matters to the test. */
-export function sessionRequest(over: Partial<OutgoingRequest> = {}): OutgoingRequest {
+/** Builds a request with defaults that the test can override. */
+export function muxRequest(overrides: Partial<OutgoingRequest> = {}): OutgoingRequest {
   return {
     method: 'POST',
     path: '/payments/authorize',
     headers: { 'content-type': 'application/json', 'x-mine': 'a b' },
     body: Buffer.from('{"cents":5}'),
     signal: new AbortController().signal,
-    answerBytesMax: 10_000_000,
-    ...over,
+    responseBytesMax: 10_000_000,
+    ...overrides,
   }
 }

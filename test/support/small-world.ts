@@ -1,19 +1,19 @@
 /**
- * Processes and the network between them, without databases.
+ * A minimal simulation of processes and the network between them, without databases.
  */
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { WireHandler, World } from '../../packages/holdfast/src/world/index.ts'
 import { type FaultKind, Faults } from '../../packages/dev/src/sim/faults/fault.ts'
 import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
-import { watchEscapes } from '../../packages/dev/src/sim/patch/real-io-detector.ts'
+import { installRealIoDetector } from '../../packages/dev/src/sim/patch/real-io-detector.ts'
 import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
-import { Process, type Program } from '../../packages/dev/src/sim/process/process.ts'
-import { Schedule } from '../../packages/dev/src/sim/time/scheduler.ts'
+import { Process, type ProcessMain } from '../../packages/dev/src/sim/process/process.ts'
+import { Scheduler } from '../../packages/dev/src/sim/time/scheduler.ts'
 import { Trace } from '../../packages/dev/src/sim/trace.ts'
 
-/** A few processes and what may be seen of them. */
+/** The simulated processes and their observable state. */
 export interface SmallWorld {
-  readonly schedule: Schedule
+  readonly scheduler: Scheduler
   readonly network: SimulatedNetwork
   readonly faults: Faults
   readonly trace: Trace
@@ -22,57 +22,60 @@ export interface SmallWorld {
   run(forMs: number): Promise<void>
 }
 
-/** A world of these processes, without databases. The test lets it run. */
+/**
+ * Creates a simulation with one process for each program. Time passes only when the test calls
+ * `run`.
+ */
 export function smallWorld(
-  programs: Readonly<Record<string, Program>>,
+  programs: Readonly<Record<string, ProcessMain>>,
   options: {
     readonly seed?: number
     readonly allowed?: readonly FaultKind[]
     readonly only?: readonly string[]
-    /** Exactly these faults fire. */
+    /** Injects exactly these faults. */
     readonly plan?: readonly string[]
   } = {},
 ): SmallWorld {
   const { seed = 1, allowed = [], only, plan } = options
-  const trace = new Trace({ keeps: true })
-  const schedule = new Schedule(seed, trace)
-  const note = (name: string): void => schedule.note('*', 'fault', name)
-  const faults = new Faults({ seed, allowed, only, plan, note })
-  const network = new SimulatedNetwork({ seed, schedule, faults, ledger: {} })
+  const trace = new Trace({ keepSteps: true })
+  const scheduler = new Scheduler(seed, trace)
+  const onInject = (name: string): void => scheduler.note('*', 'fault', name)
+  const faults = new Faults({ seed, allowed, only, plan, onInject })
+  const network = new SimulatedNetwork({ seed, scheduler, faults, monitor: {} })
   const violations: string[] = []
-  const surroundings = {
+  const environment = {
     seed,
-    schedule,
-    networkOf: network.of.bind(network),
-    died: network.died.bind(network),
-    violated: (kind: string, who: string, detail: string): void => {
+    scheduler,
+    connectNetwork: network.connect.bind(network),
+    onCrash: network.onCrash.bind(network),
+    onViolation: (kind: string, who: string, detail: string): void => {
       violations.push(`${kind} ${who}: ${detail}`)
     },
   }
   const processes = new Map<string, Process>()
   for (const [name, program] of Object.entries(programs)) {
-    const process = new Process(name, program, surroundings)
+    const process = new Process(name, program, environment)
     processes.set(name, process)
-    network.join(process)
+    network.register(process)
     process.start()
   }
   faults.begin()
   const run = async (forMs: number): Promise<void> => {
     const restore = installGlobals()
-    const unwatch = watchEscapes()
+    const unwatch = installRealIoDetector()
     try {
-      const untilUs = schedule.nowUs + forMs * 1_000
-      await schedule.run({ untilUs, isOver: () => false, between: () => undefined })
+      const untilUs = scheduler.nowUs + forMs * 1_000
+      await scheduler.run({ untilUs, isDone: () => false, afterEvent: () => undefined })
     } finally {
       unwatch()
       restore()
     }
   }
-  return { schedule, network, faults, trace, processes, violations, run }
+  return { scheduler, network, faults, trace, processes, violations, run }
 }
 
-/** A service that counts what it served. */
-export function counter(served: string[]): Program {
+/** Creates a service that appends each request to `served` and echoes its path. */
+export function recordingService(served: string[]): ProcessMain {
   return async ({ world, name }) => {
     const handler: WireHandler = async ({ path }) => {
       served.push(`${name} ${path}`)
@@ -82,8 +85,8 @@ export function counter(served: string[]): Program {
   }
 }
 
-/** One request: the text that came back, or the code of the failure. */
-export async function ask(
+/** Sends one request and returns the response body or the error code. */
+export async function fetchText(
   world: World,
   origin: string,
   path: string,
@@ -98,7 +101,7 @@ export async function ask(
       headers: {},
       body: undefined,
       signal: controller.signal,
-      answerBytesMax: 1_000,
+      responseBytesMax: 1_000,
     })
     return new TextDecoder().decode(body)
   } catch (error) {
@@ -108,7 +111,7 @@ export async function ask(
   }
 }
 
-/** A service that never answers. */
-export const silent: Program = async ({ world, name }) => {
+/** A service that never responds. */
+export const unresponsiveService: ProcessMain = async ({ world, name }) => {
   await world.network.listen({ host: name, port: 80 }, () => new Promise(() => {}))
 }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { type Call, type Service, sql, system } from 'holdfast'
-import { httpNetwork, nodeWorld, serve, standaloneCaller } from 'holdfast/node'
+import { httpNetwork, nodeWorld, serve, createClient } from 'holdfast/node'
 import { freshPostgresUrl } from './databases.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'holdfast-values-'))
@@ -34,15 +34,15 @@ export async function startServices(...services: readonly Service[]): Promise<Va
   const failures: string[] = []
   const running = await serve(system('values', { services }), {
     environment: { PORT: '0', DATABASE_URL: await freshPostgresUrl() },
-    observe: (fact) => {
-      if (fact.fact === 'failed') failures.push(messagesOf(fact.error))
+    onTelemetry: (event) => {
+      if (event.type === 'error') failures.push(messagesOf(event.error))
     },
   })
   const network = httpNetwork()
   const resolve = (name: string): string =>
     running.services.find((each) => each.name === name)?.origin ?? ''
   return {
-    call: standaloneCaller({ world: nodeWorld(network), resolve }),
+    call: createClient({ world: nodeWorld(network), resolve }),
     failures,
     post: async (path, body) => post(running.origin + path, body),
     postInternal: async (path, body) =>

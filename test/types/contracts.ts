@@ -11,7 +11,7 @@ export const orders = contract('orders', {
     input: Order,
     output: z.object({ status: z.literal('pending') }),
     refuses: { tooMuch: z.object({ limitCents: z.int() }) },
-    key: (order) => order.orderId,
+    idempotencyKey: (order) => order.orderId,
     http: { route: 'POST /orders', status: 202 },
   }),
   get: query({
@@ -19,7 +19,7 @@ export const orders = contract('orders', {
     output: z.object({ status: z.string() }),
     freshness: 'read-your-writes',
   }),
-  placed: event({ payload: Order, key: (order) => order.orderId }),
+  placed: event({ payload: Order, orderingKey: (order) => order.orderId }),
 })
 
 export const payments = contract('payments', {
@@ -27,16 +27,16 @@ export const payments = contract('payments', {
     input: Order,
     output: z.object({ authId: z.string() }),
     refuses: { declined: z.object({ reason: z.string() }) },
-    key: (order) => order.orderId,
+    idempotencyKey: (order) => order.orderId,
   }),
-  release: command({ input: z.object({ orderId: z.string() }), key: (input) => input.orderId }),
+  release: command({ input: z.object({ orderId: z.string() }), idempotencyKey: (input) => input.orderId }),
   /** The only command without a key: it cannot be repeated. */
   refund: command({ input: z.object({ orderId: z.string() }) }),
-  capture: command({ input: z.object({ orderId: z.string() }), key: 'from-caller' }),
+  capture: command({ input: z.object({ orderId: z.string() }), idempotencyKey: 'from-caller' }),
   balance: query({
     input: z.object({ account: z.string() }),
     output: z.object({ cents: z.int() }),
     freshness: '5s',
   }),
-  authorized: event({ payload: z.object({ id: z.string() }), key: (payload) => payload.id }),
+  authorized: event({ payload: z.object({ id: z.string() }), orderingKey: (payload) => payload.id }),
 })

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { complaints } from '../support/compile.ts'
+import { findCompileErrors } from '../support/compile.ts'
 
 const directive = /^\s*\/\/ @ts-expect-error ([^:]+): (.+)$/
 const source = readFileSync('test/types/illegal.ts', 'utf8').split('\n')
@@ -19,7 +19,7 @@ const cases = source.flatMap((line, index) => {
   return rule === undefined || words === undefined ? [] : [{ line: index + 2, rule, words }]
 })
 const copy = source.map((line) => line.replace('@ts-expect-error', 'must fail:')).join('\n')
-const found = complaints('types', {
+const found = findCompileErrors('types', {
   'illegal.ts': copy,
   'contracts.ts': readFileSync('test/types/contracts.ts', 'utf8'),
 })

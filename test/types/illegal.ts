@@ -7,7 +7,7 @@
  */
 import {
   type Duration,
-  after,
+  withPrepare,
   command,
   contract,
   edge,
@@ -15,7 +15,7 @@ import {
   query,
   service,
   sql,
-  when,
+  subscribe,
 } from 'holdfast'
 import { z } from 'zod'
 import { orders, payments } from './contracts.ts'
@@ -30,10 +30,10 @@ const get = (): { status: string } => ({ status: 'pending' })
 
 /** What an edge cannot say. */
 export function edges(): void {
-  // @ts-expect-error no edge without a deadline: WithDeadline
+  // @ts-expect-error no edge without a deadline: EdgeOptions
   edge(payments, {})
   // @ts-expect-error a preset that says no deadline does not replace one: deadline
-  edge(payments, { preset: 'once' })
+  edge(payments, { preset: 'no-retry' })
   // @ts-expect-error a preset is one of those that there are: "eager"
   edge(payments, { preset: 'eager' })
   // @ts-expect-error a duration has a unit: number
@@ -43,32 +43,32 @@ export function edges(): void {
   // @ts-expect-error a duration has a known unit: "2 weeks"
   const fortnight: Duration = '2 weeks'
   // @ts-expect-error only a keyed command is repeated: RetryNeedsAKey
-  edge(payments, { deadline: '3s', ops: { refund: { retry: 3 } } })
+  edge(payments, { deadline: '3s', ops: { refund: { maxAttempts: 3 } } })
   // @ts-expect-error attempts are bounded: 100
-  edge(payments, { deadline: '3s', ops: { release: { retry: 100 } } })
+  edge(payments, { deadline: '3s', ops: { release: { maxAttempts: 100 } } })
   // @ts-expect-error only a query is sent twice on purpose: HedgeNeedsAQuery
   edge(payments, { deadline: '3s', ops: { authorize: { hedge: '80ms' } } })
   // @ts-expect-error only a query has answers to keep: CacheNeedsAQuery
-  edge(payments, { deadline: '3s', ops: { authorize: { cache: { fresh: '1s' } } } })
+  edge(payments, { deadline: '3s', ops: { authorize: { cache: { maxAge: '1s' } } } })
   // @ts-expect-error a fallback is a valid answer: number
   edge(payments, { deadline: '3s', ops: { authorize: { fallback: { authId: 7 } } } })
   // @ts-expect-error a fallback is a whole answer: authId
   edge(payments, { deadline: '3s', ops: { authorize: { fallback: {} } } })
   // @ts-expect-error a policy is for an operation of the contract: autorize
-  edge(payments, { deadline: '3s', ops: { autorize: { retry: 3 } } })
+  edge(payments, { deadline: '3s', ops: { autorize: { maxAttempts: 3 } } })
   // @ts-expect-error an event is not called: authorized
-  edge(payments, { deadline: '3s', ops: { authorized: { retry: 3 } } })
+  edge(payments, { deadline: '3s', ops: { authorized: { maxAttempts: 3 } } })
   void fortnight
 }
 
 /** What a contract cannot say. */
 export function contracts(): void {
   // @ts-expect-error the key of an event is a string: number
-  event({ payload: Shape, key: (payload) => payload.cents })
-  // @ts-expect-error the key of a command is a string: 'key'
-  command({ input: Shape, key: (input) => input.cents })
+  event({ payload: Shape, orderingKey: (payload) => payload.cents })
+  // @ts-expect-error the key of a command is a string: 'idempotencyKey'
+  command({ input: Shape, idempotencyKey: (input) => input.cents })
   // @ts-expect-error a key is made of the input: nothere
-  event({ payload: Shape, key: (payload) => payload.nothere })
+  event({ payload: Shape, orderingKey: (payload) => payload.nothere })
   // @ts-expect-error freshness is a duration with its unit: "5"
   query({ input: Shape, output: Shape, freshness: '5' })
   // @ts-expect-error a route has a method: "/orders"
@@ -79,7 +79,7 @@ export function contracts(): void {
 export function quiet(): void {
   const till = contract('till', { open: command({ input: Shape }) })
   service(till, database, {
-    handle: {
+    handlers: {
       open: (context) => {
         // @ts-expect-error this command refuses nothing: declined
         context.refuse.declined({ reason: 'broke' })
@@ -87,27 +87,27 @@ export function quiet(): void {
     },
   })
   // @ts-expect-error a command without an output answers nothing: string
-  service(till, database, { handle: { open: () => 'opened' } })
+  service(till, database, { handlers: { open: () => 'opened' } })
 }
 
 /** What a service cannot leave out or add. */
 export function services(): void {
   // @ts-expect-error every operation has a handler: get
-  service(orders, database, { handle: { place } })
+  service(orders, database, { handlers: { place } })
   // @ts-expect-error a handler is for an operation of the contract: cancel
-  service(orders, database, { handle: { place, get, cancel: place } })
+  service(orders, database, { handlers: { place, get, cancel: place } })
   // @ts-expect-error a handler answers what the contract says: "paid"
-  service(orders, database, { handle: { get, place: async () => ({ status: 'paid' }) } })
+  service(orders, database, { handlers: { get, place: async () => ({ status: 'paid' }) } })
   // @ts-expect-error a handler answers at all: void
-  service(orders, database, { handle: { place, get: async () => {} } })
+  service(orders, database, { handlers: { place, get: async () => {} } })
   // @ts-expect-error a service uses edges, not contracts: ~edge
-  service(orders, database, { handle: { place, get }, uses: [payments] })
+  service(orders, database, { handlers: { place, get }, uses: [payments] })
 }
 
 /** What a command's transaction cannot do. */
 export function commands(): void {
   service(orders, database, {
-    handle: {
+    handlers: {
       get,
       place: async (context) => {
         // @ts-expect-error no network inside a transaction: call
@@ -128,13 +128,11 @@ export function commands(): void {
 /** What a query cannot do. */
 export function queries(): void {
   service(orders, database, {
-    handle: {
+    handlers: {
       place,
       get: async (context) => {
         // @ts-expect-error a query emits nothing: emit
         context.emit.placed({ orderId: 'o-1', cents: 1 })
-        // @ts-expect-error a query has no transaction that writes: tx
-        await context.tx.query('delete from orders')
         // @ts-expect-error this query refuses nothing: tooMuch
         context.refuse.tooMuch({ limitCents: 1 })
         return { status: 'pending' }
@@ -146,9 +144,9 @@ export function queries(): void {
 /** What the part before the transaction cannot do. */
 export function asking(): void {
   service(orders, database, {
-    handle: {
+    handlers: {
       get,
-      place: after(
+      place: withPrepare(
         async (context) => {
           // @ts-expect-error there is no transaction while asking: tx
           await context.tx.query('select 1')
@@ -170,11 +168,11 @@ export function asking(): void {
 /** What a subscription cannot do. */
 export function subscriptions(): void {
   // @ts-expect-error only an event is subscribed to: authorize
-  when(payments.authorize, async () => {})
+  subscribe(payments.authorize, async () => {})
   service(orders, database, {
-    handle: { place, get },
-    when: [
-      when(payments.authorized, async (context) => {
+    handlers: { place, get },
+    subscriptions: [
+      subscribe(payments.authorized, async (context) => {
         // @ts-expect-error an event has the payload of its contract: cents
         const cents: unknown = context.event.cents
         // @ts-expect-error an event is a fact and is not refused: refuse
@@ -198,10 +196,10 @@ export function values(): void {
   })
   const api = edge(shop, { deadline: '3s' })
   service(shop, database, {
-    handle: {
+    handlers: {
       // @ts-expect-error an output is JSON: FieldMustBeJson
       total: () => 1n,
-      tag: after(
+      tag: withPrepare(
         // @ts-expect-error an input is JSON: FieldMustBeJson<"value.bytes">
         async ({ call }) => call(api.total, { bytes: new Uint8Array() }),
         ({ emit, refuse }) => {

@@ -8,13 +8,13 @@ import {
   type Duration,
   type Outcome,
   type Service,
-  after,
+  withPrepare,
   edge,
-  foreign,
+  external,
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
 import { orders, payments } from './contracts.ts'
@@ -28,41 +28,41 @@ const migrations = new URL('file:///migrations/')
 const pay = edge(payments, {
   deadline: '3s',
   ops: {
-    authorize: { retry: 3, deadline: '800ms', fallback: { authId: 'none' } },
-    release: { retry: 5 },
-    capture: { retry: 2 },
-    balance: { hedge: '80ms', cache: { fresh: '1s' }, retry: 2 },
+    authorize: { maxAttempts: 3, deadline: '800ms', fallback: { authId: 'none' } },
+    release: { maxAttempts: 5 },
+    capture: { maxAttempts: 2 },
+    balance: { hedge: '80ms', cache: { maxAge: '1s' }, maxAttempts: 2 },
   },
 })
 
 /** A query builder's type reaches `tx` in plain handlers, in `after` and in `when`. */
 export const ordersService: Service = service(orders, kysely<Tables>({ migrations }), {
   uses: [pay],
-  handle: {
-    place: async ({ tx, input, emit, refuse, key }) => {
+  handlers: {
+    place: async ({ tx, input, emit, refuse, idempotencyKey }) => {
       if (input.cents > 100_000) return refuse.tooMuch({ limitCents: 100_000 })
       await tx
         .insertInto('orders')
-        .values({ id: input.orderId, cents: input.cents, status: key ?? 'pending' })
+        .values({ id: input.orderId, cents: input.cents, status: idempotencyKey ?? 'pending' })
         .execute()
       emit.placed(input)
       return { status: 'pending' }
     },
-    get: after(
+    get: withPrepare(
       async ({ input, call, signal }) =>
         signal.aborted ? undefined : call(pay.balance, { account: input.orderId }),
-      async ({ db, input, asked }) => {
-        const row = await db
+      async ({ tx, input, prepared }) => {
+        const row = await tx
           .selectFrom('orders')
           .select('status')
           .where('id', '=', input.orderId)
           .executeTakeFirstOrThrow()
-        return { status: `${row.status} ${asked?.cents ?? 0}` }
+        return { status: `${row.status} ${prepared?.cents ?? 0}` }
       },
     ),
   },
-  when: [
-    when(payments.authorized, async ({ tx, event, emit }) => {
+  subscriptions: [
+    subscribe(payments.authorized, async ({ tx, event, emit }) => {
       await tx.updateTable('orders').set({ status: 'paid' }).where('id', '=', event.id).execute()
       emit.placed({ orderId: event.id, cents: 1 })
     }),
@@ -72,33 +72,33 @@ export const ordersService: Service = service(orders, kysely<Tables>({ migration
 /** Plain SQL; a handler that asks first and looks at the outcome. */
 export const paymentsService: Service = service(payments, sql({ migrations }), {
   uses: [pay],
-  handle: {
-    authorize: after(
+  handlers: {
+    authorize: withPrepare(
       async ({ input, call }) => worst(await call.outcome(pay.authorize, input)),
-      async ({ tx, input, asked, refuse, emit }) => {
-        await tx.query('insert into charges values ($1, $2)', [input.orderId, asked])
+      async ({ tx, input, prepared, refuse, emit }) => {
+        await tx.query('insert into charges values ($1, $2)', [input.orderId, prepared])
         emit.authorized({ id: input.orderId })
-        return input.cents > 0 ? { authId: asked } : refuse.declined({ reason: asked })
+        return input.cents > 0 ? { authId: prepared } : refuse.declined({ reason: prepared })
       },
     ),
     release: async ({ tx, input }) => {
       await tx.query('delete from charges where id = $1', [input.orderId])
     },
     refund: () => {},
-    capture: ({ key }) => {
-      if (key === undefined) throw new Error('a caller names the key')
+    capture: ({ idempotencyKey }) => {
+      if (idempotencyKey === undefined) throw new Error('a caller names the key')
     },
-    balance: async ({ db, input }) => {
-      const { rows } = await db.query<{ readonly cents: number }>('select $1', [input.account])
+    balance: async ({ tx, input }) => {
+      const { rows } = await tx.query<{ readonly cents: number }>('select $1', [input.account])
       return { cents: rows[0]?.cents ?? 0 }
     },
   },
-  when: [
-    when(
+  subscriptions: [
+    subscribe(
       orders.placed,
-      after(
-        async ({ input, call }) => call(pay.authorize, input, { key: input.orderId }),
-        async ({ event, asked, emit }) => emit.authorized({ id: event.orderId + asked.authId }),
+      withPrepare(
+        async ({ event, id, call }) => call(pay.authorize, event, { idempotencyKey: id }),
+        async ({ event, prepared, emit }) => emit.authorized({ id: event.orderId + prepared.authId }),
       ),
     ),
   ],
@@ -106,7 +106,7 @@ export const paymentsService: Service = service(payments, sql({ migrations }), {
 
 /** The four outcomes are all of them: without a case this function would not compile. */
 export function worst(outcome: Outcome<typeof payments.authorize>): string {
-  if (outcome.kind === 'done') return outcome.degraded ? '' : outcome.value.authId
+  if (outcome.kind === 'ok') return outcome.degraded ? '' : outcome.value.authId
   if (outcome.kind === 'refused') return outcome.refusal.data.reason
   return outcome.error.code
 }
@@ -116,5 +116,5 @@ export const durations: readonly Duration[] = ['800ms', '1.5s', '10m', '24h', '7
 
 /** Any contract is a `Contract`, so it can be foreign. */
 export function declare(contract: Contract): void {
-  system('shop', { services: [ordersService, paymentsService], foreign: [foreign(contract)] })
+  system('shop', { services: [ordersService, paymentsService], external: [external(contract)] })
 }

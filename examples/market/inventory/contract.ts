@@ -19,17 +19,17 @@ export const inventory = contract('inventory', {
     input: z.object({ sku, quantity: z.int().min(1).max(10_000) }),
     output: Stock,
     refuses: { unknownSku: z.object({ sku }) },
-    key: 'from-caller',
+    idempotencyKey: 'from-caller',
     http: { route: 'POST /stock/:sku/restock' },
   }),
 
   reserved: event({
     payload: z.object({ orderId: z.uuid(), cents: z.int().positive() }),
-    key: (reservation) => reservation.orderId,
+    orderingKey: (reservation) => reservation.orderId,
   }),
 
   soldOut: event({
     payload: z.object({ orderId: z.uuid(), sku }),
-    key: (refusal) => refusal.orderId,
+    orderingKey: (refusal) => refusal.orderId,
   }),
 })

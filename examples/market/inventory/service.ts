@@ -4,7 +4,7 @@
  * Two orders for the last truffle race in one `update`, and the database lets one of them win. A
  * reservation is `held` until the money has decided: then it is `sold`, or it goes back.
  */
-import { service, when } from 'holdfast'
+import { service, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
 import { orders } from '../orders/contract.ts'
 import { payments } from '../payments/contract.ts'
@@ -23,9 +23,9 @@ interface Tables {
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const inventoryService = service(inventory, database, {
-  handle: {
-    stock: async ({ db, input, refuse }) => {
-      const stock = await db
+  handlers: {
+    stock: async ({ tx, input, refuse }) => {
+      const stock = await tx
         .selectFrom('stock')
         .select(['sku', 'available'])
         .where('sku', '=', input.sku)
@@ -47,8 +47,8 @@ export const inventoryService = service(inventory, database, {
     },
   },
 
-  when: [
-    when(orders.placed, async ({ tx, event, emit }) => {
+  subscriptions: [
+    subscribe(orders.placed, async ({ tx, event, emit }) => {
       const { orderId, sku, quantity, cents } = event
       const taken = await tx
         .updateTable('stock')
@@ -66,7 +66,7 @@ export const inventoryService = service(inventory, database, {
       emit.reserved({ orderId, cents })
     }),
 
-    when(payments.charged, async ({ tx, event }) => {
+    subscribe(payments.charged, async ({ tx, event }) => {
       await tx
         .updateTable('reservations')
         .set({ status: 'sold' })
@@ -76,7 +76,7 @@ export const inventoryService = service(inventory, database, {
         .executeTakeFirstOrThrow()
     }),
 
-    when(payments.declined, async ({ tx, event }) => {
+    subscribe(payments.declined, async ({ tx, event }) => {
       const { sku, quantity } = await tx
         .updateTable('reservations')
         .set({ status: 'released' })

@@ -15,6 +15,6 @@ export const ledger = contract('ledger', {
 
   booked: event({
     payload: z.object({ orderId: z.uuid() }),
-    key: (booking) => booking.orderId,
+    orderingKey: (booking) => booking.orderId,
   }),
 })

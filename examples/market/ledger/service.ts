@@ -3,17 +3,17 @@
  *
  * Plain SQL instead of a query builder: `tx` is whatever the database declaration makes of it.
  */
-import { service, sql, whenBatch } from 'holdfast'
+import { service, sql, subscribeBatch } from 'holdfast'
 import { payments } from '../payments/contract.ts'
 import { ledger } from './contract.ts'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const ledgerService = service(ledger, database, {
-  handle: {
-    balance: async ({ db, input }) => {
+  handlers: {
+    balance: async ({ tx, input }) => {
       // A sum of integers is a bigint, which arrives as a string; cents of a market fit a number.
-      const { rows } = await db.query<{ readonly cents: string }>(
+      const { rows } = await tx.query<{ readonly cents: string }>(
         'select coalesce(sum(cents), 0) as cents from entries where account = $1',
         [input.account],
       )
@@ -21,9 +21,9 @@ export const ledgerService = service(ledger, database, {
     },
   },
 
-  when: [
+  subscriptions: [
     // A batch subscription: all charges that are waiting are booked in one transaction.
-    whenBatch(payments.charged, async ({ tx, events, emit }) => {
+    subscribeBatch(payments.charged, async ({ tx, events, emit }) => {
       const charges = events.map(({ event }) => event)
       await tx.query(
         `insert into entries (order_id, account, cents)

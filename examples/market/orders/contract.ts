@@ -21,7 +21,7 @@ export const orders = contract('orders', {
     input: Line,
     output: z.object({ orderId: z.uuid(), status: z.literal('pending') }),
     refuses: { unknownSku: z.object({ sku: z.string() }) },
-    key: 'from-caller',
+    idempotencyKey: 'from-caller',
     http: { route: 'POST /orders', status: 202 },
   }),
 
@@ -35,6 +35,6 @@ export const orders = contract('orders', {
 
   placed: event({
     payload: Order.pick({ orderId: true, sku: true, quantity: true, cents: true }),
-    key: (order) => order.orderId,
+    orderingKey: (order) => order.orderId,
   }),
 })

@@ -4,7 +4,7 @@
  * The customer gets an answer as soon as the order is safe. What happens next is told by others:
  * inventory says sold out, payments says declined, the ledger says booked. Exactly one of them does.
  */
-import { service, when } from 'holdfast'
+import { service, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
 import type { Kysely } from 'kysely'
 import { inventory } from '../inventory/contract.ts'
@@ -27,7 +27,7 @@ interface Tables {
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
 export const ordersService = service(orders, database, {
-  handle: {
+  handlers: {
     place: async ({ tx, input, emit, refuse }) => {
       const price = await tx
         .selectFrom('prices')
@@ -47,8 +47,8 @@ export const ordersService = service(orders, database, {
       return { orderId, status: 'pending' }
     },
 
-    get: async ({ db, input, refuse }) => {
-      const order = await db
+    get: async ({ tx, input, refuse }) => {
+      const order = await tx
         .selectFrom('orders')
         .select(['order_id as orderId', 'sku', 'quantity', 'cents', 'status', 'reason'])
         .where('order_id', '=', input.orderId)
@@ -57,14 +57,14 @@ export const ordersService = service(orders, database, {
     },
   },
 
-  when: [
-    when(ledger.booked, async ({ tx, event }) => {
+  subscriptions: [
+    subscribe(ledger.booked, async ({ tx, event }) => {
       await end(tx, event.orderId, { status: 'paid', reason: null })
     }),
-    when(inventory.soldOut, async ({ tx, event }) => {
+    subscribe(inventory.soldOut, async ({ tx, event }) => {
       await end(tx, event.orderId, { status: 'rejected', reason: 'soldOut' })
     }),
-    when(payments.declined, async ({ tx, event }) => {
+    subscribe(payments.declined, async ({ tx, event }) => {
       await end(tx, event.orderId, { status: 'rejected', reason: 'declined' })
     }),
   ],

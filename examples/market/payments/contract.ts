@@ -17,11 +17,11 @@ export const payments = contract('payments', {
 
   charged: event({
     payload: z.object({ orderId, cents }),
-    key: (charge) => charge.orderId,
+    orderingKey: (charge) => charge.orderId,
   }),
 
   declined: event({
     payload: z.object({ orderId, reason: z.string().max(200) }),
-    key: (refusal) => refusal.orderId,
+    orderingKey: (refusal) => refusal.orderId,
   }),
 })

@@ -5,7 +5,7 @@
  * known whether the card was charged, `ask` throws: nothing is written, the event comes again, and the
  * provider is asked again with the same key, which is how it knows that it is the same charge.
  */
-import { after, edge, service, when } from 'holdfast'
+import { withPrepare, edge, service, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
 import { inventory } from '../inventory/contract.ts'
 import { provider } from '../provider/contract.ts'
@@ -22,14 +22,14 @@ interface Tables {
 
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
-const money = edge(provider, { deadline: '2s', ops: { charge: { retry: 3 } } })
+const money = edge(provider, { deadline: '2s', ops: { charge: { maxAttempts: 3 } } })
 
 export const paymentsService = service(payments, database, {
   uses: [money],
 
-  handle: {
-    get: async ({ db, input, refuse }) => {
-      const payment = await db
+  handlers: {
+    get: async ({ tx, input, refuse }) => {
+      const payment = await tx
         .selectFrom('payments')
         .select(['order_id as orderId', 'cents', 'status'])
         .where('order_id', '=', input.orderId)
@@ -38,30 +38,30 @@ export const paymentsService = service(payments, database, {
     },
   },
 
-  when: [
-    when(
+  subscriptions: [
+    subscribe(
       inventory.reserved,
-      after(
-        async ({ input, call }) => {
-          const outcome = await call.outcome(money.charge, input)
-          if (outcome.kind === 'done') return { chargeId: outcome.value.chargeId }
+      withPrepare(
+        async ({ event, call }) => {
+          const outcome = await call.outcome(money.charge, event)
+          if (outcome.kind === 'ok') return { chargeId: outcome.value.chargeId }
           if (outcome.kind === 'refused') return { declined: outcome.refusal.data.reason }
           throw outcome.error
         },
-        async ({ tx, event, asked, emit }) => {
+        async ({ tx, event, prepared, emit }) => {
           const { orderId, cents } = event
-          const isCharged = asked.chargeId !== undefined
+          const isCharged = prepared.chargeId !== undefined
           await tx
             .insertInto('payments')
             .values({
               order_id: orderId,
               cents,
               status: isCharged ? 'charged' : 'declined',
-              charge_id: asked.chargeId ?? null,
+              charge_id: prepared.chargeId ?? null,
             })
             .execute()
           if (isCharged) emit.charged({ orderId, cents })
-          else emit.declined({ orderId, reason: asked.declined })
+          else emit.declined({ orderId, reason: prepared.declined })
         },
       ),
     ),

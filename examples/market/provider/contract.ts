@@ -11,7 +11,7 @@ export const provider = contract('provider', {
     refuses: {
       declined: z.object({ code: z.literal('card_declined'), reason: z.string().max(200) }),
     },
-    key: (charge) => charge.orderId,
+    idempotencyKey: (charge) => charge.orderId,
     http: { route: 'POST /charges', errorStatus: { declined: 402 } },
   }),
 })

@@ -23,7 +23,7 @@ export {
   historyFormats,
   readHistory,
   type HistoryFormat,
-  type Answer,
+  type Completion,
   type History,
   type Operation,
   type ModelledHistory,

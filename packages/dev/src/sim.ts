@@ -1,15 +1,16 @@
 /**
- * `holdfast-dev/sim`: the services of a system, their real SQL, and a hostile world from a seed.
+ * `holdfast-dev/sim` runs a system's services and their real SQL under faults that are derived from
+ * a seed.
  *
- * The simulator knows no database engine; this door gives it PGlite in memory.
+ * The simulator does not depend on a database engine. This entry point supplies in-memory PGlite.
  */
 import {
   shrink as shrinkWith,
-  type Shrunk,
+  type ShrinkResult,
   type SimulateOptions,
   type SimulationResult,
   simulate as simulateWith,
-  storyOf,
+  summarizeFailure,
   type Violation,
 } from './sim/index.ts'
 import type { System } from 'holdfast/internal'
@@ -21,37 +22,41 @@ export type {
   Check,
   Checks,
   FaultKind,
-  ForeignEnvironment,
-  ForeignProgram,
-  Load,
-  Look,
+  StubContext,
+  Stub,
+  WorkloadContext,
+  CheckContext,
   Outcomes,
-  PlainService,
+  Program,
   Scenario,
   SimulateOptions,
   SimulationResult,
-  Struck,
+  FaultCoverage,
   Violation,
   ViolationKind,
 } from './sim/index.ts'
 
 /**
- * Simulates the system with every seed. A seed that fails is run again, exactly, by `seeds: [seed]`.
+ * Simulates the system once for each seed. To reproduce a failing run exactly, pass `seeds:
+ * [seed]`.
  *
- * Assert that `violations` is empty. Besides the scenario's own checks, it lists handler failures that no
- * injected fault explains, and operations of the workload that produced no result in any seed.
+ * Assert that `violations` is empty. Besides the scenario's own checks, it lists handler failures
+ * that no injected fault explains, and operations of the workload that produced no result in any
+ * seed.
  *
- * All seeds run in the calling process. Unlike `holdfast sim`, this function cannot confirm a violation in a fresh
- * process, so list packages that keep state in `isolated`.
+ * All seeds run in the calling process. Unlike `holdfast sim`, this function cannot confirm a
+ * violation in a fresh process, so list packages that keep state in `isolatedPackages`.
  *
- * @throws HF_SIM_STALLED (effect none) if a run waits for 10 seconds without advancing or using CPU. Code that
- *   never returns to the event loop is reported on standard error, and the process exits with a non-zero status.
+ * @throws HF_SIM_STALLED (effect none) if a run waits for 10 seconds without advancing or using
+ *   CPU. Code that never returns to the event loop is reported on standard error, and the process
+ *   exits with a non-zero status.
  *
  * @example
  * const { violations } = await simulate(market, {
  *   seeds: 200,
- *   load: (world) => world.many(20, (i) => world.client(orders).place({ orderId: `o${i}`, cents: 500 })),
- *   settled: { 'every order is paid once': async ({ sql }) => checkPayments(sql) },
+ *   workload: (world) =>
+ *     world.concurrently(20, (i) => world.client(orders).place({ orderId: `o${i}`, cents: 500 })),
+ *   finally: { 'every order is paid once': async ({ sql }) => checkPayments(sql) },
  * })
  */
 export async function simulate(
@@ -61,19 +66,22 @@ export async function simulate(
   return simulateWith(system, { ...options, postgres: openPgliteMemory })
 }
 
-/** The least that still fails, and what it says. */
+/** The smallest run found that still fails, with a summary of the failure. */
 export interface Explained extends Pick<
-  Shrunk,
+  ShrinkResult,
   'seed' | 'faults' | 'clients' | 'isMinimal' | 'runs' | 'token'
 > {
-  /** What is not true, what it took, and the edge to look at. */
-  readonly story: readonly [string, string, string]
+  /** Three lines: what failed, what is needed to reproduce it, and where to look for the cause. */
+  readonly summary: readonly [string, string, string]
 }
 
 /**
- * Shrinks a violation that `simulate` found with the same options: to the faults and the clients that it
- * needs, in at most 80 runs. `isMinimal` is false if that budget ran out, and fewer faults may then be enough.
- * Returns `undefined` if the violation does not reproduce, and for a `no-result` violation, which concerns all seeds.
+ * Shrinks a violation to the faults and clients that are needed to reproduce it, in at most 80
+ * runs. Pass the same options as to `simulate`. If that budget runs out, `isMinimal` is false and
+ * fewer faults may be enough.
+ *
+ * Returns `undefined` if the violation does not reproduce, and for a `no-result` violation, which
+ * concerns all seeds.
  */
 export async function explain(
   system: System,
@@ -84,5 +92,5 @@ export async function explain(
   const shrunk = await shrinkWith(system, { ...options, postgres: openPgliteMemory }, violation)
   if (shrunk === undefined) return undefined
   const { seed, faults, clients, isMinimal, runs, token } = shrunk
-  return { seed, faults, clients, isMinimal, runs, token, story: storyOf(shrunk) }
+  return { seed, faults, clients, isMinimal, runs, token, summary: summarizeFailure(shrunk) }
 }

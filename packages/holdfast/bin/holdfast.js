@@ -1,15 +1,15 @@
 #!/usr/bin/env node
 /**
- * Starts the published command line, or says in one sentence why it cannot start here.
+ * Starts the published `holdfast` command, or explains that the Node version is too old.
  *
- * Written so that an old Node can read it: the version is asked before anything else is loaded.
+ * This file must parse on old Node versions, so it checks the version before loading anything else.
  */
 const NODE_MAJOR_MIN = 24
 const major = Number(process.versions.node.split('.')[0])
 
 if (major < NODE_MAJOR_MIN) {
   console.error(
-    `holdfast needs Node ${NODE_MAJOR_MIN} or later, and this is ${process.versions.node} ` +
+    `holdfast requires Node ${NODE_MAJOR_MIN} or later, but this is ${process.versions.node} ` +
       `(${process.execPath}).\nInstall it from https://nodejs.org, or run: npm install --save-dev node@${NODE_MAJOR_MIN}`,
   )
   process.exitCode = 3

@@ -1,8 +1,10 @@
 /**
- * Holdfast: every arrow between your services is a declared, typed value.
+ * The main entry point of Holdfast, a framework in which every edge between services is a declared,
+ * typed value.
  *
- * This door holds what a user writes: contracts, edges, services, systems. They are plain values;
- * importing them starts nothing. `holdfast/node` runs them, `holdfast-dev/sim` breaks them.
+ * It exports the declarations that you write: contracts, edges, services and systems. They are
+ * plain values, and importing them starts nothing. `holdfast/node` runs them, and
+ * `holdfast-dev/sim` tests them with injected faults.
  */
 export {
   HoldfastError,
@@ -13,40 +15,56 @@ export {
 } from './errors/index.ts'
 export type { Duration } from './time/index.ts'
 export {
-  after,
   command,
   contract,
   edge,
   event,
-  foreign,
+  external,
   query,
   Refused,
   service,
   sql,
+  subscribe,
+  subscribeBatch,
   system,
   unchecked,
-  when,
-  whenBatch,
+  withPrepare,
+  type BasePrepareContext,
   type BatchContext,
   type BatchSubscriptionOptions,
   type Call,
+  type CallerInput,
+  type CallerOutput,
+  type CallOptions,
   type Command,
+  type CommandContext,
   type Contract,
   type ContractOf,
-  type Event,
-  type Query,
   type DatabaseDeclaration,
   type DatabaseOptions,
   type Edge,
   type EdgeOperation,
+  type EdgeOptions,
   type EmitOptions,
-  type Foreign,
+  type Event,
+  type EventContext,
+  type EventPrepareContext,
+  type ExternalService,
+  type Handler,
+  type HandlerInput,
+  type HandlerOutput,
   type Outcome,
+  type PrepareContext,
+  type Query,
+  type QueryContext,
   type ReceivedEvent,
   type Rows,
   type Schema,
   type Service,
+  type ServiceOptions,
   type SqlExecutor,
+  type Subscription,
+  type SubscriptionOptions,
   type System,
   type TransactionIsolation,
 } from './model/index.ts'

@@ -1,8 +1,9 @@
 /**
- * `holdfast/node`: what was declared, running on Node.
+ * `holdfast/node` runs declared services on Node.js.
  *
- * `serve` runs a system. The parts are here, too, for a program that has a server of its own: a
- * service's handler mounted in it, or one edge used inside a handler that knows nothing of Holdfast.
+ * `serve` runs a whole system. The individual parts are also exported for programs that have their
+ * own server, which can mount a service's handler or use a single edge from code that does not
+ * otherwise use Holdfast.
  */
 export {
   connectPglite,
@@ -12,7 +13,7 @@ export {
   fromPg,
   fromPglite,
   fromPrisma,
-  guarded,
+  guardClient,
   httpNetwork,
   nodeListener,
   nodeWorld,
@@ -26,21 +27,29 @@ export {
   type FetchPolicy,
 } from './adapters/index.ts'
 export {
-  ofOneRequest,
-  standaloneCaller,
+  classifyHttpError,
+  createClient,
   type AttemptContext,
-  type Thrown,
-  type ThrownWord,
+  type ErrorClassification,
+  type ErrorClass,
   type Wrapped,
   type WrappedFunction,
 } from './rpc/index.ts'
 export {
-  cancelIn as cancel,
-  onceIn as once,
+  cancelKey,
+  runOnce,
   type Emitted,
   type OnceResult,
   type Outbox,
 } from './execution/index.ts'
 export type { PublicOptions } from './context/index.ts'
-export { hostService, readMigrations, type RunningSystem, type ServiceHost } from './host/index.ts'
-export type { Fact, Observe } from './telemetry/index.ts'
+export {
+  createServiceHost,
+  readMigrations,
+  type RunningSystem,
+  type ServiceHost,
+} from './host/index.ts'
+export type { TelemetryEvent, TelemetryListener } from './telemetry/index.ts'
+export type { ConnectionPool, Migration } from './db/index.ts'
+export type { BrokerFactory } from './messaging/index.ts'
+export type { IncomingRequest, Network, World } from './world/index.ts'

@@ -1,18 +1,18 @@
 /**
  * Edges, callees and callers for the tests of the defects that users met elsewhere.
  */
-import { standaloneCaller } from '../../../packages/holdfast/src/rpc/index.ts'
+import { createClient } from '../../../packages/holdfast/src/rpc/index.ts'
 import type { HoldfastError } from '../../../packages/holdfast/src/errors/index.ts'
 import { type Call, edge } from '../../../packages/holdfast/src/model/index.ts'
 import type { WireHandler } from '../../../packages/holdfast/src/world/index.ts'
-import type { Caller, Ending } from '../../../packages/holdfast/src/rpc/client/types.ts'
-import { arrowOf } from '../../../packages/holdfast/src/rpc/client/client.ts'
-import { begin } from '../../../packages/holdfast/src/rpc/client/call-stages.ts'
-import { Neighbour } from '../../../packages/holdfast/src/rpc/client/upstream.ts'
-import { compile } from '../../../packages/holdfast/src/rpc/client/client-pipeline.ts'
+import type { Caller, CallResult } from '../../../packages/holdfast/src/rpc/client/types.ts'
+import { createEdgeRuntime } from '../../../packages/holdfast/src/rpc/client/client.ts'
+import { startCall } from '../../../packages/holdfast/src/rpc/client/call-stages.ts'
+import { Upstream } from '../../../packages/holdfast/src/rpc/client/upstream.ts'
+import { compileClientPipeline } from '../../../packages/holdfast/src/rpc/client/client-pipeline.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import { payments } from '../../support/payments.ts'
-import { json, ORIGIN, problem, scripted } from '../../support/scripted.ts'
+import { json, ORIGIN, problem, startScripted } from '../../support/scripted.ts'
 
 /** Answers well. */
 export const balanced: WireHandler = json(200, { cents: 5 })
@@ -68,7 +68,7 @@ export async function instances(...handlers: readonly WireHandler[]): Promise<{
   for (const [index, handler] of handlers.entries())
     // oxlint-disable-next-line no-await-in-loop -- in their order
     await world.network.listen({ host: 'payments', port: index + 1 }, handler)
-  return { world, call: standaloneCaller({ world, resolve: () => origins }) }
+  return { world, call: createClient({ world, resolve: () => origins }) }
 }
 
 /** An edge whose callers can leave. */
@@ -77,22 +77,22 @@ export async function leavable(
   options: Parameters<typeof edge<typeof payments>>[1],
 ): Promise<{
   readonly world: ManualWorld
-  readonly ask: (signal?: AbortSignal) => Promise<Ending>
+  readonly ask: (signal?: AbortSignal) => Promise<CallResult>
 }> {
-  const { world } = await scripted(handler)
+  const { world } = await startScripted(handler)
   const own = { breaker: false, ...options.ops?.balance }
   const { balance } = edge(payments, { ...options, ops: { balance: own } })
   const caller: Caller = {
     name: 'orders',
     world,
     resolve: () => ORIGIN,
-    observe: () => undefined,
+    onTelemetry: () => undefined,
     declares: () => true,
-    isForeign: () => false,
+    isExternal: () => false,
   }
-  const arrow = arrowOf(caller, balance, new Neighbour(balance.policy.edge, world.clock))
-  const way = compile(arrow)
-  const ask = async (signal?: AbortSignal): Promise<Ending> =>
-    way(begin(arrow, account, {}, signal), (ending) => ending)
+  const arrow = createEdgeRuntime(caller, balance, new Upstream(balance.policy.edge, world.clock))
+  const way = compileClientPipeline(arrow)
+  const ask = async (signal?: AbortSignal): Promise<CallResult> =>
+    way(startCall(arrow, account, {}, signal), (ending) => ending)
   return { world, ask }
 }

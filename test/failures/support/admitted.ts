@@ -1,18 +1,18 @@
 /**
- * A request that is sent until it is let in: on a slow machine a service sheds load, and rightly so, but
- * that is not what these tests are about.
+ * Resends a request until admission control accepts it. On a slow machine a service may shed load,
+ * which is correct but irrelevant to these tests.
  */
-import type { Answered, Sending, Served } from '../../support/served.ts'
+import type { ParsedResponse, RequestOptions, TestServer } from '../../support/served.ts'
 
-/** Sendings of one request. A service that still sheds by then is broken. */
-const TRIES_MAX = 500
+/** A service that still sheds the request after this many attempts is broken. */
+const MAX_ATTEMPTS = 500
 
-/** The answer to the first sending that was let in. */
-export async function admitted(shop: Served, sending: Sending): Promise<Answered> {
-  for (let tries = 0; tries < TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- sent again because the last one was shed.
-    const answer = await shop.send(sending)
-    if (answer.json['code'] !== 'HF_OVERLOADED') return answer
+/** Returns the response to the first attempt that was admitted. */
+export async function sendUntilAdmitted(shop: TestServer, request: RequestOptions): Promise<ParsedResponse> {
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+    const response = await shop.send(request)
+    if (response.json['code'] !== 'HF_OVERLOADED') return response
   }
-  throw new Error(`still shed after ${TRIES_MAX} sendings`)
+  throw new Error(`The request was still shed after ${MAX_ATTEMPTS} attempts.`)
 }

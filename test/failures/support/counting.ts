@@ -1,23 +1,22 @@
 /**
- * Asking a stock by hand: `fetch`, with a time limit for each question, as most of us have written it.
+ * A naive client for the stock service: plain `fetch` with a timeout per request.
  */
 import { z } from 'zod'
 
-/** What a stock answers. */
+/** The stock service's response. */
 export const Count = z.object({ count: z.int() })
 
-/** Asks how much there is of one thing. */
-export type Ask = (sku: string) => Promise<z.infer<typeof Count>>
+/** Returns the number of units in stock for one SKU. */
+export type GetCount = (sku: string) => Promise<z.infer<typeof Count>>
 
-/** How long it waits for one answer. */
-const LIMIT_MS = 2_000
+const TIMEOUT_MS = 2_000
 
-export const byHand: Ask = async (sku) => {
+export const fetchCount: GetCount = async (sku) => {
   const response = await fetch('http://stock/stock/count', {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ sku }),
-    signal: AbortSignal.timeout(LIMIT_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   })
   return Count.parse(await response.json())
 }

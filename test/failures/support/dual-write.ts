@@ -1,12 +1,12 @@
 /**
- * Orders that write two stores, in the user's own query builder: their table, and a neighbour.
+ * Two versions of the orders service that each write a row with Kysely and notify the warehouse.
  *
- * `sending` writes the row and sends the message before it commits. `emitting` puts the message into
- * the outbox of the same transaction. Both are given the same Kysely transaction.
+ * `sendBeforeCommit` calls the warehouse inside the transaction. `withOutbox` writes the message to
+ * the outbox in the same transaction.
  */
 import { service, system, type System } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
-import { orders, ordersTables, packing, tell } from './shop.ts'
+import { orders, ordersTables, buildWarehouse, sendToWarehouse } from './shop.ts'
 
 interface Tables {
   readonly line: { readonly order_id: string; readonly n: number }
@@ -14,17 +14,17 @@ interface Tables {
 
 const database = kysely<Tables>({ migrations: ordersTables })
 
-const ordersSending = service(orders, database, {
-  handle: {
+const ordersWithDirectCall = service(orders, database, {
+  handlers: {
     add: async ({ tx, input }) => {
       await tx.insertInto('line').values({ order_id: input.orderId, n: input.n }).execute()
-      if (!(await tell(JSON.stringify(input)))) throw new Error('the warehouse cannot be told')
+      if (!(await sendToWarehouse(JSON.stringify(input)))) throw new Error('the warehouse cannot be told')
     },
   },
 })
 
-const ordersEmitting = service(orders, database, {
-  handle: {
+const ordersWithOutbox = service(orders, database, {
+  handlers: {
     add: async ({ tx, input, emit }) => {
       await tx.insertInto('line').values({ order_id: input.orderId, n: input.n }).execute()
       emit.added(input)
@@ -32,8 +32,8 @@ const ordersEmitting = service(orders, database, {
   },
 })
 
-/** The message leaves before the commit. */
-export const sending: System = system('shop', { services: [ordersSending, packing('calls')] })
+/** The message is sent before the commit. */
+export const sendBeforeCommit: System = system('shop', { services: [ordersWithDirectCall, buildWarehouse('calls')] })
 
-/** The message is part of the commit. */
-export const emitting: System = system('shop', { services: [ordersEmitting, packing('events')] })
+/** The message is committed together with the row. */
+export const withOutbox: System = system('shop', { services: [ordersWithOutbox, buildWarehouse('events')] })

@@ -1,8 +1,9 @@
 /**
- * Payments, hosted as in production on a real PostgreSQL that can be turned read-only and back.
+ * Hosts the payments service, as in production, on a real PostgreSQL database that a test can
+ * switch between read-only and writable.
  */
-import { hostService, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
-import type { Connections } from '../../../packages/holdfast/src/db/index.ts'
+import { createServiceHost, type ServiceHost } from '../../../packages/holdfast/src/host/index.ts'
+import type { ConnectionPool } from '../../../packages/holdfast/src/db/index.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -13,80 +14,80 @@ import { postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { paymentsService, paymentsSystem, paymentsTables } from '../../support/payments.ts'
 
-/** A host in the hand of a test. */
-export interface OpenHost {
-  send(method: string, path: string, body?: unknown): Promise<Answered>
-  /** Lets the database refuse writes from now on, or take them again. */
-  turn(to: 'read only' | 'writable'): Promise<void>
-  /** What a health check finds that only asks the database a question. */
+/** A running host that a test controls. */
+export interface TestHost {
+  send(method: string, path: string, body?: unknown): Promise<JsonResponse>
+  /** Makes the database reject or accept writes. */
+  setMode(mode: 'read only' | 'writable'): Promise<void>
+  /** Returns the result of a health check that only reads. */
   probeByReading(): Promise<boolean>
-  /** How many charges were made. */
-  charges(): Promise<number>
-  /** Lets time pass for the host. */
-  pass(ms: number): void
+  /** Returns the number of charges in the database. */
+  countCharges(): Promise<number>
+  /** Advances the host's monotonic clock. */
+  advanceClock(ms: number): void
   close(): Promise<void>
 }
 
-/** An answer, read. */
-export interface Answered {
+/** A response with its body parsed. */
+export interface JsonResponse {
   readonly status: number
   readonly json: Readonly<Record<string, unknown>>
 }
 
-/** Starts it. */
-export async function openHost(): Promise<OpenHost> {
+/** Starts the host on a new database. */
+export async function openHost(): Promise<TestHost> {
   const connections = await postgres.fresh()
   const service = paymentsService()
-  let passedMs = 0
-  // The database works in real time. The host's clock stands still, or it would shed load on a slow
-  // machine.
+  let elapsedMs = 0
+  // The database runs in real time. The host's clock is frozen so that it does not shed load on a
+  // slow machine.
   const world: World = {
-    clock: { monotonicMs: () => passedMs, wallMs: () => nodeClock.wallMs() },
+    clock: { monotonicMs: () => elapsedMs, wallMs: () => nodeClock.wallMs() },
     timers: nodeTimers,
     random: nodeRandom,
     network: new ManualNetwork(),
   }
-  const host = hostService({
+  const host = createServiceHost({
     service,
     system: paymentsSystem(service),
     world,
     connections,
     migrations: [{ number: 1, name: 'tables', sql: paymentsTables }],
     resolve: (target) => `http://${target}:1`,
-    observe: () => undefined,
+    onTelemetry: () => undefined,
   })
   await host.start()
   return {
     send: async (method, path, body) => send(host, { method, path, body }),
-    turn: async (to) => turn(connections, to),
-    probeByReading: async () => (await rowOf(connections, 'select true as up'))['up'] === true,
-    charges: async () =>
-      Number((await rowOf(connections, 'select count(*) as n from charge'))['n']),
-    pass: (ms) => {
-      passedMs += ms
+    setMode: async (mode) => setMode(connections, mode),
+    probeByReading: async () => (await queryRow(connections, 'select true as up'))['up'] === true,
+    countCharges: async () =>
+      Number((await queryRow(connections, 'select count(*) as n from charge'))['n']),
+    advanceClock: (ms) => {
+      elapsedMs += ms
     },
     close: async () => host.drain(),
   }
 }
 
-/** As a fail-over does it: open sessions end, and whoever connects again finds a replica. */
-async function turn(connections: Connections, to: 'read only' | 'writable'): Promise<void> {
-  const value = to === 'read only' ? 'on' : 'off'
-  const { name } = await rowOf(connections, 'select current_database() as name')
-  await rowOf(connections, 'set default_transaction_read_only = off')
-  await rowOf(
+/** Imitates a failover: terminates open connections and applies the mode to new ones. */
+async function setMode(connections: ConnectionPool, mode: 'read only' | 'writable'): Promise<void> {
+  const value = mode === 'read only' ? 'on' : 'off'
+  const { name } = await queryRow(connections, 'select current_database() as name')
+  await queryRow(connections, 'set default_transaction_read_only = off')
+  await queryRow(
     connections,
     `alter database ${String(name)} set default_transaction_read_only = ${value}`,
   )
-  await rowOf(
+  await queryRow(
     connections,
     `select count(pg_terminate_backend(pid)) from pg_stat_activity
      where datname = current_database() and pid <> pg_backend_pid()`,
   )
-  await rowOf(connections, `set default_transaction_read_only = ${value}`)
+  await queryRow(connections, `set default_transaction_read_only = ${value}`)
 }
 
-async function rowOf(connections: Connections, text: string): Promise<Record<string, unknown>> {
+async function queryRow(connections: ConnectionPool, text: string): Promise<Record<string, unknown>> {
   const connection = await connections.acquire(1_000)
   const { rows } = await connection.query(text)
   connection.release({ broken: false })
@@ -100,15 +101,15 @@ async function send(
     path,
     body,
   }: { readonly method: string; readonly path: string; readonly body: unknown },
-): Promise<Answered> {
+): Promise<JsonResponse> {
   const bytes = new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body))
-  const answer = await host.handle({
+  const response = await host.handle({
     method,
     path,
     headers: { 'content-type': 'application/json' },
     readBody: async () => bytes,
     signal: new AbortController().signal,
   })
-  const json: unknown = JSON.parse(new TextDecoder().decode(answer.body))
-  return { status: answer.status, json: Object.fromEntries(Object.entries(json ?? {})) }
+  const json: unknown = JSON.parse(new TextDecoder().decode(response.body))
+  return { status: response.status, json: Object.fromEntries(Object.entries(json ?? {})) }
 }

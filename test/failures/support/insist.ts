@@ -1,28 +1,28 @@
 /**
- * A customer who does not give up: it sends the same request again until it is answered with success.
+ * A simulated client that resends a request until it succeeds.
  */
-import type { Load } from 'holdfast-dev/sim'
+import type { WorkloadContext } from 'holdfast-dev/sim'
 
-/** Longer than any world is hostile: after that, no answer is a failure of the test itself. */
-const TRIES_MAX = 500
+/** Enough attempts to outlast any fault phase. Exceeding it fails the test. */
+const MAX_ATTEMPTS = 500
 
-/** What is sent, and where to. */
-export interface Wish {
+/** The path and content of a POST request. */
+export interface PostRequest {
   readonly path: string
   readonly body: unknown
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** Sends a POST until the answer is a success. */
-export async function insist(world: Load, service: string, wish: Wish): Promise<void> {
-  for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
-    const answer = await world
-      .request(service, { method: 'POST', deadline: '1s', ...wish })
+/** Sends a POST request until the response status is below 300. */
+export async function postUntilAccepted(world: WorkloadContext, service: string, request: PostRequest): Promise<void> {
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+    const response = await world
+      .request(service, { method: 'POST', deadline: '1s', ...request })
       .catch(() => undefined)
-    if (answer !== undefined && answer.status < 300) return
-    // oxlint-disable-next-line no-await-in-loop -- as above.
+    if (response !== undefined && response.status < 300) return
+    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
     await world.sleep('200ms')
   }
-  throw new Error(`${wish.path} was not accepted in ${TRIES_MAX} tries`)
+  throw new Error(`${request.path} was not accepted after ${MAX_ATTEMPTS} attempts.`)
 }

@@ -1,15 +1,15 @@
 /**
- * Layers of services that each ask the next one how much there is; the last asks a stock that is not
- * ours, and which the test plays.
+ * A chain of services in which each layer calls the next for a stock count. The last layer calls an
+ * external stock service, which the test stubs.
  *
- * By hand a layer asks with `fetch`, a time limit and three tries, as most of us have written it. Over
- * an edge it asks as the edge declares.
+ * A naive layer uses `fetch` with a timeout and three attempts. Otherwise the layer calls through
+ * an edge with the given options.
  */
 import {
-  after,
+  withPrepare,
   contract,
   edge,
-  foreign,
+  external,
   query,
   service,
   type Service,
@@ -23,151 +23,154 @@ import { z } from 'zod'
 const Sku = z.object({ sku: z.string() })
 const Count = z.object({ count: z.int(), isGuess: z.boolean().optional() })
 
-const asksFor = (name: string) => contract(name, { count: query({ input: Sku, output: Count }) })
+const countContract = (name: string) => contract(name, { count: query({ input: Sku, output: Count }) })
 
-/** What a layer, and the stock itself, promises. */
-export type Counting = ReturnType<typeof asksFor>
+/** The contract of each layer and of the stock service. */
+export type CountContract = ReturnType<typeof countContract>
 
-/** The stock, which is not ours. */
-export const stock: Counting = asksFor('stock')
+/** The external stock service. */
+export const stock: CountContract = countContract('stock')
 
-/** The layer that customers ask. */
-export const page: Counting = asksFor('page')
+/** The first layer, which clients call. */
+export const page: CountContract = countContract('page')
 
-/** How a layer asks the next one. */
-export type Asking = 'by hand' | Parameters<typeof edge<Counting>>[1]
+/** How a layer calls the next one. */
+export type CallMode = 'by hand' | Parameters<typeof edge<CountContract>>[1]
 
 const tables = sql({ migrations: new URL('./layer/', import.meta.url) })
 
-/** A chain of so many layers, the page first. */
-export function layers(count: 1 | 2 | 3, asking: Asking): System {
-  const contracts = [page, asksFor('shelves'), asksFor('depot')].slice(0, count)
+/** Builds a chain of `count` layers that starts with `page`. */
+export function buildLayers(count: 1 | 2 | 3, mode: CallMode): System {
+  const contracts = [page, countContract('shelves'), countContract('depot')].slice(0, count)
   const services = contracts.map((each, index) =>
-    layer(each, contracts[index + 1] ?? stock, asking),
+    buildLayer(each, contracts[index + 1] ?? stock, mode),
   )
-  return system('asking', { services, foreign: [foreign(stock)] })
+  return system('asking', { services, external: [external(stock)] })
 }
 
-/** What is intended when the stock behind these layers is down: every layer fails, and no page is shown. */
+/**
+ * The failures to expect while the stock service is down: every layer throws, and no page request
+ * succeeds.
+ */
 export function whileStockIsDown({ services }: System): Allow {
-  const error = /answered 5\d\d|^TimeoutError/
+  const error = /returned status 5\d\d|^TimeoutError/
   return {
     errors: services.map(({ name }) => ({ operation: `${name}.count`, error })),
     noResult: ['page.count'],
   }
 }
 
-function layer(own: Counting, next: Counting, asking: Asking): Service {
-  if (asking === 'by hand')
+function buildLayer(own: CountContract, next: CountContract, mode: CallMode): Service {
+  if (mode === 'by hand')
     return service(own, tables, {
-      handle: {
-        count: after(
-          async ({ input }) => askByHand(next['~contract'].name, input),
-          ({ asked }) => asked,
+      handlers: {
+        count: withPrepare(
+          async ({ input }) => fetchWithRetries(next['~contract'].name, input),
+          ({ prepared }) => prepared,
         ),
       },
     })
-  const arrow = edge(next, asking)
+  const toNext = edge(next, mode)
   return service(own, tables, {
-    uses: [arrow],
-    handle: {
-      count: after(
-        async ({ input, call }) => call(arrow.count, input),
-        ({ asked }) => asked,
+    uses: [toNext],
+    handlers: {
+      count: withPrepare(
+        async ({ input, call }) => call(toNext.count, input),
+        ({ prepared }) => prepared,
       ),
     },
   })
 }
 
-/** Tries of a layer that asks by hand. */
-export const TRIES = 3
+/** The number of attempts that a naive layer makes. */
+export const NAIVE_ATTEMPTS = 3
 
-/** How long it waits for one answer. */
-const PATIENCE_MS = 500
+/** The timeout of each naive attempt. */
+const TIMEOUT_MS = 500
 
-async function askByHand(name: string, input: z.infer<typeof Sku>): Promise<z.infer<typeof Count>> {
-  for (let tries = 1; ; tries += 1) {
+async function fetchWithRetries(name: string, input: z.infer<typeof Sku>): Promise<z.infer<typeof Count>> {
+  for (let attempt = 1; ; attempt += 1) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
-      return await askOnce(name, input)
+      // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+      return await fetchOnce(name, input)
     } catch (error) {
-      if (tries === TRIES) throw error
+      if (attempt === NAIVE_ATTEMPTS) throw error
     }
   }
 }
 
-async function askOnce(name: string, input: z.infer<typeof Sku>): Promise<z.infer<typeof Count>> {
+async function fetchOnce(name: string, input: z.infer<typeof Sku>): Promise<z.infer<typeof Count>> {
   const response = await fetch(`http://${name}/${name}/count`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify(input),
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   })
-  if (!response.ok) throw new Error(`${name} answered ${response.status}`)
+  if (!response.ok) throw new Error(`${name} returned status ${response.status}`)
   return Count.parse(await response.json())
 }
 
-/** How long the page that keeps answers by hand keeps one. */
-const KEPT_MS = 1_000
+/** How long the naive cache stores a response. */
+const CACHE_TTL_MS = 1_000
 
-/** A page that keeps what it heard in a map, and asks again when that is old. */
-export function keeping(): System {
-  const kept = new Map<
+/** A page service that caches responses in a `Map` and fetches them again when they expire. */
+export function pageWithNaiveCache(): System {
+  const cache = new Map<
     string,
     { readonly found: z.infer<typeof Count>; readonly untilMs: number }
   >()
   const own = service(page, tables, {
-    handle: {
-      count: after(
+    handlers: {
+      count: withPrepare(
         async ({ input }) => {
-          const known = kept.get(input.sku)
-          if (known !== undefined && performance.now() < known.untilMs) return known.found
-          const found = await askOnce('stock', input)
-          kept.set(input.sku, { found, untilMs: performance.now() + KEPT_MS })
+          const cached = cache.get(input.sku)
+          if (cached !== undefined && performance.now() < cached.untilMs) return cached.found
+          const found = await fetchOnce('stock', input)
+          cache.set(input.sku, { found, untilMs: performance.now() + CACHE_TTL_MS })
           return found
         },
-        ({ asked }) => asked,
+        ({ prepared }) => prepared,
       ),
     },
   })
-  return system('asking', { services: [own], foreign: [foreign(stock)] })
+  return system('asking', { services: [own], external: [external(stock)] })
 }
 
-/** A page that tells whether it was told, or had to fall back. */
-export function telling(): System {
-  const arrow = edge(stock, { deadline: '1s', ops: { count: { fallback: { count: 0 } } } })
+/** A page service that reports whether its response came from the fallback. */
+export function pageWithFallback(): System {
+  const toNext = edge(stock, { deadline: '1s', ops: { count: { fallback: { count: 0 } } } })
   const own = service(page, tables, {
-    uses: [arrow],
-    handle: {
-      count: after(
+    uses: [toNext],
+    handlers: {
+      count: withPrepare(
         async ({ input, call }) => {
-          const outcome = await call.outcome(arrow.count, input)
-          if (outcome.kind !== 'done') throw new Error(`the stock was ${outcome.kind}`)
+          const outcome = await call.outcome(toNext.count, input)
+          if (outcome.kind !== 'ok') throw new Error(`The call to stock ended as '${outcome.kind}'.`)
           return { ...outcome.value, isGuess: outcome.degraded }
         },
-        ({ asked }) => asked,
+        ({ prepared }) => prepared,
       ),
     },
   })
-  return system('asking', { services: [own], foreign: [foreign(stock)] })
+  return system('asking', { services: [own], external: [external(stock)] })
 }
 
-/** A page that lets each caller ask so often. */
-export function limited(quota: Parameters<typeof service>[2]['quota']): System {
-  const arrow = edge(stock, {
+/** A page service with a quota per caller. */
+export function pageWithQuota(quota: Parameters<typeof service>[2]['quota']): System {
+  const toNext = edge(stock, {
     deadline: '2s',
     concurrency: 10_000,
-    ops: { count: { retry: 1, breaker: false } },
+    ops: { count: { maxAttempts: 1, breaker: false } },
   })
   const own = service(page, tables, {
-    uses: [arrow],
+    uses: [toNext],
     ...(quota === undefined ? {} : { quota }),
-    handle: {
-      count: after(
-        async ({ input, call }) => call(arrow.count, input),
-        ({ asked }) => asked,
+    handlers: {
+      count: withPrepare(
+        async ({ input, call }) => call(toNext.count, input),
+        ({ prepared }) => prepared,
       ),
     },
   })
-  return system('asking', { services: [own], foreign: [foreign(stock)] })
+  return system('asking', { services: [own], external: [external(stock)] })
 }

@@ -1,25 +1,26 @@
 /**
- * A wall clock that leaps: an operator sets it, a virtual machine is moved, a time server errs.
+ * Wall clocks that jump, as they do when an operator sets the time, a virtual machine is migrated
+ * or a time server is wrong.
  */
 import type { Clock } from '../../../packages/holdfast/src/world/index.ts'
 
 const DAY_MS = 86_400_000
 
-/** A clock whose wall time leaps by up to a day, forward or back, at every reading. */
-export function leaping(seed: number, steady: Clock): Clock {
+/** Returns a clock whose wall time jumps up to a day forward or back on every read. */
+export function createJumpingClock(seed: number, steady: Clock): Clock {
   let state = seed
-  const roll = (): number => {
+  const nextRandom = (): number => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
     return state / 2 ** 32
   }
   return {
     monotonicMs: () => steady.monotonicMs(),
-    wallMs: () => steady.wallMs() + (2 * roll() - 1) * DAY_MS,
+    wallMs: () => steady.wallMs() + (2 * nextRandom() - 1) * DAY_MS,
   }
 }
 
-/** A clock that goes on by ten milliseconds at every reading of its wall time, and leaps once. */
-export function leapingOnce(byMs: number): Clock {
+/** Returns a clock that advances 10 ms on every read of its wall time and jumps once by `byMs`. */
+export function createClockWithOneJump(byMs: number): Clock {
   let nowMs = 0
   return {
     monotonicMs: () => nowMs,
@@ -27,11 +28,14 @@ export function leapingOnce(byMs: number): Clock {
   }
 }
 
-/** Readings after which a wait is called endless. */
+/** A wait that takes more clock reads than this counts as infinite. */
 const READINGS_MAX = 1_000
 
-/** Waits as one does with `Date.now()`, and says for how long it took, in true ms. */
-export function untilByWallClock(clock: Clock, { waitMs }: { readonly waitMs: number }): number {
+/**
+ * Waits by polling the wall clock, as with `Date.now()`, and returns the real elapsed time in
+ * milliseconds.
+ */
+export function waitByWallClock(clock: Clock, { waitMs }: { readonly waitMs: number }): number {
   const untilMs = clock.wallMs() + waitMs
   const beganMs = clock.monotonicMs()
   for (let readings = 0; readings < READINGS_MAX; readings += 1) {

@@ -1,15 +1,15 @@
 /**
- * Payments as a plain request handler: parse, write, answer; and if something is thrown, say what.
+ * A naive payments handler that does not validate its input and returns stack traces to the client.
  */
 
-/** What it wrote. */
-export interface Written {
+/** A row that the handler wrote. */
+export interface ChargeRow {
   readonly orderId: unknown
   readonly cents: unknown
 }
 
-/** Answers as many first versions do. `written` is its table. */
-export async function asked(written: Written[], body: string | Uint8Array): Promise<string> {
+/** Handles one request. `written` represents the table. */
+export async function handleNaively(written: ChargeRow[], body: string | Uint8Array): Promise<string> {
   try {
     const text = typeof body === 'string' ? body : new TextDecoder().decode(body)
     const { orderId, cents } = JSON.parse(text)

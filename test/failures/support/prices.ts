@@ -1,15 +1,16 @@
 /**
- * Prices, which asks a foreign list of prices and keeps what it hears: with `fetch`, or over an edge.
+ * A prices service that imports prices from an external price list, either with `fetch` or through
+ * an edge.
  *
- * The foreign list is a program of the test, so that it can answer whatever real programs answer.
+ * The price list is a stub, so a test can make it return any response.
  */
 import assert from 'node:assert/strict'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   edge,
-  foreign,
+  external,
   type Outcome,
   query,
   service,
@@ -27,97 +28,97 @@ const list = contract('list', {
 })
 
 const prices = contract('prices', {
-  learnByHand: command({ input: Sku, key: ({ sku }) => sku }),
-  learn: command({ input: Sku, key: ({ sku }) => sku }),
+  learnByHand: command({ input: Sku, idempotencyKey: ({ sku }) => sku }),
+  learn: command({ input: Sku, idempotencyKey: ({ sku }) => sku }),
 })
 
-/** Without a breaker: it would soon ask no more, and the tests want to see each answer arrive. */
-const asking = edge(list, { deadline: '2s', ops: { price: { breaker: false } } })
+/** The circuit breaker is off, because every response must reach the caller in these tests. */
+const toList = edge(list, { deadline: '2s', ops: { price: { breaker: false } } })
 
-const KEEP = 'insert into price (sku, cents) values ($1, $2)'
+const INSERT_PRICE = 'insert into price (sku, cents) values ($1, $2)'
 
 const pricesService = service(prices, sql({ migrations: new URL('./prices/', import.meta.url) }), {
-  uses: [asking],
-  handle: {
-    learnByHand: after(
-      async ({ input }) => priceByHand(input.sku),
-      async ({ tx, input, asked }) => {
-        await tx.query(KEEP, [input.sku, asked])
+  uses: [toList],
+  handlers: {
+    learnByHand: withPrepare(
+      async ({ input }) => fetchPrice(input.sku),
+      async ({ tx, input, prepared }) => {
+        await tx.query(INSERT_PRICE, [input.sku, prepared])
       },
     ),
-    learn: after(
-      async ({ input, call }) => (await call(asking.price, input)).cents,
-      async ({ tx, input, asked }) => {
-        await tx.query(KEEP, [input.sku, asked])
+    learn: withPrepare(
+      async ({ input, call }) => (await call(toList.price, input)).cents,
+      async ({ tx, input, prepared }) => {
+        await tx.query(INSERT_PRICE, [input.sku, prepared])
       },
     ),
   },
 })
 
-/** Reads the answer as it hopes that it is. */
-async function priceByHand(sku: string): Promise<number> {
+/** Fetches a price without validating the response. */
+async function fetchPrice(sku: string): Promise<number> {
   const response = await fetch('http://list/list/price', {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: JSON.stringify({ sku }),
     signal: AbortSignal.timeout(2_000),
   })
-  // What it hopes for is all that it knows of the answer.
+  // This unchecked cast is the bug under test.
   const { cents } = (await response.json()) as { readonly cents: number }
   return Math.round(cents)
 }
 
-const learning: System = system('learning', { services: [pricesService], foreign: [foreign(list)] })
+const pricesSystem: System = system('learning', { services: [pricesService], external: [external(list)] })
 
-/** An answer of the list: its status, and its body as it stands on the wire. */
-export type Answer = readonly [status: number, body: string]
+/** A response from the price list: its status and raw body. */
+export type ListResponse = readonly [status: number, body: string]
 
-/** What came of a day on which the list gave these answers. */
-export interface Learned {
-  /** The prices that stand in the table, by the number of their answer. */
-  readonly kept: Readonly<Record<string, string>>
-  /** What a caller over an edge hears of each answer. */
-  readonly heard: readonly string[]
+/** The result of importing one price per response. */
+export interface ImportResult {
+  /** The prices in the table, by the index of their response. */
+  readonly stored: Readonly<Record<string, string>>
+  /** The outcome that a caller sees for each response when it calls through an edge. */
+  readonly outcomes: readonly string[]
 }
 
-/** Learns one price for each answer of the list. */
-export async function learned(
-  how: 'learn' | 'learnByHand',
-  answers: readonly Answer[],
-): Promise<Learned> {
-  const kept: Record<string, string> = {}
-  const heard: string[] = []
-  const { violations } = await simulate(learning, {
+/** Imports one price for each of the given responses. */
+export async function importPrices(
+  operation: 'learn' | 'learnByHand',
+  responses: readonly ListResponse[],
+): Promise<ImportResult> {
+  const stored: Record<string, string> = {}
+  const outcomes: string[] = []
+  const { violations } = await simulate(pricesSystem, {
     seeds: 1,
     faults: [],
     allow: { errors: [{ operation: 'prices.learnByHand', error: /^SyntaxError/ }] },
-    foreign: { list: () => ({ fetch: async (request) => answerTo(request, answers) }) },
-    load: async (world) => {
-      await world.many(answers.length, async (n) => {
-        await world.client(prices)[how].outcome({ sku: String(n) })
+    stubs: { list: () => ({ fetch: async (request) => respond(request, responses) }) },
+    workload: async (world) => {
+      await world.concurrently(responses.length, async (n) => {
+        await world.client(prices)[operation].outcome({ sku: String(n) })
       })
-      for (const sku of answers.keys()) {
-        // oxlint-disable-next-line no-await-in-loop -- in the order of the answers.
-        heard.push(hearing(await world.client(list).price.outcome({ sku: String(sku) })))
+      for (const sku of responses.keys()) {
+        // oxlint-disable-next-line no-await-in-loop -- preserves the order of the responses.
+        outcomes.push(describeOutcome(await world.client(list).price.outcome({ sku: String(sku) })))
       }
     },
-    settled: {
+    finally: {
       'the table can be read': async ({ sql: read }) => {
         const rows = await read('prices')`select sku, cents::text from price order by sku::int`
-        for (const row of rows) kept[String(row['sku'])] = String(row['cents'])
+        for (const row of rows) stored[String(row['sku'])] = String(row['cents'])
       },
     },
   })
   assert.deepEqual(violations, [])
-  return { kept, heard }
+  return { stored, outcomes }
 }
 
-async function answerTo(request: Request, answers: readonly Answer[]): Promise<Response> {
+async function respond(request: Request, responses: readonly ListResponse[]): Promise<Response> {
   const { sku } = Sku.parse(await request.json())
-  const [status, body] = answers[Number(sku)] ?? [404, '']
+  const [status, body] = responses[Number(sku)] ?? [404, '']
   return new Response(body, { status, headers: { 'content-type': 'application/json' } })
 }
 
-function hearing(outcome: Outcome<typeof list.price>): string {
+function describeOutcome(outcome: Outcome<typeof list.price>): string {
   return 'error' in outcome ? `${outcome.kind} ${outcome.error.code}` : outcome.kind
 }

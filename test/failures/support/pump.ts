@@ -1,17 +1,17 @@
 /**
- * Orders that tells by hand and in order: one queue, and the next line only after the last was packed.
+ * A naive orders service that delivers all lines through a single FIFO queue, one at a time.
  */
-import type { ForeignProgram } from 'holdfast-dev/sim'
-import { pause, tell } from './shop.ts'
+import type { Stub } from 'holdfast-dev/sim'
+import { sleep, sendToWarehouse } from './shop.ts'
 
-/** Between two tries of the same line, in ms. */
+/** The delay between attempts to deliver the same line. */
 const RETRY_MS = 500
 
-/** Accepts lines into a queue on its disk, and pumps them to the warehouse, the oldest first. */
-export const ordersInOneQueue: ForeignProgram = (machine) => {
-  const lines = machine.kept('lines', () => new Set<string>())
-  const queue = machine.kept('queue', (): string[] => [])
-  void pump(queue)
+/** Appends lines to a persistent queue and delivers them to the warehouse, oldest first. */
+export const ordersInOneQueue: Stub = (machine) => {
+  const lines = machine.persistent('lines', () => new Set<string>())
+  const queue = machine.persistent('queue', (): string[] => [])
+  void deliverQueue(queue)
   return {
     fetch: async (request) => {
       const line = await request.text()
@@ -22,12 +22,12 @@ export const ordersInOneQueue: ForeignProgram = (machine) => {
   }
 }
 
-async function pump(queue: string[]): Promise<never> {
+async function deliverQueue(queue: string[]): Promise<never> {
   for (;;) {
     const [oldest] = queue
-    // oxlint-disable-next-line no-await-in-loop -- in order: that is the point of this program.
-    if (oldest !== undefined && (await tell(oldest))) queue.shift()
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    else await pause(RETRY_MS)
+    // oxlint-disable-next-line no-await-in-loop -- the queue delivers in order.
+    if (oldest !== undefined && (await sendToWarehouse(oldest))) queue.shift()
+    // oxlint-disable-next-line no-await-in-loop -- waits between retries.
+    else await sleep(RETRY_MS)
   }
 }

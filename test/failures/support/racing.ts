@@ -1,8 +1,8 @@
 /**
- * A consumer with two instances, and the two ways in which it may find out whether a message is new.
+ * Two ways for the instances of a consumer to detect a duplicate message.
  *
- * By hand it looks first and acts then. Declared, Holdfast inserts the inbox row first. Neither
- * instance knows of the other but by the database.
+ * The naive consumer checks and then acts. The Holdfast consumer inserts the inbox row first. The
+ * instances share only the database.
  */
 import assert from 'node:assert/strict'
 import {
@@ -13,7 +13,7 @@ import {
   type SqlExecutor,
   system,
   type System,
-  when,
+  subscribe,
 } from '../../../packages/holdfast/src/model/index.ts'
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import type { WireResponse } from '../../../packages/holdfast/src/world/index.ts'
@@ -22,13 +22,13 @@ import {
   writeEnvelope,
 } from '../../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { receive } from '../../../packages/holdfast/src/messaging/consumer/consumer.ts'
-import { eventSystem, incoming, manualWorld, orders, siteOf } from '../../support/event-world.ts'
+import { eventSystem, incomingRequest, manualWorld, orders, createTestContext } from '../../support/event-world.ts'
 
-/** What happens between the instance's act and its commit. */
+/** A hook that runs after the handler's write and before its commit. */
 export type BeforeCommit = (tx: SqlExecutor) => Promise<void>
 
-/** A place where two wait for each other. */
-export function bothLooked(): () => Promise<void> {
+/** Creates a barrier that releases once two callers have reached it. */
+export function createBarrier(): () => Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>()
   let waiting = 0
   return async () => {
@@ -38,40 +38,40 @@ export function bothLooked(): () => Promise<void> {
   }
 }
 
-/** Takes message `n` as most consumers do: looks whether it is new, then acts. */
-export async function takingByHand(
+/** Consumes message `n` naively: checks whether it is new, then acts. */
+export async function consumeNaively(
   database: Database,
   n: number,
-  looked: () => Promise<void>,
+  afterCheck: () => Promise<void>,
 ): Promise<void> {
   await database.transaction({ timeoutMs: 5_000 }, async (tx) => {
     const { rowCount } = await tx.query('select 1 from seen where n = $1', [n])
-    await looked()
+    await afterCheck()
     if (rowCount === 0) await tx.query("insert into seen (key, n) values ('k', $1)", [n])
   })
 }
 
-/** Looks at the locks of a database that somebody waits for, at most this often. */
-const LOOKS_MAX = 5_000
+/** The maximum number of times to poll `pg_locks`. */
+const MAX_POLLS = 5_000
 
-/** Ends as soon as the other instance stands at a lock that this one holds. */
-export const isMet: BeforeCommit = async (tx) => {
+/** Resolves once the other instance is blocked on a lock that this transaction holds. */
+export const waitForBlockedPeer: BeforeCommit = async (tx) => {
   const waiting = `
     select 1 from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))`
-  for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- looks until it sees the other one.
+  for (let polls = 0; polls < MAX_POLLS; polls += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- polls until the other instance is blocked.
     if ((await tx.query(waiting)).rowCount > 0) return
   }
-  assert.fail(`the other instance did not come in ${LOOKS_MAX} looks`)
+  assert.fail(`The other instance was not blocked after ${MAX_POLLS} polls.`)
 }
 
-/** Gives message `n` to an instance of the declared consumer. */
+/** Delivers message `n` to an instance of the Holdfast consumer. */
 export async function deliver(
   database: Database,
   n: number,
   beforeCommit: BeforeCommit,
 ): Promise<WireResponse> {
-  const site = siteOf(consumer(beforeCommit), { world: manualWorld(), database })
+  const serviceContext = createTestContext(buildConsumer(beforeCommit), { world: manualWorld(), database })
   const message = {
     id: `message-${n}`,
     edge: 'orders>parcels',
@@ -82,10 +82,10 @@ export async function deliver(
     traceparent: '',
     attempt: 1,
   }
-  return receive(site, incoming(writeEnvelope(message, 'orders'), { 'content-type': CLOUD_EVENT }))
+  return receive(serviceContext, incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': CLOUD_EVENT }))
 }
 
-function consumer(beforeCommit: BeforeCommit): {
+function buildConsumer(beforeCommit: BeforeCommit): {
   readonly service: Service
   readonly system: System
 } {
@@ -93,9 +93,9 @@ function consumer(beforeCommit: BeforeCommit): {
     contract('parcels', {}),
     sql({ migrations: new URL('file:///nowhere/') }),
     {
-      handle: {},
-      when: [
-        when(orders.placed, async ({ tx, event }) => {
+      handlers: {},
+      subscriptions: [
+        subscribe(orders.placed, async ({ tx, event }) => {
           await tx.query('insert into seen (key, n) values ($1, $2)', [event.key, event.n])
           await beforeCommit(tx)
         }),

@@ -1,34 +1,35 @@
 /**
- * A site with two pages: `count` asks the stock, `about` asks nobody but the site's own database.
+ * A site with two pages: `count` calls the stock service, and `about` uses only the site's
+ * database.
  *
- * By hand both take one of ten database sessions from a pool when they begin and give it back when they
- * end, as the middleware of many frameworks does. Declared, a handler asks first and has a session only
- * for its transaction.
+ * The naive site holds one of ten pooled connections for the whole request, as the middleware of
+ * many frameworks does. On Holdfast, a handler makes its calls first and holds a connection only
+ * during its transaction.
  */
-import { after, contract, edge, foreign, query, service, sql, system, type System } from 'holdfast'
-import type { ForeignProgram } from 'holdfast-dev/sim'
+import { withPrepare, contract, edge, external, query, service, sql, system, type System } from 'holdfast'
+import type { Stub } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { stock } from './layers.ts'
 
 const Sku = z.object({ sku: z.string() })
 const Page = z.object({ count: z.int() })
 
-/** What the site promises. */
+/** The contract of the site. */
 export const site = contract('site', {
   count: query({ input: Sku, output: Page }),
   about: query({ input: Sku, output: Page }),
 })
 
-/** Sessions of the pool, by hand. */
-const SESSIONS = 10
+/** The size of the naive site's connection pool. */
+const POOL_SIZE = 10
 
-/** How long a statement takes. */
+/** How long a SQL statement takes. */
 const STATEMENT_MS = 2
 
-/** The site by hand, as a program. */
-export const siteByHand: ForeignProgram = () => {
+/** The naive site, as a stub. */
+export const naiveSite: Stub = () => {
   const waiting: (() => void)[] = []
-  let free = SESSIONS
+  let free = POOL_SIZE
   const acquire = async (): Promise<void> => {
     if (free === 0) await new Promise<void>((resolve) => waiting.push(resolve))
     else free -= 1
@@ -58,30 +59,30 @@ const sleep = async (ms: number): Promise<void> =>
     setTimeout(resolve, ms)
   })
 
-/** The world in which the site is written by hand. */
-export const byHand: System = system('browsing', {
+/** The system that uses the naive site. */
+export const naiveSystem: System = system('browsing', {
   services: [],
-  foreign: [foreign(site), foreign(stock)],
+  external: [external(site), external(stock)],
 })
 
-const asking = edge(stock, { deadline: '1s', concurrency: 10 })
+const toStock = edge(stock, { deadline: '1s', concurrency: 10 })
 
 const siteService = service(site, sql({ migrations: new URL('./layer/', import.meta.url) }), {
-  uses: [asking],
-  handle: {
-    count: after(
-      async ({ input, call }) => call(asking.count, input),
-      ({ asked }) => ({ count: asked.count }),
+  uses: [toStock],
+  handlers: {
+    count: withPrepare(
+      async ({ input, call }) => call(toStock.count, input),
+      ({ prepared }) => ({ count: prepared.count }),
     ),
-    about: async ({ db }) => {
-      await db.query('select 1')
+    about: async ({ tx }) => {
+      await tx.query('select 1')
       return { count: 0 }
     },
   },
 })
 
-/** The world in which it is declared. */
-export const declared: System = system('browsing', {
+/** The system that uses the Holdfast site. */
+export const holdfastSystem: System = system('browsing', {
   services: [siteService],
-  foreign: [foreign(stock)],
+  external: [external(stock)],
 })

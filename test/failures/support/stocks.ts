@@ -1,34 +1,34 @@
 /**
- * Stocks that answer as real ones do on their bad days, and count how often they were asked.
+ * A stub of the stock service that counts requests and responds as the test specifies.
  */
-import type { ForeignProgram } from 'holdfast-dev/sim'
+import type { Stub } from 'holdfast-dev/sim'
 
-/** A stock in the hand of a test. */
-export interface Stock {
-  readonly program: ForeignProgram
-  /** Requests that arrived since the test began. */
-  asked: number
+/** A stock stub and its request counter. */
+export interface StockStub {
+  readonly stub: Stub
+  /** The number of requests received so far. */
+  requestCount: number
 }
 
-/** What the nth request, from 1, is answered; a status other than 200 has no count. */
-export type Answering = (
+/** Returns the HTTP status for the nth request, counting from 1. */
+export type Responder = (
   n: number,
   sleep: (ms: number) => Promise<void>,
 ) => Promise<number> | number
 
-/** A stock that answers like this. */
-export function stockThat(answering: Answering): Stock {
-  const own: Stock = {
-    asked: 0,
-    program: () => ({
+/** Creates a stock stub that responds with the status from `respond`. */
+export function createStockStub(respond: Responder): StockStub {
+  const stock: StockStub = {
+    requestCount: 0,
+    stub: () => ({
       fetch: async () => {
-        own.asked += 1
-        const status = await answering(own.asked, sleep)
+        stock.requestCount += 1
+        const status = await respond(stock.requestCount, sleep)
         return Response.json({ count: 7 }, { status })
       },
     }),
   }
-  return own
+  return stock
 }
 
 const sleep = async (ms: number): Promise<void> =>

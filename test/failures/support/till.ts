@@ -1,13 +1,12 @@
 /**
- * A till that asks a card service to charge: three ways to pay, which differ in one arrow.
+ * A checkout service, `till`, that charges orders through a card service.
  *
- * `swipe` and `charge` do the same, but `charge` has a key in its contract. `paySwiping` calls the one
- * and does by hand what everybody does about a lost answer: it calls again. `pay` calls the other, and
- * its edge calls again.
+ * `swipe` and `charge` do the same work, but only `charge` has an idempotency key. `paySwiping`
+ * calls `swipe` and retries in its own loop. `pay` calls `charge` and lets the edge retry.
  */
 import assert from 'node:assert/strict'
 import {
-  after,
+  withPrepare,
   command,
   contract,
   edge,
@@ -18,82 +17,85 @@ import {
   type System,
 } from 'holdfast'
 import {
-  type ForeignProgram,
-  type Look,
+  type Stub,
+  type CheckContext,
   simulate,
   type SimulateOptions,
   type SimulationResult,
 } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { insist } from './insist.ts'
+import { postUntilAccepted } from './insist.ts'
 
 const Order = z.object({ orderId: z.string() })
 const orderId = (order: z.infer<typeof Order>): string => order.orderId
 
-/** What others may rely on about the card service. */
+/** The contract of the card service. */
 export const card = contract('card', {
   swipe: command({ input: Order }),
-  charge: command({ input: Order, key: orderId }),
+  charge: command({ input: Order, idempotencyKey: orderId }),
 })
 
-/** What others may rely on about the till. */
+/** The contract of the checkout service. */
 export const till = contract('till', {
-  paySwiping: command({ input: Order, key: orderId }),
-  pay: command({ input: Order, key: orderId }),
+  paySwiping: command({ input: Order, idempotencyKey: orderId }),
+  pay: command({ input: Order, idempotencyKey: orderId }),
 })
 
-const CHARGE = 'insert into charged (order_id) values ($1)'
+const INSERT_CHARGE = 'insert into charged (order_id) values ($1)'
 
-/** The card service: it keeps no order from being charged twice. */
+/** The card service. Its table has no constraint that prevents a double charge. */
 export const cardService: Service = service(
   card,
   sql({ migrations: new URL('./card/', import.meta.url) }),
   {
-    handle: {
+    handlers: {
       swipe: async ({ tx, input }) => {
-        await tx.query(CHARGE, [input.orderId])
+        await tx.query(INSERT_CHARGE, [input.orderId])
       },
       charge: async ({ tx, input }) => {
-        await tx.query(CHARGE, [input.orderId])
+        await tx.query(INSERT_CHARGE, [input.orderId])
       },
     },
   },
 )
 
-const money = edge(card, { deadline: '2s', ops: { charge: { retry: 3 } } })
+const toCard = edge(card, { deadline: '2s', ops: { charge: { maxAttempts: 3 } } })
 
-/** Retry by hand: the type of the edge refuses it for a command without a key, so this loop exists. */
-const TRIES = 3
+/**
+ * The edge's type forbids retries of a command without an idempotency key, so `paySwiping` has its
+ * own loop.
+ */
+const MAX_ATTEMPTS = 3
 
-const PAID = 'insert into paid (order_id) values ($1)'
+const INSERT_PAID = 'insert into paid (order_id) values ($1)'
 
 const tillService = service(till, sql({ migrations: new URL('./till/', import.meta.url) }), {
-  uses: [money],
-  handle: {
-    paySwiping: after(
+  uses: [toCard],
+  handlers: {
+    paySwiping: withPrepare(
       async ({ input, call }) => {
-        for (let tries = 1; ; tries += 1) {
-          // oxlint-disable-next-line no-await-in-loop -- swiped again because the last time failed.
-          const { kind } = await call.outcome(money.swipe, input)
-          if (kind === 'done') return
-          if (tries === TRIES) throw new Error('the card cannot be charged')
+        for (let attempt = 1; ; attempt += 1) {
+          // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+          const { kind } = await call.outcome(toCard.swipe, input)
+          if (kind === 'ok') return
+          if (attempt === MAX_ATTEMPTS) throw new Error('the card cannot be charged')
         }
       },
       async ({ tx, input }) => {
-        await tx.query(PAID, [input.orderId])
+        await tx.query(INSERT_PAID, [input.orderId])
       },
     ),
-    pay: after(
-      async ({ input, call }) => call(money.charge, input),
+    pay: withPrepare(
+      async ({ input, call }) => call(toCard.charge, input),
       async ({ tx, input }) => {
-        await tx.query(PAID, [input.orderId])
+        await tx.query(INSERT_PAID, [input.orderId])
       },
     ),
   },
 })
 
-/** A till that calls as `fetch` does where nobody said more: without a deadline, once. */
-export const tillWithoutDeadline: ForeignProgram = () => ({
+/** A checkout stub that makes one `fetch` call without a timeout. */
+export const tillWithoutDeadline: Stub = () => ({
   fetch: async (request) =>
     fetch('http://card/card/charge', {
       method: 'POST',
@@ -102,46 +104,46 @@ export const tillWithoutDeadline: ForeignProgram = () => ({
     }),
 })
 
-/** The till and the card service. */
+/** The checkout and card services. */
 export const shopping: System = system('shopping', { services: [tillService, cardService] })
 
 const ORDERS = 20
 
-/** What may be asked in the end. */
-const promises = {
-  'each order is charged once': async (look: Look) => {
+/** The invariants that can be checked at the end of a run. */
+const invariants = {
+  'each order is charged once': async (context: CheckContext) => {
     assert.deepEqual(
-      await charges(look),
+      await countCharges(context),
       Array.from({ length: ORDERS }, () => 1),
     )
   },
-  'no order is charged three times': async (look: Look) => {
-    assert.ok(Math.max(...(await charges(look))) < 3)
+  'no order is charged three times': async (context: CheckContext) => {
+    assert.ok(Math.max(...(await countCharges(context))) < 3)
   },
 }
 
-/** How often each order that the till calls paid was charged. */
-async function charges({ sql: read }: Look): Promise<readonly number[]> {
-  const settled = await read('till')`select order_id from paid order by order_id`
+/** Returns the number of charges for each paid order. */
+async function countCharges({ sql: read }: CheckContext): Promise<readonly number[]> {
+  const paidOrders = await read('till')`select order_id from paid order by order_id`
   const charged = await read('card')`select order_id from charged`
-  return settled.map((row) => charged.filter((each) => each['order_id'] === row['order_id']).length)
+  return paidOrders.map((row) => charged.filter((each) => each['order_id'] === row['order_id']).length)
 }
 
-/** Twenty customers pay, and ask until the till says that they have paid. */
-export async function paid(
-  how: 'pay' | 'paySwiping',
+/** Simulates twenty clients that each retry a payment until it succeeds. */
+export async function simulatePayments(
+  operation: 'pay' | 'paySwiping',
   options: Pick<SimulateOptions, 'seeds' | 'faults' | 'onlyFaults'> & {
     /** @defaultValue 'each order is charged once' */
-    readonly asked?: keyof typeof promises
+    readonly invariant?: keyof typeof invariants
   },
 ): Promise<SimulationResult> {
-  const { asked = 'each order is charged once', ...given } = options
+  const { invariant = 'each order is charged once', ...rest } = options
   return simulate(shopping, {
-    ...given,
-    load: async (world) =>
-      world.many(ORDERS, async (n) => {
-        await insist(world, 'till', { path: `/till/${how}`, body: { orderId: `o${n}` } })
+    ...rest,
+    workload: async (world) =>
+      world.concurrently(ORDERS, async (n) => {
+        await postUntilAccepted(world, 'till', { path: `/till/${operation}`, body: { orderId: `o${n}` } })
       }),
-    settled: { [asked]: promises[asked] },
+    finally: { [invariant]: invariants[invariant] },
   })
 }

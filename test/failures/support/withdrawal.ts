@@ -1,6 +1,7 @@
 /**
- * Ten accounts with 100 cents each, and a handler as everybody writes it first: it looks whether there is
- * enough, and takes the money in another statement. What its database declares decides what that does.
+ * An accounts service with a check-then-act race: the handler reads the balance in one statement
+ * and withdraws in another. There are ten accounts with 100 cents each. The isolation level decides
+ * whether they can be overdrawn.
  */
 import {
   command,
@@ -14,42 +15,42 @@ import {
 } from 'holdfast'
 import { z } from 'zod'
 
-/** Where its tables are made. */
+/** The migrations folder of the accounts service. */
 export const accountTables: URL = new URL('./accounts/', import.meta.url)
 
-/** What others may rely on: money is taken once per id, or refused. */
+/** The contract of the accounts service. A withdrawal runs once per ID or is refused. */
 export const accounts = contract('accounts', {
   withdraw: command({
     input: z.object({ id: z.string(), account: z.string(), cents: z.int().positive() }),
     refuses: { tooPoor: z.object({ cents: z.int() }) },
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
   }),
 })
 
-/** What a handler does between the look and the act; nothing, unless a test wants two to meet there. */
-export type Between = () => Promise<void>
+/** A hook between the check and the update, which a test uses to make two transactions overlap. */
+export type AfterCheck = () => Promise<void>
 
-/** The accounts, in a database of this isolation. */
-export function accountsAt(
+/** Builds the accounts service with the given isolation level. */
+export function buildAccounts(
   isolation: TransactionIsolation,
-  between: Between = async () => undefined,
+  afterCheck: AfterCheck = async () => undefined,
 ): { readonly service: Service; readonly system: System } {
-  const keeper = service(accounts, sql({ migrations: accountTables, isolation }), {
-    handle: {
+  const accountsService = service(accounts, sql({ migrations: accountTables, isolation }), {
+    handlers: {
       withdraw: async ({ tx, input, refuse }) => {
         const { id, account, cents } = input
         const { rows } = await tx.query<{ cents: number }>(
           'select cents from account where id = $1',
           [account],
         )
-        const left = rows[0]?.cents ?? 0
-        if (left < cents) return refuse.tooPoor({ cents: left })
-        await between()
+        const balance = rows[0]?.cents ?? 0
+        if (balance < cents) return refuse.tooPoor({ cents: balance })
+        await afterCheck()
         await tx.query('update account set cents = cents - $1 where id = $2', [cents, account])
         await tx.query('insert into withdrawal (id, cents) values ($1, $2)', [id, cents])
         return undefined
       },
     },
   })
-  return { service: keeper, system: system('banking', { services: [keeper] }) }
+  return { service: accountsService, system: system('banking', { services: [accountsService] }) }
 }

@@ -4,13 +4,13 @@
  */
 import { get } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { after, command, contract, edge, event, query, service, sql, system, when } from 'holdfast'
+import { withPrepare, command, contract, edge, event, query, service, sql, system, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
 
 const input = z.object({ n: z.int() })
 const read = query({ input, output: z.int() })
-const write = command({ input, key: ({ n }) => String(n) })
+const write = command({ input, idempotencyKey: ({ n }) => String(n) })
 const remote = command({ input: z.object({ port: z.int() }) })
 
 export const stock = contract('stock', {
@@ -35,6 +35,7 @@ export const reports = contract('reports', {
   throwsSometimes: read,
   insert: write,
   syntaxError: write,
+  tooFewParameters: write,
   failsAtCommit: write,
   invalidEvent: write,
   publish: write,
@@ -51,19 +52,19 @@ const migrations = new URL('./migrations/', import.meta.url)
 const toStock = edge(stock, { deadline: '1s' })
 
 const stockService = service(stock, kysely<{ missing: { id: number } }>({ migrations }), {
-  handle: {
+  handlers: {
     count: () => 1,
     broken: () => {
       throw new TypeError('a bug in stock') // line: broken
     },
-    unknownTable: async ({ db }) => {
-      const rows = await db.selectFrom('missing').selectAll().execute() // line: unknownTable
+    unknownTable: async ({ tx }) => {
+      const rows = await tx.selectFrom('missing').selectAll().execute() // line: unknownTable
       return rows.length
     },
     soldOut: ({ refuse }) => refuse.soldOut({}),
   },
-  when: [
-    when(reports.published, async ({ event: { n }, emit }) => /* line: subscriber */ {
+  subscriptions: [
+    subscribe(reports.published, async ({ event: { n }, emit }) => /* line: subscriber */ {
       if (n === 1) throw new TypeError('a bug in the subscriber') // line: subscriberThrows
       if (n === 2) emit.counted({ n: 0.5 })
       if (n === 3) await fetch('http://reports/') // line: subscriberFetches
@@ -73,30 +74,30 @@ const stockService = service(stock, kysely<{ missing: { id: number } }>({ migrat
 
 const reportsService = service(reports, sql({ migrations }), {
   uses: [toStock],
-  handle: {
+  handlers: {
     works: () => 1,
     throws: () => {
       throw new TypeError('a bug in the handler') // line: throws
     },
     throwsString: async () => Promise.reject('no'), // line: throwsString
     invalidResponse: () => 0.5, // line: invalidResponse
-    writesInQuery: async ({ db }) => {
-      await db.query('insert into items (id) values (1)') // line: writesInQuery
+    writesInQuery: async ({ tx }) => {
+      await tx.query('insert into items (id) values (1)') // line: writesInQuery
       return 1
     },
     throwsInAsk: {
-      ask: async () => {
+      prepare: async () => {
         throw new RangeError('a bug in ask') // line: throwsInAsk
       },
       run: () => 1,
     },
-    sendsInvalidInput: { ask: ({ call }) => call(toStock.count, { n: 0.5 }), run: () => 1 },
-    ignoresBusinessError: { ask: ({ call }) => call(toStock.soldOut, { n: 1 }), run: () => 1 },
-    callsBroken: { ask: ({ call }) => call(toStock.broken, { n: 1 }), run: () => 1 },
+    sendsInvalidInput: { prepare: ({ call }) => call(toStock.count, { n: 0.5 }), run: () => 1 },
+    ignoresBusinessError: { prepare: ({ call }) => call(toStock.soldOut, { n: 1 }), run: () => 1 },
+    callsBroken: { prepare: ({ call }) => call(toStock.broken, { n: 1 }), run: () => 1 },
     reactsToFailure: {
-      ask: async ({ call }) => {
+      prepare: async ({ call }) => {
         const { kind } = await call.outcome(toStock.count, { n: 1 })
-        if (kind !== 'done') throw new Error('stock is unavailable')
+        if (kind !== 'ok') throw new Error('stock is unavailable')
         await call(toStock.count, { n: 2 })
       },
       run: () => 1,
@@ -113,6 +114,9 @@ const reportsService = service(reports, sql({ migrations }), {
       await tx.query('select 1')
       await tx.query('selec 1') // line: syntaxError
     },
+    tooFewParameters: async ({ tx }) => {
+      await tx.query('insert into items values ($1, $2)', [1]) // line: tooFewParameters
+    },
     failsAtCommit: async ({ tx }) => /* line: failsAtCommit */ {
         await tx.query('insert into items values (1, 1), (2, 1)')
       },
@@ -125,7 +129,7 @@ const reportsService = service(reports, sql({ migrations }), {
       fetch(`http://127.0.0.1:${port}/`).catch(() => {}) // line: fetchesWithoutAwait
     },
     fetchesInAsk: {
-      ask: async ({ input: { port } }) => fetch(`http://127.0.0.1:${port}/`).catch(() => {}),
+      prepare: async ({ input: { port } }) => fetch(`http://127.0.0.1:${port}/`).catch(() => {}),
       run: async ({ tx }) => void (await tx.query('select 1')),
     },
     usesHttp: async ({ input: { port } }) => {
@@ -134,12 +138,12 @@ const reportsService = service(reports, sql({ migrations }), {
     opensSocket: ({ input: { port } }) => {
       connect(port, '127.0.0.1').destroy() // line: opensSocket
     },
-    writesToSocket: after(
+    writesToSocket: withPrepare(
       async ({ input: { port } }) =>
         new Promise<Socket>((resolve) => {
           const socket: Socket = connect(port, '127.0.0.1', () => resolve(socket))
         }),
-      ({ asked: socket }) => {
+      ({ prepared: socket }) => {
         socket.write('\r\n') // line: writesToSocket
         socket.destroy()
       },

@@ -13,7 +13,7 @@ for (const file of process.argv.slice(2)) {
   process.exitCode = 0
   try {
     // oxlint-disable-next-line no-await-in-loop -- one after another: they share the databases.
-    await sim(file, { seeds: '1', first: '1', workers: '1', mode: 'random' })
+    await sim(file, { seeds: '1', seed: '1', workers: '1', mode: 'random' })
   } catch (error) {
     reportFailure(error, false)
   }

@@ -13,7 +13,7 @@ let count = 0
 const database = sql({ migrations: new URL('../audit/migrations/', import.meta.url) })
 
 const counterService = service(counter, database, {
-  handle: {
+  handlers: {
     count: () => {
       count += 1
       return { count }

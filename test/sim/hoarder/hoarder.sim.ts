@@ -7,8 +7,8 @@ import type { Scenario } from 'holdfast-dev/sim'
 const kept: Uint8Array[] = []
 
 export const scenario: Scenario = {
-  services: {},
-  load: async () => {
+  programs: {},
+  workload: async () => {
     kept.push(new Uint8Array(150_000_000))
     throw new Error(`process ${pid}`)
   },

@@ -3,9 +3,9 @@
  * delayed or killed, and at whatever step.
  *
  * `npm run holdfast -- sim test/stress/world --seeds 2000` tries worlds of all kinds;
- * `--mode crash-everywhere` kills at each commit of one run, one after another.
+ * `--mode exhaustive-crash` kills at each commit of one run, one after another.
  */
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { writers } from './system.ts'
 
 const WRITES = 12
@@ -24,7 +24,7 @@ export const scenario: Scenario = {
     })),
   },
 
-  load: async (w) => w.many(WRITES, (n) => write(w, `w${n}`)),
+  workload: async (w) => w.concurrently(WRITES, (n) => write(w, `w${n}`)),
 
   always: {
     // One sentence for three claims: a gap is a loss, a step back an inversion, a repetition a second effect.
@@ -36,7 +36,7 @@ export const scenario: Scenario = {
     },
   },
 
-  settled: {
+  finally: {
     'what was committed had its effect once, and nothing else had one': async ({ sql }) => {
       const written = await sql('writers')`select id from written order by id collate "C"`
       const seen = await sql('readers')`select id from seen order by id collate "C"`
@@ -55,12 +55,12 @@ export const scenario: Scenario = {
 }
 
 /** Insists until there is an answer: with one id, that is safe. */
-async function write(w: Load, id: string): Promise<void> {
+async function write(w: WorkloadContext, id: string): Promise<void> {
   const keys = ['k0', `k${1 + w.random.integer(KEYS - 1)}`]
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const { kind } = await w.client(writers).write.outcome({ id, keys })
-    if (kind === 'done' || kind === 'refused') return
+    if (kind === 'ok' || kind === 'refused') return
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('200ms')
   }

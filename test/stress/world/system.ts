@@ -2,7 +2,7 @@
  * The system of the stress run as the simulation sees it: `writers` emits events with a key, without one
  * and for later, `readers` writes them down and now and then fails for no reason.
  */
-import { command, contract, event, service, sql, system, when } from 'holdfast'
+import { command, contract, event, service, sql, system, subscribe } from 'holdfast'
 import type { SqlExecutor } from 'holdfast'
 import { z } from 'zod'
 
@@ -12,16 +12,16 @@ const Mark = z.object({ id: z.string(), key: z.string(), n: z.int() })
 export const writers = contract('writers', {
   write: command({
     input: z.object({ id: z.string(), keys: z.array(z.string()) }),
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
     refuses: { regret: z.object({}) },
   }),
-  kept: event({ payload: Mark, key: ({ key }) => key }),
+  kept: event({ payload: Mark, orderingKey: ({ key }) => key }),
   loose: event({ payload: Mark }),
   later: event({ payload: Mark }),
 })
 
 const writing = service(writers, sql({ migrations: new URL('./writers/', import.meta.url) }), {
-  handle: {
+  handlers: {
     write: async ({ tx, input: { id, keys }, emit, refuse }) => {
       for (const key of keys) {
         const { rows } = await tx.query<{ n: number }>(
@@ -32,7 +32,7 @@ const writing = service(writers, sql({ migrations: new URL('./writers/', import.
         await tx.query('insert into written (id) values ($1)', [`${id} ${key}`])
       }
       emit.loose({ id: `${id} loose`, key: '', n: 0 })
-      emit.later({ id: `${id} later`, key: '', n: 0 }, { after: '2s' })
+      emit.later({ id: `${id} later`, key: '', n: 0 }, { delay: '2s' })
       await tx.query('insert into written (id) values ($1), ($2)', [`${id} loose`, `${id} later`])
       // One in ten is undone after all of it.
       return id.endsWith('7') ? refuse.regret({}) : undefined
@@ -54,8 +54,8 @@ const reading = service(
   contract('readers', {}),
   sql({ migrations: new URL('./readers/', import.meta.url) }),
   {
-    handle: {},
-    when: [when(writers.kept, read), when(writers.loose, read), when(writers.later, read)],
+    handlers: {},
+    subscriptions: [subscribe(writers.kept, read), subscribe(writers.loose, read), subscribe(writers.later, read)],
   },
 )
 

@@ -1,5 +1,5 @@
 /**
- * A shop that asks a service with a quota, for whoever wants to see how both are explained.
+ * A fixture for `holdfast explain`: a shop that calls a service with a quota.
  */
 import { contract, edge, query, service, sql, system } from 'holdfast'
 import { z } from 'zod'
@@ -13,11 +13,11 @@ export const guarded = system('guarded', {
   services: [
     service(shop, database, {
       uses: [edge(stock, { deadline: '1s', ops: { look: { hedge: true } } })],
-      handle: { look: ({ input }) => input },
+      handlers: { look: ({ input }) => input },
     }),
     service(stock, database, {
       quota: { perSecond: 20 },
-      handle: { look: ({ input }) => input },
+      handlers: { look: ({ input }) => input },
     }),
   ],
 })

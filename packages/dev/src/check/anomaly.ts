@@ -1,10 +1,11 @@
 /**
- * Anomalies: what transactions may not see of each other, and at which level each is forbidden.
+ * The kinds of transaction anomaly, and the isolation levels that forbid them.
  *
- * Source: Adya, Weak Consistency (1999), for G0 to G2; Kingsbury & Alvaro, Elle (2020), for the rest.
+ * Sources: Adya, Weak Consistency (1999), for G0 to G2, and Kingsbury & Alvaro, Elle (2020), for
+ * the rest.
  */
 
-/** What a store may claim, from the weakest to the strongest. */
+/** An isolation level, listed from weakest to strongest. */
 export type IsolationLevel =
   | 'read-committed'
   | 'snapshot-isolation'
@@ -12,7 +13,7 @@ export type IsolationLevel =
   | 'strong-session-serializable'
   | 'strict-serializable'
 
-/** A name for what went wrong. */
+/** The name of a kind of anomaly. */
 export type AnomalyKind =
   | 'garbage-read'
   | 'duplicate-item'
@@ -28,19 +29,19 @@ export type AnomalyKind =
   | 'session'
   | 'realtime'
 
-/** One thing that went wrong, with the transactions that show it. */
+/** One anomaly, with the transactions that demonstrate it. */
 export interface Anomaly {
   readonly kind: AnomalyKind
-  readonly words: string
-  /** Their ids; of a cycle, in its order. */
+  readonly message: string
+  /** The transaction IDs. For a cycle, they are in cycle order. */
   readonly transactions: readonly string[]
 }
 
-/** The weakest level that forbids each anomaly, and what it is called. */
-export const anomalies: Readonly<
+/** Maps each kind of anomaly to its title and the weakest level that forbids it. */
+export const ANOMALY_TYPES: Readonly<
   Record<AnomalyKind, { readonly level: IsolationLevel; readonly title: string }>
 > = {
-  'garbage-read': { level: 'read-committed', title: 'a value that nobody wrote was read' },
+  'garbage-read': { level: 'read-committed', title: 'read of a value that was never written' },
   'duplicate-item': { level: 'read-committed', title: 'one append took effect twice' },
   'incompatible-order': { level: 'read-committed', title: 'two reads contradict each other' },
   G1a: { level: 'read-committed', title: 'aborted read' },
@@ -54,8 +55,8 @@ export const anomalies: Readonly<
     title: 'two transactions changed the same version',
   },
   G2: { level: 'serializable', title: 'anti-dependency cycle' },
-  session: { level: 'strong-session-serializable', title: 'a process went back in time' },
-  realtime: { level: 'strict-serializable', title: 'a finished transaction was not seen' },
+  session: { level: 'strong-session-serializable', title: 'session order violation' },
+  realtime: { level: 'strict-serializable', title: 'real-time order violation' },
 }
 
 const LEVELS: readonly IsolationLevel[] = [
@@ -66,7 +67,7 @@ const LEVELS: readonly IsolationLevel[] = [
   'strict-serializable',
 ]
 
-/** True if a store that claims `level` may not show the anomaly. */
+/** Returns true if the isolation level forbids this kind of anomaly. */
 export function isForbidden(kind: AnomalyKind, level: IsolationLevel): boolean {
-  return LEVELS.indexOf(anomalies[kind].level) <= LEVELS.indexOf(level)
+  return LEVELS.indexOf(ANOMALY_TYPES[kind].level) <= LEVELS.indexOf(level)
 }

@@ -10,13 +10,13 @@ const graphs = fc.integer({ min: 1, max: 12 }).chain((count) =>
   }),
 )
 
-function reach(targets: readonly (readonly number[])[], from: number): Set<number> {
+function reachableFrom(targets: readonly (readonly number[])[], from: number): Set<number> {
   const seen = new Set([from])
   for (const each of seen) for (const next of targets[each] ?? []) seen.add(next)
   return seen
 }
 
-test('K1: two nodes share a component exactly if they reach each other', () => {
+test('K1: two nodes share a component if and only if they can reach each other', () => {
   fc.assert(
     fc.property(graphs, (targets) => {
       const found = stronglyConnectedComponents(targets)
@@ -27,15 +27,15 @@ test('K1: two nodes share a component exactly if they reach each other', () => {
       )
       for (const a of targets.keys()) {
         for (const b of targets.keys()) {
-          const together = found.some((each) => each.includes(a) && each.includes(b))
-          assert.equal(together, reach(targets, a).has(b) && reach(targets, b).has(a))
+          const isSameComponent = found.some((each) => each.includes(a) && each.includes(b))
+          assert.equal(isSameComponent, reachableFrom(targets, a).has(b) && reachableFrom(targets, b).has(a))
         }
       }
     }),
   )
 })
 
-test('K2: a component comes before all that reach it', () => {
+test('K2: a component is listed before all components that can reach it', () => {
   fc.assert(
     fc.property(graphs, (targets) => {
       const found = stronglyConnectedComponents(targets)

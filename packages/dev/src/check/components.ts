@@ -1,12 +1,13 @@
 /**
- * Strongly connected components: the sets of nodes that can reach each other.
+ * Finds the strongly connected components of a directed graph, which are the sets of nodes that can
+ * all reach each other.
  *
  * Invariants:
  *   K1. Every node is in exactly one component.
- *   K2. A component comes before all components that reach it.
+ *   K2. A component is listed before all components that can reach it.
  *
- * Source: Tarjan, "Depth-first search and linear graph algorithms" (1972), with a stack of its own
- * instead of recursion: a chain of 100,000 nodes must not exhaust ours.
+ * Source: Tarjan, "Depth-first search and linear graph algorithms" (1972). An explicit stack
+ * replaces recursion, so that a chain of 100,000 nodes does not overflow the call stack.
  */
 
 interface Frame {
@@ -14,20 +15,20 @@ interface Frame {
   next: number
 }
 
-/** The components of a graph whose node `n` leads to the nodes `targets[n]`. */
+/** Returns the components of the graph in which node `n` has edges to the nodes `targets[n]`. */
 export function stronglyConnectedComponents(targets: readonly (readonly number[])[]): number[][] {
-  const search = new Search(targets)
+  const search = new TarjanSearch(targets)
   for (const node of targets.keys()) search.visit(node)
-  return search.found
+  return search.components
 }
 
-class Search {
-  readonly found: number[][] = []
+class TarjanSearch {
+  readonly components: number[][] = []
   readonly #targets: readonly (readonly number[])[]
-  readonly #number: number[] = []
-  readonly #lowest: number[] = []
-  readonly #open: number[] = []
-  readonly #isOpen: boolean[] = []
+  readonly #index: number[] = []
+  readonly #lowLink: number[] = []
+  readonly #stack: number[] = []
+  readonly #isOnStack: boolean[] = []
   readonly #frames: Frame[] = []
   #count = 0
 
@@ -36,41 +37,41 @@ class Search {
   }
 
   visit(root: number): void {
-    if (this.#number[root] !== undefined) return
+    if (this.#index[root] !== undefined) return
     this.#enter(root)
     for (let frame = this.#frames.at(-1); frame !== undefined; frame = this.#frames.at(-1)) {
       const target = this.#targets[frame.node]?.[frame.next]
       frame.next += 1
       if (target === undefined) this.#leave(frame.node)
-      else if (this.#number[target] === undefined) this.#enter(target)
-      else if (this.#isOpen[target] === true) this.#lower(frame.node, this.#number[target])
+      else if (this.#index[target] === undefined) this.#enter(target)
+      else if (this.#isOnStack[target] === true) this.#updateLowLink(frame.node, this.#index[target])
     }
   }
 
   #enter(node: number): void {
-    this.#number[node] = this.#count
-    this.#lowest[node] = this.#count
+    this.#index[node] = this.#count
+    this.#lowLink[node] = this.#count
     this.#count += 1
-    this.#open.push(node)
-    this.#isOpen[node] = true
+    this.#stack.push(node)
+    this.#isOnStack[node] = true
     this.#frames.push({ node, next: 0 })
   }
 
   #leave(node: number): void {
     this.#frames.pop()
-    const lowest = this.#lowest[node] ?? 0
+    const lowLink = this.#lowLink[node] ?? 0
     const parent = this.#frames.at(-1)
-    if (parent !== undefined) this.#lower(parent.node, lowest)
-    if (lowest === this.#number[node]) this.#close(node)
+    if (parent !== undefined) this.#updateLowLink(parent.node, lowLink)
+    if (lowLink === this.#index[node]) this.#popComponent(node)
   }
 
-  #lower(node: number, bound: number): void {
-    this.#lowest[node] = Math.min(this.#lowest[node] ?? bound, bound)
+  #updateLowLink(node: number, bound: number): void {
+    this.#lowLink[node] = Math.min(this.#lowLink[node] ?? bound, bound)
   }
 
-  #close(root: number): void {
-    const members = this.#open.splice(this.#open.lastIndexOf(root))
-    for (const each of members) this.#isOpen[each] = false
-    this.found.push(members)
+  #popComponent(root: number): void {
+    const members = this.#stack.splice(this.#stack.lastIndexOf(root))
+    for (const each of members) this.#isOnStack[each] = false
+    this.components.push(members)
   }
 }

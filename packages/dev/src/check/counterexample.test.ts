@@ -10,15 +10,15 @@ type RegisterHistory = History<RegisterInput, RegisterOutput>
 
 function operation(
   process: string,
-  [calledAt, at]: readonly [number, number?],
+  [invokedAt, at]: readonly [number, number?],
   value: number | 'read',
   output: number | null = null,
 ): Operation<RegisterInput, RegisterOutput> {
   const input: RegisterInput = value === 'read' ? { f: 'read' } : { f: 'write', value }
-  return { process, calledAt, input, answer: at === undefined ? undefined : { at, output } }
+  return { process, invokedAt, input, completion: at === undefined ? undefined : { at, output } }
 }
 
-function partOf(history: RegisterHistory): Counterexample {
+function findCounterexample(history: RegisterHistory): Counterexample {
   const result = checkLinearizable(register, history)
   assert.ok(result.verdict === 'not linearizable')
   return result.part
@@ -34,21 +34,21 @@ function noise(from: number, count: number): RegisterHistory {
   })
 }
 
-test('a stale read among hundreds of operations is shown alone, with what was there before it', () => {
+test('a stale read among hundreds of operations is reduced to that read and the preceding state', () => {
   const history = [...noise(0, 100), operation('r', [400, 401], 'read', 1), ...noise(500, 100)]
 
-  const part = partOf(history)
+  const part = findCounterexample(history)
 
   assert.deepEqual(part, {
     key: '',
-    operations: [{ process: 'r', calledAt: 400, answeredAt: 401, text: 'read → 1' }],
+    operations: [{ process: 'r', invokedAt: 400, completedAt: 401, text: 'read → 1' }],
     optional: [],
     before: ['0'],
   })
 })
 
-test('a state that is null is one like any other, and not the beginning', () => {
-  // The register begins with 5, so what contradicts the first write is that 5 is read after it.
+test('a null state is not confused with the initial state', () => {
+  // The initial value is 5, so reading 5 after the first write is the violation.
   const fromFive = { ...register, initial: 5 }
   const write: Operation<RegisterInput, RegisterOutput> = {
     ...operation('a', [0, 1], 0),
@@ -62,7 +62,7 @@ test('a state that is null is one like any other, and not the beginning', () => 
   assert.ok(result.part.operations.some(({ text }) => text === 'read → 5'))
 })
 
-test('two reads that contradict each other are shown together, and nothing after them', () => {
+test('two conflicting reads are reported without the operations that follow them', () => {
   const history = [
     operation('a', [0, 90], 1),
     operation('b', [10, 20], 'read', 1),
@@ -70,7 +70,7 @@ test('two reads that contradict each other are shown together, and nothing after
     operation('d', [50, 60], 'read', 5),
   ]
 
-  const part = partOf(history)
+  const part = findCounterexample(history)
 
   assert.deepEqual(
     part.operations.map(({ text }) => text),
@@ -79,8 +79,8 @@ test('two reads that contradict each other are shown together, and nothing after
   assert.deepEqual(part.before, ['1'])
 })
 
-test('an operation that may have taken effect is named apart from those that must have', () => {
-  const part = partOf([
+test('an operation that may have taken effect is listed separately from the required ones', () => {
+  const part = findCounterexample([
     operation('a', [0], 7),
     operation('b', [1, 2], 3),
     operation('c', [3, 4], 'read', 5),
@@ -96,8 +96,8 @@ test('an operation that may have taken effect is named apart from those that mus
   )
 })
 
-test('C2: what may have taken effect late is not left out to make the part smaller', () => {
-  const part = partOf([
+test('C2: minimization keeps an operation that may have taken effect late', () => {
+  const part = findCounterexample([
     operation('a', [0], 1),
     operation('b', [10, 11], 'read', 1),
     operation('b', [12, 13], 2),
@@ -115,42 +115,45 @@ test('C2: what may have taken effect late is not left out to make the part small
   )
 })
 
-test('the words name each operation, its moments, and the answer that breaks it', () => {
-  const part = partOf([operation('a', [0, 1], 3), operation('b', [2, 5], 'read', 4)])
+test('the description lists each operation with its times and marks the violation', () => {
+  const part = findCounterexample([operation('a', [0, 1], 3), operation('b', [2, 5], 'read', 4)])
 
   assert.deepEqual(describeCounterexample(part), [
-    'no order explains this answer; before, there could be 3',
-    '  2–5          process b    read → 4  ← breaks it',
+    'this operation cannot be linearized; possible earlier states: 3',
+    '  2–5          process b    read → 4  ← violation',
   ])
 })
 
-const anything = fc
+const arbitraryOperation = fc
   .record({
     value: fc.option(fc.integer({ min: 0, max: 2 })),
     output: fc.integer({ min: 0, max: 2 }),
-    calledAt: fc.integer({ min: 0, max: 20 }),
+    invokedAt: fc.integer({ min: 0, max: 20 }),
     lastsFor: fc.integer({ min: 0, max: 6 }),
     isLost: fc.integer({ min: 0, max: 4 }),
   })
-  .map(({ value, output, calledAt, lastsFor, isLost }) =>
+  .map(({ value, output, invokedAt, lastsFor: duration, isLost }) =>
     operation(
       'p',
-      isLost === 0 ? [calledAt] : [calledAt, calledAt + lastsFor],
+      isLost === 0 ? [invokedAt] : [invokedAt, invokedAt + duration],
       value ?? 'read',
       value === null ? output : null,
     ),
   )
 
-/** Whether some order begins in `state`: required ones all, optional ones as they like. */
+/**
+ * Returns true if all required operations and any subset of the optional ones can be linearized
+ * from `state`.
+ */
 function canBeOrdered(
   state: RegisterOutput,
   required: RegisterHistory,
   optional: RegisterHistory,
 ): boolean {
   if (required.length === 0) return true
-  const isBlocked = ({ calledAt }: { readonly calledAt: number }): boolean =>
-    required.some(({ answer }) => answer !== undefined && answer.at < calledAt)
-  const next = [...required, ...optional.map((each) => ({ ...each, answer: undefined }))]
+  const isBlocked = ({ invokedAt }: { readonly invokedAt: number }): boolean =>
+    required.some(({ completion }) => completion !== undefined && completion.at < invokedAt)
+  const next = [...required, ...optional.map((each) => ({ ...each, completion: undefined }))]
   return next.some((each, index) => {
     const after = isBlocked(each) ? undefined : register.step(state, each)
     if (after === undefined) return false
@@ -168,30 +171,30 @@ function canBeOrdered(
   })
 }
 
-test('C1, C2: trying every order agrees that what is shown has none, whatever was before', () => {
-  let shown = 0
+test('C1, C2: brute force confirms that a counterexample fails from every listed state', () => {
+  let counterexamples = 0
   fc.assert(
-    fc.property(fc.array(anything, { maxLength: 9 }), (plain) => {
-      const history = plain.map((each, index) => ({ ...each, process: `p${index}` }))
+    fc.property(fc.array(arbitraryOperation, { maxLength: 9 }), (generated) => {
+      const history = generated.map((each, index) => ({ ...each, process: `p${index}` }))
       const result = checkLinearizable(register, history)
       if (result.verdict !== 'not linearizable') return
-      shown++
+      counterexamples++
       const { operations, optional, before } = result.part
-      const named = (lines: typeof operations): RegisterHistory =>
+      const toOperations = (lines: typeof operations): RegisterHistory =>
         lines.flatMap((line) => history.find(({ process }) => process === line.process) ?? [])
       assert.ok(before.length > 0)
       for (const state of before) {
         const start: RegisterOutput = JSON.parse(state)
-        assert.equal(canBeOrdered(start, named(operations), named(optional)), false)
+        assert.equal(canBeOrdered(start, toOperations(operations), toOperations(optional)), false)
       }
     }),
     { numRuns: 1_000 },
   )
-  assert.ok(shown > 100, `only ${shown} histories were bad`)
+  assert.ok(counterexamples > 100, `only ${counterexamples} histories were not linearizable`)
 })
 
-test('a register may hold nothing before a contradiction, and that is said', () => {
-  const part = partOf([operation('a', [0, 1], 'read', null), operation('b', [2, 3], 'read', 1)])
+test('an empty register is reported as the earlier state null', () => {
+  const part = findCounterexample([operation('a', [0, 1], 'read', null), operation('b', [2, 3], 'read', 1)])
 
   assert.deepEqual(part.before, ['null'])
   assert.deepEqual(
@@ -200,21 +203,21 @@ test('a register may hold nothing before a contradiction, and that is said', () 
   )
 })
 
-test('a part that is shown is broken by itself', () => {
+test('a counterexample has at least one operation and one earlier state', () => {
   const swap: Operation<RegisterInput, RegisterOutput> = {
     process: 'b',
-    calledAt: 3,
+    invokedAt: 3,
     input: { f: 'cas', expected: 1, value: 2 },
-    answer: { at: 6, output: false },
+    completion: { at: 6, output: false },
   }
 
-  const part = partOf([operation('a', [0, 1], 1), swap, operation('c', [4, 5], 'read', 2)])
+  const part = findCounterexample([operation('a', [0, 1], 1), swap, operation('c', [4, 5], 'read', 2)])
 
   assert.notEqual(part.operations.length, 0)
   assert.notEqual(part.before.length, 0)
 })
 
-test('of many lines both ends are shown, and what breaks it is among them', () => {
+test('a long counterexample shows both ends, including the violation', () => {
   const writes = Array.from({ length: 45 }, (_, index) =>
     operation('w', [4 + index, 60], index + 2),
   )
@@ -222,19 +225,19 @@ test('of many lines both ends are shown, and what breaks it is among them', () =
     key: '',
     before: ['null'],
     optional: [],
-    operations: writes.map(({ process, calledAt }, index) => ({
+    operations: writes.map(({ process, invokedAt }, index) => ({
       process,
-      calledAt,
-      answeredAt: 60 + index,
+      invokedAt,
+      completedAt: 60 + index,
       text: `write ${index}`,
     })),
   })
 
   assert.equal(lines.length, 42)
-  assert.match(lines.join('\n'), /and 5 more\n.*[^]*breaks it$/)
+  assert.match(lines.join('\n'), /and 5 more\n.*[^]*← violation$/)
 })
 
-test('what there could be before a contradiction is not what was written after it had begun', () => {
+test('the earlier states exclude values written after the counterexample begins', () => {
   const history = [
     operation('a', [0, 1], 5),
     operation('b', [2, 3], 'read', 5),
@@ -244,7 +247,7 @@ test('what there could be before a contradiction is not what was written after i
     operation('f', [14, 15], 'read', 7),
   ]
 
-  const part = partOf(history)
+  const part = findCounterexample(history)
 
   assert.deepEqual(part.before, ['5'])
   assert.deepEqual(
@@ -253,12 +256,12 @@ test('what there could be before a contradiction is not what was written after i
   )
 })
 
-test('reads that nobody heard of cost nothing', () => {
-  const silent = Array.from({ length: 40 }, (_, n) => operation(`s${n}`, [n], 'read'))
+test('incomplete reads add no search steps', () => {
+  const incompleteReads = Array.from({ length: 40 }, (_, n) => operation(`s${n}`, [n], 'read'))
   const rest = Array.from({ length: 6 }, (_, n) => operation(`w${n}`, [50, 60], n))
   const last = operation('r', [70, 71], 'read', 9)
 
-  const { steps } = checkLinearizable(register, [...silent, ...rest, last])
+  const { steps } = checkLinearizable(register, [...incompleteReads, ...rest, last])
 
   assert.equal(steps, checkLinearizable(register, [...rest, last]).steps)
 })

@@ -1,254 +1,280 @@
 /**
- * The smallest part of a history that shows that it has no order.
+ * Minimizes a non-linearizable history to a short counterexample, and formats it.
  *
- * Intuition: nobody learns from a proof over three hundred operations. First cut off the end: keep
- * what happened up to the first answer that cannot be explained. Then cut off the beginning: keep so
- * few operations that they contradict each other whatever state the object was in before. Last,
- * leave out each observation that the contradiction does not need. What remains is a handful of lines.
+ * Minimization has three steps. First, it keeps only the prefix up to the first completion that
+ * cannot be linearized. Second, it keeps the shortest suffix of that prefix that fails from every
+ * state the object could have been in. Third, it removes the read-only operations that the failure
+ * does not depend on. The result is usually a few lines.
  *
  * Invariants:
- *   C1. Each cut is checked by a search: what is printed has been proven to have no order.
- *   C2. A cut only ever loosens: an operation that was running at a cut may take effect or not, and
- *       the state before it is any that the search could reach. A part is never broken by the cutting.
- *   C3. Where the budget runs out, the last proven part is given: larger, but as true.
+ *   C1. Every reduction is verified by a search, so the counterexample is proven not to be
+ *       linearizable.
+ *   C2. A cut only relaxes constraints. An operation in flight at the cut may or may not take
+ *       effect, and the initial state may be any that the search reached. Cutting therefore never
+ *       creates a violation.
+ *   C3. If the budget runs out, the last verified counterexample is returned. It is larger but
+ *       still valid.
  */
-import type { Budget } from './search-limits.ts'
-import type { Broken } from './linearizable.ts'
+import type { SearchBudget } from './search-limits.ts'
 import type { Model } from './model.ts'
 import type { History, Operation } from './history.ts'
-import { Search } from './search.ts'
+import { LinearizationSearch } from './search.ts'
 
-/** One operation, for people. */
+/** A non-linearizable subhistory, with the operation whose completion the search never got past. */
+export interface FailedPartition<Input, Output> {
+  readonly key: string | undefined
+  readonly operations: History<Input, Output>
+  readonly furthest: Operation<Input, Output> | undefined
+}
+
+/** One operation of a counterexample, formatted for display. */
 export interface Line {
   readonly process: string
-  readonly calledAt: number
-  readonly answeredAt: number | undefined
+  readonly invokedAt: number
+  readonly completedAt: number | undefined
   readonly text: string
 }
 
-/** Operations that contradict each other. */
+/** A set of operations that cannot be linearized. */
 export interface Counterexample {
-  /** The object, where the model has several. */
+  /** The key of the object, if the model has several. */
   readonly key: string | undefined
-  /** What cannot be ordered, by moment of call; the answer that breaks it is the last one given. */
+  /**
+   * The operations that cannot be linearized, in invocation order. The one that completes last
+   * exposes the violation.
+   */
   readonly operations: readonly Line[]
-  /** What was running before them or has no answer: it may take effect or not, and cannot help. */
+  /**
+   * Operations that were already in flight or never completed. The violation exists whether or not
+   * they took effect.
+   */
   readonly optional: readonly Line[]
-  /** What the object could have been before them. */
+  /** The states that the object could have been in before these operations. */
   readonly before: readonly string[]
 }
 
-/** A stretch of a history that has no order from any of the states before it. */
-interface Part<State, Input, Output> {
+/** A window of a history that cannot be linearized from any of its possible initial states. */
+interface HistoryWindow<State, Input, Output> {
   readonly required: History<Input, Output>
   readonly optional: History<Input, Output>
   readonly before: readonly State[]
 }
 
-/** Cuts a broken history down as far as the budget allows. */
-export function smallestPart<State, Input, Output>(
+/** Minimizes a non-linearizable subhistory as far as the budget allows. */
+export function minimizeCounterexample<State, Input, Output>(
   model: Model<State, Input, Output>,
-  broken: Broken<Input, Output>,
-  budget: Budget,
+  failed: FailedPartition<Input, Output>,
+  budget: SearchBudget,
 ): Counterexample {
-  const prefix = shortestPrefix(model, broken, budget)
-  const part = withoutObservations(model, shortestWindow(model, prefix, budget), budget)
-  const lineOf = (each: Operation<Input, Output>): Line => ({
+  const prefix = shortestPrefix(model, failed, budget)
+  const part = removeReads(model, shortestWindow(model, prefix, budget), budget)
+  const toLine = (each: Operation<Input, Output>): Line => ({
     process: each.process,
-    calledAt: each.calledAt,
-    answeredAt: each.answer?.at,
+    invokedAt: each.invokedAt,
+    completedAt: each.completion?.at,
     text: model.describe(each),
   })
   return {
-    key: broken.key,
-    operations: part.required.toSorted((a, b) => a.calledAt - b.calledAt).map(lineOf),
-    optional: part.optional.map(lineOf),
+    key: failed.key,
+    operations: part.required.toSorted((a, b) => a.invokedAt - b.invokedAt).map(toLine),
+    optional: part.optional.map(toLine),
     before: part.before.map((state) => model.describeState?.(state) ?? model.identity(state)),
   }
 }
 
-/** What happened up to the first answer that no order explains. */
+/** Returns the prefix up to the first completion that cannot be linearized. */
 function shortestPrefix<State, Input, Output>(
   model: Model<State, Input, Output>,
-  { operations, furthest }: Broken<Input, Output>,
-  budget: Budget,
+  { operations, furthest }: FailedPartition<Input, Output>,
+  budget: SearchBudget,
 ): History<Input, Output> {
-  const moments = answersOf(operations)
-  const isBroken = (count: number): boolean => {
-    const prefix = until(operations, moments[count - 1] ?? Infinity)
-    return hasNoOrder(model, prefix, [model.initial], budget)
+  const times = completionTimes(operations)
+  const fails = (count: number): boolean => {
+    const prefix = truncateAt(operations, times[count - 1] ?? Infinity)
+    return isProvenNonLinearizable(model, prefix, [model.initial], budget)
   }
-  // The search got past every earlier answer, so no shorter prefix is broken.
-  const fewest = Math.max(1, moments.indexOf(furthest?.answer?.at ?? Infinity) + 1)
-  const count = isBroken(fewest) ? fewest : least(fewest, moments.length, isBroken)
-  return until(operations, moments[count - 1] ?? Infinity)
+  // The search got past every earlier completion, so all shorter prefixes are linearizable.
+  const fewest = Math.max(1, times.indexOf(furthest?.completion?.at ?? Infinity) + 1)
+  const count = fails(fewest) ? fewest : findSmallest(fewest, times.length, fails)
+  return truncateAt(operations, times[count - 1] ?? Infinity)
 }
 
-/** The last operations of a broken prefix that are broken by themselves. */
+/** Returns the shortest suffix of a failing prefix that fails on its own. */
 function shortestWindow<State, Input, Output>(
   model: Model<State, Input, Output>,
   prefix: History<Input, Output>,
-  budget: Budget,
-): Part<State, Input, Output> {
-  const search = new Search(model, prefix, { budget })
+  budget: SearchBudget,
+): HistoryWindow<State, Input, Output> {
+  const search = new LinearizationSearch(model, prefix, { budget })
   const isExplored = search.advance(Infinity) === 'impossible'
-  const moments = answersOf(prefix)
-  const windowOf = (count: number): Part<State, Input, Output> => {
-    const cut = moments[moments.length - count - 1]
+  const times = completionTimes(prefix)
+  const windowOf = (count: number): HistoryWindow<State, Input, Output> => {
+    const cut = times[times.length - count - 1]
     return cut === undefined
       ? splitAt(prefix, -Infinity, [model.initial])
       : splitAt(prefix, cut, search.statesAfter(cut))
   }
-  const isBroken = (count: number): boolean => isContradiction(model, windowOf(count), budget)
-  if (!isExplored) return windowOf(moments.length)
+  const fails = (count: number): boolean => isViolation(model, windowOf(count), budget)
+  if (!isExplored) return windowOf(times.length)
   let count = 1
-  while (count < moments.length && !isBroken(count)) count *= 2
-  return windowOf(least(Math.floor(count / 2), Math.min(count, moments.length), isBroken))
+  while (count < times.length && !fails(count)) count *= 2
+  return windowOf(findSmallest(Math.floor(count / 2), Math.min(count, times.length), fails))
 }
 
 /**
- * Leaves out the observations that the contradiction does not need: many at once first, then fewer, for
- * each try is a search of the whole part.
+ * Removes the read-only operations that the violation does not depend on. It tries large groups
+ * first, because each attempt searches the whole window.
  */
-function withoutObservations<State, Input, Output>(
+function removeReads<State, Input, Output>(
   model: Model<State, Input, Output>,
-  part: Part<State, Input, Output>,
-  budget: Budget,
-): Part<State, Input, Output> {
-  const isObservation = (each: Operation<Input, Output>): boolean => model.observes?.(each) === true
-  let kept = part
-  let left = part.required.filter(isObservation)
-  for (let size = left.length; size >= 1; size = Math.floor(size / 2)) {
-    let at = 0
-    while (at < left.length && budget.exhausted === undefined) {
-      const dropped = new Set(left.slice(at, at + size))
-      const smaller = { ...kept, required: kept.required.filter((each) => !dropped.has(each)) }
-      if (isContradiction(model, smaller, budget)) {
-        kept = smaller
-        left = left.filter((each) => !dropped.has(each))
-      } else at += size
+  part: HistoryWindow<State, Input, Output>,
+  budget: SearchBudget,
+): HistoryWindow<State, Input, Output> {
+  const isReadOnly = (each: Operation<Input, Output>): boolean => model.observes?.(each) === true
+  let current = part
+  let remaining = part.required.filter(isReadOnly)
+  for (let size = remaining.length; size >= 1; size = Math.floor(size / 2)) {
+    let offset = 0
+    while (offset < remaining.length && budget.exhausted === undefined) {
+      const dropped = new Set(remaining.slice(offset, offset + size))
+      const smaller = { ...current, required: current.required.filter((each) => !dropped.has(each)) }
+      if (isViolation(model, smaller, budget)) {
+        current = smaller
+        remaining = remaining.filter((each) => !dropped.has(each))
+      } else offset += size
     }
   }
-  return { ...kept, optional: kept.optional.filter((each) => !isObservation(each)) }
+  return { ...current, optional: current.optional.filter((each) => !isReadOnly(each)) }
 }
 
-function isContradiction<State, Input, Output>(
+function isViolation<State, Input, Output>(
   model: Model<State, Input, Output>,
-  { required, optional, before }: Part<State, Input, Output>,
-  budget: Budget,
+  { required, optional, before }: HistoryWindow<State, Input, Output>,
+  budget: SearchBudget,
 ): boolean {
-  const loosened = optional.map((each) => ({ ...each, answer: undefined }))
-  return hasNoOrder(model, [...required, ...loosened], before, budget)
+  const relaxed = optional.map((each) => ({ ...each, completion: undefined }))
+  return isProvenNonLinearizable(model, [...required, ...relaxed], before, budget)
 }
 
-function hasNoOrder<State, Input, Output>(
+function isProvenNonLinearizable<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: History<Input, Output>,
   starts: readonly State[],
-  budget: Budget,
+  budget: SearchBudget,
 ): boolean {
-  // From no state at all anything would be impossible.
+  // With no initial states, `every` would be vacuously true.
   if (starts.length === 0) return false
   return starts.every((start) => {
-    const search = new Search(model, history, { budget, start })
+    const search = new LinearizationSearch(model, history, { budget, start })
     const result = search.advance(Infinity)
-    search.forget()
+    search.release()
     return result === 'impossible'
   })
 }
 
-/** What was called up to a moment; what was answered later has no answer yet. */
-function until<Input, Output>(
+/**
+ * Returns the operations invoked up to `time`, and treats those that completed later as incomplete.
+ */
+function truncateAt<Input, Output>(
   history: History<Input, Output>,
-  moment: number,
+  time: number,
 ): History<Input, Output> {
   return history
-    .filter(({ calledAt }) => calledAt <= moment)
-    .map((each) => ((each.answer?.at ?? 0) > moment ? { ...each, answer: undefined } : each))
+    .filter(({ invokedAt }) => invokedAt <= time)
+    .map((each) =>
+      (each.completion?.at ?? 0) > time ? { ...each, completion: undefined } : each,
+    )
 }
 
-/** What is left of a history after a moment: required if it was called later and answered. */
+/**
+ * Returns the window after a cut. An operation is required if it was invoked after the cut and
+ * completed.
+ */
 function splitAt<State, Input, Output>(
   history: History<Input, Output>,
   cut: number,
   before: readonly State[],
-): Part<State, Input, Output> {
-  const left = history.filter(({ answer }) => answer === undefined || answer.at > cut)
-  const { required = [], optional = [] } = Object.groupBy(left, ({ calledAt, answer }) =>
-    calledAt > cut && answer !== undefined ? 'required' : 'optional',
+): HistoryWindow<State, Input, Output> {
+  const remaining = history.filter(({ completion }) => completion === undefined || completion.at > cut)
+  const { required = [], optional = [] } = Object.groupBy(remaining, ({ invokedAt, completion }) =>
+    invokedAt > cut && completion !== undefined ? 'required' : 'optional',
   )
   return { required, optional, before }
 }
 
-function answersOf(history: History<unknown, unknown>): readonly number[] {
-  const moments = history.flatMap(({ answer }) => (answer === undefined ? [] : [answer.at]))
-  return [...new Set(moments)].toSorted((a, b) => a - b)
+function completionTimes(history: History<unknown, unknown>): readonly number[] {
+  const times = history.flatMap(({ completion }) =>
+    completion === undefined ? [] : [completion.at],
+  )
+  return [...new Set(times)].toSorted((a, b) => a - b)
 }
 
-/** The least number above `bad` up to `good` that holds, if what holds once holds from there on. */
-function least(bad: number, good: number, holds: (count: number) => boolean): number {
-  let [below, above] = [bad, good]
+/**
+ * Binary search for the smallest number in (`low`, `high`] that satisfies a monotonic predicate.
+ */
+function findSmallest(low: number, high: number, predicate: (count: number) => boolean): number {
+  let [below, above] = [low, high]
   while (above - below > 1) {
     const middle = Math.floor((below + above) / 2)
-    if (holds(middle)) above = middle
+    if (predicate(middle)) above = middle
     else below = middle
   }
   return above
 }
 
-/** Lines, operations and states that are printed: what fits on a screen. */
+/** Output limits, chosen so that a counterexample fits on one screen. */
 const LINES_MAX = 40
 const OPTIONAL_MAX = 6
 const STATES_MAX = 8
 const TEXT_MAX = 60
 
-/** The counterexample in words, line by line. */
+/** Formats a counterexample as lines of text. */
 export function describeCounterexample(part: Counterexample): readonly string[] {
   const { operations, before, optional } = part
   const last = operations.reduce<Line | undefined>(
-    (latest, each) => ((each.answeredAt ?? 0) > (latest?.answeredAt ?? -Infinity) ? each : latest),
+    (latest, each) => ((each.completedAt ?? 0) > (latest?.completedAt ?? -Infinity) ? each : latest),
     undefined,
   )
-  const where = part.key === undefined || part.key === '' ? '' : `key ${part.key}: `
-  const many = operations.length === 1 ? 'this answer' : `these ${operations.length} answers`
+  const keyPrefix = part.key === undefined || part.key === '' ? '' : `key ${part.key}: `
+  const subject = operations.length === 1 ? 'this operation' : `these ${operations.length} operations`
   return [
-    `${where}no order explains ${many}; before, there could be ${statesInWords(before)}`,
-    ...clipped(
-      operations.map((each) => `  ${lineInWords(each)}${each === last ? '  ← breaks it' : ''}`),
+    `${keyPrefix}${subject} cannot be linearized; possible earlier states: ${formatStates(before)}`,
+    ...truncateLines(
+      operations.map((each) => `  ${formatLine(each)}${each === last ? '  ← violation' : ''}`),
     ),
-    ...(optional.length === 0 ? [] : [optionalInWords(optional)]),
+    ...(optional.length === 0 ? [] : [formatOptional(optional)]),
   ]
 }
 
-function lineInWords(line: Line): string {
-  const when = `${line.calledAt}–${line.answeredAt ?? '?'}`
-  return `${when.padEnd(11)}  process ${line.process.padEnd(3)}  ${clip(line.text)}`
+function formatLine(line: Line): string {
+  const interval = `${line.invokedAt}–${line.completedAt ?? '?'}`
+  return `${interval.padEnd(11)}  process ${line.process.padEnd(3)}  ${truncateText(line.text)}`
 }
 
-function statesInWords(states: readonly string[]): string {
-  const shown = states.slice(0, STATES_MAX).map(clip)
+function formatStates(states: readonly string[]): string {
+  const shown = states.slice(0, STATES_MAX).map(truncateText)
   const more = states.length - shown.length
   return more > 0 ? `${shown.join(', ')} or ${more} more` : shown.join(' or ')
 }
 
-function optionalInWords(optional: readonly Line[]): string {
+function formatOptional(optional: readonly Line[]): string {
   const shown = optional
     .slice(0, OPTIONAL_MAX)
-    .map((each) => `${clip(each.text)} (process ${each.process}, since ${each.calledAt})`)
+    .map((each) => `${truncateText(each.text)} (process ${each.process}, since ${each.invokedAt})`)
   const more = optional.length - shown.length
-  return `  may have taken effect, but would not help: ${shown.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+  return `  may have taken effect, but cannot explain the result: ${shown.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
-/** What contradicts each other stands at both ends: the middle is left out. */
-function clipped(lines: readonly string[]): readonly string[] {
+/** Omits lines from the middle, because the conflicting operations are at the two ends. */
+function truncateLines(lines: readonly string[]): readonly string[] {
   const more = lines.length - LINES_MAX
   if (more <= 0) return lines
   const half = LINES_MAX / 2
   return [...lines.slice(0, half), `  and ${more} more`, ...lines.slice(-half)]
 }
 
-function clip(text: string): string {
+function truncateText(text: string): string {
   if (text.length <= TEXT_MAX) return text
-  // The end of a text that is appended to tells more than its beginning.
+  // Keep the end as well, because it is the most informative part of an appended string.
   return `${text.slice(0, TEXT_MAX / 2 - 1)}…${text.slice(-TEXT_MAX / 2)}`
 }

@@ -13,13 +13,13 @@ function read(key: string, values: readonly Item[]): ListOperation {
 
 function txn(
   id: string,
-  moments: Pick<Transaction, 'startedAt' | 'endedAt'>,
+  times: Pick<Transaction, 'startedAt' | 'endedAt'>,
   operations: readonly ListOperation[],
 ): Transaction {
-  return { id, process: id, ...moments, outcome: 'committed', operations }
+  return { id, process: id, ...times, outcome: 'committed', operations }
 }
 
-test('read skew is found beside a transaction that lasts as long as two thousand others', () => {
+test('read skew is found next to a long transaction that overlaps 2,000 others', () => {
   const keys = Array.from({ length: 10 }, (): Item[] => [])
   const [first = [], second = []] = keys
   const history: Transaction[] = []
@@ -50,6 +50,6 @@ test('read skew is found beside a transaction that lasts as long as two thousand
   const level = 'snapshot-isolation'
   const { verdict, anomalies } = checkListAppend(history, { level })
   assert.deepEqual([verdict, anomalies.map(({ kind }) => kind)], ['anomalous', ['G-single']])
-  // Where a bound ends the search for what the level forbids, nobody calls it isolated.
+  // If the search for a forbidden anomaly reaches its limit, the verdict must not be 'isolated'.
   assert.equal(checkListAppend(history, { level, visitsMax: 1 }).verdict, 'unknown')
 })

@@ -1,37 +1,41 @@
 /**
- * Cycles in a graph of dependencies: where they are, and a short one to look at.
+ * Finds short cycles in a dependency graph.
  *
- * Intuition: a cycle lies inside one strongly connected component, and Tarjan's algorithm finds all
- * of these in one walk. Inside a component, a search in breadth from the end of an arrow back to its
- * beginning gives the shortest cycle through that arrow.
+ * Every cycle lies within one strongly connected component, and Tarjan's algorithm finds all
+ * components in one pass. Within a component, a breadth-first search from an edge's target back to
+ * its source gives the shortest cycle through that edge.
  *
  * Invariants:
- *   Y1. Components are found in O(arrows); without recursion, so that depth has no limit.
- *   Y2. The cycle is the shortest of those looked for within VISITS_MAX arrows, and it is always real.
- *       The first search always ends, so that where every arrow lies on a cycle one is found.
+ *   Y1. Components are found in O(edges) time and without recursion, so depth is unlimited.
+ *   Y2. A returned cycle is always real, and is the shortest found within VISITS_MAX edge visits.
+ *       The first search always runs to completion, so a cycle is found whenever every edge lies on
+ *       one.
  *
  * Source: Tarjan, Depth-First Search and Linear Graph Algorithms (1972).
  */
 import { stronglyConnectedComponents } from './components.ts'
-import type { Dependency, DependencyKind, Graph } from './dependency.ts'
+import type { Dependency, DependencyKind, DependencyGraph } from './dependency.ts'
 
-/** Which cycles are looked for. */
+/** The kind of cycle to search for. */
 export interface CycleKind {
-  /** One arrow of this kind. */
+  /** The cycle must contain an edge of this kind. */
   readonly through: DependencyKind
-  /** The kinds of all other arrows. */
+  /** The kinds allowed for all other edges. */
   readonly others: ReadonlySet<DependencyKind>
 }
 
-/** A cycle: each arrow ends where the next begins. */
+/** A list of edges in which each edge ends where the next begins. */
 export type Cycle = readonly Dependency[]
 
-/** After so many arrows no further search begins, and the best cycle so far is taken. */
+/** After this many edge visits, no new search starts and the shortest cycle so far is returned. */
 export const VISITS_MAX = 1_000_000
 
-/** Nodes that reach each other over arrows of these kinds; components of one node are left out. */
-export function components(
-  graph: Graph,
+/**
+ * Returns the strongly connected components over edges of the given kinds, omitting those with a
+ * single node.
+ */
+export function findCyclicComponents(
+  graph: DependencyGraph,
   kinds: ReadonlySet<DependencyKind>,
 ): readonly (readonly number[])[] {
   const targets = graph.map((edges) =>
@@ -41,96 +45,97 @@ export function components(
 }
 
 /**
- * The shortest cycle of its kind in a component; `undefined` if there is none, or none was found before
- * `visits` were used up.
+ * Returns the shortest cycle of the given kind in a component, or `undefined` if there is none or
+ * `visits` runs out before one is found.
  */
 export function shortestCycle(
-  graph: Graph,
+  graph: DependencyGraph,
   component: readonly number[],
-  { through, others, visits }: CycleKind & { readonly visits: { left: number } },
+  { through, others, visits }: CycleKind & { readonly visits: { remaining: number } },
 ): Cycle | undefined {
-  const inside = new Set(component)
-  // The others alone have no cycle here, or else a worse anomaly is reported: they have an order.
-  const places = others.has(through) ? undefined : placesIn(graph, inside, others)
+  const members = new Set(component)
+  // The other edges can be sorted topologically. If they formed a cycle, a more severe anomaly
+  // would be reported.
+  const positions = others.has(through) ? undefined : topologicalPositions(graph, members, others)
   let best: Cycle | undefined
   for (const node of component) {
-    for (const arrow of graph[node] ?? []) {
-      if (visits.left <= 0) return best
-      if (arrow.kind !== through || !inside.has(arrow.to)) continue
-      const back = shortestPath(graph, arrow, { inside, others, visits, places })
+    for (const edge of graph[node] ?? []) {
+      if (visits.remaining <= 0) return best
+      if (edge.kind !== through || !members.has(edge.to)) continue
+      const back = shortestPath(graph, edge, { members, others, visits, positions })
       if (back === undefined) continue
-      if (best === undefined || back.length + 1 < best.length) best = [arrow, ...back]
-      // Two is the fewest that there can be.
+      if (best === undefined || back.length + 1 < best.length) best = [edge, ...back]
+      // No cycle has fewer than two edges.
       if (best.length === 2) return best
     }
   }
   return best
 }
 
-/** The place of each node in an order in which all arrows of these kinds point forward. */
-function placesIn(
-  graph: Graph,
-  inside: ReadonlySet<number>,
+/** Returns the position of each node in a topological order of the edges of the given kinds. */
+function topologicalPositions(
+  graph: DependencyGraph,
+  members: ReadonlySet<number>,
   kinds: ReadonlySet<DependencyKind>,
 ): ReadonlyMap<number, number> {
-  const places = new Map<number, number>()
-  const arrowsOf = (node: number): Cycle =>
-    (graph[node] ?? []).filter(({ kind, to }) => kinds.has(kind) && inside.has(to))
+  const positions = new Map<number, number>()
+  const outgoingEdges = (node: number): Cycle =>
+    (graph[node] ?? []).filter(({ kind, to }) => kinds.has(kind) && members.has(to))
   const seen = new Set<number>()
-  for (const root of inside) {
-    const path = seen.has(root) ? [] : [{ node: root, arrows: arrowsOf(root), next: 0 }]
+  for (const root of members) {
+    const path = seen.has(root) ? [] : [{ node: root, edges: outgoingEdges(root), next: 0 }]
     seen.add(root)
     for (let top = path.at(-1); top !== undefined; top = path.at(-1)) {
-      const to = top.arrows[top.next++]?.to
+      const to = top.edges[top.next++]?.to
       if (to === undefined) {
-        places.set(top.node, -places.size)
+        positions.set(top.node, -positions.size)
         path.pop()
       } else if (!seen.has(to)) {
         seen.add(to)
-        path.push({ node: to, arrows: arrowsOf(to), next: 0 })
+        path.push({ node: to, edges: outgoingEdges(to), next: 0 })
       }
     }
   }
-  return places
+  return positions
 }
 
-/** The shortest way from the end of an arrow back to its beginning. */
+/** Returns the shortest path from an edge's target back to its source. */
 function shortestPath(
-  graph: Graph,
+  graph: DependencyGraph,
   { from: goal, to: start }: Dependency,
-  field: {
-    readonly inside: ReadonlySet<number>
+  search: {
+    readonly members: ReadonlySet<number>
     readonly others: ReadonlySet<DependencyKind>
-    readonly visits: { left: number }
-    readonly places: ReadonlyMap<number, number> | undefined
+    readonly visits: { remaining: number }
+    readonly positions: ReadonlyMap<number, number> | undefined
   },
 ): Cycle | undefined {
-  // What stands behind the goal in an order of the arrows cannot lead to it.
-  const last = field.places?.get(goal) ?? Infinity
-  const isBehind = (node: number): boolean => (field.places?.get(node) ?? -Infinity) > last
-  if (isBehind(start)) return undefined
-  const arrivals = new Map<number, Dependency>()
+  // A node that follows the goal in topological order cannot reach it.
+  const last = search.positions?.get(goal) ?? Infinity
+  const isAfterGoal = (node: number): boolean => (search.positions?.get(node) ?? -Infinity) > last
+  if (isAfterGoal(start)) return undefined
+  const parentEdges = new Map<number, Dependency>()
   const queue = [start]
   for (const node of queue) {
-    for (const arrow of graph[node] ?? []) {
-      field.visits.left--
-      if (!field.others.has(arrow.kind) || !field.inside.has(arrow.to)) continue
-      if (arrow.to === start || arrivals.has(arrow.to) || isBehind(arrow.to)) continue
-      arrivals.set(arrow.to, arrow)
-      if (arrow.to === goal) return pathTo(goal, start, arrivals)
-      queue.push(arrow.to)
+    for (const edge of graph[node] ?? []) {
+      search.visits.remaining--
+      if (!search.others.has(edge.kind) || !search.members.has(edge.to)) continue
+      if (edge.to === start || parentEdges.has(edge.to) || isAfterGoal(edge.to)) continue
+      parentEdges.set(edge.to, edge)
+      if (edge.to === goal) return pathTo(goal, start, parentEdges)
+      queue.push(edge.to)
     }
   }
   return undefined
 }
 
-function pathTo(goal: number, start: number, arrivals: ReadonlyMap<number, Dependency>): Cycle {
+function pathTo(goal: number, start: number, parentEdges: ReadonlyMap<number, Dependency>): Cycle {
   const path: Dependency[] = []
   for (let node = goal; node !== start;) {
-    const arrow = arrivals.get(node)
-    if (arrow === undefined) return path
-    path.unshift(arrow)
-    node = arrow.from
+    const edge = parentEdges.get(node)
+    if (edge === undefined) return path
+    path.unshift(edge)
+    node = edge.from
   }
   return path
 }

@@ -1,104 +1,111 @@
 /**
- * Dependencies: which transaction must come before which, and how we know.
+ * Builds the dependency graph between transactions. An edge from A to B means that A must precede
+ * B:
  *
- *   ww  its append follows the other's in a list        so  the same process ran it later
- *   wr  it read the other's append                      rt  it began after the other had ended
- *   rw  it appended what the other's read does not hold yet
+ *   - ww: B's append follows A's in a list.
+ *   - wr: B read A's append.
+ *   - rw: B appended a value that A's read did not include.
+ *   - so: the same process ran B after A.
+ *   - rt: B began after A had ended.
  *
- * Intuition: in a serial order all arrows point forward. So a cycle of arrows proves that there is no
- * such order, and the kinds of its arrows say which promise was broken.
+ * In a serial order, all edges point forward. A cycle therefore proves that no serial order exists,
+ * and the kinds of its edges identify the anomaly.
  *
  * Invariants:
- *   D1. Each arrow is certain. One that is left out can hide an anomaly, never invent one.
- *   D2. There are O(operations + transactions × concurrency) arrows: of `ww`, `so` and `rt` only
- *       those are kept that do not follow from others.
+ *   D1. Every edge is a real dependency. Omitting one can hide an anomaly but cannot create one.
+ *   D2. There are O(operations + transactions × concurrency) edges, because `ww`, `so` and `rt`
+ *       edges that follow by transitivity are omitted.
  */
 import type { Read, VersionOrders } from './list-append-reads.ts'
-import type { Appends, Item, Transaction } from './list-append-history.ts'
+import type { AppendIndex, Item, Transaction } from './list-append-history.ts'
 
-/** How one transaction depends on another. */
+/** The way in which one transaction depends on another. */
 export type DependencyKind = 'ww' | 'wr' | 'rw' | 'so' | 'rt'
 
-/** An arrow between two transactions, by their positions in the history. */
+/** An edge between two transactions, which are identified by their indexes in the history. */
 export interface Dependency {
   readonly from: number
   readonly to: number
   readonly kind: DependencyKind
   readonly key?: string
-  /** What `to` appended; of `wr`, what `from` appended. */
+  /** The value that `to` appended or, for `wr`, the value that `from` appended. */
   readonly value?: Item
 }
 
-/** The arrows that leave each transaction. */
-export type Graph = readonly (readonly Dependency[])[]
+/** The outgoing edges of each transaction. */
+export type DependencyGraph = readonly (readonly Dependency[])[]
 
-/** Appends of a key that nobody ever read and that are still placed behind all that was read. */
+/**
+ * The maximum number of unread appends per key that are ordered after the values that were read.
+ */
 const UNREAD_MAX = 16
 
-/** Draws all arrows. */
-export function dependenciesOf(
+/** Builds the dependency graph of a history. */
+export function buildDependencyGraph(
   history: readonly Transaction[],
   reads: readonly Read[],
-  { appends, orders }: { readonly appends: Appends; readonly orders: VersionOrders },
-): Graph {
+  { appends, orders }: { readonly appends: AppendIndex; readonly orders: VersionOrders },
+): DependencyGraph {
   const graph = history.map((): Map<string, Dependency> => new Map())
-  const unread = unreadOf(history, appends, orders)
+  const unread = findUnreadAppends(history, appends, orders)
   const all = [
-    ...writesAfterWrites(appends, orders, unread),
-    ...readsAndWrites(reads, { appends, orders, unread }),
-    ...sessions(history),
-    ...realtime(history),
+    ...writeWriteEdges(appends, orders, unread),
+    ...readEdges(reads, { appends, orders, unread }),
+    ...sessionEdges(history),
+    ...realtimeEdges(history),
   ]
   for (const each of all)
     if (each.from !== each.to) graph[each.from]?.set(`${each.kind} ${each.to}`, each)
-  return graph.map((arrows) => [...arrows.values()])
+  return graph.map((edges) => [...edges.values()])
 }
 
-interface Unread {
+interface UnreadAppend {
   readonly value: Item
   readonly writer: number
 }
-type UnreadByKey = ReadonlyMap<string, readonly Unread[]>
+type UnreadByKey = ReadonlyMap<string, readonly UnreadAppend[]>
 
 /**
- * Appends that are in no read: they came after everything that anybody read. Whoever was not heard of has
- * committed if anything of his was read, for then all of it is there.
+ * Finds committed appends that appear in no read, and so must follow every value that was read. A
+ * transaction with an unknown outcome counts as committed if any of its appends was read, because
+ * commits are atomic.
  */
-function unreadOf(
+function findUnreadAppends(
   history: readonly Transaction[],
-  appends: Appends,
+  appends: AppendIndex,
   orders: VersionOrders,
 ): UnreadByKey {
   const read = new Map([...orders].map(([key, values]) => [key, new Set(values)]))
   const all = [...appends.all()]
-  const wereRead = new Set(
+  const observedWriters = new Set(
     all.filter(({ key, value }) => read.get(key)?.has(value) === true).map(({ writer }) => writer),
   )
   const hasCommitted = (writer: number): boolean => {
     const outcome = history[writer]?.outcome
-    return outcome === 'committed' || (outcome === 'unknown' && wereRead.has(writer))
+    return outcome === 'committed' || (outcome === 'unknown' && observedWriters.has(writer))
   }
   const unread = all.filter(
     ({ key, value, writer }) => hasCommitted(writer) && read.get(key)?.has(value) === false,
   )
   const byKey = Map.groupBy(unread, ({ key }) => key)
-  // Who ended first owes it to most that it is seen.
+  // Prefer the transactions that ended first, because the most reads should have seen their
+  // appends.
   const endOf = ({ writer }: { readonly writer: number }): number =>
     history[writer]?.endedAt ?? Infinity
-  const first = (list: readonly Unread[]): readonly Unread[] =>
+  const earliest = (list: readonly UnreadAppend[]): readonly UnreadAppend[] =>
     list.toSorted((a, b) => compare(endOf(a), endOf(b))).slice(0, UNREAD_MAX)
-  return new Map([...byKey].map(([key, list]) => [key, first(list)]))
+  return new Map([...byKey].map(([key, list]) => [key, earliest(list)]))
 }
 
-function* writesAfterWrites(
-  appends: Appends,
+function* writeWriteEdges(
+  appends: AppendIndex,
   orders: VersionOrders,
   unread: UnreadByKey,
 ): Generator<Dependency> {
   for (const [key, values] of orders) {
     let last: number | undefined
     for (const value of values) {
-      const writer = appends.of(key, value)?.writer
+      const writer = appends.get(key, value)?.writer
       if (last !== undefined && writer !== undefined)
         yield { from: last, to: writer, kind: 'ww', key, value }
       last = writer ?? last
@@ -108,33 +115,33 @@ function* writesAfterWrites(
   }
 }
 
-function* readsAndWrites(
+function* readEdges(
   reads: readonly Read[],
-  known: {
-    readonly appends: Appends
+  indexes: {
+    readonly appends: AppendIndex
     readonly orders: VersionOrders
     readonly unread: UnreadByKey
   },
 ): Generator<Dependency> {
   for (const { reader, key, values } of reads) {
     const seen = values.at(-1)
-    const writer = known.appends.of(key, seen)?.writer
+    const writer = indexes.appends.get(key, seen)?.writer
     if (seen !== undefined && writer !== undefined)
       yield { from: writer, to: reader, kind: 'wr', key, value: seen }
-    const order = known.orders.get(key) ?? []
-    // A read that contradicts the order of versions was reported; nothing follows it for certain.
+    const order = indexes.orders.get(key) ?? []
+    // A read that contradicts the version order has already been reported, and implies no rw edge.
     if (seen !== undefined && order[values.length - 1] !== seen) continue
     const missed = order[values.length]
-    const next = known.appends.of(key, missed)?.writer
+    const next = indexes.appends.get(key, missed)?.writer
     if (missed !== undefined && next !== undefined)
       yield { from: reader, to: next, kind: 'rw', key, value: missed }
     if (missed !== undefined) continue
-    for (const each of known.unread.get(key) ?? [])
+    for (const each of indexes.unread.get(key) ?? [])
       yield { from: reader, to: each.writer, kind: 'rw', key, value: each.value }
   }
 }
 
-function* sessions(history: readonly Transaction[]): Generator<Dependency> {
+function* sessionEdges(history: readonly Transaction[]): Generator<Dependency> {
   const last = new Map<string, { readonly index: number; readonly endedAt: number }>()
   const committed = history
     .map(({ endedAt = Infinity, ...transaction }, index) => ({ ...transaction, endedAt, index }))
@@ -149,18 +156,19 @@ function* sessions(history: readonly Transaction[]): Generator<Dependency> {
 }
 
 /**
- * Sweeps over time with a frontier: the transactions that ended and that no ended one follows yet.
- * What begins depends on the frontier, and on everything behind it through the frontier.
+ * Derives real-time edges by sweeping over time. The frontier holds the ended transactions that no
+ * other ended transaction follows. A transaction that starts depends directly on the frontier, and
+ * transitively on everything before it.
  */
-function* realtime(history: readonly Transaction[]): Generator<Dependency> {
-  const moments = history.flatMap(({ startedAt, endedAt, outcome }, index) => [
+function* realtimeEdges(history: readonly Transaction[]): Generator<Dependency> {
+  const events = history.flatMap(({ startedAt, endedAt, outcome }, index) => [
     ...(outcome === 'aborted' ? [] : [{ at: startedAt, index, isEnd: false }]),
     ...(outcome === 'committed' ? [{ at: endedAt ?? Infinity, index, isEnd: true }] : []),
   ])
   const frontier = new Set<number>()
   const before = new Map<number, readonly number[]>()
-  // At one moment starts come before ends: what only touches is concurrent.
-  for (const { index, isEnd } of moments.toSorted(
+  // At equal times, starts precede ends, so intervals that touch are concurrent.
+  for (const { index, isEnd } of events.toSorted(
     (a, b) => compare(a.at, b.at) || Number(a.isEnd) - Number(b.isEnd),
   )) {
     if (!isEnd) {
@@ -173,12 +181,12 @@ function* realtime(history: readonly Transaction[]): Generator<Dependency> {
   }
 }
 
-/** Infinity minus itself is no number, so moments are compared and not subtracted. */
+/** Compares without subtracting, because Infinity - Infinity is NaN. */
 function compare(a: number, b: number): number {
   return a < b ? -1 : a > b ? 1 : 0
 }
 
-/** The arrow in words. */
+/** Describes an edge for an anomaly message. */
 export function describeDependency(
   history: readonly Transaction[],
   { from, to, kind, key, value }: Dependency,
@@ -186,7 +194,7 @@ export function describeDependency(
   const [a, b] = [history[from]?.id ?? '?', history[to]?.id ?? '?']
   switch (kind) {
     case 'ww':
-      return `${b} appended ${value} to ${key} behind what ${a} appended`
+      return `${b} appended ${value} to ${key} after ${a}'s append`
     case 'wr':
       return `${b} read ${value} in ${key}, which ${a} appended`
     case 'rw':
@@ -194,7 +202,7 @@ export function describeDependency(
     case 'so':
       return `${history[from]?.process} ran ${a} before ${b}`
     case 'rt':
-      return `${a} had ended when ${b} began`
+      return `${a} ended before ${b} began`
     default:
       return kind satisfies never
   }

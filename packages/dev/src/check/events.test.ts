@@ -7,55 +7,55 @@ function entry(what: EventEntry['what'], id: string, key = ''): EventEntry {
   return { what, edge: 'orders>inventory', id, key }
 }
 
-function rulesOf(...history: readonly EventEntry[]): readonly string[] {
+function violatedRules(...history: readonly EventEntry[]): readonly string[] {
   return checkEvents(history).findings.map(({ rule }) => rule)
 }
 
-test('an event that was emitted, delivered and done once keeps every promise', () => {
+test('an event that is emitted, delivered and applied once violates no rule', () => {
   const history = [entry('emitted', 'e1', 'o1'), entry('delivered', 'e1'), entry('effect', 'e1')]
 
   assert.deepEqual(checkEvents(history), { verdict: 'kept', findings: [], more: 0 })
 })
 
-test('V1: an event without an effect is lost, unless it is dead or still on its way', () => {
+test('V1: an event without an effect is lost, unless it is dead-lettered or still in flight', () => {
   const emitted = [entry('emitted', 'e1'), entry('delivered', 'e1')]
 
-  assert.deepEqual(rulesOf(...emitted), ['lost'])
-  assert.deepEqual(rulesOf(...emitted, entry('dead', 'e1')), [])
+  assert.deepEqual(violatedRules(...emitted), ['lost'])
+  assert.deepEqual(violatedRules(...emitted, entry('dead', 'e1')), [])
   assert.equal(checkEvents(emitted, { isSettled: false }).verdict, 'kept')
 })
 
-test('V2: the first deliveries of a key come in the order of its emissions', () => {
+test('V2: events with the same key must be first delivered in emission order', () => {
   const emitted = [entry('emitted', 'e1', 'o1'), entry('emitted', 'e2', 'o1')]
-  const done = [entry('effect', 'e1'), entry('effect', 'e2')]
-  const crossed = [...emitted, entry('delivered', 'e2'), entry('delivered', 'e1'), ...done]
+  const effects = [entry('effect', 'e1'), entry('effect', 'e2')]
+  const reordered = [...emitted, entry('delivered', 'e2'), entry('delivered', 'e1'), ...effects]
 
-  assert.deepEqual(checkEvents(crossed).findings, [
+  assert.deepEqual(checkEvents(reordered).findings, [
     {
       rule: 'order',
-      words: 'orders>inventory: key o1: e2 was delivered before e1, which was emitted first',
+      message: 'orders>inventory: key o1: e2 was delivered before e1, which was emitted first',
       entries: [0, 2, 3],
     },
   ])
   assert.deepEqual(
-    rulesOf(
+    violatedRules(
       ...emitted,
       entry('delivered', 'e1'),
       entry('delivered', 'e2'),
       entry('delivered', 'e1'),
-      ...done,
+      ...effects,
     ),
     [],
   )
 })
 
-test('V2: other keys, and events without a key, owe each other no order', () => {
+test('V2: events with different keys or no key may be reordered', () => {
   for (const [one, other] of [
     ['o1', 'o2'],
     ['', ''],
   ])
     assert.deepEqual(
-      rulesOf(
+      violatedRules(
         entry('emitted', 'e1', one),
         entry('emitted', 'e2', other),
         entry('delivered', 'e2'),
@@ -67,7 +67,7 @@ test('V2: other keys, and events without a key, owe each other no order', () => 
     )
 })
 
-test('V3: a second effect is found, a second delivery is not held against anybody', () => {
+test('V3: a duplicate effect is reported, but a duplicate delivery is not', () => {
   const once = [
     entry('emitted', 'e1'),
     entry('delivered', 'e1'),
@@ -75,30 +75,30 @@ test('V3: a second effect is found, a second delivery is not held against anybod
     entry('delivered', 'e1'),
   ]
 
-  assert.deepEqual(rulesOf(...once), [])
+  assert.deepEqual(violatedRules(...once), [])
   assert.deepEqual(checkEvents([...once, entry('effect', 'e1')]).findings, [
-    { rule: 'twice', words: 'orders>inventory: e1 took effect again', entries: [2, 4] },
+    { rule: 'twice', message: 'orders>inventory: e1 took effect again', entries: [2, 4] },
   ])
 })
 
-test('V3: each edge has an effect of its own', () => {
+test('V3: an event may take effect once on each edge', () => {
   const other = { ...entry('emitted', 'e1'), edge: 'orders>mail' }
 
   assert.deepEqual(
-    rulesOf(entry('emitted', 'e1'), entry('effect', 'e1'), other, { ...other, what: 'effect' }),
+    violatedRules(entry('emitted', 'e1'), entry('effect', 'e1'), other, { ...other, what: 'effect' }),
     [],
   )
 })
 
-test('V4: what nobody emitted is found', () => {
-  assert.deepEqual(rulesOf(entry('effect', 'e9')), ['invented'])
+test('V4: an event that was never emitted is reported', () => {
+  assert.deepEqual(violatedRules(entry('effect', 'e9')), ['invented'])
   assert.deepEqual(
-    rulesOf(entry('delivered', 'e1'), entry('emitted', 'e1'), entry('effect', 'e1')),
+    violatedRules(entry('delivered', 'e1'), entry('emitted', 'e1'), entry('effect', 'e1')),
     ['invented'],
   )
 })
 
-test('findings beyond a hundred are counted and not kept', () => {
+test('findings after the first 100 are counted but not stored', () => {
   const result = checkEvents(Array.from({ length: 250 }, (_, i) => entry('emitted', `e${i}`)))
 
   assert.equal(result.findings.length, 100)
@@ -111,7 +111,7 @@ function deliver(indexes: readonly number[]): readonly EventEntry[] {
 
 const keys = fc.array(fc.constantFrom('a', 'b', 'c'), { minLength: 2, maxLength: 30 })
 
-test('a run in order keeps every promise, and one that swaps two of a key does not', () => {
+test('an ordered run passes, and swapping two events with the same key fails', () => {
   fc.assert(
     fc.property(keys, fc.nat(), (all, at) => {
       const emitted = all.map((key, index) => entry('emitted', `e${index}`, key))
@@ -120,13 +120,13 @@ test('a run in order keeps every promise, and one that swaps two of a key does n
       const order = all.map((_, index) =>
         index === first && second > 0 ? second : index === second ? first : index,
       )
-      assert.deepEqual(rulesOf(...emitted, ...deliver([...all.keys()])), [])
-      assert.equal(rulesOf(...emitted, ...deliver(order)).includes('order'), second > 0)
+      assert.deepEqual(violatedRules(...emitted, ...deliver([...all.keys()])), [])
+      assert.equal(violatedRules(...emitted, ...deliver(order)).includes('order'), second > 0)
     }),
   )
 })
 
-test('V2: events of one key take effect in order, too, but for a dead letter that is sent again', () => {
+test('V2: events with the same key must take effect in order, except for a redriven dead letter', () => {
   const before = ['emitted', 'delivered'].flatMap((what) =>
     ['e1', 'e2'].map((id) => entry(what as EventEntry['what'], id, 'o1')),
   )
@@ -135,18 +135,18 @@ test('V2: events of one key take effect in order, too, but for a dead letter tha
   assert.deepEqual(checkEvents([...before, ...effects]).findings, [
     {
       rule: 'order',
-      words: 'orders>inventory: key o1: e2 took effect before e1, which was emitted first',
+      message: 'orders>inventory: key o1: e2 took effect before e1, which was emitted first',
       entries: [0, 4, 5],
     },
   ])
-  assert.deepEqual(rulesOf(...before, entry('dead', 'e1'), ...effects), [])
+  assert.deepEqual(violatedRules(...before, entry('dead', 'e1'), ...effects), [])
 })
 
-test('V2: nor does a dead letter that was never delivered before it is sent again break the order', () => {
+test('V2: a dead letter that is first delivered when it is redriven does not violate the order', () => {
   const emitted = ['e1', 'e2'].map((id) => entry('emitted', id, 'o1'))
 
-  const again = deliver([2, 1])
+  const redriven = deliver([2, 1])
 
-  assert.deepEqual(rulesOf(...emitted, ...again), ['order', 'order'])
-  assert.deepEqual(rulesOf(...emitted, entry('dead', 'e1'), ...again), [])
+  assert.deepEqual(violatedRules(...emitted, ...redriven), ['order', 'order'])
+  assert.deepEqual(violatedRules(...emitted, entry('dead', 'e1'), ...redriven), [])
 })

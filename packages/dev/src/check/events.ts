@@ -1,59 +1,64 @@
 /**
- * Event edges: nothing lost, in order per key, one effect each.
+ * Checks event delivery: no event is lost, events with the same key stay in order, and each takes
+ * effect once.
  *
- * Intuition: write down, in the order of commits, what was emitted, tried and done. Then each promise
- * of an edge is a question about one event's entries or about one key's: a walk over the history.
+ * The history lists emissions, deliveries and effects in commit order. Each rule concerns the
+ * entries of one event or one key, so a single pass is enough.
  *
- * Invariants, each for every edge:
- *   V1. lost: an event that was emitted took effect, or stands among the dead letters.
- *   V2. order: events of one key are first delivered, and take effect, in the order in which they were
- *       emitted. The key '' declares no order, and a dead letter that is sent again comes late.
+ * Invariants, for every edge:
+ *   V1. lost: every emitted event takes effect or is dead-lettered.
+ *   V2. order: events with the same key are first delivered, and take effect, in the order they
+ *       were emitted. Events with the key '' and redriven dead letters are exempt.
  *   V3. twice: an event is emitted once and takes effect at most once.
- *   V4. invented: only what was emitted before is delivered or takes effect.
+ *   V4. invented: an event is delivered or takes effect only after it was emitted.
  *
- * Deliveries may repeat as they like: at least once is what a broker promises, one effect is what the
- * inbox makes of it.
+ * Duplicate deliveries are allowed, because brokers deliver at least once and the inbox
+ * deduplicates.
  *
- * Source: the rules of Maelstrom's kafka workload, for keys in place of partitions.
+ * Source: the rules of Maelstrom's kafka workload, with keys instead of partitions.
  */
-import { Collector, type Findings, requireLength } from './finding.ts'
+import { FindingCollector, type Findings, validateLength } from './finding.ts'
 
-/** One thing that happened to an event on an edge. */
+/** One step in the life of an event on an edge. */
 export interface EventEntry {
-  /** `emitted`, `effect` and `dead` are commits, in their order; `delivered` is each try that arrived. */
+  /**
+   * `emitted`, `effect` and `dead` are commits, listed in commit order. `delivered` is recorded for
+   * each attempt that arrives.
+   */
   readonly what: 'emitted' | 'delivered' | 'effect' | 'dead'
-  /** `orders>inventory`. */
+  /** The edge name, such as `orders>inventory`. */
   readonly edge: string
-  /** The same on every try. */
+  /** The event ID, which is the same for every attempt. */
   readonly id: string
-  /** Ordering key; '' for none. Read where the event is emitted. */
+  /** The ordering key, or '' for none. It is read only from the `emitted` entry. */
   readonly key?: string
 }
 
-/** The promises of an event edge. */
+/** The rules that `checkEvents` verifies. */
 export type EventRule = 'lost' | 'order' | 'twice' | 'invented'
 
-interface Track {
+interface EventState {
   readonly emittedAt: number
   readonly key: string
-  /** Place among the events of its key, from 0. */
-  readonly place: number
+  /** The event's position among the events with the same key, starting at 0. */
+  readonly position: number
   deliveredAt: number | undefined
   effectAt: number | undefined
   isDead: boolean
 }
 
-/** The event of a key that was delivered last of those first delivered, by place. */
-interface Latest {
+/** The event with the highest position that has been seen so far for a key. */
+interface LatestEvent {
   readonly id: string
-  readonly place: number
+  readonly position: number
   readonly entry: number
 }
 
 /**
- * Judges the entries of event edges, in one walk.
+ * Checks the history of event edges in a single pass.
  *
- * @param options `isSettled: false` while events may still be on their way: then none counts as lost.
+ * @param options Pass `isSettled: false` if events may still be in flight, so that none is reported
+ *   as lost.
  */
 export function checkEvents(
   history: readonly EventEntry[],
@@ -64,101 +69,103 @@ export function checkEvents(
     readonly isSettled?: boolean
   } = {},
 ): Findings<EventRule> {
-  requireLength(history)
-  const collector = new Collector<EventRule>()
+  validateLength(history)
+  const collector = new FindingCollector<EventRule>()
   for (const [edge, entries] of entriesByEdge(history))
-    new EdgeWalk(edge, collector).walk(entries, isSettled)
+    new EdgeChecker(edge, collector).check(entries, isSettled)
   return collector.result()
 }
 
-type Placed = EventEntry & { readonly index: number }
+type IndexedEntry = EventEntry & { readonly index: number }
 
-function entriesByEdge(history: readonly EventEntry[]): ReadonlyMap<string, readonly Placed[]> {
+function entriesByEdge(history: readonly EventEntry[]): ReadonlyMap<string, readonly IndexedEntry[]> {
   return Map.groupBy(
     history.map((entry, index) => ({ ...entry, index })),
     ({ edge }) => edge,
   )
 }
 
-/** One edge's history, entry by entry. */
-class EdgeWalk {
+/** Checks the entries of one edge in order. */
+class EdgeChecker {
   readonly #edge: string
-  readonly #collector: Collector<EventRule>
-  readonly #tracks = new Map<string, Track>()
-  readonly #emittedOf = new Map<string, number>()
-  readonly #latestOf = { delivered: new Map<string, Latest>(), effect: new Map<string, Latest>() }
+  readonly #collector: FindingCollector<EventRule>
+  readonly #states = new Map<string, EventState>()
+  readonly #emittedCounts = new Map<string, number>()
+  readonly #latestByKey = { delivered: new Map<string, LatestEvent>(), effect: new Map<string, LatestEvent>() }
 
-  constructor(edge: string, collector: Collector<EventRule>) {
+  constructor(edge: string, collector: FindingCollector<EventRule>) {
     this.#edge = edge
     this.#collector = collector
   }
 
-  walk(entries: readonly Placed[], isSettled: boolean): void {
-    for (const entry of entries) this.#take(entry)
+  check(entries: readonly IndexedEntry[], isSettled: boolean): void {
+    for (const entry of entries) this.#checkEntry(entry)
     if (!isSettled) return
-    for (const [id, { emittedAt, effectAt, isDead }] of this.#tracks)
+    for (const [id, { emittedAt, effectAt, isDead }] of this.#states)
       if (effectAt === undefined && !isDead)
         this.#report('lost', `${id} was emitted and never took effect`, [emittedAt])
   }
 
-  #take(entry: Placed): void {
-    if (entry.what === 'emitted') return this.#emit(entry)
-    const track = this.#tracks.get(entry.id)
-    if (track === undefined)
-      return this.#report('invented', `${entry.id} ${WORDS[entry.what]} before it was emitted`, [
+  #checkEntry(entry: IndexedEntry): void {
+    if (entry.what === 'emitted') return this.#onEmitted(entry)
+    const state = this.#states.get(entry.id)
+    if (state === undefined)
+      return this.#report('invented', `${entry.id} ${ENTRY_VERBS[entry.what]} before it was emitted`, [
         entry.index,
       ])
-    if (entry.what === 'dead') track.isDead = true
-    else if (entry.what === 'effect') this.#effect(entry, track)
-    else if (track.deliveredAt === undefined) this.#deliver(entry, track)
+    if (entry.what === 'dead') state.isDead = true
+    else if (entry.what === 'effect') this.#onEffect(entry, state)
+    else if (state.deliveredAt === undefined) this.#onDelivered(entry, state)
   }
 
-  #emit({ id, key = '', index }: Placed): void {
-    const before = this.#tracks.get(id)
-    if (before !== undefined)
-      return this.#report('twice', `${id} was emitted again`, [before.emittedAt, index])
-    const place = this.#emittedOf.get(key) ?? 0
-    this.#emittedOf.set(key, place + 1)
-    this.#tracks.set(id, {
+  #onEmitted({ id, key = '', index }: IndexedEntry): void {
+    const existing = this.#states.get(id)
+    if (existing !== undefined)
+      return this.#report('twice', `${id} was emitted again`, [existing.emittedAt, index])
+    const position = this.#emittedCounts.get(key) ?? 0
+    this.#emittedCounts.set(key, position + 1)
+    this.#states.set(id, {
       emittedAt: index,
       key,
-      place,
+      position,
       deliveredAt: undefined,
       effectAt: undefined,
       isDead: false,
     })
   }
 
-  #effect(entry: Placed, track: Track): void {
+  #onEffect(entry: IndexedEntry, state: EventState): void {
     const { id, index } = entry
-    if (track.effectAt !== undefined)
-      return this.#report('twice', `${id} took effect again`, [track.effectAt, index])
-    track.effectAt = index
-    this.#follow(entry, track, 'effect')
+    if (state.effectAt !== undefined)
+      return this.#report('twice', `${id} took effect again`, [state.effectAt, index])
+    state.effectAt = index
+    this.#checkOrder(entry, state, 'effect')
   }
 
-  #deliver(entry: Placed, track: Track): void {
-    track.deliveredAt = entry.index
-    this.#follow(entry, track, 'delivered')
+  #onDelivered(entry: IndexedEntry, state: EventState): void {
+    state.deliveredAt = entry.index
+    this.#checkOrder(entry, state, 'delivered')
   }
 
-  /** Compared with the latest place alone: one that was skipped is reported when it arrives. */
-  #follow({ id, index }: Placed, track: Track, what: 'delivered' | 'effect'): void {
-    // What was given up lets the others pass; when it is sent again it comes late.
-    if (track.key === '' || track.isDead) return
-    const latest = this.#latestOf[what].get(track.key)
-    if (latest !== undefined && track.place < latest.place)
+  /**
+   * Compares only with the highest position so far, so a skipped event is reported when it arrives.
+   */
+  #checkOrder({ id, index }: IndexedEntry, state: EventState, what: 'delivered' | 'effect'): void {
+    // Later events may overtake a dead letter, which arrives out of order if it is redriven.
+    if (state.key === '' || state.isDead) return
+    const latest = this.#latestByKey[what].get(state.key)
+    if (latest !== undefined && state.position < latest.position)
       this.#report(
         'order',
-        `key ${track.key}: ${latest.id} ${WORDS[what]} before ${id}, which was emitted first`,
-        [track.emittedAt, latest.entry, index],
+        `key ${state.key}: ${latest.id} ${ENTRY_VERBS[what]} before ${id}, which was emitted first`,
+        [state.emittedAt, latest.entry, index],
       )
-    else this.#latestOf[what].set(track.key, { id, place: track.place, entry: index })
+    else this.#latestByKey[what].set(state.key, { id, position: state.position, entry: index })
   }
 
-  #report(rule: EventRule, words: string, entries: readonly number[]): void {
-    this.#collector.report(rule, `${this.#edge}: ${words}`, entries)
+  #report(rule: EventRule, message: string, entries: readonly number[]): void {
+    this.#collector.report(rule, `${this.#edge}: ${message}`, entries)
   }
 }
 
-const WORDS = { delivered: 'was delivered', effect: 'took effect', dead: 'was given up' } as const
+const ENTRY_VERBS = { delivered: 'was delivered', effect: 'took effect', dead: 'was dead-lettered' } as const

@@ -12,7 +12,7 @@ function entry(
   return { what, resource, holder, token }
 }
 
-test('F1: a write under an old token after a newer one was granted is found', () => {
+test('F1: a write with an old fencing token is reported once a newer one has been granted', () => {
   const history = [
     entry('granted', 'a', 1n),
     entry('accepted', 'a', 1n),
@@ -23,46 +23,46 @@ test('F1: a write under an old token after a newer one was granted is found', ()
   assert.deepEqual(checkFencing(history).findings, [
     {
       rule: 'old-token',
-      words: 'relay: accepted token 1 of a after token 2 of b',
+      message: 'relay: accepted token 1 of a after token 2 of b',
       entries: [2, 3],
     },
   ])
 })
 
-test('F1: an old token that is refused, or used on another resource, breaks nothing', () => {
+test('F1: an old fencing token that is rejected or used on another resource is not a violation', () => {
   const newer = [entry('granted', 'a', 1n), entry('accepted', 'b', 2n)]
 
   assert.equal(checkFencing([...newer, entry('refused', 'a', 1n)]).verdict, 'kept')
   assert.equal(checkFencing([...newer, entry('accepted', 'a', 1n, 'other')]).verdict, 'kept')
 })
 
-test('F1: a refused token raises nothing', () => {
+test('F1: a rejected fencing token does not count toward the highest one', () => {
   const history = [entry('granted', 'a', 1n), entry('refused', 'b', 9n), entry('accepted', 'a', 1n)]
 
   assert.equal(checkFencing(history).verdict, 'kept')
 })
 
-test('F2: two holders with one token are found', () => {
+test('F2: two holders with the same fencing token are reported', () => {
   const { findings } = checkFencing([entry('granted', 'a', 7n), entry('accepted', 'b', 7n)])
 
   assert.deepEqual(findings, [
-    { rule: 'shared-token', words: 'relay: token 7 is used by a and by b', entries: [0, 1] },
+    { rule: 'shared-token', message: 'relay: token 7 is used by a and by b', entries: [0, 1] },
   ])
 })
 
-test('F1: a fence that compares keeps its promise, and one that does not breaks it', () => {
-  const tries = fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 40 })
+test('F1: a store that compares fencing tokens passes, and one that does not fails', () => {
+  const attempts = fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 40 })
   fc.assert(
-    fc.property(tries, (tokens) => {
+    fc.property(attempts, (tokens) => {
       const highest = (count: number): number => Math.max(0, ...tokens.slice(0, count))
       const fenced = tokens.map((token, index) =>
         entry(token < highest(index) ? 'refused' : 'accepted', `h${token}`, BigInt(token)),
       )
-      const open = tokens.map((token) => entry('accepted', `h${token}`, BigInt(token)))
+      const unfenced = tokens.map((token) => entry('accepted', `h${token}`, BigInt(token)))
       const isSorted = tokens.every((token, index) => token >= highest(index))
 
       assert.equal(checkFencing(fenced).verdict, 'kept')
-      assert.equal(checkFencing(open).verdict, isSorted ? 'kept' : 'broken')
+      assert.equal(checkFencing(unfenced).verdict, isSorted ? 'kept' : 'broken')
     }),
   )
 })

@@ -1,21 +1,22 @@
 /**
- * Fencing: once a store has seen a newer holder, no older one writes.
+ * Checks fencing: once a store has seen a newer lease holder, it accepts no writes from an older
+ * one.
  *
- * Intuition: a lease only says who should act; a holder that was paused does not know that it lost
- * it. What protects the rows is the store, which remembers the highest token and refuses all below.
+ * A lease alone is not enough, because a paused holder does not know that its lease has expired.
+ * The store protects the data by recording the highest fencing token and rejecting lower ones.
  *
- * Invariants, each for every resource:
- *   F1. old-token: no write is accepted under a token below the highest that the store saw before,
+ * Invariants, for every resource:
+ *   F1. old-token: no write is accepted with a fencing token below the highest one previously
  *       granted or accepted.
- *   F2. shared-token: no two holders ever use the same token.
+ *   F2. shared-token: two holders never use the same fencing token.
  *
- * A token that was refused raises nothing: the store owes it nothing.
+ * A rejected fencing token does not count toward the highest one.
  *
  * Source: Kleppmann, How to do distributed locking (2016).
  */
-import { Collector, type Findings, requireLength } from './finding.ts'
+import { FindingCollector, type Findings, validateLength } from './finding.ts'
 
-/** What a store did with a token, in the order of its commits. */
+/** A store's decision about a fencing token. Entries are listed in commit order. */
 export interface FencingEntry {
   readonly what: 'granted' | 'accepted' | 'refused'
   readonly resource: string
@@ -23,39 +24,39 @@ export interface FencingEntry {
   readonly token: bigint
 }
 
-/** The promises of a fence. */
+/** The rules that `checkFencing` verifies. */
 export type FencingRule = 'old-token' | 'shared-token'
 
-interface Newest {
+interface TokenUse {
   readonly token: bigint
   readonly holder: string
   readonly entry: number
 }
 
-/** Judges what a store accepted, in one walk. */
+/** Checks a store's use of fencing tokens in a single pass. */
 export function checkFencing(history: readonly FencingEntry[]): Findings<FencingRule> {
-  requireLength(history)
-  const collector = new Collector<FencingRule>()
-  const newest = new Map<string, Newest>()
-  const holders = new Map<string, Newest>()
+  validateLength(history)
+  const collector = new FindingCollector<FencingRule>()
+  const newest = new Map<string, TokenUse>()
+  const holders = new Map<string, TokenUse>()
   for (const [entry, { what, resource, holder, token }] of history.entries()) {
-    const known = newest.get(resource)
-    if (what === 'accepted' && known !== undefined && token < known.token)
+    const highest = newest.get(resource)
+    if (what === 'accepted' && highest !== undefined && token < highest.token)
       collector.report(
         'old-token',
-        `${resource}: accepted token ${token} of ${holder} after token ${known.token} of ${known.holder}`,
-        [known.entry, entry],
+        `${resource}: accepted token ${token} of ${holder} after token ${highest.token} of ${highest.holder}`,
+        [highest.entry, entry],
       )
-    const place = JSON.stringify([resource, String(token)])
-    const owner = holders.get(place)
-    if (owner === undefined) holders.set(place, { token, holder, entry })
+    const tokenKey = JSON.stringify([resource, String(token)])
+    const owner = holders.get(tokenKey)
+    if (owner === undefined) holders.set(tokenKey, { token, holder, entry })
     else if (owner.holder !== holder)
       collector.report(
         'shared-token',
         `${resource}: token ${token} is used by ${owner.holder} and by ${holder}`,
         [owner.entry, entry],
       )
-    if (what !== 'refused' && token > (known?.token ?? -1n))
+    if (what !== 'refused' && token > (highest?.token ?? -1n))
       newest.set(resource, { token, holder, entry })
   }
   return collector.result()

@@ -1,35 +1,35 @@
 /**
- * Findings: which promise an entry of a history breaks, in words.
+ * The result types shared by the event, fencing and session checkers.
  */
-import { HISTORY_LENGTH_MAX, historyInvalid } from './history.ts'
+import { HISTORY_LENGTH_MAX, invalidHistoryError } from './history.ts'
 
-/** One broken promise. */
+/** One violation of a rule. */
 export interface Finding<Rule extends string = string> {
   readonly rule: Rule
-  readonly words: string
-  /** Positions in the history of the entries that show it, in their order. */
+  readonly message: string
+  /** The indexes of the history entries that demonstrate the violation, in order. */
   readonly entries: readonly number[]
 }
 
-/** What a checker of promises gives. */
+/** The result of a rule-based checker. */
 export interface Findings<Rule extends string = string> {
   readonly verdict: 'kept' | 'broken'
-  /** The first of them, at most FINDINGS_MAX. */
+  /** The first findings, up to FINDINGS_MAX. */
   readonly findings: readonly Finding<Rule>[]
-  /** How many there are beside those. */
+  /** The number of findings that were omitted. */
   readonly more: number
 }
 
 const FINDINGS_MAX = 100
 
-/** Collects findings up to a bound, and counts the rest. */
-export class Collector<Rule extends string> {
+/** Collects findings up to a limit and counts the rest. */
+export class FindingCollector<Rule extends string> {
   readonly #findings: Finding<Rule>[] = []
   #count = 0
 
-  report(rule: Rule, words: string, entries: readonly number[]): void {
+  report(rule: Rule, message: string, entries: readonly number[]): void {
     this.#count++
-    if (this.#count <= FINDINGS_MAX) this.#findings.push({ rule, words, entries })
+    if (this.#count <= FINDINGS_MAX) this.#findings.push({ rule, message, entries })
   }
 
   result(): Findings<Rule> {
@@ -41,10 +41,13 @@ export class Collector<Rule extends string> {
   }
 }
 
-/** Refuses a history that is too long. @throws HF_HISTORY_INVALID naming the limit, effect 'none'. */
-export function requireLength(history: readonly unknown[]): void {
+/**
+ * Validates the length of a history. @throws HF_HISTORY_INVALID (effect none) if it exceeds the
+ * limit.
+ */
+export function validateLength(history: readonly unknown[]): void {
   if (history.length > HISTORY_LENGTH_MAX)
-    throw historyInvalid(
-      `${history.length} entries are over the limit of ${HISTORY_LENGTH_MAX}; record fewer, or check each edge, resource or session alone`,
+    throw invalidHistoryError(
+      `the history has ${history.length} entries, but the limit is ${HISTORY_LENGTH_MAX}; record fewer, or check each edge, resource or session separately`,
     )
 }

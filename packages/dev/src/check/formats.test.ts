@@ -15,17 +15,17 @@ function line(fields: object): string {
   return JSON.stringify({ ...good, ...fields })
 }
 
-function refusal(text: string, format: HistoryFormat): string {
+function parseError(text: string, format: HistoryFormat): string {
   try {
     readHistory(text, format)
   } catch (error) {
     if (isHoldfastError(error, 'HF_HISTORY_INVALID')) return error.detail
     throw error
   }
-  return 'nothing was refused'
+  return 'the history was not rejected'
 }
 
-test('a Jepsen log becomes operations whose moments are its lines', () => {
+test('a Jepsen log is parsed into operations whose times are line numbers', () => {
   const text = jepsen(
     '3 :invoke :write 4',
     '1 :invoke :read nil',
@@ -38,16 +38,16 @@ test('a Jepsen log becomes operations whose moments are its lines', () => {
     history: [
       {
         process: '3',
-        calledAt: 1,
+        invokedAt: 1,
         input: { f: 'write', value: 4 },
-        answer: { at: 3, output: null },
+        completion: { at: 3, output: null },
       },
-      { process: '1', calledAt: 2, input: { f: 'read' }, answer: { at: 4, output: 4 } },
+      { process: '1', invokedAt: 2, input: { f: 'read' }, completion: { at: 4, output: 4 } },
     ],
   })
 })
 
-test('in a Jepsen log a failed swap is an answer, another failure nothing, a time-out unknown', () => {
+test('in a Jepsen log, a failed cas completes, other failures are dropped, and :info is unknown', () => {
   const text = jepsen(
     '1 :invoke :cas [1 2]',
     '1 :fail :cas [1 2]',
@@ -61,64 +61,64 @@ test('in a Jepsen log a failed swap is an answer, another failure nothing, a tim
   assert.deepEqual(readHistory(text, 'jepsen-register').history, [
     {
       process: '1',
-      calledAt: 1,
+      invokedAt: 1,
       input: { f: 'cas', expected: 1, value: 2 },
-      answer: { at: 2, output: false },
+      completion: { at: 2, output: false },
     },
-    { process: '3', calledAt: 5, input: { f: 'write', value: 3 } },
-    { process: '4', calledAt: 7, input: { f: 'write', value: 4 } },
+    { process: '3', invokedAt: 5, input: { f: 'write', value: 3 } },
+    { process: '4', invokedAt: 7, input: { f: 'write', value: 4 } },
   ])
 })
 
-test('a failed swap with an error did not happen, and says nothing about the register', () => {
+test('a cas that failed with an error is dropped from the history', () => {
   const text = jepsen('1 :invoke :cas [1 4]', '1 :fail :cas [1 4] :connection-refused')
 
   assert.deepEqual(readHistory(text, 'jepsen-register').history, [])
 })
 
-test('newer logs and history.txt say the same', () => {
+test('the newer log format and history.txt give the same history', () => {
   const events = ['0\t:invoke\t:read\tnil', ':nemesis\t:info\t:start\tnil', '0\t:ok\t:read\t3']
   const newer = events.map(
     (each) => `2020-01-02 03:04:05,678{GMT}\tINFO\t[jepsen worker 0] jepsen.util: ${each}`,
   )
-  const foreign = '2020-01-02 03:04:05,678{GMT}\tINFO\t[main] jepsen.core: Worker 0 starting'
+  const otherLogger = '2020-01-02 03:04:05,678{GMT}\tINFO\t[main] jepsen.core: Worker 0 starting'
 
-  for (const lines of [events, [foreign, ...newer]]) {
+  for (const lines of [events, [otherLogger, ...newer]]) {
     const { history } = readHistory(lines.join('\n'), 'jepsen-register')
     assert.deepEqual(
-      history.map(({ process, answer }) => [process, answer?.output]),
+      history.map(({ process, completion }) => [process, completion?.output]),
       [['0', 3]],
     )
   }
 })
 
-test('lines of other loggers and of the nemesis are skipped, a line that is cut off is not', () => {
+test('lines from other loggers and the nemesis are skipped, but a truncated line is rejected', () => {
   const good = jepsen('1 :invoke :read nil', '1 :ok :read nil')
-  const foreign = 'INFO  jepsen.core - hello\nINFO  jepsen.util - :nemesis\t:info\t:start\tnil\n\n'
+  const otherLogger = 'INFO  jepsen.core - hello\nINFO  jepsen.util - :nemesis\t:info\t:start\tnil\n\n'
 
-  assert.equal(readHistory(foreign + good, 'jepsen-register').history.length, 1)
+  assert.equal(readHistory(otherLogger + good, 'jepsen-register').history.length, 1)
   assert.match(
-    refusal(`${good}INFO  jepsen.util - 1\t:inv`, 'jepsen-register'),
-    /^line 3 is no event/,
+    parseError(`${good}INFO  jepsen.util - 1\t:inv`, 'jepsen-register'),
+    /^line 3 is not a valid event/,
   )
 })
 
-test('what a process cannot have done is refused with the line', () => {
+test('an invalid Jepsen log is rejected with the line number', () => {
   const cases: readonly (readonly [string, RegExp])[] = [
-    [jepsen('1 :ok :read nil'), /^line 1: process 1 is answered, but it asked nothing$/],
+    [jepsen('1 :ok :read nil'), /^line 1: process 1 has a completion without an invocation$/],
     [
       jepsen('1 :invoke :read nil', '1 :ok :write 1'),
-      /^line 2: process 1 is answered 'write', but asked 'read' in line 1$/,
+      /^line 2: process 1 completes 'write', but invoked 'read' on line 1$/,
     ],
-    [jepsen('1 :invoke :read nil', '1 :invoke :read nil'), /^line 2: process 1 asks again/],
-    [jepsen('1 :invoke :write x'), /^line 1: 'x' is neither a whole number nor nil$/],
-    [jepsen('1 :invoke :swap 1'), /^line 1: ':swap 1' is none of/],
+    [jepsen('1 :invoke :read nil', '1 :invoke :read nil'), /^line 2: process 1 invokes an operation while/],
+    [jepsen('1 :invoke :write x'), /^line 1: 'x' must be an integer or nil$/],
+    [jepsen('1 :invoke :swap 1'), /^line 1: ':swap 1' is not a supported operation/],
   ]
 
-  for (const [text, expected] of cases) assert.match(refusal(text, 'jepsen-register'), expected)
+  for (const [text, expected] of cases) assert.match(parseError(text, 'jepsen-register'), expected)
 })
 
-test('a key-value log becomes operations by key', () => {
+test('a key-value log is parsed into operations with keys', () => {
   const text = [
     '{:process 9, :type :invoke, :f :append, :key "0", :value "a \\"b\\""}',
     '{:process 2, :type :invoke, :f :get, :key "0", :value nil}',
@@ -128,31 +128,31 @@ test('a key-value log becomes operations by key', () => {
   assert.deepEqual(readHistory(text, 'kv'), {
     model: 'kv',
     history: [
-      { process: '9', calledAt: 1, input: { f: 'append', key: '0', value: 'a "b"' } },
-      { process: '2', calledAt: 2, input: { f: 'get', key: '0' }, answer: { at: 3, output: '' } },
+      { process: '9', invokedAt: 1, input: { f: 'append', key: '0', value: 'a "b"' } },
+      { process: '2', invokedAt: 2, input: { f: 'get', key: '0' }, completion: { at: 3, output: '' } },
     ],
   })
 })
 
-test('a key-value log that cannot be is refused with the line', () => {
-  const ask = '{:process 2, :type :invoke, :f :get, :key "0", :value nil}\n'
+test('an invalid key-value log is rejected with the line number', () => {
+  const invocation = '{:process 2, :type :invoke, :f :get, :key "0", :value nil}\n'
 
-  assert.match(refusal('{:process 2}', 'kv'), /^line 1 is no event/)
+  assert.match(parseError('{:process 2}', 'kv'), /^line 1 is not a valid event/)
   assert.match(
-    refusal(`${ask}{:process 2, :type :ok, :f :get, :key "1", :value ""}`, 'kv'),
-    /^line 2: .* key '1', but asked for '0'$/,
+    parseError(`${invocation}{:process 2, :type :ok, :f :get, :key "1", :value ""}`, 'kv'),
+    /^line 2: .* key '1', but invoked it on '0'$/,
   )
   assert.match(
-    refusal(`${ask}{:process 2, :type :ok, :f :get, :key "0", :value nil}`, 'kv'),
-    /^line 2: a get is answered by a text/,
+    parseError(`${invocation}{:process 2, :type :ok, :f :get, :key "0", :value nil}`, 'kv'),
+    /^line 2: a get must return a string/,
   )
   assert.match(
-    refusal('{:process 2, :type :invoke, :f :put, :key "0", :value nil}', 'kv'),
-    /^line 1: put needs a text/,
+    parseError('{:process 2, :type :invoke, :f :put, :key "0", :value nil}', 'kv'),
+    /^line 1: put requires a string/,
   )
 })
 
-test('JSON lines become operations, and say which model they are of', () => {
+test('JSON lines are parsed into operations, which determine the model', () => {
   const registers = [
     '{"process":"a","call":0,"return":3,"input":{"f":"write","key":"x","value":1}}',
     '{"process":7,"call":1,"return":5,"input":{"f":"read","key":"x"},"output":1}',
@@ -165,12 +165,12 @@ test('JSON lines become operations, and say which model they are of', () => {
     history: [
       {
         process: 'a',
-        calledAt: 0,
+        invokedAt: 0,
         input: { f: 'write', key: 'x', value: 1 },
-        answer: { at: 3, output: null },
+        completion: { at: 3, output: null },
       },
-      { process: '7', calledAt: 1, input: { f: 'read', key: 'x' }, answer: { at: 5, output: 1 } },
-      { process: 'c', calledAt: 2, input: { f: 'cas', expected: null, value: true } },
+      { process: '7', invokedAt: 1, input: { f: 'read', key: 'x' }, completion: { at: 5, output: 1 } },
+      { process: 'c', invokedAt: 2, input: { f: 'cas', expected: null, value: true } },
     ],
   })
   assert.deepEqual(readHistory(store, 'json'), {
@@ -178,45 +178,45 @@ test('JSON lines become operations, and say which model they are of', () => {
     history: [
       {
         process: 'a',
-        calledAt: 0.5,
+        invokedAt: 0.5,
         input: { f: 'get', key: 'k' },
-        answer: { at: 3, output: 'v' },
+        completion: { at: 3, output: 'v' },
       },
     ],
   })
 })
 
-test('JSON that cannot be is refused with the line and the field', () => {
+test('an invalid JSON line is rejected with the line number and the field', () => {
   const cases: readonly (readonly [string, string])[] = [
-    ['{"process"', 'line 1: the line is no JSON object'],
-    [line({ input: 3 }), 'line 1: input is no JSON object'],
-    [line({ call: '2' }), 'line 1: call is no number'],
-    [line({ return: 1 }), 'line 1: returned at 1, before it was called at 2'],
+    ['{"process"', 'line 1: the line must be a JSON object'],
+    [line({ input: 3 }), 'line 1: input must be a JSON object'],
+    [line({ call: '2' }), 'line 1: call must be a number'],
+    [line({ return: 1 }), 'line 1: return (1) must not be earlier than call (2)'],
     [
       line({ output: undefined }),
-      'line 1: a read that returned has no output; write null for nothing',
+      'line 1: a completed read must have an output; use null for an empty register',
     ],
-    [line({ output: [1] }), 'line 1: output is no text, number, boolean or null'],
-    [line({ input: { f: 'write' } }), 'line 1: input has no value'],
+    [line({ output: [1] }), 'line 1: output must be a string, number, boolean or null'],
+    [line({ input: { f: 'write' } }), 'line 1: input.value is required'],
     [
       line({ input: { f: 'cas', expected: 1, value: 2 } }),
-      'line 1: output of a cas is neither true nor false',
+      'line 1: the output of a cas must be true or false',
     ],
-    [line({ input: { f: 'get' } }), 'line 1: key is no text'],
+    [line({ input: { f: 'get' } }), 'line 1: key must be a string'],
     [
       line({ input: { f: 'push' } }),
-      'line 1: input.f is none of read, write, cas, get, put, append',
+      'line 1: input.f must be one of read, write, cas, get, put, append',
     ],
     [
       `${line({})}\n${line({ input: { f: 'get', key: 'k' }, output: '' })}`,
-      'line 2: one history mixes read, write, cas with get, put, append',
+      'line 2: a history cannot mix read, write and cas with get, put and append',
     ],
   ]
 
-  for (const [text, expected] of cases) assert.equal(refusal(text, 'json'), expected)
+  for (const [text, expected] of cases) assert.equal(parseError(text, 'json'), expected)
 })
 
-test('the same run is judged alike in JSON and as a log', () => {
+test('the same run gives the same result as JSON and as a Jepsen log', () => {
   const log = jepsen(
     '1 :invoke :write 1',
     '1 :ok :write 1',
@@ -234,31 +234,31 @@ test('the same run is judged alike in JSON and as a log', () => {
   )
 })
 
-test('a number that its text does not survive is refused: two of them would become one', () => {
-  const beyond = '9007199254740993'
-  const json = line({ output: 1 }).replace('"output":1', `"output":${beyond}`)
-  const late = line({}).replace('"call":2', `"call":${beyond}`)
+test('a number that would lose precision is rejected', () => {
+  const unsafeInteger = '9007199254740993'
+  const json = line({ output: 1 }).replace('"output":1', `"output":${unsafeInteger}`)
+  const late = line({}).replace('"call":2', `"call":${unsafeInteger}`)
 
-  assert.match(refusal(json, 'json'), /^line 1: output is beyond 2\^53/)
-  assert.match(refusal(late, 'json'), /^line 1: call is beyond 2\^53/)
-  assert.match(refusal(line({}).replace('"output":1', '"output":1e999'), 'json'), /beyond 2\^53/)
+  assert.match(parseError(json, 'json'), /^line 1: output exceeds 2\^53/)
+  assert.match(parseError(late, 'json'), /^line 1: call exceeds 2\^53/)
+  assert.match(parseError(line({}).replace('"output":1', '"output":1e999'), 'json'), /exceeds 2\^53/)
   assert.match(
-    refusal(jepsen(`1 :invoke :write ${beyond}`), 'jepsen-register'),
-    /line 1: 9007199254740993 is beyond 2\^53/,
+    parseError(jepsen(`1 :invoke :write ${unsafeInteger}`), 'jepsen-register'),
+    /line 1: 9007199254740993 exceeds 2\^53/,
   )
 })
 
-test('an event of jepsen.util in another layout is refused, not skipped', () => {
+test('a jepsen.util line in an unknown layout is rejected rather than skipped', () => {
   for (const layout of ['INFO  jepsen.util 1 :invoke :read nil', 'INFO  [w] jepsen.util - 1 :ok']) {
-    assert.match(refusal(layout, 'jepsen-register'), /^line 1 is no event/)
+    assert.match(parseError(layout, 'jepsen-register'), /^line 1 is not a valid event/)
   }
 })
 
-test('an output without a return is refused: a misspelt field would make an answer unknown', () => {
-  assert.match(refusal(line({ return: undefined }), 'json'), /there is an output, but no return/)
+test('an output without a return is rejected, so a misspelled field cannot hide a completion', () => {
+  assert.match(parseError(line({ return: undefined }), 'json'), /output is set, but return is missing/)
 })
 
-test('a line has a limit; empty lines at the end are none', () => {
-  assert.match(refusal('x'.repeat(1_000_001), 'kv'), /^line 1 is longer than 1000000 characters/)
+test('line length is limited, and trailing empty lines do not count toward the line limit', () => {
+  assert.match(parseError('x'.repeat(1_000_001), 'kv'), /^line 1 is longer than 1000000 characters/)
   assert.deepEqual(readHistory('\n'.repeat(2_000_000), 'kv').history, [])
 })

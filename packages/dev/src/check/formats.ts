@@ -1,5 +1,5 @@
 /**
- * The formats in which a history can be written down.
+ * Reads and checks histories in the supported file formats.
  */
 import type { Limits } from './search-limits.ts'
 import { readJepsenRegister } from './jepsen-register-log.ts'
@@ -9,7 +9,7 @@ import { kv } from './kv.ts'
 import { checkLinearizable, type Linearizability } from './linearizable.ts'
 import { register } from './register.ts'
 
-/** A name of a format. */
+/** The name of a history file format. */
 export type HistoryFormat = 'jepsen-register' | 'kv' | 'json'
 
 const readers: Readonly<Record<HistoryFormat, (text: string) => ModelledHistory>> = {
@@ -18,15 +18,17 @@ const readers: Readonly<Record<HistoryFormat, (text: string) => ModelledHistory>
   json: readJsonLines,
 }
 
-/** The names of all formats. */
+/** The names of all supported formats. */
 export const historyFormats: readonly HistoryFormat[] = ['jepsen-register', 'kv', 'json']
 
-/** Reads a history. @throws HF_HISTORY_INVALID naming the line and what is wrong, effect 'none'. */
+/**
+ * Parses a history. @throws HF_HISTORY_INVALID (effect none) with the line number and the problem.
+ */
 export function readHistory(text: string, format: HistoryFormat): ModelledHistory {
   return readers[format](text)
 }
 
-/** Judges a history by the model that it names. */
+/** Checks a parsed history for linearizability against its model. */
 export function checkHistory(
   { model, history }: ModelledHistory,
   limits: Limits = {},

@@ -1,78 +1,86 @@
 /**
- * A history: what clients asked of one object, when, and what they were told.
+ * The history type: a record of the operations that clients invoked, with their times and results.
  *
- * Intuition: an operation is an interval. It took effect at some instant between the moment it was
- * asked and the moment it was answered; which one, nobody saw. Where no answer came, the instant may
- * lie anywhere after the question, or nowhere: a lost answer is not a failed operation.
+ * Each operation is an interval, and it took effect at an unobserved instant between its invocation
+ * and its completion. An operation without a completion may take effect at any time after its
+ * invocation, or never, because a lost response does not imply failure.
  *
  * Invariants:
- *   H1. An answer never comes before its question.
- *   H2. An operation that certainly did not happen is not in the history at all.
- *   H3. Moments are numbers of one clock that all clients share, or lines of one log.
+ *   H1. A completion never precedes its invocation.
+ *   H2. An operation that definitely had no effect is omitted from the history.
+ *   H3. Times come from one clock shared by all clients, or are line numbers in one log.
  */
 import { HoldfastError } from 'holdfast/internal'
 
-/** What the client was told, and when. */
-export interface Answer<Output> {
+/** The result that the client received, and when it received it. */
+export interface Completion<Output> {
   readonly at: number
   readonly output: Output
 }
 
-/** One operation of one client. */
+/** One operation invoked by one client. */
 export interface Operation<Input, Output> {
-  /** Who asked; for people. */
+  /** The client that invoked the operation. It is used only in reports. */
   readonly process: string
-  readonly calledAt: number
+  readonly invokedAt: number
   readonly input: Input
-  /** Absent where nobody learned the outcome: it may take effect at any later moment, or never. */
-  readonly answer?: Answer<Output> | undefined
+  /**
+   * Absent if the outcome is unknown, in which case the operation may take effect at any later
+   * time, or never.
+   */
+  readonly completion?: Completion<Output> | undefined
 }
 
-/** Operations of one object or of several, in any order. */
+/** The operations on one or more objects, in any order. */
 export type History<Input, Output> = readonly Operation<Input, Output>[]
 
-/** Longest history that is read or checked: what one process holds in memory with ease. */
+/** The longest history that can be read or checked, chosen to fit comfortably in memory. */
 export const HISTORY_LENGTH_MAX = 1_000_000
 
 /**
- * Refuses what cannot be a history.
+ * Validates the length of a history and the times of its operations.
  *
- * @throws HF_HISTORY_INVALID naming the operation, its two moments or the limit.
+ * @throws HF_HISTORY_INVALID with the invalid operation and its times, or the exceeded limit.
  */
-export function requireHistory(history: History<unknown, unknown>): void {
+export function validateHistory(history: History<unknown, unknown>): void {
   if (history.length > HISTORY_LENGTH_MAX)
-    throw historyInvalid(
-      `${history.length} operations are over the limit of ${HISTORY_LENGTH_MAX}; record fewer, or check each key alone`,
+    throw invalidHistoryError(
+      `the history has ${history.length} operations, but the limit is ${HISTORY_LENGTH_MAX}; record fewer, or check each key separately`,
     )
-  for (const [index, { process, calledAt, answer }] of history.entries()) {
-    const isOrdered = answer === undefined || answer.at >= calledAt
-    if (Number.isNaN(calledAt) || !isOrdered)
-      throw historyInvalid(
-        `operation ${index} of process ${process} was called at ${calledAt} and answered at ${answer?.at}`,
+  for (const [index, { process, invokedAt, completion }] of history.entries()) {
+    const isOrdered = completion === undefined || completion.at >= invokedAt
+    if (Number.isNaN(invokedAt) || !isOrdered)
+      throw invalidHistoryError(
+        `operation ${index} of process ${process} has invalid times: it was invoked at ${invokedAt} and completed at ${completion?.at}`,
       )
   }
 }
 
-/** Longest line of a log, in characters. */
+/** The maximum length of a log line, in characters. */
 const LINE_CHARACTERS_MAX = 1_000_000
 
-/** The lines of a log. @throws HF_HISTORY_INVALID naming the line that is over a limit, effect 'none'. */
-export function linesOf(text: string): readonly string[] {
+/**
+ * Splits a log into lines. @throws HF_HISTORY_INVALID (effect none) with the line that exceeds a
+ * limit.
+ */
+export function splitLines(text: string): readonly string[] {
   const lines = text.trimEnd().split('\n', HISTORY_LENGTH_MAX + 1)
-  const long = lines.findIndex(({ length }) => length > LINE_CHARACTERS_MAX)
-  if (long >= 0)
-    throw historyInvalid(`line ${long + 1} is longer than ${LINE_CHARACTERS_MAX} characters`)
+  const longLineIndex = lines.findIndex(({ length }) => length > LINE_CHARACTERS_MAX)
+  if (longLineIndex >= 0)
+    throw invalidHistoryError(`line ${longLineIndex + 1} is longer than ${LINE_CHARACTERS_MAX} characters`)
   if (lines.length > HISTORY_LENGTH_MAX)
-    throw historyInvalid(`line ${lines.length} is over the limit of ${HISTORY_LENGTH_MAX} lines`)
+    throw invalidHistoryError(`line ${lines.length} exceeds the limit of ${HISTORY_LENGTH_MAX} lines`)
   return lines
 }
 
-/** False for a number whose text may have said another: beyond 2^53 neighbours become one. */
+/**
+ * Returns false if a number may have lost precision when it was parsed, as integers above 2^53 do.
+ */
 export function isExact(value: number): boolean {
   return Number.isFinite(value) && (Number.isSafeInteger(value) || !Number.isInteger(value))
 }
 
-/** The failure that says what is wrong with a history. */
-export function historyInvalid(detail: string): HoldfastError {
+/** Creates the error for an invalid history. */
+export function invalidHistoryError(detail: string): HoldfastError {
   return new HoldfastError('HF_HISTORY_INVALID', { detail })
 }

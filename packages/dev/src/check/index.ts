@@ -1,5 +1,5 @@
 /**
- * History checkers: linearizability, transaction anomalies, session guarantees, event delivery and fencing.
+ * History checkers for linearizability, transaction anomalies, session guarantees, event delivery and fencing.
  */
 export type { Anomaly, AnomalyKind, IsolationLevel } from './anomaly.ts'
 export { stronglyConnectedComponents } from './components.ts'
@@ -8,7 +8,7 @@ export { checkEvents, type EventEntry, type EventRule } from './events.ts'
 export { checkFencing, type FencingEntry, type FencingRule } from './fencing.ts'
 export type { Finding, Findings } from './finding.ts'
 export { checkHistory, type HistoryFormat, historyFormats, readHistory } from './formats.ts'
-export type { Answer, History, Operation } from './history.ts'
+export type { Completion, History, Operation } from './history.ts'
 export type { ModelledHistory } from './json-lines.ts'
 export { kv, type KvInput, type KvOutput } from './kv.ts'
 export { checkLinearizable, type Linearizability } from './linearizable.ts'

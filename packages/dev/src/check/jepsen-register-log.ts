@@ -1,81 +1,85 @@
 /**
- * Reads the logs that Jepsen writes of a register: `INFO  jepsen.util - 3 :invoke :cas [1 4]`, with or
- * without what the logger puts before it.
+ * Parses Jepsen register logs, with or without the logger's prefix. A line looks like `INFO
+ * jepsen.util - 3 :invoke :cas [1 4]`.
  *
- * Columns: process, `:invoke`, `:ok`, `:fail` or `:info`, operation, value, and an error if there was one.
- *   - `:fail :cas [1 4]` is an answer, too: the register did not hold 1.
- *   - any other `:fail`, one with an error included, says that the operation did not happen;
- *   - `:info` says that nobody knows, and so does the end of the log.
- * Lines of other loggers and of the nemesis are skipped; anything else is refused, because a line
- * that is lost silently would change the verdict.
+ * The columns are the process, the type (`:invoke`, `:ok`, `:fail` or `:info`), the operation, the
+ * value and an optional error.
+ *   - `:fail :cas [1 4]` is a completion that shows that the register did not hold 1.
+ *   - Any other `:fail`, including one with an error, means that the operation had no effect.
+ *   - `:info`, or reaching the end of the log, means that the outcome is unknown.
+ * Lines from other loggers and from the nemesis are skipped. Any other line is rejected, because
+ * silently dropping it could change the verdict.
  */
-import { type History, historyInvalid, isExact, linesOf } from './history.ts'
-import { type LogLine, Pairing } from './pairing.ts'
+import { type History, invalidHistoryError, isExact, splitLines } from './history.ts'
+import { type LogLine, HistoryBuilder } from './pairing.ts'
 import type { RegisterInput, RegisterOutput } from './register.ts'
 
-/** What older and newer versions put before an event in `jepsen.log`; `history.txt` has nothing. */
-const LOGGER = String.raw`(?:(?:\d{4}-\S+ \S+\s+)?INFO\s.*?\bjepsen\.util(?:\s+-|:)\s+)?`
-const EVENT = new RegExp(String.raw`^${LOGGER}(\d+)\s+:(invoke|ok|fail|info)\s+:(\w+)\s+(\S.*)$`)
-const NEMESIS = new RegExp(`^${LOGGER}:nemesis\\b`)
-/** A line of another logger. */
-const FOREIGN = /^(?:\d{4}-\S+ \S+\s+)?(?:TRACE|DEBUG|INFO|WARN|ERROR)\s(?!.*\bjepsen\.util\b)/
+/**
+ * Matches the prefix that old and new Jepsen versions write in `jepsen.log`. `history.txt` has no
+ * prefix.
+ */
+const LOGGER_PREFIX = String.raw`(?:(?:\d{4}-\S+ \S+\s+)?INFO\s.*?\bjepsen\.util(?:\s+-|:)\s+)?`
+const EVENT_PATTERN = new RegExp(String.raw`^${LOGGER_PREFIX}(\d+)\s+:(invoke|ok|fail|info)\s+:(\w+)\s+(\S.*)$`)
+const NEMESIS_PATTERN = new RegExp(`^${LOGGER_PREFIX}:nemesis\\b`)
+/** Matches a line from another logger. */
+const OTHER_LOGGER_PATTERN = /^(?:\d{4}-\S+ \S+\s+)?(?:TRACE|DEBUG|INFO|WARN|ERROR)\s(?!.*\bjepsen\.util\b)/
 
-/** What is expected, and what is set. */
-const SWAP = /^\[(-?\d+) (-?\d+)\]$/
+/** Matches the expected value and the new value of a compare-and-set. */
+const CAS_PATTERN = /^\[(-?\d+) (-?\d+)\]$/
 
 interface LogEvent extends LogLine {
   readonly type: string
   readonly value: string
 }
 
-/** The operations of a Jepsen log. @throws HF_HISTORY_INVALID naming the line, effect 'none'. */
+/** Parses a Jepsen log. @throws HF_HISTORY_INVALID (effect none) with the line number. */
 export function readJepsenRegister(text: string): History<RegisterInput, RegisterOutput> {
-  const pairing = new Pairing<RegisterInput, RegisterOutput>()
-  for (const [index, line] of linesOf(text).entries()) {
-    const event = eventOf(line.trimEnd(), index + 1)
-    if (event !== undefined) take(pairing, event)
+  const builder = new HistoryBuilder<RegisterInput, RegisterOutput>()
+  for (const [index, line] of splitLines(text).entries()) {
+    const event = parseEvent(line.trimEnd(), index + 1)
+    if (event !== undefined) applyEvent(builder, event)
   }
-  return pairing.history()
+  return builder.history()
 }
 
-function eventOf(line: string, number: number): LogEvent | undefined {
-  const [, process, type, f, value] = EVENT.exec(line) ?? []
+function parseEvent(line: string, number: number): LogEvent | undefined {
+  const [, process, type, f, value] = EVENT_PATTERN.exec(line) ?? []
   if (process !== undefined && type !== undefined && f !== undefined && value !== undefined)
     return { number, process, type, f, value }
-  if (line.trim() === '' || FOREIGN.test(line) || NEMESIS.test(line)) return undefined
-  throw historyInvalid(
-    `line ${number} is no event such as 'INFO  jepsen.util - 3 :invoke :read nil': ${line.slice(0, 80)}`,
+  if (line.trim() === '' || OTHER_LOGGER_PATTERN.test(line) || NEMESIS_PATTERN.test(line)) return undefined
+  throw invalidHistoryError(
+    `line ${number} is not a valid event; expected 'INFO  jepsen.util - 3 :invoke :read nil' or similar, but found: ${line.slice(0, 80)}`,
   )
 }
 
-function take(pairing: Pairing<RegisterInput, RegisterOutput>, event: LogEvent): void {
-  const isMissed = event.type === 'fail' && event.f === 'cas' && SWAP.test(event.value)
-  if (event.type === 'invoke') pairing.ask(event, inputOf(event))
-  else if (event.type === 'info') pairing.giveUp(event)
-  else if (event.type === 'fail' && !isMissed) pairing.undo(event)
-  else if (event.f === 'cas') pairing.answer(event, !isMissed)
-  else pairing.answer(event, event.f === 'read' ? numberOf(event) : null)
+function applyEvent(builder: HistoryBuilder<RegisterInput, RegisterOutput>, event: LogEvent): void {
+  const isCasMismatch = event.type === 'fail' && event.f === 'cas' && CAS_PATTERN.test(event.value)
+  if (event.type === 'invoke') builder.invoke(event, parseInput(event))
+  else if (event.type === 'info') builder.markUnknown(event)
+  else if (event.type === 'fail' && !isCasMismatch) builder.discard(event)
+  else if (event.f === 'cas') builder.complete(event, !isCasMismatch)
+  else builder.complete(event, event.f === 'read' ? parseValue(event) : null)
 }
 
-function inputOf(event: LogEvent): RegisterInput {
+function parseInput(event: LogEvent): RegisterInput {
   if (event.f === 'read') return { f: 'read' }
-  if (event.f === 'write') return { f: 'write', value: numberOf(event) }
-  const [, expected, value] = SWAP.exec(event.value) ?? []
+  if (event.f === 'write') return { f: 'write', value: parseValue(event) }
+  const [, expected, value] = CAS_PATTERN.exec(event.value) ?? []
   if (event.f === 'cas' && expected !== undefined)
     return {
       f: 'cas',
-      expected: numberOf({ ...event, value: expected }),
-      value: numberOf({ ...event, value: value ?? '' }),
+      expected: parseValue({ ...event, value: expected }),
+      value: parseValue({ ...event, value: value ?? '' }),
     }
-  throw historyInvalid(
-    `line ${event.number}: ':${event.f} ${event.value}' is none of ':read nil', ':write 3' and ':cas [1 4]'`,
+  throw invalidHistoryError(
+    `line ${event.number}: ':${event.f} ${event.value}' is not a supported operation; expected the form ':read nil', ':write 3' or ':cas [1 4]'`,
   )
 }
 
-function numberOf({ number, value }: LogEvent): number | null {
+function parseValue({ number, value }: LogEvent): number | null {
   if (value === 'nil') return null
   if (!/^-?\d+$/.test(value))
-    throw historyInvalid(`line ${number}: '${value}' is neither a whole number nor nil`)
+    throw invalidHistoryError(`line ${number}: '${value}' must be an integer or nil`)
   if (isExact(Number(value))) return Number(value)
-  throw historyInvalid(`line ${number}: ${value} is beyond 2^53, where numbers run together`)
+  throw invalidHistoryError(`line ${number}: ${value} exceeds 2^53 and would lose precision`)
 }

@@ -1,17 +1,18 @@
 /**
- * Reads logs of a key-value store, one EDN map a line, as Porcupine's test data has them:
+ * Parses key-value store logs with one EDN map per line, the format of Porcupine's test data:
  * `{:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}`.
  *
- * Types are `:invoke`, `:ok`, `:fail` (it did not happen) and `:info` (nobody knows); operations are
- * `:get`, `:put` and `:append`. What is open at the end has an unknown outcome.
+ * The types are `:invoke`, `:ok`, `:fail` (no effect) and `:info` (unknown outcome). The operations
+ * are `:get`, `:put` and `:append`. An operation that is still pending at the end of the log has an
+ * unknown outcome.
  */
 import type { KvInput, KvOutput } from './kv.ts'
-import { type History, historyInvalid, linesOf } from './history.ts'
-import { type LogLine, Pairing } from './pairing.ts'
+import { type History, invalidHistoryError, splitLines } from './history.ts'
+import { type LogLine, HistoryBuilder } from './pairing.ts'
 
-const TEXT = String.raw`"(?:[^"\\]|\\.)*"`
-const EVENT = new RegExp(
-  String.raw`^\{:process (\d+), :type :(invoke|ok|fail|info), :f :(get|put|append), :key (${TEXT}), :value (${TEXT}|nil)\}\s*$`,
+const STRING_PATTERN = String.raw`"(?:[^"\\]|\\.)*"`
+const EVENT_PATTERN = new RegExp(
+  String.raw`^\{:process (\d+), :type :(invoke|ok|fail|info), :f :(get|put|append), :key (${STRING_PATTERN}), :value (${STRING_PATTERN}|nil)\}\s*$`,
 )
 
 interface LogEvent extends LogLine {
@@ -21,28 +22,28 @@ interface LogEvent extends LogLine {
   readonly value: string | null
 }
 
-/** The operations of a key-value log. @throws HF_HISTORY_INVALID naming the line, effect 'none'. */
+/** Parses a key-value log. @throws HF_HISTORY_INVALID (effect none) with the line number. */
 export function readKv(text: string): History<KvInput, KvOutput> {
-  const pairing = new Pairing<KvInput, KvOutput>()
-  for (const [index, line] of linesOf(text).entries()) {
-    if (line.trim() !== '') take(pairing, eventOf(line, index + 1))
+  const builder = new HistoryBuilder<KvInput, KvOutput>()
+  for (const [index, line] of splitLines(text).entries()) {
+    if (line.trim() !== '') applyEvent(builder, parseEvent(line, index + 1))
   }
-  return pairing.history()
+  return builder.history()
 }
 
-function eventOf(line: string, number: number): LogEvent {
-  const [, process, type, f, key, value] = EVENT.exec(line) ?? []
+function parseEvent(line: string, number: number): LogEvent {
+  const [, process, type, f, key, value] = EVENT_PATTERN.exec(line) ?? []
   if (process === undefined || type === undefined || !isOperation(f))
-    throw historyInvalid(
-      `line ${number} is no event such as '{:process 1, :type :ok, :f :get, :key "x", :value ""}': ${line.slice(0, 80)}`,
+    throw invalidHistoryError(
+      `line ${number} is not a valid event; expected '{:process 1, :type :ok, :f :get, :key "x", :value ""}' or similar, but found: ${line.slice(0, 80)}`,
     )
   return {
     number,
     process,
     type,
     f,
-    key: textOf(key, number) ?? '',
-    value: textOf(value, number),
+    key: parseString(key, number) ?? '',
+    value: parseString(value, number),
   }
 }
 
@@ -50,32 +51,32 @@ function isOperation(f: string | undefined): f is KvInput['f'] {
   return f === 'get' || f === 'put' || f === 'append'
 }
 
-/** EDN writes its texts as JSON does, but for a few escapes that these logs do not use. */
-function textOf(text: string | undefined, number: number): string | null {
+/** EDN strings match JSON strings, except for a few escapes that these logs do not use. */
+function parseString(text: string | undefined, number: number): string | null {
   if (text === undefined || text === 'nil') return null
   try {
     return String(JSON.parse(text))
   } catch (cause) {
-    throw historyInvalid(`line ${number}: ${text.slice(0, 40)} is no text: ${String(cause)}`)
+    throw invalidHistoryError(`line ${number}: ${text.slice(0, 40)} is not a valid string: ${String(cause)}`)
   }
 }
 
-function take(pairing: Pairing<KvInput, KvOutput>, event: LogEvent): void {
-  if (event.type === 'fail') return pairing.undo(event)
-  if (event.type === 'info') return pairing.giveUp(event)
-  if (event.type === 'invoke') return pairing.ask(event, inputOf(event))
-  const asked = pairing.inputOf(event)
-  if (asked !== undefined && asked.key !== event.key)
-    throw historyInvalid(
-      `line ${event.number}: process ${event.process} is answered for key '${event.key}', but asked for '${asked.key}'`,
+function applyEvent(builder: HistoryBuilder<KvInput, KvOutput>, event: LogEvent): void {
+  if (event.type === 'fail') return builder.discard(event)
+  if (event.type === 'info') return builder.markUnknown(event)
+  if (event.type === 'invoke') return builder.invoke(event, parseInput(event))
+  const input = builder.pendingInput(event)
+  if (input !== undefined && input.key !== event.key)
+    throw invalidHistoryError(
+      `line ${event.number}: process ${event.process} completes an operation on key '${event.key}', but invoked it on '${input.key}'`,
     )
   if (event.f === 'get' && event.value === null)
-    throw historyInvalid(`line ${event.number}: a get is answered by a text, not by nil`)
-  pairing.answer(event, event.f === 'get' ? event.value : null)
+    throw invalidHistoryError(`line ${event.number}: a get must return a string, not nil`)
+  builder.complete(event, event.f === 'get' ? event.value : null)
 }
 
-function inputOf({ number, f, key, value }: LogEvent): KvInput {
+function parseInput({ number, f, key, value }: LogEvent): KvInput {
   if (f === 'get') return { f, key }
-  if (value === null) throw historyInvalid(`line ${number}: ${f} needs a text, not nil`)
+  if (value === null) throw invalidHistoryError(`line ${number}: ${f} requires a string, not nil`)
   return { f, key, value }
 }

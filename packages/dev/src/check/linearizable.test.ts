@@ -8,29 +8,29 @@ import { checkLinearizable } from './linearizable.ts'
 import { type RegisterInput, type RegisterOutput, register } from './register.ts'
 
 type RegisterOperation = Operation<RegisterInput, RegisterOutput>
-type Span = readonly [calledAt: number, answeredAt?: number]
+type Span = readonly [invokedAt: number, completedAt?: number]
 
-function write(process: string, [calledAt, at]: Span, value: number): RegisterOperation {
-  const answer = at === undefined ? undefined : { at, output: null }
-  return { process, calledAt, input: { f: 'write', value }, answer }
+function write(process: string, [invokedAt, at]: Span, value: number): RegisterOperation {
+  const completion = at === undefined ? undefined : { at, output: null }
+  return { process, invokedAt, input: { f: 'write', value }, completion }
 }
 
-function read(process: string, [calledAt, at]: Span, output: number | null): RegisterOperation {
-  const answer = at === undefined ? undefined : { at, output }
-  return { process, calledAt, input: { f: 'read' }, answer }
+function read(process: string, [invokedAt, at]: Span, output: number | null): RegisterOperation {
+  const completion = at === undefined ? undefined : { at, output }
+  return { process, invokedAt, input: { f: 'read' }, completion }
 }
 
-function cas([calledAt, at]: readonly [number, number], output: boolean): RegisterOperation {
-  const asked = { f: 'cas', expected: 1, value: 2 } as const
-  return { process: 'c', calledAt, input: asked, answer: { at, output } }
+function cas([invokedAt, at]: readonly [number, number], output: boolean): RegisterOperation {
+  const request = { f: 'cas', expected: 1, value: 2 } as const
+  return { process: 'c', invokedAt, input: request, completion: { at, output } }
 }
 
-function get(key: string, calledAt: number, output: string): Operation<KvInput, KvOutput> {
-  const answer = { at: calledAt + 1, output }
-  return { process: 'b', calledAt, input: { f: 'get', key }, answer }
+function get(key: string, invokedAt: number, output: string): Operation<KvInput, KvOutput> {
+  const completion = { at: invokedAt + 1, output }
+  return { process: 'b', invokedAt, input: { f: 'get', key }, completion }
 }
 
-function of(key: string, operation: RegisterOperation): RegisterOperation {
+function withKey(key: string, operation: RegisterOperation): RegisterOperation {
   return { ...operation, input: { ...operation.input, key } }
 }
 
@@ -47,23 +47,23 @@ test('a read during a write may see either value', () => {
   assert.equal(verdictOf(write('a', [0, 9], 1), read('b', [1, 2], 1)), 'linearizable')
 })
 
-test('a read after the answer of a write sees it', () => {
+test('a read that starts after a write completes must see it', () => {
   assert.equal(verdictOf(write('a', [0, 1], 1), read('b', [2, 3], null)), 'not linearizable')
   assert.equal(verdictOf(write('a', [0, 1], 1), read('b', [2, 3], 1)), 'linearizable')
 })
 
-test('intervals that only touch overlap', () => {
+test('intervals that touch are concurrent', () => {
   assert.equal(verdictOf(write('a', [0, 1], 1), read('b', [1, 2], null)), 'linearizable')
 })
 
-test('once one client saw the new value nobody sees the old one', () => {
+test('after one client has read the new value, no client may read the old one', () => {
   const during = write('a', [0, 9], 1)
 
   assert.equal(verdictOf(during, read('b', [1, 2], 1), read('c', [3, 4], null)), 'not linearizable')
   assert.equal(verdictOf(during, read('b', [1, 4], 1), read('c', [2, 3], null)), 'linearizable')
 })
 
-test('L2: a write without an answer may take effect late, or never', () => {
+test('L2: a write without a completion may take effect late or never', () => {
   const lost = write('a', [0], 1)
 
   assert.equal(verdictOf(lost, read('b', [1, 2], null), read('b', [3, 4], 1)), 'linearizable')
@@ -71,7 +71,7 @@ test('L2: a write without an answer may take effect late, or never', () => {
   assert.equal(verdictOf(read('b', [1, 2], 1), write('a', [3], 1)), 'not linearizable')
 })
 
-test('a write without an answer takes effect once', () => {
+test('a write without a completion takes effect at most once', () => {
   const history = [
     write('a', [0], 1),
     read('b', [1, 2], 1),
@@ -82,7 +82,7 @@ test('a write without an answer takes effect once', () => {
   assert.equal(verdictOf(...history), 'not linearizable')
 })
 
-test('a refused compare-and-set says that the register held something else', () => {
+test('a failed compare-and-set shows that the register held another value', () => {
   assert.equal(verdictOf(write('a', [0, 1], 1), cas([2, 3], false)), 'not linearizable')
   assert.equal(verdictOf(write('a', [0, 1], 3), cas([2, 3], false)), 'linearizable')
   assert.equal(
@@ -91,12 +91,12 @@ test('a refused compare-and-set says that the register held something else', () 
   )
 })
 
-test('keys are judged apart, and the counterexample names its key', () => {
+test('keys are checked separately, and the counterexample names its key', () => {
   const put: Operation<KvInput, KvOutput> = {
     process: 'a',
-    calledAt: 0,
+    invokedAt: 0,
     input: { f: 'put', key: 'x', value: '1' },
-    answer: { at: 1, output: null },
+    completion: { at: 1, output: null },
   }
 
   assert.equal(
@@ -108,7 +108,7 @@ test('keys are judged apart, and the counterexample names its key', () => {
   assert.equal(bad.verdict === 'not linearizable' && bad.part.key, 'x')
 })
 
-test('L1: a search that runs out of steps or memory says unknown and names the bound', () => {
+test('L1: a search that runs out of steps or memory returns unknown and names the limit', () => {
   const writes = Array.from({ length: 40 }, (_, i) => write(`w${i}`, [0, 100], i))
   const history = [...writes, read('r', [200, 201], -1)]
 
@@ -121,13 +121,13 @@ test('L1: a search that runs out of steps or memory says unknown and names the b
   assert.match(small.verdict === 'unknown' ? small.reason : '', /100000 bytes/)
 })
 
-test('a hard key does not hide the short proof that lies in another', () => {
-  const hard = Array.from({ length: 40 }, (_, i) => of('hard', write(`w${i}`, [0, 100], i)))
+test('an expensive key does not hide a simple violation in another key', () => {
+  const hard = Array.from({ length: 40 }, (_, i) => withKey('hard', write(`w${i}`, [0, 100], i)))
   const history = [
     ...hard,
-    of('hard', read('r', [200, 201], -1)),
-    of('easy', write('a', [0, 1], 1)),
-    of('easy', read('b', [2, 3], null)),
+    withKey('hard', read('r', [200, 201], -1)),
+    withKey('easy', write('a', [0, 1], 1)),
+    withKey('easy', read('b', [2, 3], null)),
   ]
 
   const result = checkLinearizable(register, history, { stepsMax: 50_000 })
@@ -135,15 +135,15 @@ test('a hard key does not hide the short proof that lies in another', () => {
   assert.equal(result.verdict === 'not linearizable' && result.part.key, 'easy')
 })
 
-test('an answer before its question and a moment that is no number are refused', () => {
-  for (const wrong of [read('a', [2, 1], null), read('a', [Number.NaN, 1], null)])
+test('a completion before its invocation and a time of NaN are rejected', () => {
+  for (const invalid of [read('a', [2, 1], null), read('a', [Number.NaN, 1], null)])
     assert.throws(
-      () => verdictOf(wrong),
+      () => verdictOf(invalid),
       (error) => isHoldfastError(error, 'HF_HISTORY_INVALID') && /process a/.test(error.message),
     )
 })
 
-// What follows asks for all histories what was asked for some above.
+// The property tests below generalize the examples above.
 
 interface Plan {
   readonly input: RegisterInput
@@ -167,35 +167,38 @@ const plan: fc.Arbitrary<Plan> = fc.record({
   isLost: fc.boolean(),
 })
 
-/** Runs the plans one at a time, at moments 10, 20, …; then stretches each around its moment. */
-function stretched(plans: readonly Plan[]): History<RegisterInput, RegisterOutput> {
+/**
+ * Runs the plans sequentially at times 10, 20, and so on, then widens each interval around its
+ * time.
+ */
+function buildWidenedHistory(plans: readonly Plan[]): History<RegisterInput, RegisterOutput> {
   let state: RegisterOutput = null
-  return plans.map(({ input: asked, before, after, isLost }, index) => {
+  return plans.map(({ input: request, before, after, isLost }, index) => {
     const now = 10 * (index + 1)
-    const held = state
-    const isHit = asked.f === 'cas' && asked.expected === held
-    if (asked.f !== 'read' && (asked.f === 'write' || isHit)) state = asked.value
-    const output = asked.f === 'read' ? held : asked.f === 'cas' ? isHit : null
-    const answer = isLost ? undefined : { at: now + after, output }
-    return { process: `p${index}`, calledAt: now - before, input: asked, answer }
+    const previous = state
+    const isHit = request.f === 'cas' && request.expected === previous
+    if (request.f !== 'read' && (request.f === 'write' || isHit)) state = request.value
+    const output = request.f === 'read' ? previous : request.f === 'cas' ? isHit : null
+    const completion = isLost ? undefined : { at: now + after, output }
+    return { process: `p${index}`, invokedAt: now - before, input: request, completion }
   })
 }
 
-test('what came from one client at a time is linearizable, however its intervals are stretched', () => {
+test('a sequential history stays linearizable when its intervals are widened', () => {
   fc.assert(
     fc.property(fc.array(plan, { maxLength: 40 }), (plans) => {
-      assert.equal(checkLinearizable(register, stretched(plans)).verdict, 'linearizable')
+      assert.equal(checkLinearizable(register, buildWidenedHistory(plans)).verdict, 'linearizable')
     }),
   )
 })
 
-test('a stale read that is planted behind such a history is found', () => {
+test('a stale read appended to a linearizable history is detected', () => {
   fc.assert(
     fc.property(fc.array(plan, { maxLength: 20 }), value, (plans, stale) => {
-      const history = stretched(plans.filter(({ isLost }) => !isLost))
-      const planted = [...history, write('w', [1_000, 1_001], 7), read('r', [1_002, 1_003], stale)]
+      const history = buildWidenedHistory(plans.filter(({ isLost }) => !isLost))
+      const withStaleRead = [...history, write('w', [1_000, 1_001], 7), read('r', [1_002, 1_003], stale)]
 
-      const result = checkLinearizable(register, planted)
+      const result = checkLinearizable(register, withStaleRead)
 
       assert.equal(result.verdict, 'not linearizable')
       if (result.verdict === 'not linearizable')
@@ -204,28 +207,28 @@ test('a stale read that is planted behind such a history is found', () => {
   )
 })
 
-const free: fc.Arbitrary<RegisterOperation> = fc
+const arbitraryOperation: fc.Arbitrary<RegisterOperation> = fc
   .record({
     input,
-    calledAt: fc.integer({ min: 0, max: 12 }),
+    invokedAt: fc.integer({ min: 0, max: 12 }),
     lastsFor: fc.integer({ min: 0, max: 8 }),
     seen: fc.option(value),
     isHit: fc.boolean(),
     isLost: fc.integer({ min: 0, max: 3 }),
   })
-  .map(({ input: asked, calledAt, lastsFor, seen, isHit, isLost }) => {
-    const output = asked.f === 'read' ? seen : asked.f === 'cas' ? isHit : null
-    const answer = isLost === 0 ? undefined : { at: calledAt + lastsFor, output }
-    return { process: 'p', calledAt, input: asked, answer }
+  .map(({ input: request, invokedAt, lastsFor: duration, seen, isHit, isLost }) => {
+    const output = request.f === 'read' ? seen : request.f === 'cas' ? isHit : null
+    const completion = isLost === 0 ? undefined : { at: invokedAt + duration, output }
+    return { process: 'p', invokedAt, input: request, completion }
   })
 
-/** Tries every order of every choice of unanswered operations, with no cleverness at all. */
+/** Tries every order of the operations, with every subset of the incomplete ones. */
 function bruteForce(history: History<RegisterInput, RegisterOutput>): boolean {
-  const extend = (state: RegisterOutput, left: History<RegisterInput, RegisterOutput>): boolean => {
-    if (left.every(({ answer }) => answer === undefined)) return true
-    return left.some((next) => {
-      const others = left.filter((each) => each !== next)
-      if (others.some(({ answer }) => answer !== undefined && answer.at < next.calledAt))
+  const extend = (state: RegisterOutput, remaining: History<RegisterInput, RegisterOutput>): boolean => {
+    if (remaining.every(({ completion }) => completion === undefined)) return true
+    return remaining.some((next) => {
+      const others = remaining.filter((each) => each !== next)
+      if (others.some(({ completion }) => completion !== undefined && completion.at < next.invokedAt))
         return false
       const after = register.step(state, next)
       return after !== undefined && extend(after, others)
@@ -234,10 +237,10 @@ function bruteForce(history: History<RegisterInput, RegisterOutput>): boolean {
   return extend(register.initial, history)
 }
 
-test('S3: the search agrees with trying every order, on histories of up to six operations', () => {
+test('S3: the search agrees with brute force on histories of up to six operations', () => {
   const seen = new Set<string>()
   fc.assert(
-    fc.property(fc.array(free, { maxLength: 6 }), (history) => {
+    fc.property(fc.array(arbitraryOperation, { maxLength: 6 }), (history) => {
       const { verdict } = checkLinearizable(register, history)
       seen.add(verdict)
       assert.equal(verdict, bruteForce(history) ? 'linearizable' : 'not linearizable')
@@ -247,9 +250,9 @@ test('S3: the search agrees with trying every order, on histories of up to six o
   assert.deepEqual([...seen].toSorted(), ['linearizable', 'not linearizable'])
 })
 
-test('L3: the verdict does not depend on the order in which operations are given', () => {
+test('L3: the verdict does not depend on the order of the operations in the input', () => {
   const shuffled = fc
-    .array(free, { maxLength: 10 })
+    .array(arbitraryOperation, { maxLength: 10 })
     .chain((history) =>
       fc.tuple(fc.constant(history), fc.shuffledSubarray(history, { minLength: history.length })),
     )

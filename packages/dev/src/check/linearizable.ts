@@ -1,27 +1,30 @@
 /**
- * Linearizability: could all clients have been looking at one object that does one thing at a time?
+ * The linearizability checker, which tests whether a history could come from an object that
+ * executes one operation at a time.
  *
- * Intuition: look for one instant in each operation's interval such that, taken in the order of these
- * instants, every answer is the one that the model gives. Objects that have nothing to do with each
- * other are judged apart, because a history is linearizable exactly if each object's part is.
+ * It looks for one instant within each operation's interval such that executing the operations in
+ * that order gives the recorded outputs. Independent objects are checked separately, because a
+ * history is linearizable if and only if each object's subhistory is.
  *
- * The parts take turns, each turn twice as long: one part that is hard must not hide the short proof
- * that lies in another.
+ * The searches for the objects run round-robin, and the slice doubles in each round, so that one
+ * expensive object cannot hide a simple violation in another.
  *
  * Invariants:
- *   L1. 'linearizable' and 'not linearizable' are proofs; where a bound was hit the answer is 'unknown'.
- *   L2. An operation without an answer is never taken for one that failed.
- *   L3. The answer does not depend on the order in which operations are given.
+ *   L1. 'linearizable' and 'not linearizable' are proven. If a limit is reached first, the verdict
+ *       is 'unknown'.
+ *   L2. An operation without a completion is never treated as failed.
+ *   L3. The verdict does not depend on the order of the operations in the input.
  *
- * Source: Herlihy & Wing, Linearizability (1990), for locality, too; see search.ts for the search.
+ * Source: Herlihy & Wing, Linearizability (1990), which also proves locality. See search.ts for the
+ * search algorithm.
  */
-import { Budget, type Limits } from './search-limits.ts'
-import { type Counterexample, smallestPart } from './counterexample.ts'
+import { SearchBudget, type Limits } from './search-limits.ts'
+import { type FailedPartition, type Counterexample, minimizeCounterexample } from './counterexample.ts'
 import type { Model } from './model.ts'
-import { type History, type Operation, requireHistory } from './history.ts'
-import { Search } from './search.ts'
+import { type History, validateHistory } from './history.ts'
+import { LinearizationSearch } from './search.ts'
 
-/** What is known of a history after the check. */
+/** The result of a linearizability check. */
 export type Linearizability =
   | { readonly verdict: 'linearizable'; readonly operations: number; readonly steps: number }
   | {
@@ -32,79 +35,76 @@ export type Linearizability =
     }
   | {
       readonly verdict: 'unknown'
-      /** The bound that was hit. */
+      /** The limit that was reached. */
       readonly bound: 'steps' | 'bytes'
-      /** The same in words, with the number. */
+      /** A description of the limit, including its value. */
       readonly reason: string
       readonly operations: number
       readonly steps: number
     }
 
-/** The first turn of each part, in steps: most real histories are done within it. */
-const TURN_STEPS = 4_096
+/** The number of steps in each object's first slice, which is enough for most real histories. */
+const FIRST_SLICE_STEPS = 4_096
 
 /**
- * Judges a history. Time and memory are bounded by `limits`, and twice that with a counterexample.
+ * Checks whether a history is linearizable. `limits` bounds time and memory, and minimizing a
+ * counterexample may use the same amount again.
  *
- * @throws HF_HISTORY_INVALID if the history contradicts itself, effect 'none'.
+ * @throws HF_HISTORY_INVALID (effect none) if the history is malformed.
  * @example
- * const told = [
- *   { process: 'a', calledAt: 0, input: { f: 'write', value: 1 }, answer: { at: 1, output: null } },
- *   { process: 'b', calledAt: 2, input: { f: 'read' }, answer: { at: 3, output: null } },
+ * const history = [
+ *   { process: 'a', invokedAt: 0, input: { f: 'write', value: 1 }, completion: { at: 1, output: null } },
+ *   { process: 'b', invokedAt: 2, input: { f: 'read' }, completion: { at: 3, output: null } },
  * ] as const
- * checkLinearizable(register, told).verdict // 'not linearizable'
+ * checkLinearizable(register, history).verdict // 'not linearizable'
  */
 export function checkLinearizable<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: History<Input, Output>,
   limits: Limits = {},
 ): Linearizability {
-  requireHistory(history)
-  const budget = new Budget(limits)
-  const broken = firstBroken(model, history, budget)
-  const spent = { operations: history.length, steps: budget.steps }
-  if (broken !== undefined)
+  validateHistory(history)
+  const budget = new SearchBudget(limits)
+  const violation = findViolation(model, history, budget)
+  const stats = { operations: history.length, steps: budget.steps }
+  if (violation !== undefined)
     return {
       verdict: 'not linearizable',
-      part: smallestPart(model, broken, new Budget(limits)),
-      ...spent,
+      part: minimizeCounterexample(model, violation, new SearchBudget(limits)),
+      ...stats,
     }
-  if (budget.exhausted === undefined) return { verdict: 'linearizable', ...spent }
-  return { verdict: 'unknown', bound: budget.exhausted, reason: budget.describe(), ...spent }
+  if (budget.exhausted === undefined) return { verdict: 'linearizable', ...stats }
+  return { verdict: 'unknown', bound: budget.exhausted, reason: budget.describe(), ...stats }
 }
 
-/** A part that has no order, with the answer that no try got past. */
-export interface Broken<Input, Output> {
-  readonly key: string | undefined
-  readonly operations: History<Input, Output>
-  readonly furthest: Operation<Input, Output> | undefined
-}
-
-/** The first part that has no order; `undefined` if there is none or the budget ran out. */
-function firstBroken<State, Input, Output>(
+/**
+ * Returns the first subhistory found not to be linearizable, or `undefined` if there is none or the
+ * budget runs out.
+ */
+function findViolation<State, Input, Output>(
   model: Model<State, Input, Output>,
   history: History<Input, Output>,
-  budget: Budget,
-): Broken<Input, Output> | undefined {
-  let open = [...partsOf(model, history)].map(([key, operations]) => ({
+  budget: SearchBudget,
+): FailedPartition<Input, Output> | undefined {
+  let active = [...partitionHistory(model, history)].map(([key, operations]) => ({
     key,
     operations,
-    search: new Search(model, operations, { budget }),
+    search: new LinearizationSearch(model, operations, { budget }),
   }))
-  for (let steps = TURN_STEPS; open.length > 0 && budget.exhausted === undefined; steps *= 2) {
-    const unfinished: typeof open = []
-    for (const part of open) {
+  for (let steps = FIRST_SLICE_STEPS; active.length > 0 && budget.exhausted === undefined; steps *= 2) {
+    const unfinished: typeof active = []
+    for (const part of active) {
       const result = part.search.advance(steps)
       if (result === 'unfinished') unfinished.push(part)
-      else part.search.forget()
+      else part.search.release()
       if (result === 'impossible') return { ...part, furthest: part.search.furthest }
     }
-    open = unfinished
+    active = unfinished
   }
   return undefined
 }
 
-function partsOf<Input, Output>(
+function partitionHistory<Input, Output>(
   model: Pick<Model<never, Input, Output>, 'partition'>,
   history: History<Input, Output>,
 ): ReadonlyMap<string | undefined, History<Input, Output>> {

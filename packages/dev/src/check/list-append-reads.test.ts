@@ -1,5 +1,5 @@
 /**
- * Appends that nobody read afterwards, or somebody too early: what can be said of them.
+ * Tests for appends that are never read, or are read before they happen.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -17,7 +17,7 @@ function txn(
   return { id, process: id, startedAt, endedAt, outcome: 'committed', operations }
 }
 
-test('a lost update is found though nobody read the list afterwards', () => {
+test('a lost update is detected even if the list is never read afterward', () => {
   const both = [txn('t1', [0, 9], empty, append(1)), txn('t2', [0, 9], empty, append(2))]
 
   const { anomalies } = checkListAppend(both, { level: 'snapshot-isolation' })
@@ -25,14 +25,14 @@ test('a lost update is found though nobody read the list afterwards', () => {
   assert.deepEqual(anomalies, [
     {
       kind: 'lost-update',
-      words: 't1 and t2 read [] of x, and each appended to it',
+      message: 't1 and t2 read [] from x, and each appended to it',
       transactions: ['t1', 't2'],
     },
   ])
   assert.equal(checkListAppend(both, { level: 'read-committed' }).verdict, 'isolated')
 })
 
-test('an append that was acknowledged before a read and is not in it is found among many others', () => {
+test('an acknowledged append that a later read misses is detected among many unread appends', () => {
   const late = Array.from({ length: 30 }, (_, n) => txn(`late${n}`, [10, 20], append(n)))
   const history = [...late, txn('reader', [5, 6], empty), txn('lost', [0, 1], append('lost'))]
 
@@ -44,9 +44,9 @@ test('an append that was acknowledged before a read and is not in it is found am
   )
 })
 
-test('A3: whoever was not heard of has committed all of it, if any of it was read', () => {
+test('A3: if one append of a transaction with an unknown outcome was read, all of them committed', () => {
   const other = { f: 'append', key: 'y', value: 1 } as const
-  const halves = { ...txn('t1', [0, 9], append(1), other), outcome: 'unknown' } as const
+  const partlyRead = { ...txn('t1', [0, 9], append(1), other), outcome: 'unknown' } as const
   const reader = txn(
     't2',
     [0, 9],
@@ -54,7 +54,7 @@ test('A3: whoever was not heard of has committed all of it, if any of it was rea
     { f: 'read', key: 'y', values: [] },
   )
 
-  const { anomalies } = checkListAppend([halves, reader])
+  const { anomalies } = checkListAppend([partlyRead, reader])
 
   assert.deepEqual(
     anomalies.map(({ kind }) => kind),
@@ -62,7 +62,7 @@ test('A3: whoever was not heard of has committed all of it, if any of it was rea
   )
 })
 
-test('a value that is read before its own transaction appends it is found', () => {
+test('a value that is read before the same transaction appends it is detected', () => {
   const early = txn('t1', [0, 9], { f: 'read', key: 'x', values: [1] }, append(1))
 
   const { anomalies } = checkListAppend([early], { level: 'read-committed' })

@@ -6,13 +6,13 @@ import type { IsolationLevel } from './anomaly.ts'
 import { checkListAppend } from './list-append.ts'
 import type { Item, ListOperation, Transaction } from './list-append-history.ts'
 
-type Short = readonly ['append', string, Item] | readonly ['read', string, readonly Item[]]
+type OperationTuple = readonly ['append', string, Item] | readonly ['read', string, readonly Item[]]
 
-/** A transaction that runs while all others do, unless `more` says when. */
+/** Builds a transaction that is concurrent with all others, unless `overrides` sets its times. */
 function txn(
   id: string,
-  operations: readonly Short[],
-  more: Partial<Transaction> = {},
+  operations: readonly OperationTuple[],
+  overrides: Partial<Transaction> = {},
 ): Transaction {
   return {
     id,
@@ -23,7 +23,7 @@ function txn(
     operations: operations.map(([f, key, value]): ListOperation =>
       f === 'append' ? { f, key, value } : { f, key, values: value },
     ),
-    ...more,
+    ...overrides,
   }
 }
 
@@ -32,7 +32,7 @@ function kindsOf(history: readonly Transaction[], level?: IsolationLevel): reado
   return [...new Set(anomalies.map(({ kind }) => kind))]
 }
 
-test('transactions that can stand in a row are isolated', () => {
+test('transactions that have a serial order are isolated', () => {
   const history = [
     txn('t1', [['append', 'x', 1]]),
     txn('t2', [
@@ -45,7 +45,7 @@ test('transactions that can stand in a row are isolated', () => {
   assert.deepEqual(checkListAppend(history), { verdict: 'isolated', anomalies: [], more: 0 })
 })
 
-test('G1a: a read of what an aborted transaction wrote is found', () => {
+test('G1a: a read of an aborted write is detected', () => {
   const history = [
     txn('t1', [['append', 'x', 1]], { outcome: 'aborted' }),
     txn('t2', [['read', 'x', [1]]]),
@@ -54,18 +54,18 @@ test('G1a: a read of what an aborted transaction wrote is found', () => {
   const { anomalies } = checkListAppend(history, { level: 'read-committed' })
 
   assert.deepEqual(anomalies, [
-    { kind: 'G1a', words: 't2 read 1 in x, but t1 had aborted', transactions: ['t2', 't1'] },
+    { kind: 'G1a', message: 't2 read 1 in x, but t1 had aborted', transactions: ['t2', 't1'] },
   ])
 })
 
-test('A3: what was read from a transaction of unknown outcome proves that it committed', () => {
+test('A3: a transaction with an unknown outcome counts as committed if its write was read', () => {
   const unknown = txn('t1', [['append', 'x', 1]], { outcome: 'unknown' })
 
   assert.deepEqual(kindsOf([unknown, txn('t2', [['read', 'x', [1]]])]), [])
   assert.deepEqual(kindsOf([unknown, txn('t2', [['read', 'x', []]])]), [])
 })
 
-test('G1b: a read between two appends of one transaction is found', () => {
+test('G1b: a read between two appends of one transaction is detected', () => {
   const history = [
     txn('t1', [
       ['append', 'x', 1],
@@ -77,7 +77,7 @@ test('G1b: a read between two appends of one transaction is found', () => {
   assert.ok(kindsOf(history, 'read-committed').includes('G1b'))
 })
 
-test('a value that nobody wrote, one that stands twice and two orders are found', () => {
+test('an unwritten value, a duplicate value and incompatible orders are detected', () => {
   const append = txn('t1', [['append', 'x', 1]])
   const other = txn('t2', [['append', 'x', 2]])
 
@@ -92,24 +92,24 @@ test('a value that nobody wrote, one that stands twice and two orders are found'
   )
 })
 
-test('a transaction that does not see its own append contradicts itself', () => {
-  const blind = txn('t1', [
+test('a transaction that does not see its own append has an internal anomaly', () => {
+  const missesOwnAppend = txn('t1', [
     ['append', 'x', 1],
     ['read', 'x', []],
   ])
-  const torn = txn('t1', [
+  const inconsistent = txn('t1', [
     ['read', 'x', []],
     ['append', 'x', 1],
     ['read', 'x', [2, 1]],
   ])
   const other = txn('t2', [['append', 'x', 2]])
 
-  assert.ok(kindsOf([blind], 'snapshot-isolation').includes('internal'))
-  assert.ok(kindsOf([torn, other], 'snapshot-isolation').includes('internal'))
-  assert.ok(!kindsOf([torn, other], 'read-committed').includes('internal'))
+  assert.ok(kindsOf([missesOwnAppend], 'snapshot-isolation').includes('internal'))
+  assert.ok(kindsOf([inconsistent, other], 'snapshot-isolation').includes('internal'))
+  assert.ok(!kindsOf([inconsistent, other], 'read-committed').includes('internal'))
 })
 
-test('G0: two transactions that wrote in opposite orders are found', () => {
+test('G0: two transactions that wrote in opposite orders are detected', () => {
   const history = [
     txn('t1', [
       ['append', 'x', 1],
@@ -130,15 +130,15 @@ test('G0: two transactions that wrote in opposite orders are found', () => {
   assert.deepEqual(found, [
     {
       kind: 'G0',
-      words:
-        'write cycle: t2 appended 2 to x behind what t1 appended; ' +
-        't1 appended 1 to y behind what t2 appended; so t1 would come before itself',
+      message:
+        "write cycle: t2 appended 2 to x after t1's append; " +
+        "t1 appended 1 to y after t2's append; so t1 would have to precede itself",
       transactions: ['t1', 't2'],
     },
   ])
 })
 
-test('G1c: two transactions that read each other are found', () => {
+test('G1c: two transactions that read from each other are detected', () => {
   const history = [
     txn('t1', [
       ['append', 'x', 1],
@@ -179,17 +179,17 @@ const writeSkew = [
   ]),
 ]
 
-test('G-single: a lost update is allowed at read committed and found above', () => {
+test('G-single: a lost update is allowed at read committed and reported at stronger levels', () => {
   assert.deepEqual(kindsOf(lostUpdate, 'read-committed'), [])
   assert.deepEqual(kindsOf(lostUpdate, 'snapshot-isolation'), ['G-single'])
 })
 
-test('G2: write skew is allowed by snapshot isolation and found when serializable is claimed', () => {
+test('G2: write skew is allowed at snapshot isolation and reported at serializable', () => {
   assert.deepEqual(kindsOf(writeSkew, 'snapshot-isolation'), [])
   assert.deepEqual(kindsOf(writeSkew, 'serializable'), ['G2'])
 })
 
-test('an acknowledged append that later reads do not show is a violation in real time', () => {
+test('an acknowledged append that later reads miss violates real-time order', () => {
   const history = [
     txn('t1', [['append', 'x', 1]], { startedAt: 0, endedAt: 1 }),
     txn('t2', [['append', 'x', 2]], { startedAt: 2, endedAt: 3 }),
@@ -200,7 +200,7 @@ test('an acknowledged append that later reads do not show is a violation in real
   assert.deepEqual(kindsOf(history, 'strict-serializable'), ['realtime'])
 })
 
-test('of several transactions that ended before, each must be seen', () => {
+test('a transaction must see every transaction that ended before it began', () => {
   const history = [
     txn('t1', [['append', 'x', 1]], { startedAt: 0, endedAt: 3 }),
     txn('t2', [['append', 'y', 2]], { startedAt: 1, endedAt: 4 }),
@@ -211,7 +211,7 @@ test('of several transactions that ended before, each must be seen', () => {
   assert.deepEqual(kindsOf(history), ['realtime'])
 })
 
-test('a process that does not see what it did before is a violation of its session', () => {
+test('a process that misses its own earlier write violates session order', () => {
   const history = [
     txn('t1', [['append', 'x', 1]], { process: 'p', startedAt: 0, endedAt: 1 }),
     txn('t2', [['read', 'x', []]], { process: 'p', startedAt: 2, endedAt: 3 }),
@@ -222,7 +222,7 @@ test('a process that does not see what it did before is a violation of its sessi
   assert.deepEqual(kindsOf(history, 'strong-session-serializable'), ['session'])
 })
 
-test('a value that is appended twice is no history for this check', () => {
+test('a history that appends the same value twice is rejected', () => {
   const history = [txn('t1', [['append', 'x', 1]]), txn('t2', [['append', 'x', 1]])]
 
   assert.throws(
@@ -232,7 +232,7 @@ test('a value that is appended twice is no history for this check', () => {
   )
 })
 
-test('of the cycles in one component the shortest is shown', () => {
+test('the shortest cycle in a component is reported', () => {
   const chain = Array.from({ length: 30 }, (_, i) =>
     txn(`c${i}`, [
       ['read', `k${i}`, [i]],
@@ -260,13 +260,13 @@ test('of the cycles in one component the shortest is shown', () => {
   )
 })
 
-test('ten thousand transactions of a serial run are judged, and one that is torn is found', () => {
+test('a serial run of 10,000 transactions passes, and one added stale read is detected', () => {
   const lists = Array.from({ length: 50 }, (): Item[] => [])
   const history = Array.from({ length: 10_000 }, (_, i) => {
     const [own, other] = [i % 50, (i * 7 + 3) % 50]
     const seen = [...(lists[other] ?? [])]
     lists[own]?.push(i)
-    const operations: Short[] = [
+    const operations: OperationTuple[] = [
       ['read', `k${other}`, seen],
       ['append', `k${own}`, i],
     ]
@@ -277,12 +277,12 @@ test('ten thousand transactions of a serial run are judged, and one that is torn
   })
 
   assert.equal(checkListAppend(history).verdict, 'isolated')
-  const torn = txn('torn', [['read', 'k3', []]], { startedAt: 30_000, endedAt: 30_001 })
-  assert.deepEqual(kindsOf([...history, torn]), ['realtime'])
+  const inconsistent = txn('torn', [['read', 'k3', []]], { startedAt: 30_000, endedAt: 30_001 })
+  assert.deepEqual(kindsOf([...history, inconsistent]), ['realtime'])
 })
 
-// A store without any isolation: transactions take turns, operation by operation, as `turns` says,
-// and a read may miss the last `lag` items.
+// Simulates a store without isolation. Transactions interleave their operations in the order given
+// by `schedule`, and a read may miss the last `lag` items.
 
 const operationPlan = fc.record({
   isAppend: fc.boolean(),
@@ -293,11 +293,11 @@ const plans = fc.array(fc.array(operationPlan, { minLength: 1, maxLength: 3 }), 
   minLength: 1,
   maxLength: 4,
 })
-const run = fc.record({ plans, turns: fc.array(fc.nat({ max: 3 }), { maxLength: 24 }) })
+const run = fc.record({ plans, schedule: fc.array(fc.nat({ max: 3 }), { maxLength: 24 }) })
 
 type Run = typeof run extends fc.Arbitrary<infer Value> ? Value : never
 
-function dirtyRun({ plans: all, turns }: Run): readonly Transaction[] {
+function runWithoutIsolation({ plans: all, schedule }: Run): readonly Transaction[] {
   const store = new Map<string, Item[]>([
     ['x', []],
     ['y', []],
@@ -306,7 +306,7 @@ function dirtyRun({ plans: all, turns }: Run): readonly Transaction[] {
   const running = all.map((left, index) => ({
     index,
     left: [...left],
-    done: [] as Short[],
+    done: [] as OperationTuple[],
     from: -1,
     to: -1,
   }))
@@ -320,7 +320,7 @@ function dirtyRun({ plans: all, turns }: Run): readonly Transaction[] {
     if (next.isAppend) list.push(unique)
     each.to = ++now
   }
-  for (const turn of turns) step(running[turn])
+  for (const index of schedule) step(running[index])
   for (const each of running) while (each.left.length > 0) step(each)
   const last = txn(
     'last',
@@ -338,7 +338,7 @@ function dirtyRun({ plans: all, turns }: Run): readonly Transaction[] {
   ]
 }
 
-/** Tries every serial order, that of real time included if asked for. */
+/** Tries every serial order, or only those that respect real time if `isStrict` is set. */
 function hasSerialOrder(history: readonly Transaction[], isStrict: boolean): boolean {
   const extend = (
     store: ReadonlyMap<string, readonly Item[]>,
@@ -361,11 +361,11 @@ function hasSerialOrder(history: readonly Transaction[], isStrict: boolean): boo
 }
 
 for (const level of ['serializable', 'strict-serializable'] as const)
-  test(`A1: where all was read at the end, ${level} is judged as by trying every order`, () => {
+  test(`A1: the ${level} verdict agrees with brute force when every key is read at the end`, () => {
     const seen = new Set<boolean>()
     fc.assert(
       fc.property(run, (planned) => {
-        const history = dirtyRun(planned)
+        const history = runWithoutIsolation(planned)
         const isSerial = hasSerialOrder(history, level === 'strict-serializable')
         seen.add(isSerial)
         assert.equal(checkListAppend(history, { level }).verdict === 'isolated', isSerial)
@@ -375,8 +375,8 @@ for (const level of ['serializable', 'strict-serializable'] as const)
     assert.equal(seen.size, 2)
   })
 
-test('transactions of one process that overlap owe each other no order', () => {
-  const of = { process: 'p', startedAt: 0 }
+test('overlapping transactions of one process have no session order', () => {
+  const shared = { process: 'p', startedAt: 0 }
   const history = [
     txn(
       't0',
@@ -384,15 +384,15 @@ test('transactions of one process that overlap owe each other no order', () => {
         ['read', 'x', []],
         ['append', 'x', 1],
       ],
-      { ...of, endedAt: 4 },
+      { ...shared, endedAt: 4 },
     ),
-    txn('t1', [['read', 'x', []]], { ...of, endedAt: 0 }),
+    txn('t1', [['read', 'x', []]], { ...shared, endedAt: 0 }),
   ]
 
   assert.deepEqual(kindsOf(history), [])
 })
 
-test('a transaction that ends at no moment is refused', () => {
+test('a transaction whose end time is NaN is rejected', () => {
   assert.throws(
     () => checkListAppend([txn('t1', [], { endedAt: Number.NaN })]),
     (error) => isHoldfastError(error, 'HF_HISTORY_INVALID'),

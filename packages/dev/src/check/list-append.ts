@@ -1,58 +1,68 @@
 /**
- * Isolation of transactions, judged by lists that are only appended to.
+ * The list-append checker, which finds transaction isolation anomalies in a history of append-only
+ * lists.
  *
- * Intuition: the reads give the order of versions, the versions give arrows between transactions, and
- * a cycle of arrows is a proof that no serial order exists. Everything is linear in the history but
- * the search for a short cycle, which is bounded; it needs none of the store's help and no model.
+ * Reads reveal the version order, the version order gives dependencies between transactions, and a
+ * dependency cycle proves that no serial order exists. The checker needs neither a model nor help
+ * from the database. It runs in linear time, apart from the search for a short cycle, which is
+ * bounded.
  *
  * Invariants:
- *   A1. Every anomaly is certain: it follows from what clients saw, whatever the store did.
- *   A2. No anomaly is no proof: what nobody read, nobody can judge.
- *   A3. Transactions of unknown outcome are believed to have committed only where somebody read them.
+ *   A1. Every reported anomaly is real, because it follows from what the clients observed.
+ *   A2. Finding no anomaly does not prove isolation, because data that was never read cannot be
+ *       checked.
+ *   A3. A transaction with an unknown outcome is treated as committed only if one of its writes was
+ *       read.
  *
  * Source: Kingsbury & Alvaro, Elle: Inferring Isolation Anomalies from Experimental Observations
- * (2020). Rejected: registers, whose version order must be guessed. Of snapshot isolation, cycles of
- * two or more rw that are never adjacent are not told from G2, which it permits.
+ * (2020).
+ *
+ * Rejected alternative: registers, whose version order has to be guessed.
+ *
+ * Limitation: snapshot isolation forbids cycles with two or more rw edges of which none are
+ * adjacent. The checker classifies them as G2, which snapshot isolation permits.
  */
 import {
-  anomalies,
+  ANOMALY_TYPES,
   type Anomaly,
   type AnomalyKind,
   type IsolationLevel,
   isForbidden,
 } from './anomaly.ts'
 import {
-  forbiddenValues,
-  internalContradictions,
-  lostUpdates,
-  readsOf,
-  versionOrders,
+  findInvalidReads,
+  findInternalAnomalies,
+  findLostUpdates,
+  committedReads,
+  inferVersionOrders,
 } from './list-append-reads.ts'
-import { components, type Cycle, type CycleKind, shortestCycle, VISITS_MAX } from './cycle.ts'
+import { findCyclicComponents, type Cycle, type CycleKind, shortestCycle, VISITS_MAX } from './cycle.ts'
 import {
-  dependenciesOf,
+  buildDependencyGraph,
   type DependencyKind,
   describeDependency,
-  type Graph,
+  type DependencyGraph,
 } from './dependency.ts'
-import { Appends, type Transaction } from './list-append-history.ts'
+import { AppendIndex, type Transaction } from './list-append-history.ts'
 
-/** What a history says about the isolation of its transactions. */
+/** The result of a transaction isolation check. */
 export interface Isolation {
-  /** 'unknown' where a bound ended the search for an anomaly that `level` forbids. */
+  /**
+   * The verdict is 'unknown' if the search for an anomaly that `level` forbids reached its limit.
+   */
   readonly verdict: 'isolated' | 'anomalous' | 'unknown'
-  /** The first of them, at most ANOMALIES_MAX. */
+  /** The first anomalies, up to ANOMALIES_MAX. */
   readonly anomalies: readonly Anomaly[]
-  /** How many there are beside those. */
+  /** The number of anomalies that were omitted. */
   readonly more: number
 }
 
 const ANOMALIES_MAX = 100
 
 /**
- * Judges transactions by the level that their store claims.
+ * Checks transactions against the isolation level that the database claims to provide.
  *
- * @throws HF_HISTORY_INVALID if a value was appended to a key twice, effect 'none'.
+ * @throws HF_HISTORY_INVALID (effect none) if the same value was appended to a key twice.
  * @example
  * const lost = [
  *   { id: 't1', process: 'a', startedAt: 0, endedAt: 9, outcome: 'committed', operations: [
@@ -72,25 +82,25 @@ export function checkListAppend(
   }: {
     /** @defaultValue 'strict-serializable' */
     readonly level?: IsolationLevel
-    /** Arrows that are followed for each cycle that is looked for. @defaultValue 1 000 000 */
+    /** The maximum number of edges visited in each cycle search. @defaultValue 1,000,000 */
     readonly visitsMax?: number
   } = {},
 ): Isolation {
-  const appends = new Appends(history)
-  const reads = readsOf(history)
-  const { orders, found } = versionOrders(history, reads)
-  const graph = dependenciesOf(history, reads, { appends, orders })
-  const cycles = cyclesOf(graph, visitsMax)
+  const appends = new AppendIndex(history)
+  const reads = committedReads(history)
+  const { orders, found } = inferVersionOrders(history, reads)
+  const graph = buildDependencyGraph(history, reads, { appends, orders })
+  const cycles = findCycles(graph, visitsMax)
   const all = [
-    ...forbiddenValues(history, reads, appends),
+    ...findInvalidReads(history, reads, appends),
     ...found,
-    ...internalContradictions(history),
-    ...lostUpdates(history, reads, { appends, orders }),
-    ...cycles.map(({ kind, cycle }) => cyclic(history, kind, cycle)),
+    ...findInternalAnomalies(history),
+    ...findLostUpdates(history, reads, { appends, orders }),
+    ...cycles.map(({ kind, cycle }) => cycleToAnomaly(history, kind, cycle)),
   ].filter(({ kind }) => isForbidden(kind, level))
-  const isCut = cycles.some(({ missed }) => missed !== undefined && isForbidden(missed, level))
+  const isIncomplete = cycles.some(({ unchecked }) => unchecked !== undefined && isForbidden(unchecked, level))
   return {
-    verdict: all.length > 0 ? 'anomalous' : isCut ? 'unknown' : 'isolated',
+    verdict: all.length > 0 ? 'anomalous' : isIncomplete ? 'unknown' : 'isolated',
     anomalies: all.slice(0, ANOMALIES_MAX),
     more: Math.max(0, all.length - ANOMALIES_MAX),
   }
@@ -98,66 +108,69 @@ export function checkListAppend(
 
 const setOf = (...kinds: readonly DependencyKind[]): ReadonlySet<DependencyKind> => new Set(kinds)
 const WRITES = setOf('ww')
-const FLOW = setOf('ww', 'wr')
+const INFORMATION_FLOW = setOf('ww', 'wr')
 const DATA = setOf('ww', 'wr', 'rw')
 const SESSION = setOf('ww', 'wr', 'rw', 'so')
 const REALTIME = setOf('ww', 'wr', 'rw', 'so', 'rt')
 
 /**
- * Where each kind of cycle is looked for, the worst first. Kinds of one row exclude each other in a
- * component: a cycle with a single rw is forbidden by more levels than one with several.
+ * The cycle searches, most severe first. Each search reports at most one kind per component, and
+ * prefers a cycle with a single rw edge because more isolation levels forbid it.
  */
-const ROWS: readonly {
-  readonly field: ReadonlySet<DependencyKind>
+const CYCLE_SEARCHES: readonly {
+  readonly edgeKinds: ReadonlySet<DependencyKind>
   readonly kinds: readonly (CycleKind & { readonly kind: AnomalyKind })[]
 }[] = [
-  { field: WRITES, kinds: [{ kind: 'G0', through: 'ww', others: WRITES }] },
-  { field: FLOW, kinds: [{ kind: 'G1c', through: 'wr', others: FLOW }] },
+  { edgeKinds: WRITES, kinds: [{ kind: 'G0', through: 'ww', others: WRITES }] },
+  { edgeKinds: INFORMATION_FLOW, kinds: [{ kind: 'G1c', through: 'wr', others: INFORMATION_FLOW }] },
   {
-    field: DATA,
+    edgeKinds: DATA,
     kinds: [
-      { kind: 'G-single', through: 'rw', others: FLOW },
+      { kind: 'G-single', through: 'rw', others: INFORMATION_FLOW },
       { kind: 'G2', through: 'rw', others: DATA },
     ],
   },
-  { field: SESSION, kinds: [{ kind: 'session', through: 'so', others: SESSION }] },
-  { field: REALTIME, kinds: [{ kind: 'realtime', through: 'rt', others: REALTIME }] },
+  { edgeKinds: SESSION, kinds: [{ kind: 'session', through: 'so', others: SESSION }] },
+  { edgeKinds: REALTIME, kinds: [{ kind: 'realtime', through: 'rt', others: REALTIME }] },
 ]
 
 interface FoundCycle {
   readonly kind: AnomalyKind
   readonly cycle: Cycle
-  /** A worse kind that may be there, too: the bound ended the search for it. */
-  readonly missed: AnomalyKind | undefined
+  /** A more severe kind that may also be present, because the search for it reached its limit. */
+  readonly unchecked: AnomalyKind | undefined
 }
 
-function cyclesOf(graph: Graph, visitsMax: number): readonly FoundCycle[] {
-  return ROWS.flatMap(({ field, kinds }) =>
-    components(graph, field).flatMap((component) => {
-      let missed: AnomalyKind | undefined
-      for (const { kind, ...wanted } of kinds) {
-        const visits = { left: visitsMax }
-        const cycle = shortestCycle(graph, component, { ...wanted, visits })
-        if (cycle !== undefined) return [{ kind: exactKind(kind, cycle), cycle, missed }]
-        if (visits.left <= 0) missed ??= kind
+function findCycles(graph: DependencyGraph, visitsMax: number): readonly FoundCycle[] {
+  return CYCLE_SEARCHES.flatMap(({ edgeKinds, kinds }) =>
+    findCyclicComponents(graph, edgeKinds).flatMap((component) => {
+      let unchecked: AnomalyKind | undefined
+      for (const { kind, ...cycleKind } of kinds) {
+        const visits = { remaining: visitsMax }
+        const cycle = shortestCycle(graph, component, { ...cycleKind, visits })
+        if (cycle !== undefined) return [{ kind: classifyCycle(kind, cycle), cycle, unchecked }]
+        if (visits.remaining <= 0) unchecked ??= kind
       }
       return []
     }),
   )
 }
 
-/** Where the bound ended the search for a single rw, the search for several may still meet one. */
-function exactKind(kind: AnomalyKind, cycle: Cycle): AnomalyKind {
+/**
+ * If the search for G-single reached its limit, the search for G2 may still find a cycle with a
+ * single rw edge.
+ */
+function classifyCycle(kind: AnomalyKind, cycle: Cycle): AnomalyKind {
   const isSingle = cycle.filter((each) => each.kind === 'rw').length === 1
   return kind === 'G2' && isSingle ? 'G-single' : kind
 }
 
-function cyclic(history: readonly Transaction[], kind: AnomalyKind, cycle: Cycle): Anomaly {
+function cycleToAnomaly(history: readonly Transaction[], kind: AnomalyKind, cycle: Cycle): Anomaly {
   const steps = cycle.map((each) => describeDependency(history, each))
   const ids = cycle.map(({ from }) => history[from]?.id ?? '?')
   return {
     kind,
-    words: `${anomalies[kind].title}: ${steps.join('; ')}; so ${ids[0]} would come before itself`,
+    message: `${ANOMALY_TYPES[kind].title}: ${steps.join('; ')}; so ${ids[0]} would have to precede itself`,
     transactions: ids,
   }
 }

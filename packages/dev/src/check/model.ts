@@ -1,27 +1,34 @@
 /**
- * A model: what the object would do if one client at a time used it.
+ * The model interface: a sequential specification of the object being checked.
  *
- * Promise: whoever writes a model for an object of their own can check its histories. A model is
- * a few short functions over immutable states; it knows nothing of time or concurrency.
+ * Implement it to check the histories of a custom object. A model consists of a few short functions
+ * over immutable states and does not deal with time or concurrency.
  */
 import type { Operation } from './history.ts'
 
-/** The sequential behaviour of one object. States must not be changed in place. */
+/** The sequential behavior of one object. States must not be mutated. */
 export interface Model<State, Input, Output> {
   readonly initial: State
   /**
-   * The state after the operation, or `undefined` if an operation that was answered so cannot happen
-   * in `state`. An operation without an answer gives the state after its effect.
+   * Returns the state after the operation, or `undefined` if the operation cannot produce its
+   * recorded output in `state`. For an operation without a completion, returns the state after it
+   * takes effect.
    */
   step(state: State, operation: Operation<Input, Output>): State | undefined
-  /** A text that is equal for two states exactly if nobody can ever tell them apart. */
+  /** Returns a string that is equal for two states if and only if they are indistinguishable. */
   identity(state: State): string
-  /** The operation in a few words, with its answer if it has one: `read → 3`. */
+  /** Describes the operation briefly, including its output if it has one, such as `read → 3`. */
   describe(operation: Operation<Input, Output>): string
-  /** Name of the independent object that the input touches; each is checked alone. One by default. */
+  /**
+   * Names the independent object that the input affects. Each object is checked separately. By
+   * default there is one object.
+   */
   partition?(input: Input): string
-  /** The state in a few words; its identity by default. */
+  /** Describes the state briefly. Defaults to `identity`. */
   describeState?(state: State): string
-  /** True if the operation with this answer never changes any state: it is placed early and left out of a proof. */
+  /**
+   * Returns true if the operation, with its recorded output, never changes any state. Such
+   * operations are linearized early and omitted from counterexamples where possible.
+   */
   observes?(operation: Operation<Input, Output>): boolean
 }

@@ -1,80 +1,84 @@
 /**
- * Pairs the lines of a log: a question and, if one came, its answer make one operation.
+ * Pairs the invocation and completion lines of a log into operations.
  *
  * Invariants:
- *   P1. A process asks one thing at a time; its next answer belongs to that question.
- *   P2. What is still open at the end of the log has no answer: its outcome is unknown.
- *   P3. The moment of an event is the number of its line: a log orders, it does not measure.
+ *   P1. A process has at most one pending invocation, and its next completion belongs to that
+ *       invocation.
+ *   P2. An invocation that is still pending at the end of the log has an unknown outcome.
+ *   P3. The time of an event is its line number, because a log records order but not duration.
  */
-import { type History, historyInvalid, type Operation } from './history.ts'
+import { type History, invalidHistoryError, type Operation } from './history.ts'
 
 /** One line of a log. */
 export interface LogLine {
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly number: number
   readonly process: string
-  /** What was asked: `read`, `append`. */
+  /** The operation name, such as `read` or `append`. */
   readonly f: string
 }
 
-/** Collects the operations of a log, line by line. */
-export class Pairing<Input, Output> {
+/** Builds a history from a log, one line at a time. */
+export class HistoryBuilder<Input, Output> {
   readonly #operations: Operation<Input, Output>[] = []
-  /** The word for what was asked, by position. */
-  readonly #words: string[] = []
-  /** Position in `#operations` of what each process waits for. */
-  readonly #open = new Map<string, number>()
-  readonly #undone = new Set<number>()
+  /** The name of each operation in `#operations`. */
+  readonly #names: string[] = []
+  /** The index in `#operations` of each process's pending invocation. */
+  readonly #pending = new Map<string, number>()
+  readonly #discarded = new Set<number>()
 
-  /** A process asks. @throws HF_HISTORY_INVALID if it still waits for an answer. */
-  ask({ number, process, f }: LogLine, input: Input): void {
-    const before = this.#operations[this.#open.get(process) ?? -1]
-    if (before !== undefined)
-      throw historyInvalid(
-        `line ${number}: process ${process} asks again, but its call of line ${before.calledAt} is still open`,
+  /** Records an invocation. @throws HF_HISTORY_INVALID if the process already has one pending. */
+  invoke({ number, process, f }: LogLine, input: Input): void {
+    const pending = this.#operations[this.#pending.get(process) ?? -1]
+    if (pending !== undefined)
+      throw invalidHistoryError(
+        `line ${number}: process ${process} invokes an operation while its invocation on line ${pending.invokedAt} is still pending`,
       )
-    this.#open.set(process, this.#operations.push({ process, calledAt: number, input }) - 1)
-    this.#words.push(f)
+    this.#pending.set(process, this.#operations.push({ process, invokedAt: number, input }) - 1)
+    this.#names.push(f)
   }
 
-  /** The answer came. @throws HF_HISTORY_INVALID if nothing like it was asked. */
-  answer(line: LogLine, output: Output): void {
+  /** Records a completion. @throws HF_HISTORY_INVALID if there is no matching invocation. */
+  complete(line: LogLine, output: Output): void {
     const index = this.#close(line)
     const operation = this.#operations[index]
     if (operation !== undefined)
-      this.#operations[index] = { ...operation, answer: { at: line.number, output } }
+      this.#operations[index] = { ...operation, completion: { at: line.number, output } }
   }
 
-  /** It became known that the operation did not and will not take effect. */
-  undo(line: LogLine): void {
-    this.#undone.add(this.#close(line))
+  /** Drops the pending operation, which is known to have had no effect. */
+  discard(line: LogLine): void {
+    this.#discarded.add(this.#close(line))
   }
 
-  /** The process gave up waiting; the outcome stays unknown. */
-  giveUp(line: LogLine): void {
+  /** Ends the pending operation with an unknown outcome. */
+  markUnknown(line: LogLine): void {
     this.#close(line)
   }
 
-  /** What the open question of the process was, to read its answer by. */
-  inputOf(line: LogLine): Input | undefined {
-    return this.#operations[this.#open.get(line.process) ?? -1]?.input
+  /**
+   * Returns the input of the process's pending invocation, which is needed to interpret its
+   * completion.
+   */
+  pendingInput(line: LogLine): Input | undefined {
+    return this.#operations[this.#pending.get(line.process) ?? -1]?.input
   }
 
-  /** All operations, those without an answer included. */
+  /** Returns all operations, including those without a completion. */
   history(): History<Input, Output> {
-    return this.#operations.filter((_, index) => !this.#undone.has(index))
+    return this.#operations.filter((_, index) => !this.#discarded.has(index))
   }
 
   #close({ number, process, f }: LogLine): number {
-    const index = this.#open.get(process)
-    const asked = index === undefined ? undefined : this.#operations[index]
-    if (index === undefined || asked === undefined)
-      throw historyInvalid(`line ${number}: process ${process} is answered, but it asked nothing`)
-    if (this.#words[index] !== f)
-      throw historyInvalid(
-        `line ${number}: process ${process} is answered '${f}', but asked '${this.#words[index]}' in line ${asked.calledAt}`,
+    const index = this.#pending.get(process)
+    const invocation = index === undefined ? undefined : this.#operations[index]
+    if (index === undefined || invocation === undefined)
+      throw invalidHistoryError(`line ${number}: process ${process} has a completion without an invocation`)
+    if (this.#names[index] !== f)
+      throw invalidHistoryError(
+        `line ${number}: process ${process} completes '${f}', but invoked '${this.#names[index]}' on line ${invocation.invokedAt}`,
       )
-    this.#open.delete(process)
+    this.#pending.delete(process)
     return index
   }
 }

@@ -1,28 +1,28 @@
 /**
- * A budget: how many steps and how many bytes a search may take before it says "unknown".
+ * Step and memory limits for a linearizability search.
  *
- * Intuition: deciding linearizability is NP-complete, so every correct checker can be made to run
- * for ever. Ours stops at a stated bound and names it. A search that ran out proves nothing, and
- * says so: it is never reported as good or as bad.
+ * Deciding linearizability is NP-complete, so some histories take impractically long with any
+ * correct checker. This one stops at a limit and reports which. A search that stops early proves
+ * nothing, so its verdict is always 'unknown'.
  *
  * Invariants:
- *   B1. Once a bound was hit it stays hit: `exhausted` never goes back to undefined.
- *   B2. Bytes are asked for before they are allocated.
+ *   B1. Once a limit is reached, `exhausted` never returns to undefined.
+ *   B2. Memory is reserved before it is allocated.
  */
 
-/** How much a check may cost. */
+/** The resource limits of a check. */
 export interface Limits {
-  /** Placements that may be tried. @defaultValue 20 000 000, some ten seconds */
+  /** The maximum number of search steps. @defaultValue 20,000,000, which takes about ten seconds */
   readonly stepsMax?: number
-  /** Bytes that may be held for what was tried, as estimated. @defaultValue 512 MiB */
+  /** The maximum estimated memory for visited configurations, in bytes. @defaultValue 512 MiB */
   readonly bytesMax?: number
 }
 
 const STEPS_MAX = 20_000_000
 const BYTES_MAX = 512 * 1_024 * 1_024
 
-/** Counts what a check spends. */
-export class Budget {
+/** Tracks the steps and memory that a check uses. */
+export class SearchBudget {
   readonly stepsMax: number
   readonly bytesMax: number
   #steps = 0
@@ -34,7 +34,7 @@ export class Budget {
     this.bytesMax = limits.bytesMax ?? BYTES_MAX
   }
 
-  /** Which bound was hit first; `undefined` while there is room. */
+  /** The limit that was reached first, or `undefined` if none was. */
   get exhausted(): 'steps' | 'bytes' | undefined {
     return this.#exhausted
   }
@@ -43,7 +43,7 @@ export class Budget {
     return this.#steps
   }
 
-  /** Pays for one step. On `false` the search must stop. */
+  /** Counts one step. If this returns false, the search must stop. */
   trySpendStep(): boolean {
     if (this.#exhausted !== undefined) return false
     if (this.#steps >= this.stepsMax) this.#exhausted = 'steps'
@@ -51,7 +51,7 @@ export class Budget {
     return this.#exhausted === undefined
   }
 
-  /** Asks for memory. On `false` nothing may be allocated and the search must stop. */
+  /** Reserves memory. If this returns false, the search must stop without allocating. */
   tryReserve(bytes: number): boolean {
     if (this.#exhausted !== undefined) return false
     if (this.#bytes + bytes > this.bytesMax) this.#exhausted = 'bytes'
@@ -59,15 +59,15 @@ export class Budget {
     return this.#exhausted === undefined
   }
 
-  /** Gives memory back, when a search is over. */
+  /** Returns memory to the budget when a search ends. */
   release(bytes: number): void {
     this.#bytes -= bytes
   }
 
-  /** The bound that was hit, in words. */
+  /** Describes the limit that was reached. */
   describe(): string {
     return this.#exhausted === 'bytes'
       ? `the search would need more than ${this.bytesMax} bytes (bytesMax)`
-      : `no answer after ${this.stepsMax} steps (stepsMax)`
+      : `no result after ${this.stepsMax} steps (stepsMax)`
   }
 }

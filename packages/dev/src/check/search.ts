@@ -1,66 +1,74 @@
 /**
- * The search for an order: places operations one after the other until every answer is explained.
+ * A backtracking search for a linearization of one object's operations.
  *
- * Intuition: try what may come next; where the model refuses everything, take the last placement
- * back and try something else. Two ways that placed the same operations and reached the same state
- * have the same future, so the second one is cut off. That memory turns a factorial into something
- * that real histories finish in milliseconds.
+ * The search linearizes one candidate at a time and backtracks when the model rejects all
+ * candidates. Two paths that linearize the same operations and reach the same state have the same
+ * continuations, so the second is pruned. This memoization lets most real histories finish in
+ * milliseconds despite the factorial number of orders.
  *
- * What was placed is remembered by the front and by the pending operations that are placed already:
- * all that was answered before the front is placed, nothing called behind it can be. So a memory
- * costs a few words, however long the history is.
+ * The set of linearized operations is represented by the front (see timeline.ts) and a bit set of
+ * the pending operations. Everything that completed before the front is linearized, and nothing
+ * invoked after it can be. A configuration therefore takes a few machine words regardless of the
+ * history's length.
  *
  * Invariants:
- *   S1. An operation is placed only if every operation answered before its call is placed.
- *   S2. An operation without an answer may be placed at any moment from its call on, or never.
- *   S3. The search is exhaustive: 'impossible' means that no order exists from `start`.
- *   S4. Equal runs take equal steps: nothing depends on time, memory addresses or chance.
+ *   S1. An operation is linearized only after every operation that completed before its invocation.
+ *   S2. An operation without a completion may be linearized at any time after its invocation, or
+ *       never.
+ *   S3. The search is exhaustive: 'impossible' means that no linearization exists from `start`.
+ *   S4. The search is deterministic: its steps do not depend on time, memory addresses or
+ *       randomness.
  *
- * Source: Wing & Gong, Testing and Verifying Concurrent Objects (1993), with the memory of Lowe,
- * Testing for Linearizability (2017). Rejected: trying operations without an answer in the order of
- * their calls, as Knossos and Porcupine do; each of them would double the work behind it.
+ * Sources: Wing & Gong, Testing and Verifying Concurrent Objects (1993), with the memoization from
+ * Lowe, Testing for Linearizability (2017).
+ *
+ * Rejected alternative: trying incomplete operations in invocation order, as Knossos and Porcupine
+ * do. Each of them would double the remaining work.
  */
-import type { Budget } from './search-limits.ts'
+import type { SearchBudget } from './search-limits.ts'
 import type { Model } from './model.ts'
 import type { History, Operation } from './history.ts'
 import { NONE, Timeline } from './timeline.ts'
 import { TupleSet } from './tuple-set.ts'
 
-/** How a search ended; 'unfinished' where its turn or its budget ran out. */
+/** The result of a search, which is 'unfinished' if its slice or its budget ran out. */
 export type SearchResult = 'possible' | 'impossible' | 'unfinished'
 
-/** No operation has this number. */
-const NOTHING = -1
+/** A sentinel that is not a valid operation index. */
+const NO_OPERATION = -1
 
-/** An operation by the entries of its call and its answer, and where it is marked in between. */
-interface Pending {
-  readonly call: number
-  readonly answer: number
+/** An operation's invocation entry, completion entry and slot in the bit set. */
+interface PendingOperation {
+  readonly invocation: number
+  readonly completion: number
   readonly slot: number
 }
 
-/** Bytes that one more state costs beside its text: an entry of a map and one of an array. */
+/**
+ * The estimated overhead of storing a state, apart from its identity string: one map entry and one
+ * array element.
+ */
 const STATE_BYTES = 96
 
-/** Looks for an order of one object's operations that the model allows. */
-export class Search<State, Input, Output> {
+/** Searches for an order of one object's operations that the model allows. */
+export class LinearizationSearch<State, Input, Output> {
   readonly #model: Model<State, Input, Output>
   readonly #history: History<Input, Output>
-  readonly #budget: Budget
+  readonly #budget: SearchBudget
   readonly #timeline: Timeline
-  readonly #tried: TupleSet
+  readonly #visited: TupleSet
   readonly #identities = new Map<string, number>()
-  /** States by number, each once. */
+  /** The distinct states, indexed by state number. */
   readonly #states: State[] = []
-  /** The cursor at each placement, in their order. */
-  readonly #placed: number[] = []
-  readonly #isPlaced: Uint8Array
-  readonly #observes: Uint8Array
-  /** `[front, state, ...marks]` before each placement: depth d begins at d * width. */
+  /** The cursor position of each linearized operation, in order. */
+  readonly #linearized: number[] = []
+  readonly #isLinearized: Uint8Array
+  readonly #isReadOnly: Uint8Array
+  /** Holds `[front, state, ...bits]` for each depth. Depth d starts at index d * width. */
   readonly #configurations: Int32Array
   readonly #width: number
   readonly #next: Int32Array
-  #answersLeft: number
+  #completionsLeft: number
   #cursor = NONE
   #furthest = NONE
   #bytes = 0
@@ -68,98 +76,101 @@ export class Search<State, Input, Output> {
   constructor(
     model: Model<State, Input, Output>,
     all: History<Input, Output>,
-    options: { readonly budget: Budget; readonly start?: State },
+    options: { readonly budget: SearchBudget; readonly start?: State },
   ) {
     this.#model = model
-    // What nobody heard of and what changes nothing can be put anywhere, or left out.
+    // A read-only operation without a completion cannot affect the result.
     const history = all.filter(
-      (each) => each.answer !== undefined || model.observes?.(each) !== true,
+      (each) => each.completion !== undefined || model.observes?.(each) !== true,
     )
     this.#history = history
     this.#budget = options.budget
     this.#timeline = new Timeline(history)
-    this.#width = 2 + Math.ceil(this.#timeline.slots / 32)
-    this.#tried = new TupleSet(this.#width, options.budget)
-    this.#isPlaced = new Uint8Array(history.length)
-    this.#observes = Uint8Array.from(history, (each) => (model.observes?.(each) === true ? 1 : 0))
+    this.#width = 2 + Math.ceil(this.#timeline.slotCount / 32)
+    this.#visited = new TupleSet(this.#width, options.budget)
+    this.#isLinearized = new Uint8Array(history.length)
+    this.#isReadOnly = Uint8Array.from(history, (each) => (model.observes?.(each) === true ? 1 : 0))
     this.#next = new Int32Array(this.#width)
-    this.#answersLeft = history.length - this.#timeline.unanswered.length
+    this.#completionsLeft = history.length - this.#timeline.incomplete.length
     this.#configurations = this.#reserveConfigurations()
     this.#configurations[0] = this.#timeline.frontAfter(NONE)
-    this.#configurations[1] = this.#numberOf(
+    this.#configurations[1] = this.#internState(
       options.start === undefined ? model.initial : options.start,
     )
     this.#cursor = this.#timeline.after(NONE)
   }
 
-  /** Goes on for at most `stepsMax` placements. */
+  /** Continues the search for at most `stepsMax` steps. */
   advance(stepsMax: number): SearchResult {
-    for (let steps = 0; this.#answersLeft > 0;) {
+    for (let steps = 0; this.#completionsLeft > 0;) {
       if (this.#budget.exhausted !== undefined) return 'unfinished'
-      const operation = this.#candidate()
+      const operation = this.#nextCandidate()
       if (operation === undefined) {
-        if (!this.#takeBack()) return 'impossible'
+        if (!this.#backtrack()) return 'impossible'
         continue
       }
       if (steps++ >= stepsMax || !this.#budget.trySpendStep()) return 'unfinished'
-      if (!this.#tryPlace(operation)) this.#skip()
+      if (!this.#tryLinearize(operation)) this.#advanceCursor()
     }
     return 'possible'
   }
 
-  /** The order that was found. Operations without an answer are left out where nothing needs them. */
+  /** The linearization that was found. It omits incomplete operations that are not needed. */
   get order(): readonly Operation<Input, Output>[] {
-    return this.#placed.flatMap((cursor) => this.#history[this.#at(cursor)] ?? [])
+    return this.#linearized.flatMap((cursor) => this.#history[this.#operationAtCursor(cursor)] ?? [])
   }
 
-  /** The operation whose answer no try got past; `undefined` before the first dead end. */
+  /** The operation whose completion no path got past, or `undefined` before the first dead end. */
   get furthest(): Operation<Input, Output> | undefined {
     return this.#furthest === NONE ? undefined : this.#operationOf(this.#furthest)
   }
 
   /**
-   * Every state that some try had reached once all answers up to `moment` were explained, and before
-   * anything that was called later took effect.
+   * Returns every state that the search reached after linearizing all operations completed by
+   * `time`, and before any operation invoked later took effect.
    */
-  statesAfter(moment: number): readonly State[] {
+  statesAfter(time: number): readonly State[] {
     const numbers = new Set<number>()
-    const later = this.#calledAfter(moment)
-    if (this.#isBehind(this.#timeline.frontAfter(NONE), moment)) numbers.add(0)
-    this.#tried.each((tuples, offset) => {
+    const later = this.#invokedAfter(time)
+    if (this.#completesAfter(this.#timeline.frontAfter(NONE), time)) numbers.add(0)
+    this.#visited.forEach((tuples, offset) => {
       const front = tuples[offset] ?? NONE
-      const isPlaced = ({ call, answer, slot }: Pending): boolean =>
-        isBefore(answer, front) || (isBefore(call, front) && isMarked(tuples, offset, slot))
-      if (this.#isBehind(front, moment) && !later.some(isPlaced))
+      const isLinearized = ({ invocation, completion, slot }: PendingOperation): boolean =>
+        isBefore(completion, front) || (isBefore(invocation, front) && isMarked(tuples, offset, slot))
+      if (this.#completesAfter(front, time) && !later.some(isLinearized))
         numbers.add(tuples[offset + 1] ?? 0)
     })
     return this.#states.filter((_, number) => numbers.has(number))
   }
 
-  /** What was called after the moment and before the first of these was answered: the others come later. */
-  #calledAfter(moment: number): readonly Pending[] {
-    const { operationAt, isAnswer, callOf, answerOf, slotOf } = this.#timeline
-    const later: Pending[] = []
+  /**
+   * Returns the operations invoked after `time`, up to the first completion among them. All others
+   * must be linearized after that one.
+   */
+  #invokedAfter(time: number): readonly PendingOperation[] {
+    const { operationAt, isCompletion, invocationOf, completionOf, slotOf } = this.#timeline
+    const later: PendingOperation[] = []
     for (let entry = 1; entry < operationAt.length; entry += 1) {
       const operation = operationAt[entry] ?? 0
-      if ((this.#history[operation]?.calledAt ?? 0) <= moment) continue
-      if (isAnswer[entry] === 1) break
-      const [call = NONE, answer = NONE, slot = 0] = [callOf, answerOf, slotOf].map(
-        (of) => of[operation],
+      if ((this.#history[operation]?.invokedAt ?? 0) <= time) continue
+      if (isCompletion[entry] === 1) break
+      const [invocation = NONE, completion = NONE, slot = 0] = [invocationOf, completionOf, slotOf].map(
+        (table) => table[operation],
       )
-      later.push({ call, answer, slot })
+      later.push({ invocation, completion, slot })
     }
     return later
   }
 
-  /** Gives the memory of what was tried back to the budget. */
-  forget(): void {
-    this.#tried.clear()
+  /** Releases the memory of the visited configurations to the budget. */
+  release(): void {
+    this.#visited.clear()
     this.#budget.release(this.#bytes)
     this.#bytes = 0
   }
 
-  #isBehind(front: number, moment: number): boolean {
-    return (this.#operationOf(front)?.answer?.at ?? Infinity) > moment
+  #completesAfter(front: number, time: number): boolean {
+    return (this.#operationOf(front)?.completion?.at ?? Infinity) > time
   }
 
   #operationOf(entry: number): Operation<Input, Output> | undefined {
@@ -171,104 +182,120 @@ export class Search<State, Input, Output> {
   }
 
   get #front(): number {
-    return this.#configurations[this.#placed.length * this.#width] ?? NONE
+    return this.#configurations[this.#linearized.length * this.#width] ?? NONE
   }
 
   get #stateNumber(): number {
-    return this.#configurations[this.#placed.length * this.#width + 1] ?? 0
+    return this.#configurations[this.#linearized.length * this.#width + 1] ?? 0
   }
 
-  /** The operation at a cursor: on an entry of the list, or behind all of them among the unanswered. */
-  #at(cursor: number): number {
-    const { operationAt, unanswered } = this.#timeline
-    return operationAt[cursor] ?? unanswered[cursor - operationAt.length] ?? NOTHING
+  /**
+   * Returns the operation at a cursor. Cursors past the last entry refer to the incomplete
+   * operations.
+   */
+  #operationAtCursor(cursor: number): number {
+    const { operationAt, incomplete } = this.#timeline
+    return operationAt[cursor] ?? incomplete[cursor - operationAt.length] ?? NO_OPERATION
   }
 
-  /** Moves the cursor to what may come next: calls up to the front, then unanswered ones before it. */
-  #candidate(): number | undefined {
-    const { operationAt, isAnswer, callOf } = this.#timeline
-    if (isAnswer[this.#cursor] === 0) return this.#at(this.#cursor)
+  /**
+   * Moves the cursor to the next candidate: first the invocations before the front, then the
+   * incomplete operations invoked before it.
+   */
+  #nextCandidate(): number | undefined {
+    const { operationAt, isCompletion, invocationOf } = this.#timeline
+    if (isCompletion[this.#cursor] === 0) return this.#operationAtCursor(this.#cursor)
     if (this.#cursor < operationAt.length) this.#cursor = operationAt.length
     for (; ; this.#cursor++) {
-      const operation = this.#at(this.#cursor)
-      if (operation === NOTHING || (callOf[operation] ?? 0) > this.#front) return undefined
-      if (this.#isPlaced[operation] === 0) return operation
+      const operation = this.#operationAtCursor(this.#cursor)
+      if (operation === NO_OPERATION || (invocationOf[operation] ?? 0) > this.#front) return undefined
+      if (this.#isLinearized[operation] === 0) return operation
     }
   }
 
-  /** Moves the cursor one on. */
-  #skip(): void {
+  /** Advances the cursor by one position. */
+  #advanceCursor(): void {
     const isOnList = this.#cursor < this.#timeline.operationAt.length
     this.#cursor = isOnList ? this.#timeline.after(this.#cursor) : this.#cursor + 1
   }
 
-  /** Places the operation if the model allows it and what follows was not tried before. */
-  #tryPlace(index: number): boolean {
+  /** Linearizes the operation if the model allows it and the resulting configuration is new. */
+  #tryLinearize(index: number): boolean {
     const operation = this.#history[index]
     const state = this.#stateOf(this.#stateNumber)
     if (operation === undefined || state === undefined) return false
     const after = this.#model.step(state, operation)
     if (after === undefined) return false
-    const number = this.#numberOf(after)
-    // Without an answer and without an effect: the same order without it explains as much.
-    if (operation.answer === undefined && number === this.#stateNumber) return false
+    const number = this.#internState(after)
+    // An incomplete operation that changes nothing can be omitted from any linearization.
+    if (operation.completion === undefined && number === this.#stateNumber) return false
     this.#writeNext(index, number)
-    if (!this.#tried.add(this.#next)) return false
-    this.#place(index)
+    if (!this.#visited.add(this.#next)) return false
+    this.#linearize(index)
     return true
   }
 
-  #place(operation: number): void {
-    this.#isPlaced[operation] = 1
-    this.#placed.push(this.#cursor)
-    this.#configurations.set(this.#next, this.#placed.length * this.#width)
-    if (this.#timeline.answerOf[operation] !== NONE) {
-      this.#timeline.lift(operation)
-      this.#answersLeft--
+  #linearize(operation: number): void {
+    this.#isLinearized[operation] = 1
+    this.#linearized.push(this.#cursor)
+    this.#configurations.set(this.#next, this.#linearized.length * this.#width)
+    if (this.#timeline.completionOf[operation] !== NONE) {
+      this.#timeline.remove(operation)
+      this.#completionsLeft--
     }
     this.#cursor = this.#timeline.after(NONE)
   }
 
-  /** Undoes placements up to one that had alternatives. False if there is none: all was tried. */
-  #takeBack(): boolean {
+  /**
+   * Backtracks to the most recent step that has alternatives. Returns false if the search is
+   * exhausted.
+   */
+  #backtrack(): boolean {
     this.#furthest = Math.max(this.#furthest, this.#front)
-    for (let cursor = this.#placed.pop(); cursor !== undefined; cursor = this.#placed.pop()) {
-      const operation = this.#at(cursor)
-      this.#unplace(operation)
+    for (let cursor = this.#linearized.pop(); cursor !== undefined; cursor = this.#linearized.pop()) {
+      const operation = this.#operationAtCursor(cursor)
+      this.#undoLinearize(operation)
       this.#cursor = cursor
-      this.#skip()
-      // What only observes fits as soon as it fits at all: placing it later explains nothing more.
-      if (this.#observes[operation] === 0) return true
+      this.#advanceCursor()
+      // Linearizing a read-only operation as early as possible is always safe, so its alternatives
+      // are skipped.
+      if (this.#isReadOnly[operation] === 0) return true
     }
     return false
   }
 
-  #unplace(operation: number): void {
-    this.#isPlaced[operation] = 0
-    if (this.#timeline.answerOf[operation] === NONE) return
-    this.#timeline.putBack(operation)
-    this.#answersLeft++
+  #undoLinearize(operation: number): void {
+    this.#isLinearized[operation] = 0
+    if (this.#timeline.completionOf[operation] === NONE) return
+    this.#timeline.restore(operation)
+    this.#completionsLeft++
   }
 
-  /** Writes the configuration after placing `operation`: the front moves if it was what held it. */
+  /**
+   * Computes the configuration after linearizing `operation`. The front advances if it is this
+   * operation's completion.
+   */
   #writeNext(operation: number, stateNumber: number): void {
-    const { answerOf, slotOf } = this.#timeline
+    const { completionOf, slotOf } = this.#timeline
     const front = this.#front
-    const isHolding = answerOf[operation] === front
-    const start = this.#placed.length * this.#width
+    const isAtFront = completionOf[operation] === front
+    const start = this.#linearized.length * this.#width
     this.#next.set(this.#configurations.subarray(start, start + this.#width))
-    this.#next[0] = isHolding ? this.#timeline.frontAfter(front) : front
+    this.#next[0] = isAtFront ? this.#timeline.frontAfter(front) : front
     this.#next[1] = stateNumber
-    if (!isHolding) this.#mark(slotOf[operation] ?? 0, 1)
+    if (!isAtFront) this.#mark(slotOf[operation] ?? 0, 1)
     else this.#unmarkUpTo(this.#next[0] ?? NONE, front)
   }
 
-  /** Operations answered between the old and the new front are no longer pending. */
-  #unmarkUpTo(front: number, old: number): void {
-    const { isAnswer, operationAt, slotOf } = this.#timeline
+  /**
+   * Clears the bits of operations that completed between the old and the new front, since they are
+   * no longer pending.
+   */
+  #unmarkUpTo(front: number, previousFront: number): void {
+    const { isCompletion, operationAt, slotOf } = this.#timeline
     const end = front === NONE ? operationAt.length : front
-    for (let entry = old + 1; entry < end; entry++)
-      if (isAnswer[entry] === 1) this.#mark(slotOf[operationAt[entry] ?? 0] ?? 0, 0)
+    for (let entry = previousFront + 1; entry < end; entry++)
+      if (isCompletion[entry] === 1) this.#mark(slotOf[operationAt[entry] ?? 0] ?? 0, 0)
   }
 
   #mark(slot: number, value: 0 | 1): void {
@@ -277,7 +304,7 @@ export class Search<State, Input, Output> {
     this.#next[word] = value === 1 ? (this.#next[word] ?? 0) | bit : (this.#next[word] ?? 0) & ~bit
   }
 
-  #numberOf(state: State): number {
+  #internState(state: State): number {
     const identity = this.#model.identity(state)
     const known = this.#identities.get(identity)
     if (known !== undefined) return known
@@ -290,13 +317,16 @@ export class Search<State, Input, Output> {
 
   #reserveConfigurations(): Int32Array {
     const length = (this.#history.length + 1) * this.#width
-    const isGranted = this.#budget.tryReserve(4 * length)
-    if (isGranted) this.#bytes += 4 * length
-    return new Int32Array(isGranted ? length : this.#width)
+    const isReserved = this.#budget.tryReserve(4 * length)
+    if (isReserved) this.#bytes += 4 * length
+    return new Int32Array(isReserved ? length : this.#width)
   }
 }
 
-/** Entries in the order of time; NONE as a front stands for the end, as an answer for none. */
+/**
+ * Compares two entries by time. NONE means the end of the list for `front`, and a missing
+ * completion for `entry`.
+ */
 function isBefore(entry: number, front: number): boolean {
   return entry !== NONE && (front === NONE || entry < front)
 }

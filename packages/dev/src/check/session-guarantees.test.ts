@@ -13,29 +13,29 @@ function entry(
   return { session, what, key: 'x', version, startedAtMs, ...end }
 }
 
-function rulesOf(history: readonly SessionEntry[], stalenessMaxMs?: number): readonly string[] {
+function violatedRules(history: readonly SessionEntry[], stalenessMaxMs?: number): readonly string[] {
   const options = stalenessMaxMs === undefined ? {} : { stalenessMaxMs }
   return checkSessions(history, options).findings.map(({ rule }) => rule)
 }
 
-test('N1: a session that does not see its own write is found, another session is not', () => {
+test('N1: a session must see its own write, but other sessions need not', () => {
   const write = entry('s1', 'write', 1, [0, 1])
 
   assert.deepEqual(checkSessions([write, entry('s1', 'read', 0, [2, 3])]).findings, [
     {
       rule: 'own-write',
-      words: 'session s1 read version 0 of x after it wrote version 1',
+      message: 'session s1 read version 0 of x after it wrote version 1',
       entries: [0, 1],
     },
   ])
-  assert.deepEqual(rulesOf([write, entry('s2', 'read', 0, [2, 3])]), [])
+  assert.deepEqual(violatedRules([write, entry('s2', 'read', 0, [2, 3])]), [])
 })
 
-test('N1: a write that nobody acknowledged binds no one', () => {
-  assert.deepEqual(rulesOf([entry('s1', 'write', 1, [0]), entry('s1', 'read', 0, [2, 3])]), [])
+test('N1: a session need not see its own unacknowledged write', () => {
+  assert.deepEqual(violatedRules([entry('s1', 'write', 1, [0]), entry('s1', 'read', 0, [2, 3])]), [])
 })
 
-test('N2: a session that sees something older than before is found', () => {
+test('N2: a session that reads an older version than before is reported', () => {
   const history = [
     entry('w', 'write', 1, [0, 1]),
     entry('w', 'write', 2, [1, 2]),
@@ -43,11 +43,11 @@ test('N2: a session that sees something older than before is found', () => {
     entry('s2', 'read', 1, [5, 6]),
   ]
 
-  assert.deepEqual(rulesOf(history), [])
-  assert.deepEqual(rulesOf([...history, entry('s1', 'read', 1, [5, 6])]), ['monotonic'])
+  assert.deepEqual(violatedRules(history), [])
+  assert.deepEqual(violatedRules([...history, entry('s1', 'read', 1, [5, 6])]), ['monotonic'])
 })
 
-test('N3: staleness counts from the first acknowledged write that the read does not see', () => {
+test('N3: staleness is measured from the first acknowledged write that the read missed', () => {
   const history = [
     entry('w', 'write', 1, [0, 10]),
     entry('w', 'write', 2, [10, 20]),
@@ -55,30 +55,30 @@ test('N3: staleness counts from the first acknowledged write that the read does 
     entry('s1', 'read', 1, [120, 125]),
   ]
 
-  assert.deepEqual(rulesOf(history, 100), [])
+  assert.deepEqual(violatedRules(history, 100), [])
   assert.deepEqual(checkSessions(history, { stalenessMaxMs: 99 }).findings, [
     {
       rule: 'stale',
-      words:
-        'session s1 read version 1 of x, but version 2 was acknowledged 100 ms before, over the limit of 99 ms',
+      message:
+        'session s1 read version 1 of x, but version 2 was acknowledged 100 ms earlier, which exceeds the limit of 99 ms',
       entries: [1, 3],
     },
   ])
 })
 
-test('N3: a later version that was acknowledged earlier counts, too', () => {
+test('N3: a higher version that was acknowledged earlier also counts toward staleness', () => {
   const history = [
     entry('w1', 'write', 1, [0, 500]),
     entry('w2', 'write', 2, [1, 5]),
     entry('s1', 'read', 0, [106, 107]),
   ]
 
-  assert.deepEqual(rulesOf(history, 100), ['stale'])
-  assert.deepEqual(rulesOf(history, 101), [])
+  assert.deepEqual(violatedRules(history, 100), ['stale'])
+  assert.deepEqual(violatedRules(history, 101), [])
 })
 
-test('N4: a version that nobody wrote is found', () => {
-  assert.deepEqual(rulesOf([entry('s1', 'read', 4, [0, 1])]), ['invented'])
+test('N4: a read of a version that was never written is reported', () => {
+  assert.deepEqual(violatedRules([entry('s1', 'read', 4, [0, 1])]), ['invented'])
 })
 
 const plans = fc.array(
@@ -87,8 +87,11 @@ const plans = fc.array(
 )
 type Plan = typeof plans extends fc.Arbitrary<infer Value> ? Value : never
 
-/** One thing each ms: writes are acknowledged at once, reads show the store as it was `lagMs` ago. */
-function replica(plan: Plan, lagMs: number): readonly SessionEntry[] {
+/**
+ * Simulates one operation per millisecond. Writes are acknowledged immediately, and reads see the
+ * state from `lagMs` ago.
+ */
+function simulateReplica(plan: Plan, lagMs: number): readonly SessionEntry[] {
   const writesUpTo = (now: number): number =>
     plan.filter(({ isWrite }, at) => isWrite && at <= now).length
   return plan.map(({ isWrite, session }, now) =>
@@ -96,20 +99,20 @@ function replica(plan: Plan, lagMs: number): readonly SessionEntry[] {
   )
 }
 
-test('a replica is never more stale than it lags, and one without a lag keeps every promise', () => {
+test('staleness never exceeds the replica lag, and a replica without lag violates no rule', () => {
   fc.assert(
     fc.property(plans, fc.integer({ min: 1, max: 8 }), (plan, lagMs) => {
-      assert.deepEqual(rulesOf(replica(plan, 0), 0), [])
-      assert.ok(!rulesOf(replica(plan, lagMs), lagMs - 1).includes('stale'))
-      assert.ok(!rulesOf(replica(plan, lagMs)).includes('monotonic'))
+      assert.deepEqual(violatedRules(simulateReplica(plan, 0), 0), [])
+      assert.ok(!violatedRules(simulateReplica(plan, lagMs), lagMs - 1).includes('stale'))
+      assert.ok(!violatedRules(simulateReplica(plan, lagMs)).includes('monotonic'))
     }),
   )
 })
 
-test('N1: a replica that lags is found exactly if a session reads too soon after its own write', () => {
+test('N1: a lagging replica is reported if and only if a session reads too soon after its own write', () => {
   fc.assert(
     fc.property(plans, fc.integer({ min: 1, max: 8 }), (plan, lagMs) => {
-      const history = replica(plan, lagMs)
+      const history = simulateReplica(plan, lagMs)
       const isOwnMissed = plan.some(
         ({ isWrite, session }, at) =>
           !isWrite &&
@@ -117,7 +120,7 @@ test('N1: a replica that lags is found exactly if a session reads too soon after
             (other, w) => other.isWrite && other.session === session && w <= at && w > at - lagMs,
           ),
       )
-      assert.equal(rulesOf(history).includes('own-write'), isOwnMissed)
+      assert.equal(violatedRules(history).includes('own-write'), isOwnMissed)
     }),
   )
 })

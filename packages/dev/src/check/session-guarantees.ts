@@ -1,99 +1,103 @@
 /**
- * Sessions: nobody's time runs backwards, and nothing is older than was promised.
+ * Checks session guarantees: read-your-writes, monotonic reads and bounded staleness.
  *
- * Intuition: let every write return the version that it made, and every read the version that it saw.
- * Then "my own write" and "what I saw before" are numbers, and staleness is the time since the first
- * write that the read does not know.
+ * Every write records the version that it created, and every read records the version that it saw.
+ * The guarantees then reduce to comparing numbers, and staleness is the time since the first write
+ * that a read missed.
  *
- * Invariants, each for every key:
- *   N1. own-write: a read sees no version below the highest that its session wrote before.
- *   N2. monotonic: a read sees no version below the highest that its session read before.
- *   N3. stale: no write that a read does not see was acknowledged more than `stalenessMaxMs` before
- *       the read began. What was acknowledged later proves nothing, so this never accuses wrongly.
- *   N4. invented: a read sees version 0, which is before all writes, or one that somebody wrote. A
- *       write of unknown outcome counts as written.
+ * Invariants, for every key:
+ *   N1. own-write: a read sees at least the highest version that its session has written.
+ *   N2. monotonic: a read sees at least the highest version that its session has read.
+ *   N3. stale: a read sees every write that was acknowledged more than `stalenessMaxMs` before the
+ *       read began. Later acknowledgements are ignored, so there are no false positives.
+ *   N4. invented: a read sees either version 0, which precedes all writes, or a version that was
+ *       written. A write with an unknown outcome counts as written.
  *
- * A session does one thing at a time, so its entries stand in their order. Linear, but for one
- * sorting of the writes of each key.
+ * A session runs one operation at a time, so its entries must be in order. The check takes linear
+ * time, apart from sorting the writes of each key.
  *
  * Source: Terry et al., Session Guarantees for Weakly Consistent Replicated Data (1994).
  */
-import { Collector, type Findings, requireLength } from './finding.ts'
+import { FindingCollector, type Findings, validateLength } from './finding.ts'
 
 /** A read or a write of one key in one session. */
 export interface SessionEntry {
   readonly session: string
   readonly what: 'read' | 'write'
   readonly key: string
-  /** Grows with each write of the key; 0 before the first. */
+  /** Increases with each write of the key, and is 0 before the first write. */
   readonly version: number
-  /** When it was asked, in ms. */
+  /** When the operation started, in milliseconds. */
   readonly startedAtMs: number
-  /** When it was answered, in ms; absent for a write that nobody saw acknowledged. */
+  /**
+   * When the operation completed, in milliseconds. Absent for a write that was not acknowledged.
+   */
   readonly endedAtMs?: number
 }
 
-/** The promises of a session. */
+/** The rules that `checkSessions` verifies. */
 export type SessionRule = 'own-write' | 'monotonic' | 'stale' | 'invented'
 
-/** A version and the entry that it comes from. */
-interface Mark {
+/** A version and the index of the entry that it came from. */
+interface Watermark {
   readonly version: number
   readonly entry: number
 }
 
-/** Judges the reads of sessions. Without `stalenessMaxMs` staleness is not judged. */
+/** Checks the reads of each session. Staleness is checked only if `stalenessMaxMs` is set. */
 export function checkSessions(
   history: readonly SessionEntry[],
   { stalenessMaxMs = Infinity }: { readonly stalenessMaxMs?: number } = {},
 ): Findings<SessionRule> {
-  requireLength(history)
-  const collector = new Collector<SessionRule>()
-  const versions = versionsOf(history)
-  const wrote = new Map<string, Mark>()
-  const saw = new Map<string, Mark>()
+  validateLength(history)
+  const collector = new FindingCollector<SessionRule>()
+  const versions = indexWrites(history)
+  const highestWritten = new Map<string, Watermark>()
+  const highestRead = new Map<string, Watermark>()
   for (const [entry, each] of history.entries()) {
-    const place = JSON.stringify([each.session, each.key])
+    const sessionKey = JSON.stringify([each.session, each.key])
     if (each.what === 'write') {
-      if (each.endedAtMs !== undefined) raise(wrote, place, { version: each.version, entry })
+      if (each.endedAtMs !== undefined) advanceWatermark(highestWritten, sessionKey, { version: each.version, entry })
       continue
     }
-    const report = (rule: SessionRule, than: string, others: readonly number[]): void => {
-      const words = `session ${each.session} read version ${each.version} of ${each.key}${than}`
-      collector.report(rule, words, [...others, entry])
+    const report = (rule: SessionRule, suffix: string, others: readonly number[]): void => {
+      const message = `session ${each.session} read version ${each.version} of ${each.key}${suffix}`
+      collector.report(rule, message, [...others, entry])
     }
-    const [own, seen] = [wrote.get(place), saw.get(place)]
+    const [own, seen] = [highestWritten.get(sessionKey), highestRead.get(sessionKey)]
     if (own !== undefined && each.version < own.version)
       report('own-write', ` after it wrote version ${own.version}`, [own.entry])
     if (seen !== undefined && each.version < seen.version)
       report('monotonic', ` after it read version ${seen.version}`, [seen.entry])
-    const known = versions.get(each.key)
-    if (each.version !== 0 && known?.has(each.version) !== true)
-      report('invented', ', which nobody wrote', [])
-    const missed = known?.missedBy(each.version)
+    const keyWrites = versions.get(each.key)
+    if (each.version !== 0 && keyWrites?.has(each.version) !== true)
+      report('invented', ', which was never written', [])
+    const missed = keyWrites?.firstMissedWrite(each.version)
     const staleMs = each.startedAtMs - (missed?.endedAtMs ?? Infinity)
     if (missed !== undefined && staleMs > stalenessMaxMs)
       report(
         'stale',
-        `, but version ${missed.version} was acknowledged ${staleMs} ms before, over the limit of ${stalenessMaxMs} ms`,
+        `, but version ${missed.version} was acknowledged ${staleMs} ms earlier, which exceeds the limit of ${stalenessMaxMs} ms`,
         [missed.entry],
       )
-    raise(saw, place, { version: each.version, entry })
+    advanceWatermark(highestRead, sessionKey, { version: each.version, entry })
   }
   return collector.result()
 }
 
-function raise(marks: Map<string, Mark>, place: string, mark: Mark): void {
-  if (mark.version > (marks.get(place)?.version ?? -Infinity)) marks.set(place, mark)
+function advanceWatermark(watermarks: Map<string, Watermark>, sessionKey: string, watermark: Watermark): void {
+  if (watermark.version > (watermarks.get(sessionKey)?.version ?? -Infinity)) watermarks.set(sessionKey, watermark)
 }
 
-interface Write extends Mark {
+interface Write extends Watermark {
   readonly endedAtMs: number
 }
 
 /** The writes of one key. */
-class Versions {
-  /** By version; each with the earliest acknowledged of itself and all above it. */
+class WriteIndex {
+  /**
+   * Sorted by version. Each element holds the earliest acknowledged write at that version or above.
+   */
   readonly #earliestFrom: readonly { readonly version: number; readonly earliest: Write }[]
   readonly #versions: ReadonlySet<number>
 
@@ -113,8 +117,8 @@ class Versions {
     return this.#versions.has(version)
   }
 
-  /** Of all writes above the version, the one that was acknowledged first. */
-  missedBy(version: number): Write | undefined {
+  /** Returns the earliest acknowledged write above the given version. */
+  firstMissedWrite(version: number): Write | undefined {
     let [low, high] = [0, this.#earliestFrom.length]
     while (low < high) {
       const middle = (low + high) >>> 1
@@ -125,10 +129,10 @@ class Versions {
   }
 }
 
-function versionsOf(history: readonly SessionEntry[]): ReadonlyMap<string, Versions> {
+function indexWrites(history: readonly SessionEntry[]): ReadonlyMap<string, WriteIndex> {
   const writes = history.flatMap(({ what, key, version, endedAtMs = Infinity }, entry) =>
     what === 'write' ? [{ key, version, endedAtMs, entry }] : [],
   )
   const byKey = Map.groupBy(writes, ({ key }) => key)
-  return new Map([...byKey].map(([key, list]) => [key, new Versions(list)]))
+  return new Map([...byKey].map(([key, list]) => [key, new WriteIndex(list)]))
 }

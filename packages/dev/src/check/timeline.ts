@@ -1,99 +1,101 @@
 /**
- * A timeline: the calls and answers of a history in their order, as a list that can be thinned out.
+ * A time-ordered, doubly linked list of a history's invocations and completions, used by the
+ * linearizability search.
  *
- * Intuition: an operation may be placed next if no operation that is not yet placed was answered
- * before it was called. On a list of calls and answers from which placed operations are lifted out,
- * these are simply the calls before the first answer, which is called the front. Lifting out and
- * putting back are two pointer changes each, as in Knuth's dancing links.
+ * An operation can be linearized next if no remaining operation completed before it was invoked.
+ * Once linearized operations are removed from the list, the candidates are the invocations before
+ * the first completion, which is called the front. Removing or restoring an entry changes two
+ * pointers, as in Knuth's dancing links.
  *
- * Calls without an answer are not on the list: they would stand at its head for ever and be tried
- * first each time, though they are the least likely. They are kept beside it and tried last.
+ * Operations without a completion are kept separately and tried last. On the list they would stay
+ * at the head and always be tried first, although they are the least likely candidates.
  *
  * Invariants:
- *   T1. `putBack` is called in the reverse order of `lift`.
- *   T2. At equal moments calls come before answers: intervals are closed, so touching is overlapping.
- *   T3. Two operations that can be pending at one front never have the same slot.
+ *   T1. `restore` is called in the reverse order of `remove`.
+ *   T2. At equal times, invocations precede completions. Intervals are closed, so intervals that
+ *       touch overlap.
+ *   T3. Two operations that can be pending at the same front never share a slot.
  */
 import type { History } from './history.ts'
 
-/** Ends the list, and stands for "no entry". */
+/** Marks the end of the list, or the absence of an entry. */
 export const NONE = 0
 
-interface Moment {
+interface TimelineEvent {
   readonly at: number
   readonly operation: number
-  readonly isAnswer: boolean
+  readonly isCompletion: boolean
 }
 
-/** Entries are numbered from 1 in the order of time. */
+/** The list of invocations and completions. Entries are numbered from 1 in time order. */
 export class Timeline {
-  /** Operation of each entry. */
+  /** The operation of each entry. */
   readonly operationAt: Int32Array
-  /** 1 where the entry is an answer. */
-  readonly isAnswer: Uint8Array
-  /** Entry of the call of each operation. */
-  readonly callOf: Int32Array
-  /** Entry of the answer of each operation; NONE without one. */
-  readonly answerOf: Int32Array
-  /** Operations without an answer, in the order of their calls. */
-  readonly unanswered: readonly number[]
-  /** Where each operation is marked as placed while it is pending. */
+  /** Holds 1 for each entry that is a completion. */
+  readonly isCompletion: Uint8Array
+  /** The invocation entry of each operation. */
+  readonly invocationOf: Int32Array
+  /** The completion entry of each operation, or NONE if it has none. */
+  readonly completionOf: Int32Array
+  /** The operations without a completion, in invocation order. */
+  readonly incomplete: readonly number[]
+  /** The bit that marks each operation as linearized while it is pending. */
   readonly slotOf: Int32Array
-  /** How many slots there are: the most operations that were pending at once. */
-  readonly slots: number
+  /** The number of slots, which is the largest number of operations that were pending at once. */
+  readonly slotCount: number
   readonly #next: Int32Array
   readonly #previous: Int32Array
 
   constructor(history: History<unknown, unknown>) {
-    const moments = momentsOf(history)
-    const length = moments.length + 1
+    const events = sortEvents(history)
+    const length = events.length + 1
     this.operationAt = new Int32Array(length)
-    this.isAnswer = new Uint8Array(length)
-    this.callOf = new Int32Array(history.length)
-    this.answerOf = new Int32Array(history.length)
-    for (const [index, { operation, isAnswer }] of moments.entries()) {
+    this.isCompletion = new Uint8Array(length)
+    this.invocationOf = new Int32Array(history.length)
+    this.completionOf = new Int32Array(history.length)
+    for (const [index, { operation, isCompletion }] of events.entries()) {
       this.operationAt[index + 1] = operation
-      this.isAnswer[index + 1] = isAnswer ? 1 : 0
-      ;(isAnswer ? this.answerOf : this.callOf)[operation] = index + 1
+      this.isCompletion[index + 1] = isCompletion ? 1 : 0
+      ;(isCompletion ? this.completionOf : this.invocationOf)[operation] = index + 1
     }
-    this.unanswered = moments
-      .filter(({ operation }) => this.answerOf[operation] === NONE)
+    this.incomplete = events
+      .filter(({ operation }) => this.completionOf[operation] === NONE)
       .map(({ operation }) => operation)
     this.slotOf = new Int32Array(history.length)
-    this.slots = this.#assignSlots()
+    this.slotCount = this.#assignSlots()
     this.#next = new Int32Array(length)
     this.#previous = new Int32Array(length)
     this.#link()
   }
 
-  /** The entry after this one on the list; after NONE comes the first. */
+  /** Returns the next entry in the list. Pass NONE to get the first entry. */
   after(entry: number): number {
     return this.#next[entry] ?? NONE
   }
 
-  /** The first answer on the list after `entry`, or NONE. */
+  /** Returns the first completion in the list after `entry`, or NONE. */
   frontAfter(entry: number): number {
     let at = this.after(entry)
-    while (at !== NONE && this.isAnswer[at] === 0) at = this.after(at)
+    while (at !== NONE && this.isCompletion[at] === 0) at = this.after(at)
     return at
   }
 
-  /** Takes an answered operation off the list. */
-  lift(operation: number): void {
-    this.#unlink(this.callOf[operation] ?? NONE)
-    this.#unlink(this.answerOf[operation] ?? NONE)
+  /** Removes a completed operation from the list. */
+  remove(operation: number): void {
+    this.#unlink(this.invocationOf[operation] ?? NONE)
+    this.#unlink(this.completionOf[operation] ?? NONE)
   }
 
-  /** Puts the operation that was lifted last back where it was. */
-  putBack(operation: number): void {
-    this.#relink(this.answerOf[operation] ?? NONE)
-    this.#relink(this.callOf[operation] ?? NONE)
+  /** Restores the most recently removed operation to its position. */
+  restore(operation: number): void {
+    this.#relink(this.completionOf[operation] ?? NONE)
+    this.#relink(this.invocationOf[operation] ?? NONE)
   }
 
   #unlink(entry: number): void {
-    const [before, behind] = [this.#previous[entry] ?? NONE, this.#next[entry] ?? NONE]
-    this.#next[before] = behind
-    this.#previous[behind] = before
+    const [previous, next] = [this.#previous[entry] ?? NONE, this.#next[entry] ?? NONE]
+    this.#next[previous] = next
+    this.#previous[next] = previous
   }
 
   #relink(entry: number): void {
@@ -104,7 +106,7 @@ export class Timeline {
   #link(): void {
     let last = NONE
     for (let entry = 1; entry < this.operationAt.length; entry++) {
-      if (this.answerOf[this.operationAt[entry] ?? 0] === NONE) continue
+      if (this.completionOf[this.operationAt[entry] ?? 0] === NONE) continue
       this.#next[last] = entry
       this.#previous[entry] = last
       last = entry
@@ -115,22 +117,22 @@ export class Timeline {
 
   #assignSlots(): number {
     const free: number[] = []
-    let slots = 0
+    let slotCount = 0
     for (let entry = 1; entry < this.operationAt.length; entry++) {
       const operation = this.operationAt[entry] ?? 0
-      if (this.isAnswer[entry] === 1) free.push(this.slotOf[operation] ?? 0)
-      else this.slotOf[operation] = free.pop() ?? slots++
+      if (this.isCompletion[entry] === 1) free.push(this.slotOf[operation] ?? 0)
+      else this.slotOf[operation] = free.pop() ?? slotCount++
     }
-    return slots
+    return slotCount
   }
 }
 
-function momentsOf(history: History<unknown, unknown>): readonly Moment[] {
-  const moments = history.flatMap(({ calledAt, answer }, operation): Moment[] => [
-    { at: calledAt, operation, isAnswer: false },
-    ...(answer === undefined ? [] : [{ at: answer.at, operation, isAnswer: true }]),
+function sortEvents(history: History<unknown, unknown>): readonly TimelineEvent[] {
+  const events = history.flatMap(({ invokedAt, completion }, operation): TimelineEvent[] => [
+    { at: invokedAt, operation, isCompletion: false },
+    ...(completion === undefined ? [] : [{ at: completion.at, operation, isCompletion: true }]),
   ])
-  return moments.toSorted(
-    (a, b) => a.at - b.at || Number(a.isAnswer) - Number(b.isAnswer) || a.operation - b.operation,
+  return events.toSorted(
+    (a, b) => a.at - b.at || Number(a.isCompletion) - Number(b.isCompletion) || a.operation - b.operation,
   )
 }

@@ -1,8 +1,9 @@
 /**
- * `holdfast check`: judges the history of a run, ours or anybody's.
+ * Implements `holdfast check`, which checks a recorded history from Holdfast or any other system.
  *
- * Exit codes: 0 the history is good, 1 it is bad, 2 nobody knows, because a bound was hit or nothing was answered; 3 the
- * file cannot be read or is no history.
+ * Exit codes: 0 if the history is linearizable; 1 if it is not; 2 if the result is unknown, because
+ * a search limit was reached or no operation completed; 3 if the file cannot be read or is not a
+ * valid history.
  */
 import { readFile } from 'node:fs/promises'
 import {
@@ -16,7 +17,7 @@ import {
   readHistory,
 } from '../check/index.ts'
 import { HoldfastError, paint, print, printJson } from 'holdfast/internal'
-import { wholeNumber } from './parse-integer.ts'
+import { parseInteger } from './parse-integer.ts'
 
 interface CheckOptions {
   readonly format: string
@@ -25,53 +26,53 @@ interface CheckOptions {
   readonly megabytes?: string
 }
 
-/**
- * Exits with 0 if the history is linearizable, with 1 if it is not, with 2 if nobody knows: a bound was
- * hit, or there is no answer that could be wrong.
- */
+/** Checks the history in `file` for linearizability, prints the result, and sets the exit code. */
 export async function checkLinearizability(file: string, options: CheckOptions): Promise<void> {
-  const format = formatNamed(options.format)
-  const limits = limitsOf(options)
-  const history = readHistory(await textOf(file), format)
-  const result = hasAnswers(history) ? checkHistory(history, limits) : unanswered(history)
+  const format = parseFormat(options.format)
+  const limits = parseLimits(options)
+  const history = readHistory(await readText(file), format)
+  const result = hasCompletions(history) ? checkHistory(history, limits) : incompleteResult(history)
   process.exitCode = { linearizable: 0, 'not linearizable': 1, unknown: 2 }[result.verdict]
   if (options.json) printJson(result)
-  else report(result)
+  else printResult(result)
 }
 
-function hasAnswers({ history }: ModelledHistory): boolean {
-  return history.some(({ answer }) => answer !== undefined)
+function hasCompletions({ history }: ModelledHistory): boolean {
+  return history.some(({ completion }) => completion !== undefined)
 }
 
-/** What nobody answered is linearizable, but whoever recorded it has most likely recorded nothing. */
-interface Unanswered {
+/**
+ * The result for a history without completed operations. It is trivially linearizable, but the
+ * recording probably failed.
+ */
+interface IncompleteResult {
   readonly verdict: 'unknown'
   readonly reason: string
   readonly operations: number
   readonly steps: 0
 }
 
-function unanswered({ history: { length } }: ModelledHistory): Unanswered {
-  const reason = length === 0 ? 'there is no operation in it' : 'no operation in it was answered'
+function incompleteResult({ history: { length } }: ModelledHistory): IncompleteResult {
+  const reason = length === 0 ? 'the history has no operations' : 'no operation in the history completed'
   return { verdict: 'unknown', reason, operations: length, steps: 0 }
 }
 
-function report(result: Linearizability | Unanswered): void {
+function printResult(result: Linearizability | IncompleteResult): void {
   const { verdict, operations, steps } = result
-  const colour = { linearizable: 'green', 'not linearizable': 'red', unknown: 'yellow' } as const
-  // The verdict has the first line for itself, so that a script can read it without --json.
-  print(paint(colour[verdict], verdict))
+  const color = { linearizable: 'green', 'not linearizable': 'red', unknown: 'yellow' } as const
+  // The verdict is alone on the first line, so that a script can read it without --json.
+  print(paint(color[verdict], verdict))
   print(`  ${paint('dim', `${operations} operations, ${steps} steps`)}`)
   if (verdict === 'not linearizable')
     for (const line of describeCounterexample(result.part)) print(`  ${line}`)
   if (verdict === 'unknown') {
     print(`  ${result.reason}`)
     if ('bound' in result)
-      print(`  raise it with ${result.bound === 'steps' ? '--steps' : '--megabytes'}`)
+      print(`  raise the limit with ${result.bound === 'steps' ? '--steps' : '--megabytes'}`)
   }
 }
 
-function formatNamed(name: string): HistoryFormat {
+function parseFormat(name: string): HistoryFormat {
   const format = historyFormats.find((each) => each === name)
   if (format !== undefined) return format
   throw new HoldfastError('HF_USAGE', {
@@ -79,29 +80,30 @@ function formatNamed(name: string): HistoryFormat {
   })
 }
 
-function limitsOf({ steps, megabytes }: CheckOptions): Limits {
+function parseLimits({ steps, megabytes }: CheckOptions): Limits {
   return {
-    ...(steps === undefined ? {} : { stepsMax: wholeNumber('--steps', steps, 1e12) }),
+    ...(steps === undefined ? {} : { stepsMax: parseInteger('--steps', steps, 1e12) }),
     ...(megabytes === undefined
       ? {}
-      : { bytesMax: wholeNumber('--megabytes', megabytes, 65_536) * 1_024 * 1_024 }),
+      : { bytesMax: parseInteger('--megabytes', megabytes, 65_536) * 1_024 * 1_024 }),
   }
 }
 
-async function textOf(file: string): Promise<string> {
+async function readText(file: string): Promise<string> {
   const bytes = await readFile(file).catch((cause: unknown) => {
     throw new HoldfastError('HF_HISTORY_INVALID', {
       detail: `${file} cannot be read`,
-      fix: 'Name a file that exists and that you may read.',
+      fix: 'Check that the file exists and that you have permission to read it.',
       cause,
     })
   })
   try {
-    // What is no UTF-8 would all become one character, and different answers equal.
+    // Lenient decoding turns all invalid bytes into U+FFFD, which would make different values
+    // compare equal.
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
   } catch (cause) {
     throw new HoldfastError('HF_HISTORY_INVALID', {
-      detail: `${file} is no text in UTF-8`,
+      detail: `${file} is not valid UTF-8`,
       cause,
     })
   }

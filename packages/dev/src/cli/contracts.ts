@@ -1,23 +1,28 @@
 /**
- * `holdfast contracts --diff REV`: what a change of contracts breaks, and whom.
+ * Implements `holdfast contracts --diff REV`, which lists breaking contract changes and the
+ * services that they affect.
  *
- * Exit codes: 0 nobody in the system is broken; 1 somebody is, or may be; 2 the command line or a
- * declaration is wrong. Old versions of callers run beside new providers in every deployment: that is
- * what is judged.
+ * During a deployment, old callers run alongside new providers, so the command checks that
+ * combination.
+ *
+ * Exit codes: 0 if no service is affected; 1 if a service is or may be affected; 2 if the command
+ * line or a declaration is invalid.
  */
-import { breaksBetween, breakTable } from '../map/index.ts'
+import { findBreakingChanges, breakTable } from '../map/index.ts'
 import { loadSystem, print, printJson } from 'holdfast/internal'
 import { atRevision } from './project/revision.ts'
 
-/** Prints what changed since a revision, and exits with 1 if somebody notices. */
+/**
+ * Prints the breaking changes since a revision, and exits with 1 if any of them affects a service.
+ */
 export async function contracts(
   folder: string,
   { diff, json }: { readonly diff: string; readonly json?: boolean },
 ): Promise<void> {
   const after = await loadSystem(folder)
   const before = await atRevision(folder, diff, loadSystem)
-  const breaks = breaksBetween(before, after)
-  if (json) printJson({ since: diff, breaks })
-  else print(breakTable(breaks, diff))
-  if (breaks.some((each) => each.breaks.length > 0)) process.exitCode = 1
+  const changes = findBreakingChanges(before, after)
+  if (json) printJson({ since: diff, breakingChanges: changes })
+  else print(breakTable(changes, diff))
+  if (changes.some((each) => each.affected.length > 0)) process.exitCode = 1
 }

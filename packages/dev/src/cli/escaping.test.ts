@@ -8,18 +8,18 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { escapeText } from '../../../holdfast/src/errors/index.ts'
-import { Witness } from '../map/index.ts'
+import { TelemetryAggregator } from '../map/index.ts'
 import { describeIssues } from '../../../holdfast/src/model/index.ts'
-import type { Fact } from '../../../holdfast/src/telemetry/index.ts'
-import { factLine } from './dev/format-event.ts'
-import { logFiles } from './dev/log-files.ts'
+import type { TelemetryEvent } from '../../../holdfast/src/telemetry/index.ts'
+import { formatEvent } from './dev/format-event.ts'
+import { openLogFiles } from './dev/log-files.ts'
 import { print } from '../../../holdfast/src/cli/output.ts'
 
 const HOSTILE = 'a\r\u001B[2J\u009B\u202E\u2028\0\nb'
 const ESCAPED = String.raw`a\r\u001b[2J\u009b\u202e\u2028\u0000\nb`
 
-const undelivered: Fact = {
-  fact: 'undelivered',
+const undelivered: TelemetryEvent = {
+  type: 'event.delivery_failed',
   service: 'orders',
   edge: 'mail<orders',
   event: 'orders.placed',
@@ -30,7 +30,7 @@ const undelivered: Fact = {
   error: HOSTILE,
 }
 
-const lineOf = (fact: Fact): string => stripVTControlCharacters(factLine(fact, 0) ?? '')
+const plainLine = (event: TelemetryEvent): string => stripVTControlCharacters(formatEvent(event, 0) ?? '')
 
 test('unsafe characters are escaped once, and ordinary text is kept', () => {
   assert.equal(escapeText(HOSTILE), ESCAPED)
@@ -40,16 +40,16 @@ test('unsafe characters are escaped once, and ordinary text is kept', () => {
 
 test('the dev log escapes error texts and thrown messages', () => {
   const error = new Error(HOSTILE)
-  const failed = { service: 'orders', work: 'orders.place', code: undefined, traceId: undefined }
+  const failed = { service: 'orders', operation: 'orders.place', code: undefined, traceId: undefined }
 
-  assert.ok(lineOf(undelivered).endsWith(ESCAPED))
-  assert.ok(lineOf({ fact: 'failed', ...failed, error }).includes(ESCAPED.slice(0, -3)))
+  assert.ok(plainLine(undelivered).endsWith(ESCAPED))
+  assert.ok(plainLine({ type: 'error', ...failed, error }).includes(ESCAPED.slice(0, -3)))
 })
 
 test('a log file holds escaped JSON with the original value', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
   t.after(() => rmSync(directory, { recursive: true }))
-  const logs = logFiles(directory)
+  const logs = openLogFiles(directory)
   logs.write(undelivered)
   logs.close()
 
@@ -69,9 +69,9 @@ test('print escapes everything but the layout', (t) => {
 })
 
 test('field names in validation errors and names in observed logs are escaped', () => {
-  const witness = new Witness()
-  witness.see({ fact: 'called', edge: HOSTILE })
+  const aggregator = new TelemetryAggregator()
+  aggregator.record({ type: 'call.completed', edge: HOSTILE })
 
-  assert.deepEqual([...witness.observation().calls.keys()], [ESCAPED])
+  assert.deepEqual([...aggregator.observation().calls.keys()], [ESCAPED])
   assert.equal(describeIssues([{ path: [HOSTILE], message: 'unknown' }]), `${ESCAPED}: unknown`)
 })

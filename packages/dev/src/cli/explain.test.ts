@@ -1,6 +1,6 @@
 /**
- * Goal: what a user of the command sees, and with which code it ends.
- * Method: the command runs in a process of its own, because it sets the exit code of its process.
+ * Tests the output and exit codes of `holdfast explain`. The command runs in a child process
+ * because it sets the exit code.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -18,7 +18,7 @@ const script = `
   const failed = (error) => reportFailure(error, false)
   await explainEdge(name, folder, JSON.parse(options)).catch(failed)`
 
-function explained(
+function runExplain(
   name: string,
   options: object = {},
   folder: string = market,
@@ -32,23 +32,23 @@ function explained(
   return { code: status, text: stdout, errors: stderr }
 }
 
-test('an edge is explained with every number and who chose it', () => {
-  const { code, text } = explained('payments>provider')
+test('lists each setting of an edge with its source', () => {
+  const { code, text } = runExplain('payments>provider')
 
   assert.equal(code, 0)
   assert.match(text, /^payments>provider\.charge$/m)
   assert.match(text, /deadlineMs +2000 +declared for the edge, \S*payments\/service\.ts:\d+$/m)
   assert.match(text, /attemptsMax +3 +declared for the operation/)
   assert.match(text, /breaker\.callsMin +20 +default/)
-  assert.match(text, /lastTrialCalls +5 +fixed/)
+  assert.match(text, /halfOpenLastCalls +5 +fixed/)
   assert.match(text, /edge\.endpoints\.ejectMsMax +60000 +default/)
   assert.match(text, /connectMsMax +1000 +fixed/)
-  assert.match(text, /^provider is foreign$/m)
+  assert.match(text, /^provider is an external service$/m)
   assert.doesNotMatch(text, /admission/)
 })
 
-test('a service is explained with its sockets, and its quota with the place where it was declared', () => {
-  const { text } = explained('shop>stock', {}, guarded)
+test('lists the socket limits of a service, and where its quota was declared', () => {
+  const { text } = runExplain('shop>stock', {}, guarded)
 
   assert.match(text, /connectionsMax +4096 +fixed/)
   assert.match(text, /quota\.perSecond +20 +declared for the service, \S*guarded\/system\.ts:\d+$/m)
@@ -57,8 +57,8 @@ test('a service is explained with its sockets, and its quota with the place wher
   assert.match(text, /hedge\.samplesMin +100 +default/)
 })
 
-test('for programs it is one object', () => {
-  const { code, text } = explained('payments>provider.charge', { json: true })
+test('--json prints one JSON object', () => {
+  const { code, text } = runExplain('payments>provider.charge', { json: true })
 
   const { edges }: { readonly edges: readonly { readonly edge: string }[] } = JSON.parse(text)
   assert.equal(code, 0)
@@ -68,10 +68,10 @@ test('for programs it is one object', () => {
   )
 })
 
-test('an edge that does not exist is a wrong command line, and those that exist are named', () => {
-  const { code, errors } = explained('orders>provider')
+test('an unknown edge is a usage error that lists the available edges', () => {
+  const { code, errors } = runExplain('orders>provider')
 
   assert.equal(code, 2)
   assert.match(errors, /no call edge 'orders>provider'/)
-  assert.match(errors, /Its call edges are: payments>provider\./)
+  assert.match(errors, /Available call edges: payments>provider\./)
 })

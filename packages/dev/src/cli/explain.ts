@@ -1,15 +1,15 @@
 /**
- * `holdfast explain EDGE`: what happens to a call over an arrow, stage by stage, with every number and
- * who chose it.
+ * Implements `holdfast explain EDGE`, which lists the stages of a call over an edge, with each
+ * setting and its source.
  *
- * Exit codes: 0 explained, 2 there is no such edge.
+ * Exit codes: 0 on success; 2 if the edge does not exist.
  */
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
-  networkNumbers,
+  NETWORK_CONSTANTS,
   explain,
-  explainIncoming,
+  explainServer,
   type ExplainedNumber,
   type ExplainedStage,
   HoldfastError,
@@ -25,72 +25,74 @@ interface ExplainOptions {
   readonly json?: boolean
 }
 
-interface ArrowNamed {
-  /** `orders>payments.authorize`. */
+interface NamedOperation {
+  /** For example, `orders>payments.authorize`. */
   readonly name: string
   readonly reference: EdgeOperation
-  /** File and line of its declaration, seen from here. */
-  readonly at: string | undefined
+  /** The file and line of the declaration, relative to the working directory. */
+  readonly location: string | undefined
 }
 
-/** Explains the arrows that `name` means: one operation, or all of an edge. */
+/**
+ * Explains the operation that `name` refers to, or every operation if it refers to a whole edge.
+ */
 export async function explainEdge(
   name: string,
   folder: string,
   options: ExplainOptions,
 ): Promise<void> {
   const system = await loadSystem(folder)
-  const all = arrowsOf(system)
-  const meant = all.filter((each) => each.name === name || each.name.startsWith(`${name}.`))
-  if (meant.length === 0) {
+  const all = listOperations(system)
+  const matching = all.filter((each) => each.name === name || each.name.startsWith(`${name}.`))
+  if (matching.length === 0) {
     const edges = [...new Set(all.map((each) => each.name.split('.', 1)[0]))].join(', ')
     throw new HoldfastError('HF_USAGE', {
       detail: `${system.name} has no call edge '${name}'`,
-      fix: edges === '' ? 'It has no call edges at all.' : `Its call edges are: ${edges}.`,
+      fix: edges === '' ? 'The system has no call edges.' : `Available call edges: ${edges}.`,
     })
   }
-  const target = meant[0]?.reference.target ?? ''
+  const target = matching[0]?.reference.target ?? ''
   const service = system.services.find((each) => each.name === target)
-  const isForeign = service === undefined
-  const explained = meant.map(({ name: edge, reference, at }) => {
-    return { edge, at, out: explain(reference, { isForeign }).map(withConnection) }
+  const isExternal = service === undefined
+  const explained = matching.map(({ name: edge, reference, location }) => {
+    return { edge, location, out: explain(reference, { isExternal }).map(withConnection) }
   })
-  // What a foreign service does with a call is its own affair, and nobody here knows it.
-  const hops = isForeign ? [] : explainIncoming(service).map(withSockets)
-  if (options.json) return printJson({ edges: explained, in: hops })
-  for (const each of explained) printArrow(each)
-  print(paint('bold', hops.length > 0 ? `in ${target}, every call` : `${target} is foreign`))
-  printStages(hops, seenFromHere(service?.at))
+  // The server stages of an external service are unknown.
+  const serverStages = isExternal ? [] : explainServer(service).map(withSockets)
+  if (options.json) return printJson({ edges: explained, in: serverStages })
+  for (const each of explained) printEdge(each)
+  print(paint('bold', serverStages.length > 0 ? `${target}: server stages, for every request` : `${target} is an external service`))
+  printStages(serverStages, toRelativeLocation(service?.location))
 }
 
-/** The numbers of the listener, which this layer knows. */
-function withSockets(hop: ExplainedStage): ExplainedStage {
-  return hop.name === 'sockets' ? { ...hop, numbers: fixed(networkNumbers.sockets) } : hop
+/** Adds the listener's socket limits, which the `rpc` layer cannot import. */
+function withSockets(stage: ExplainedStage): ExplainedStage {
+  return stage.name === 'sockets' ? { ...stage, numbers: toFixedSettings(NETWORK_CONSTANTS.sockets) } : stage
 }
 
-/** The numbers of what carries the calls of this edge. */
+/** Adds the constants of the edge's transport. */
 function withConnection(stage: ExplainedStage): ExplainedStage {
-  const carrier = stage.numbers.find(({ name }) => name === 'edge.transport')?.value
-  if (carrier !== 'http' && carrier !== 'mux') return stage
-  return { ...stage, numbers: [...stage.numbers, ...fixed(networkNumbers[carrier])] }
+  const transport = stage.numbers.find(({ name }) => name === 'edge.transport')?.value
+  if (transport !== 'http' && transport !== 'mux') return stage
+  return { ...stage, numbers: [...stage.numbers, ...toFixedSettings(NETWORK_CONSTANTS[transport])] }
 }
 
-function fixed(numbers: Readonly<Record<string, number>>): readonly ExplainedNumber[] {
+function toFixedSettings(numbers: Readonly<Record<string, number>>): readonly ExplainedNumber[] {
   return Object.entries(numbers).map(([name, value]) => ({ name, value, from: 'fixed' }))
 }
 
-function arrowsOf(system: System): readonly ArrowNamed[] {
+function listOperations(system: System): readonly NamedOperation[] {
   return system.services.flatMap((service) =>
     service.uses.flatMap((edge) =>
       Object.entries<unknown>(edge).flatMap(([operation, reference]) =>
         operation === '~edge'
           ? []
-          : // Beside its own description an edge holds one reference for each callable operation.
+          : // Apart from `~edge`, an edge has one property for each callable operation.
             [
               {
                 name: `${service.name}>${edge['~edge'].target}.${operation}`,
                 reference: reference as EdgeOperation,
-                at: seenFromHere(edge['~edge'].at),
+                location: toRelativeLocation(edge['~edge'].location),
               },
             ],
       ),
@@ -98,37 +100,37 @@ function arrowsOf(system: System): readonly ArrowNamed[] {
   )
 }
 
-interface Explained {
+interface EdgeExplanation {
   readonly edge: string
-  readonly at: string | undefined
+  readonly location: string | undefined
   readonly out: readonly ExplainedStage[]
 }
 
-function printArrow({ edge, at, out }: Explained): void {
+function printEdge({ edge, location, out }: EdgeExplanation): void {
   print(paint('bold', edge))
-  printStages(out, at)
+  printStages(out, location)
   print('')
 }
 
-function printStages(stages: readonly ExplainedStage[], at: string | undefined): void {
+function printStages(stages: readonly ExplainedStage[], location: string | undefined): void {
   for (const [index, { name, why, isActive, numbers }] of stages.entries()) {
     const off = isActive ? '' : paint('dim', '  not declared')
     print(`  ${String(index + 1).padStart(2)} ${name}${off}`)
     print(paint('dim', `     ${why}`))
-    for (const each of numbers) print(`     ${numberText(each, at)}`)
+    for (const each of numbers) print(`     ${formatSetting(each, location)}`)
   }
 }
 
-function numberText({ name, value, from }: ExplainedNumber, at: string | undefined): string {
-  const where = at === undefined ? '' : `, ${at}`
-  const chosen = from === 'preset' ? `preset${where}` : `declared for the ${from}${where}`
-  const told = from === 'default' || from === 'fixed' ? paint('dim', from) : chosen
-  return `${name.padEnd(32)} ${String(value).padEnd(10)} ${told}`
+function formatSetting({ name, value, from }: ExplainedNumber, location: string | undefined): string {
+  const where = location === undefined ? '' : `, ${location}`
+  const declaredAt = from === 'preset' ? `preset${where}` : `declared for the ${from}${where}`
+  const source = from === 'default' || from === 'fixed' ? paint('dim', from) : declaredAt
+  return `${name.padEnd(32)} ${String(value).padEnd(10)} ${source}`
 }
 
-/** `orders/arrows.ts:12`, as an editor can open it from the working directory. */
-function seenFromHere(at: string | undefined): string | undefined {
-  const [, file, line] = /^(.*):(\d+)$/.exec(at ?? '') ?? []
+/** Formats a location relative to the working directory, such as `orders/edges.ts:12`. */
+function toRelativeLocation(location: string | undefined): string | undefined {
+  const [, file, line] = /^(.*):(\d+)$/.exec(location ?? '') ?? []
   if (file === undefined) return undefined
   const path = file.startsWith('file://') ? fileURLToPath(file) : file
   return `${relative(process.cwd(), path)}:${line}`

@@ -1,6 +1,6 @@
 /**
- * Goal: the command writes a contract that can be piped into a file, and says elsewhere what is not in it.
- * Method: the real command line in a process of its own, because its exit code is part of the answer.
+ * Tests the output and exit codes of `holdfast import openapi` by running the CLI in a child
+ * process.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -12,7 +12,7 @@ const document = fileURLToPath(
 )
 const main = fileURLToPath(new URL('../../../holdfast/src/cli/main.ts', import.meta.url))
 
-function imported(...args: readonly string[]): { code: number | null; out: string; err: string } {
+function runImport(...args: readonly string[]): { code: number | null; out: string; err: string } {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
     ['--conditions=holdfast-src', main, 'import', 'openapi', ...args],
@@ -21,27 +21,27 @@ function imported(...args: readonly string[]): { code: number | null; out: strin
   return { code: status, out: stdout, err: stderr }
 }
 
-test('the contract is on the output, and what was left out on the error stream', () => {
-  const { code, out, err } = imported(document, '--name', 'carrier')
+test('prints the contract to standard output and skipped operations to standard error', () => {
+  const { code, out, err } = runImport(document, '--name', 'carrier')
 
   assert.equal(code, 0)
   assert.match(out, /^export const carrier = contract\('carrier', \{$/m)
-  assert.doesNotMatch(out, /left out/)
-  assert.match(err, /^PATCH \/parcels\/\{id\}\/label: left out: /)
+  assert.doesNotMatch(out, /skipped/)
+  assert.match(err, /^PATCH \/parcels\/\{id\}\/label: skipped: /)
 })
 
-test('a file that is no document, and a name that is none, are wrong command lines', () => {
+test('an invalid document or contract name is a usage error', () => {
   const long = 'c'.repeat(64)
   const names = ['The Carrier', long].map((name) => [document, '--name', name])
-  const wrong = [[main], ['nowhere.json'], ...names]
-  const ends = wrong.map((args) => imported(...args))
+  const invalidArgs = [[main], ['nowhere.json'], ...names]
+  const results = invalidArgs.map((args) => runImport(...args))
 
   assert.deepEqual(
-    ends.map(({ code, out }) => [code, out]),
-    wrong.map(() => [2, '']),
+    results.map(({ code, out }) => [code, out]),
+    invalidArgs.map(() => [2, '']),
   )
-  assert.match(ends[0]?.err ?? '', /cannot be the name|is no JSON/)
-  assert.match(ends[1]?.err ?? '', /cannot be read/)
-  assert.match(ends[2]?.err ?? '', /'The Carrier' cannot be the name/)
-  assert.match(ends[3]?.err ?? '', /63 letters/)
+  assert.match(results[0]?.err ?? '', /is not a valid contract name|is not valid JSON/)
+  assert.match(results[1]?.err ?? '', /cannot be read/)
+  assert.match(results[2]?.err ?? '', /'The Carrier' is not a valid contract name/)
+  assert.match(results[3]?.err ?? '', /63 letters/)
 })

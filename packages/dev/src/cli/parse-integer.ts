@@ -1,10 +1,13 @@
 /**
- * Whole numbers on the command line, decimal or hexadecimal, within bounds that the refusal names.
+ * Parses decimal and hexadecimal integers in command-line options.
  */
 import { HoldfastError } from 'holdfast/internal'
 
-/** A whole number from 0 to `max`. @throws HF_USAGE naming the option and its bounds, effect 'none'. */
-export function wholeNumber(option: string, text: string, max: number): number {
+/**
+ * Parses an integer from 0 to `max`. @throws HF_USAGE (effect none) with the option's name and
+ * range.
+ */
+export function parseInteger(option: string, text: string, max: number): number {
   const value = /^(0x[0-9a-f]+|\d+)$/i.test(text) ? Number(text) : Number.NaN
   if (value >= 0 && value <= max) return value
   throw new HoldfastError('HF_USAGE', {

@@ -1,29 +1,34 @@
 /**
- * Somebody wishes that the program ends: Ctrl-C, or SIGTERM.
+ * Handles SIGINT and SIGTERM.
  *
- * One wish may arrive twice, for a terminal signals everybody, and npm and `node --watch` pass on what they hear.
- * Whoever wishes again, later than an echo, does not want to wait for what is still to be done.
+ * The first signal starts a graceful shutdown. Repeats within 500 ms are ignored, because the
+ * terminal signals the whole process group and npm and `node --watch` also forward signals. A later
+ * signal exits immediately.
  */
 import { nodeClock } from 'holdfast/internal'
 
-/** The exit code of a program that SIGINT ended, as shells know it. */
+/** The conventional exit code of a process that was ended by SIGINT. */
 export const INTERRUPTED = 130
 
-/** An echo comes sooner than this, in ms. */
-const ECHO_MS_MAX = 500
+/** A signal that arrives within this time of the first one is treated as a forwarded copy. */
+const DUPLICATE_WINDOW_MS = 500
 
-/** Calls `end` once; a second wish ends the program at once. The result stops listening, if nobody has wished. */
-export function onWish(signals: readonly NodeJS.Signals[], end: () => void): () => void {
-  let wishedMs: number | undefined
-  const wished = (): void => {
+/**
+ * Calls `end` on the first signal. Returns a function that removes the listeners, unless a signal
+ * has already arrived.
+ */
+export function onSignal(signals: readonly NodeJS.Signals[], end: () => void): () => void {
+  let firstSignalMs: number | undefined
+  const listener = (): void => {
     const nowMs = nodeClock.monotonicMs()
-    if (wishedMs !== undefined && nowMs - wishedMs > ECHO_MS_MAX) process.exit(INTERRUPTED)
-    if (wishedMs === undefined) end()
-    wishedMs ??= nowMs
+    if (firstSignalMs !== undefined && nowMs - firstSignalMs > DUPLICATE_WINDOW_MS) process.exit(INTERRUPTED)
+    if (firstSignalMs === undefined) end()
+    firstSignalMs ??= nowMs
   }
-  for (const signal of signals) process.on(signal, wished)
+  for (const signal of signals) process.on(signal, listener)
   return () => {
-    // The echo may come when all is done, and would end the program before it has said so.
-    if (wishedMs === undefined) for (const signal of signals) process.off(signal, wished)
+    // A forwarded copy may still arrive, and without a listener it would kill the process before it
+    // prints its results.
+    if (firstSignalMs === undefined) for (const signal of signals) process.off(signal, listener)
   }
 }

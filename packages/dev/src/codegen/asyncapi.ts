@@ -1,10 +1,12 @@
 /**
- * The events of a system as AsyncAPI 3: what is told, to whom, in which order and how surely.
+ * Generates an AsyncAPI 3 document for the events of a system, including their ordering and
+ * delivery guarantees.
  *
- * Promise: every event of every own service is one channel with one sender, and every subscription is
- * one receiver. The payload is the CloudEvent that is on the wire, with the event inside.
+ * Each event is a channel with one send operation, and each subscription is a receive operation.
+ * The payload is the CloudEvent as it is transmitted, with the event in `data`. External services
+ * are not included.
  *
- * Shapes are written in draft 7 of JSON Schema: AsyncAPI 3 has no other by default.
+ * Schemas use JSON Schema draft 7, which is the default in AsyncAPI 3.
  *
  * @see https://www.asyncapi.com/docs/reference/specification/v3.0.0
  * @see CloudEvents 1.0.2, JSON event format
@@ -19,43 +21,43 @@ import {
 } from 'holdfast/internal'
 import { embeddedShape, type JsonObject, keyName } from '../map/index.ts'
 
-type Told = Extract<Operation, { readonly kind: 'event' }>
+type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 
-/** The AsyncAPI document of a system. */
-export function asyncApiOf(system: System): JsonObject {
-  const told = system.services.flatMap(({ contract }) =>
+/** Generates the AsyncAPI document of a system. */
+export function generateAsyncApi(system: System): JsonObject {
+  const events = system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event'),
   )
-  const heard = system.services.flatMap(({ name, subscriptions }) =>
+  const receivers = system.services.flatMap(({ name, subscriptions }) =>
     subscriptions.map(({ event }) => {
       const edge = system.eventEdges.find(
         ({ source, target }) => source === event.contract && target === name,
       )
-      return [`${name}.hears.${nameOf(event)}`, receiver(event, edge?.mode)] as const
+      return [`${name}.receives.${nameOf(event)}`, buildReceiveOperation(event, edge?.contentMode)] as const
     }),
   )
   return {
     asyncapi: '3.0.0',
     info: { title: system.name, version: 'unversioned' },
     defaultContentType: CLOUD_EVENT,
-    channels: Object.fromEntries(told.map((each) => [nameOf(each), channelOf(each)])),
+    channels: Object.fromEntries(events.map((each) => [nameOf(each), buildChannel(each)])),
     operations: Object.fromEntries([
-      ...told.map((each) => [`${each.contract}.tells.${each.name}`, sender(each)] as const),
-      ...heard,
+      ...events.map((each) => [`${each.contract}.sends.${each.name}`, buildSendOperation(each)] as const),
+      ...receivers,
     ]),
     components: {
-      messages: Object.fromEntries(told.map((each) => [nameOf(each), messageOf(each)])),
+      messages: Object.fromEntries(events.map((each) => [nameOf(each), buildMessage(each)])),
     },
   }
 }
 
 const CLOUD_EVENT = 'application/cloudevents+json'
 
-function nameOf({ contract, name }: Pick<Told, 'contract' | 'name'>): string {
+function nameOf({ contract, name }: Pick<EventOperation, 'contract' | 'name'>): string {
   return `${contract}.${name}`
 }
 
-function channelOf(event: Told): JsonObject {
+function buildChannel(event: EventOperation): JsonObject {
   return {
     address: EVENTS_PATH,
     messages: { [event.name]: { $ref: `#/components/messages/${nameOf(event)}` } },
@@ -63,38 +65,39 @@ function channelOf(event: Told): JsonObject {
   }
 }
 
-function sender(event: Told): JsonObject {
+function buildSendOperation(event: EventOperation): JsonObject {
   return {
     action: 'send',
-    ...carried(event),
-    'x-holdfast-effect': 'leaves with the transaction that it tells of (outbox)',
+    ...commonOperationFields(event),
+    'x-holdfast-effect': 'published if and only if the emitting transaction commits (outbox)',
   }
 }
 
-function receiver(event: Told, mode: ContentMode = 'structured'): JsonObject {
+function buildReceiveOperation(event: EventOperation, mode: ContentMode = 'structured'): JsonObject {
   return {
     action: 'receive',
-    ...carried(event),
-    // The message is described as one value; in binary mode its attributes are headers.
+    ...commonOperationFields(event),
+    // The message schema describes structured mode. In binary mode, its attributes are sent as
+    // headers.
     ...(mode === 'binary' ? { 'x-holdfast-mode': mode } : {}),
     'x-holdfast-delivery': 'at least once',
-    'x-holdfast-effect': 'once per subscriber, while the inbox row is kept',
+    'x-holdfast-effect': 'once per subscriber, while the inbox row is retained',
     'x-holdfast-deadline': { deliveryMs: DELIVERY_MS_MAX },
     'x-holdfast-attempts': { max: DELIVERIES_MAX, last: 'dead letter' },
   }
 }
 
-function carried(event: Told): JsonObject {
+function commonOperationFields(event: EventOperation): JsonObject {
   const channel = `#/channels/${nameOf(event)}`
   return {
     channel: { $ref: channel },
     messages: [{ $ref: `${channel}/messages/${event.name}` }],
     'x-holdfast-order':
-      event.key === undefined ? { kept: 'none' } : { kept: 'per key', key: keyName(event.key) },
+      event.orderingKey === undefined ? { scope: 'none' } : { scope: 'per key', key: keyName(event.orderingKey) },
   }
 }
 
-function messageOf(event: Told): JsonObject {
+function buildMessage(event: EventOperation): JsonObject {
   const name = nameOf(event)
   return {
     name,
@@ -112,15 +115,16 @@ function messageOf(event: Told): JsonObject {
         time: { type: 'string', format: 'date-time' },
         traceparent: { type: 'string' },
         holdfastedge: { type: 'string', description: 'The edge, such as `orders>inventory`.' },
-        holdfastsince: {
+        holdfastagefrom: {
           type: 'string',
-          description: 'Until when it had no effect for certain, if it was sent again later.',
+          description: 'Set if the event was sent again later. The event is known to have had no effect before this time.',
         },
-        holdfaststamp: { type: 'string', description: 'Hybrid logical clock of the sender.' },
-        // The first version goes without saying.
+        holdfasthlc: { type: 'string', description: 'The hybrid logical clock timestamp of the sender.' },
+        // Version 1 is the default and is omitted.
         ...(event.version === 1 ? {} : { holdfastversion: { const: event.version } }),
         datacontenttype: { const: 'application/json' },
-        // What was emitted travels; what its schema makes of it, each receiver makes for himself.
+        // The payload is sent as it was emitted, and each receiver applies the schema's transforms
+        // itself.
         data: embeddedShape(event.payload, 'input', {
           name: `${name}:payload`,
           draft: 'draft-07',

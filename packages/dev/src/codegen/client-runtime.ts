@@ -1,59 +1,59 @@
 /**
- * What every generated client shares, as text: one call with its deadline, its attempts and its key.
+ * The source code shared by all generated clients. It implements deadlines, retries and idempotency keys.
  *
- * It is text because it runs where nothing of Holdfast is installed; `test/map/client.test.ts` compiles
- * it and lets it talk to a real service.
+ * It is a string because it runs where Holdfast is not installed. `test/map/client.test.ts` compiles
+ * it and runs it against a real service.
  *
- * Invariants, of the text:
- *   R1. A call ends within its deadline, all attempts and pauses included.
- *   R2. All attempts of a call carry the same key.
- *   R3. If any attempt may have acted, the call ends `done`, `refused` or `unknown`, never `unsent`. Only the
- *       service itself can say of a 5xx, a 408 or a 409 that nothing happened.
- *   R4. At most `attemptsMax` attempts, and one where a second could act twice.
+ * Invariants of the generated code:
+ *   R1. A call ends within its deadline, including all attempts and backoff.
+ *   R2. All attempts of a call use the same idempotency key.
+ *   R3. If any attempt may have taken effect, the outcome is `ok`, `refused` or `unknown`, never `failed`.
+ *       A 5xx, 408 or 409 response counts as having no effect only if the service says so.
+ *   R4. A call makes at most `maxAttempts` attempts, and only one if a retry could take effect twice.
  *
- * The numbers are those of the call edge: the first attempt gets 60 % of the time, pauses have full
- * jitter, doubling from 50 ms to 1 s.
+ * The constants match those of the RPC client: the first attempt gets 60 % of the deadline, and backoff
+ * doubles from 50 ms to 1 s with full jitter.
  */
-export const clientRuntime: string = String.raw`/** How a call ended. */
-export type Outcome<Answer, Refusal> =
-  | { readonly kind: 'done'; readonly value: Answer }
+export const clientRuntime: string = String.raw`/** The outcome of a call. */
+export type Outcome<Output, Refusal> =
+  | { readonly kind: 'ok'; readonly value: Output }
   | { readonly kind: 'refused'; readonly refusal: Refusal }
-  /** It certainly did not happen. */
-  | { readonly kind: 'unsent'; readonly failure: Failure; readonly key: string | undefined }
-  /** It may have happened. */
-  | { readonly kind: 'unknown'; readonly failure: Failure; readonly key: string | undefined }
+  /** The call definitely had no effect. */
+  | { readonly kind: 'failed'; readonly failure: Failure; readonly idempotencyKey: string | undefined }
+  /** The call may have taken effect. */
+  | { readonly kind: 'unknown'; readonly failure: Failure; readonly idempotencyKey: string | undefined }
 
-/** Why there is no answer. */
+/** The reason that a call did not succeed. */
 export interface Failure {
   readonly detail: string
-  /** Such as HF_INPUT_INVALID, if the service said one. */
+  /** The error code, such as HF_INPUT_INVALID, if there is one. */
   readonly code: string | undefined
-  /** The status of HTTP, if there was an answer at all. */
+  /** The HTTP status, if a response was received. */
   readonly status: number | undefined
 }
 
-/** Where the service is, and how long and how often it is asked. */
+/** Options for all calls of a client. */
 export interface ClientOptions {
-  /** Where the service is: 'https://shop.example'. */
+  /** The origin of the service, such as 'https://shop.example'. */
   readonly origin: string
-  /** The longest that a call may take. @defaultValue 5000 */
+  /** The time limit for a call and all its attempts, in milliseconds. @defaultValue 5000 */
   readonly deadlineMs?: number
-  /** Attempts of a call in all. @defaultValue 3 */
-  readonly attemptsMax?: number
+  /** The maximum number of attempts per call, including the first. @defaultValue 3 */
+  readonly maxAttempts?: number
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>
 }
 
-/** What one call wants otherwise. */
+/** Options for a single call. */
 export interface CallOptions {
-  /** The longest that this call may take. */
+  /** The time limit for this call, in milliseconds. */
   readonly deadlineMs?: number
   readonly signal?: AbortSignal
 }
 
-/** The same for a call whose key its caller chooses. */
+/** Options for a call whose idempotency key is chosen by the caller. */
 export interface KeyedCallOptions extends CallOptions {
-  /** Names the intent: the same key, the same effect, the same answer. @defaultValue a fresh one */
-  readonly key?: string
+  /** Calls with the same key take effect once and return the same response. @defaultValue a random UUID */
+  readonly idempotencyKey?: string
 }
 
 interface Operation {
@@ -65,42 +65,42 @@ interface Operation {
 
 interface Attempt {
   readonly outcome: Outcome<unknown, unknown>
-  /** False where another attempt would be told the same. */
+  /** False if another attempt would have the same result. */
   readonly mayRetry: boolean
-  readonly pauseMs: number
+  readonly retryAfterMs: number
 }
 
-async function ask<Answer, Refusal>(
+async function invoke<Output, Refusal>(
   client: ClientOptions,
   operation: Operation,
   input: unknown,
   options: KeyedCallOptions = {},
-): Promise<Outcome<Answer, Refusal>> {
+): Promise<Outcome<Output, Refusal>> {
   const untilMs = performance.now() + (options.deadlineMs ?? client.deadlineMs ?? 5_000)
-  const attemptsMax = operation.isRepeatable ? (client.attemptsMax ?? 3) : 1
-  const key = operation.isKeyed ? (options.key ?? crypto.randomUUID()) : undefined
-  let last: Outcome<unknown, unknown> = failed('unsent', 'there was no time to ask', key)
+  const maxAttempts = operation.isRepeatable ? (client.maxAttempts ?? 3) : 1
+  const key = operation.isKeyed ? (options.idempotencyKey ?? crypto.randomUUID()) : undefined
+  let last: Outcome<unknown, unknown> = failed('failed', 'the call expired or was aborted before it was sent', key)
   let mayHaveActed = false
-  for (let number = 1; number <= attemptsMax; number += 1) {
-    const leftMs = untilMs - performance.now()
-    if (leftMs < 1 || options.signal?.aborted === true) break
-    const limitMs = number < attemptsMax ? leftMs * 0.6 : leftMs
-    const { outcome, mayRetry, pauseMs } = await attempt(client, operation, input, {
+  for (let number = 1; number <= maxAttempts; number += 1) {
+    const remainingMs = untilMs - performance.now()
+    if (remainingMs < 1 || options.signal?.aborted === true) break
+    const limitMs = number < maxAttempts ? remainingMs * 0.6 : remainingMs
+    const { outcome, mayRetry, retryAfterMs } = await attempt(client, operation, input, {
       key,
       limitMs,
       signal: options.signal,
     })
     last = outcome
     if (outcome.kind === 'unknown') mayHaveActed = true
-    if (!mayRetry || number === attemptsMax) break
-    const waitMs = Math.max(pauseMs, Math.random() * Math.min(1_000, 50 * 2 ** (number - 1)))
+    if (!mayRetry || number === maxAttempts) break
+    const waitMs = Math.max(retryAfterMs, Math.random() * Math.min(1_000, 50 * 2 ** (number - 1)))
     if (untilMs - performance.now() <= waitMs) break
-    await pause(waitMs, options.signal)
+    await sleep(waitMs, options.signal)
   }
-  // An attempt that was refused at the door says nothing about the one before it.
-  if (last.kind === 'unsent' && mayHaveActed) last = { ...last, kind: 'unknown' }
-  // The types of the contract are those of the service; nothing checks them a second time here.
-  return last as Outcome<Answer, Refusal>
+  // An earlier attempt may have taken effect even if the last one was rejected.
+  if (last.kind === 'failed' && mayHaveActed) last = { ...last, kind: 'unknown' }
+  // The service implements the same contract, so the response is not validated again.
+  return last as Outcome<Output, Refusal>
 }
 
 async function attempt(
@@ -110,16 +110,16 @@ async function attempt(
   bounds: { readonly key: string | undefined; readonly limitMs: number; readonly signal: AbortSignal | undefined },
 ): Promise<Attempt> {
   const { key, limitMs, signal } = bounds
-  const { path, body } = address(operation, input)
+  const { path, body } = encodeInput(operation, input)
   if (path === undefined) {
-    const detail = "a field of the path is empty, '.' or '..', which leads to another resource"
-    const outcome = failed('unsent', detail, key, undefined, 'HF_INPUT_INVALID')
-    return { outcome, mayRetry: false, pauseMs: 0 }
+    const detail = "a path parameter is empty, '.' or '..', which would address a different resource"
+    const outcome = failed('failed', detail, key, undefined, 'HF_INPUT_INVALID')
+    return { outcome, mayRetry: false, retryAfterMs: 0 }
   }
-  const stop = new AbortController()
-  const leave = (): void => stop.abort()
-  const timer = setTimeout(leave, limitMs)
-  signal?.addEventListener('abort', leave)
+  const controller = new AbortController()
+  const abort = (): void => controller.abort()
+  const timer = setTimeout(abort, limitMs)
+  signal?.addEventListener('abort', abort)
   try {
     const send = client.fetch ?? ((url, init) => fetch(url, init))
     const response = await send(new URL(path, client.origin).href, {
@@ -130,39 +130,39 @@ async function attempt(
         ...(key === undefined ? {} : { 'idempotency-key': key }),
       },
       ...(body === undefined ? {} : { body }),
-      signal: stop.signal,
+      signal: controller.signal,
     })
-    return read(response, await response.text(), key)
+    return readResponse(response, await response.text(), key)
   } catch (error) {
-    // Without an answer nobody outside can tell whether the request arrived.
-    const detail = stop.signal.aborted ? 'no answer in time' : String(error)
+    // Without a response, the client cannot know whether the request arrived.
+    const detail = controller.signal.aborted ? 'no response before the deadline' : String(error)
     const outcome = failed('unknown', detail, key)
-    return { outcome, mayRetry: signal?.aborted !== true, pauseMs: 0 }
+    return { outcome, mayRetry: signal?.aborted !== true, retryAfterMs: 0 }
   } finally {
     clearTimeout(timer)
-    signal?.removeEventListener('abort', leave)
+    signal?.removeEventListener('abort', abort)
   }
 }
 
-interface Address {
-  /** Absent where no path can carry the input. */
+interface EncodedInput {
+  /** Undefined if the input cannot be encoded in the path. */
   readonly path: string | undefined
   readonly body: string | undefined
 }
 
-function address(operation: Operation, input: unknown): Address {
+function encodeInput(operation: Operation, input: unknown): EncodedInput {
   const fields = new Map<string, unknown>(Object.entries(input ?? {}))
-  let isElsewhere = false
+  let hasUnsafeSegment = false
   const path = operation.path.replace(/\{(\w+)\}/g, (_, name: string) => {
     const text = String(fields.get(name) ?? '')
-    isElsewhere ||= ['', '.', '..'].includes(text)
+    hasUnsafeSegment ||= ['', '.', '..'].includes(text)
     fields.delete(name)
     return encodeURIComponent(text)
   })
-  if (isElsewhere) return { path: undefined, body: undefined }
+  if (hasUnsafeSegment) return { path: undefined, body: undefined }
   if (operation.method !== 'GET') {
-    const isWhole = path === operation.path
-    const rest = isWhole ? input : Object.fromEntries(fields)
+    const hasNoParameters = path === operation.path
+    const rest = hasNoParameters ? input : Object.fromEntries(fields)
     return { path, body: rest === undefined || rest === null ? undefined : JSON.stringify(rest) }
   }
   const query = new URLSearchParams()
@@ -174,30 +174,30 @@ function address(operation: Operation, input: unknown): Address {
   return { path: text === '' ? path : path + '?' + text, body: undefined }
 }
 
-function read(response: Response, text: string, key: string | undefined): Attempt {
+function readResponse(response: Response, text: string, key: string | undefined): Attempt {
   const { status, headers } = response
-  const document = parsed(text)
-  const pauseMs = Number(headers.get('retry-after') ?? 0) * 1_000 || 0
+  const document = tryParseJson(text)
+  const retryAfterMs = Number(headers.get('retry-after') ?? 0) * 1_000 || 0
   if (response.ok) {
-    if (document !== undefined) return { outcome: { kind: 'done', value: document.value }, mayRetry: false, pauseMs }
-    return { outcome: failed('unknown', 'the answer is not JSON', key, status), mayRetry: true, pauseMs }
+    if (document !== undefined) return { outcome: { kind: 'ok', value: document.value }, mayRetry: false, retryAfterMs }
+    return { outcome: failed('unknown', 'the response is not JSON', key, status), mayRetry: true, retryAfterMs }
   }
   const problem = new Map<string, unknown>(Object.entries(document?.value ?? {}))
   const refusal = problem.get('refusal')
   if (typeof refusal === 'string')
-    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') } }, mayRetry: false, pauseMs }
+    return { outcome: { kind: 'refused', refusal: { code: refusal, data: problem.get('data') } }, mayRetry: false, retryAfterMs }
   const effect = problem.get('effect')
-  // Whoever stands between says 503 also where the connection broke after the request had gone, and 409 may
-  // mean that an earlier attempt still runs: without a word about the effect neither proves anything.
-  const isDoor = status < 500 && status !== 408 && status !== 409
-  const kind = effect === 'none' || (effect === undefined && isDoor) ? 'unsent' : 'unknown'
+  // A proxy can return 503 after it has forwarded the request, and 409 can mean that an earlier attempt is
+  // still running. Without an explicit effect, neither status proves that nothing happened.
+  const isRejected = status < 500 && status !== 408 && status !== 409
+  const kind = effect === 'none' || (effect === undefined && isRejected) ? 'failed' : 'unknown'
   const detail = String(problem.get('detail') ?? problem.get('title') ?? 'no detail')
   const code = problem.get('code')
   const mayRetry = (status >= 500 || status === 429 || status === 409) && headers.get('holdfast-retry') !== 'never'
-  return { outcome: failed(kind, detail, key, status, typeof code === 'string' ? code : undefined), mayRetry, pauseMs }
+  return { outcome: failed(kind, detail, key, status, typeof code === 'string' ? code : undefined), mayRetry, retryAfterMs }
 }
 
-function parsed(text: string): { readonly value: unknown } | undefined {
+function tryParseJson(text: string): { readonly value: unknown } | undefined {
   try {
     return { value: text === '' ? null : JSON.parse(text) }
   } catch {
@@ -206,16 +206,16 @@ function parsed(text: string): { readonly value: unknown } | undefined {
 }
 
 function failed(
-  kind: 'unsent' | 'unknown',
+  kind: 'failed' | 'unknown',
   detail: string,
   key: string | undefined,
   status?: number,
   code?: string,
 ): Outcome<never, never> {
-  return { kind, failure: { detail, code, status }, key }
+  return { kind, failure: { detail, code, status }, idempotencyKey: key }
 }
 
-function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms)
     signal?.addEventListener('abort', () => {

@@ -1,31 +1,31 @@
 /**
- * A contract is written from a stranger's document, and what it does not hold is said.
+ * Tests for importing a contract from an OpenAPI document and for the warnings about what it omits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import * as model from '../../../holdfast/src/model/index.ts'
-import { foreignContractOf } from './import-openapi.ts'
+import { importOpenApi } from './import-openapi.ts'
 import type { JsonObject } from '../map/json-schema.ts'
-import { openApiOf } from './openapi.ts'
+import { generateOpenApi } from './openapi.ts'
 import { paymentsService, paymentsSystem } from '../../../../test/support/payments.ts'
 
 const done = { 200: { description: 'done' } }
 const text = { type: 'string' }
 
-function made(
+function importPaths(
   paths: JsonObject,
   components: JsonObject = {},
-): { readonly text: string; readonly leftOut: readonly string[] } {
+): { readonly text: string; readonly warnings: readonly string[] } {
   const document = { openapi: '3.1.0', info: { title: 'It' }, paths, components }
-  const written = foreignContractOf(document, 'it')
-  return typeof written === 'string' ? assert.fail(written) : written
+  const source = importOpenApi(document, 'it')
+  return typeof source === 'string' ? assert.fail(source) : source
 }
 
-/** The names of the operations in a module that was written, after a program loaded it. */
+/** Evaluates a generated module and returns the names of its operations. */
 function namesIn(module: string): readonly string[] {
   const code = module.replaceAll(/^import .*$/gm, '').replace('export const it =', 'return')
-  // oxlint-disable-next-line typescript/no-implied-eval -- the text is code, and that it loads is the subject.
+  // oxlint-disable-next-line typescript/no-implied-eval -- the test checks that the generated code loads.
   const load = new Function('{ command, contract, query }', 'z', code)
   return Object.keys(load(model, z)['~contract'].operations)
 }
@@ -35,26 +35,26 @@ function body(schema: JsonObject): JsonObject {
 }
 
 const b = { name: 'b', in: 'path', required: true, schema: text }
-const heir = { type: 'object', allOf: [{ $ref: '#/nowhere' }], properties: { a: text } }
+const inherited = { type: 'object', allOf: [{ $ref: '#/nowhere' }], properties: { a: text } }
 
-test('O1: what cannot be sent as it is described is left out, with the reason', () => {
+test('O1: an unsupported operation is skipped with a reason', () => {
   const cases: readonly [JsonObject, RegExp][] = [
-    [{ '/a': { patch: { responses: done } } }, /no route of this method/],
-    [{ '/a/{b}': { get: { responses: done } } }, /'b', which it does not describe/],
-    [{ '/a': { get: {} } }, /it describes no success/],
-    [{ '/a': { post: { responses: done, requestBody: body({ type: 'array' }) } } }, /no object/],
+    [{ '/a': { patch: { responses: done } } }, /do not support this method/],
+    [{ '/a/{b}': { get: { responses: done } } }, /parameter 'b' is not defined/],
+    [{ '/a': { get: {} } }, /no success response is defined/],
+    [{ '/a': { post: { responses: done, requestBody: body({ type: 'array' }) } } }, /not an object/],
     [{ '/a': { post: { responses: done, requestBody: { content: {} } } } }, /no JSON/],
     [{ '/a': { post: { responses: done, requestBody: { $ref: '#/nowhere' } } } }, /no JSON/],
-    [{ '/a': { post: { responses: done, requestBody: body(heir) } } }, /inherits fields/],
+    [{ '/a': { post: { responses: done, requestBody: body(inherited) } } }, /uses `allOf`/],
     [
       { '/a': { post: { responses: { 200: { content: { 'text/csv': {} } } } } } },
-      /answer is no JSON/,
+      /response is not JSON/,
     ],
     [
       { '/a/{b}:cancel': { post: { responses: done, parameters: [b] } } },
-      /other fields as a route/,
+      /different parameters as a route/,
     ],
-    [{ '/a': { $ref: '#/components/pathItems/b' } }, /^\/a: left out: .* not in the document/],
+    [{ '/a': { $ref: '#/components/pathItems/b' } }, /^\/a: skipped: .* cannot be resolved/],
     [
       {
         '/a': {
@@ -64,7 +64,7 @@ test('O1: what cannot be sent as it is described is left out, with the reason', 
           },
         },
       },
-      /asks for 'X-Token' in the header/,
+      /required header parameter 'X-Token'/,
     ],
     [
       {
@@ -75,82 +75,82 @@ test('O1: what cannot be sent as it is described is left out, with the reason', 
           },
         },
       },
-      /asks for 'ids' in the query/,
+      /required query parameter 'ids'/,
     ],
   ]
-  for (const [paths, why] of cases) {
-    const { text: written, leftOut } = made(paths)
-    assert.equal(leftOut.length, 1, JSON.stringify(paths))
-    assert.match(leftOut[0] ?? '', why)
-    assert.doesNotMatch(written, /route:/)
+  for (const [paths, reason] of cases) {
+    const { text: source, warnings } = importPaths(paths)
+    assert.equal(warnings.length, 1, JSON.stringify(paths))
+    assert.match(warnings[0] ?? '', reason)
+    assert.doesNotMatch(source, /route:/)
   }
 })
 
-test('O1: what stands elsewhere in the document is found, and an operation speaks before its path', () => {
+test('O1: references are resolved, and operation parameters override path item parameters', () => {
   const page = { name: 'page', in: 'query', schema: text }
   const get = { responses: done, parameters: [b, { ...page, schema: { type: 'integer' } }] }
   const item = { parameters: [b, page, { $ref: '#/nowhere' }], get }
 
-  const { text: written, leftOut } = made(
+  const { text: source, warnings } = importPaths(
     { '/a/{b}': { $ref: '#/components/pathItems/a', delete: { responses: done } } },
     { pathItems: { a: item } },
   )
 
   assert.match(
-    written,
+    source,
     /input: z\.object\(\{ b: z\.string\(\), page: z\.int\(\)\.optional\(\) \}\)/,
   )
-  assert.match(written, /route: 'DELETE \/a\/:b'/)
-  const why = "'#/nowhere' is not in the document, and never sent"
-  assert.deepEqual(leftOut, [`GET /a/{b}: ${why}`, `DELETE /a/{b}: ${why}`])
+  assert.match(source, /route: 'DELETE \/a\/:b'/)
+  const reason = "parameter '#/nowhere' cannot be resolved and is never sent"
+  assert.deepEqual(warnings, [`GET /a/{b}: ${reason}`, `DELETE /a/{b}: ${reason}`])
 })
 
-test('what a body says beyond its fields is named', () => {
+test('body constraints other than properties are reported', () => {
   const properties = { a: text }
   const more = { additionalProperties: text, minProperties: 1, description: 'it' }
   const requestBody = body({ type: 'object', properties, ...more })
 
-  const { leftOut } = made({ '/a': { post: { responses: done, requestBody } } })
+  const { warnings } = importPaths({ '/a': { post: { responses: done, requestBody } } })
 
-  assert.deepEqual(leftOut, [
-    'POST /a: not checked: body: minProperties',
-    'POST /a: not checked: body: additionalProperties',
+  assert.deepEqual(warnings, [
+    'POST /a: not validated: body: minProperties',
+    'POST /a: not validated: body: additionalProperties',
   ])
 })
 
-test('an answer is checked whenever it may be JSON, by whatever name', () => {
+test('a response is validated for every media type that can be JSON', () => {
   const types = ['*/*', 'application/*', 'application/hal+json', 'Application/JSON; charset=utf-8']
   for (const type of types) {
     const responses = { 200: { content: { 'text/plain': {}, [type]: { schema: text } } } }
-    const { text: written, leftOut } = made({ '/a': { post: { responses } } })
-    assert.match(written, /output: z\.string\(\),/, type)
-    assert.deepEqual(leftOut, [])
+    const { text: source, warnings } = importPaths({ '/a': { post: { responses } } })
+    assert.match(source, /output: z\.string\(\),/, type)
+    assert.deepEqual(warnings, [])
   }
-  const unsaid = { 200: { content: { 'application/json': {} } }, 201: { $ref: '#/nowhere' } }
-  const { text: written, leftOut } = made({ '/a': { post: { responses: unsaid } } })
-  assert.match(written, /output: z\.unknown\(\),/)
-  assert.deepEqual(leftOut, ['POST /a: not checked: answer: #/nowhere'])
+  const withoutSchema = { 200: { content: { 'application/json': {} } }, 201: { $ref: '#/nowhere' } }
+  const { text: source, warnings } = importPaths({ '/a': { post: { responses: withoutSchema } } })
+  assert.match(source, /output: z\.unknown\(\),/)
+  assert.deepEqual(warnings, ['POST /a: not validated: response: #/nowhere'])
 })
 
-test('a field that is only read is not sent, and one that is only written is not expected', () => {
+test('readOnly properties are not sent, and writeOnly properties are not expected', () => {
   const properties = {
     id: { type: 'string', readOnly: true },
     name: text,
     password: { type: 'string', writeOnly: true },
   }
   const user = body({ type: 'object', required: ['id', 'name', 'password'], properties })
-  const { text: written, leftOut } = made({
+  const { text: source, warnings } = importPaths({
     '/users': { post: { requestBody: user, responses: { 201: { description: 'made', ...user } } } },
   })
 
-  assert.match(written, /input: z\.object\(\{ name: z\.string\(\), password: z\.string\(\) \}\)/)
-  assert.match(written, /output: z\.object\(\{ id: z\.string\(\), name: z\.string\(\) \}\)/)
-  assert.deepEqual(leftOut, [])
+  assert.match(source, /input: z\.object\(\{ name: z\.string\(\), password: z\.string\(\) \}\)/)
+  assert.match(source, /output: z\.object\(\{ id: z\.string\(\), name: z\.string\(\) \}\)/)
+  assert.deepEqual(warnings, [])
 })
 
-test('O2: a command is repeatable if HTTP says so or it takes a key, and no other', () => {
+test('O2: a command is idempotent only if its method is or it accepts an idempotency key', () => {
   const parameters = [{ name: 'idempotency-key', in: 'header', required: true, schema: text }]
-  const { text: written } = made({
+  const { text: source } = importPaths({
     '/a': {
       get: { operationId: 'a', responses: done },
       post: { operationId: 'b', responses: done },
@@ -160,7 +160,7 @@ test('O2: a command is repeatable if HTTP says so or it takes a key, and no othe
     '/e': { post: { operationId: 'e', responses: done, parameters } },
   })
 
-  const keyed = [...written.matchAll(/^ {2}(\w): (\w+)\(\{([\s\S]*?)^ {2}\}\),/gm)].map(
+  const keyed = [...source.matchAll(/^ {2}(\w): (\w+)\(\{([\s\S]*?)^ {2}\}\),/gm)].map(
     ([, name, kind, inner]) => `${name} ${kind} ${/from-caller/.test(inner ?? '')}`,
   )
   assert.deepEqual(keyed, [
@@ -172,8 +172,8 @@ test('O2: a command is repeatable if HTTP says so or it takes a key, and no othe
   ])
 })
 
-test('names are made where there are none, and none is given twice', () => {
-  const { text: written } = made({
+test('missing operation names are generated, and all names are unique', () => {
+  const { text: source } = importPaths({
     '/orders/{id}': {
       get: { responses: done, parameters: [{ name: 'id', in: 'path', schema: text }] },
       put: {
@@ -189,29 +189,29 @@ test('names are made where there are none, and none is given twice', () => {
     },
   })
 
-  const names = [...written.matchAll(/^ {2}(\w+): /gm)].map(([, name]) => name)
+  const names = [...source.matchAll(/^ {2}(\w+): /gm)].map(([, name]) => name)
   assert.deepEqual(names, ['getOrdersId', 'post9Lives', 'getOrdersId2'])
 })
 
-test('names are as long as a contract allows, and still differ', () => {
+test('long names are truncated to the contract limit and stay unique', () => {
   const operationId = `read_items_of_${'the_same_shop_and_'.repeat(5)}get`
-  const { text: written } = made({
+  const { text: source } = importPaths({
     '/a': { get: { operationId, responses: done } },
     '/b': { get: { operationId: `${operationId}_too`, responses: done } },
   })
 
   assert.deepEqual(
-    namesIn(written).map(({ length }) => length),
+    namesIn(source).map(({ length }) => length),
     [63, 63],
   )
 })
 
-test('what Holdfast exports it reads again, every operation of it', () => {
-  const document = openApiOf(paymentsSystem(paymentsService()))
-  const contract = foreignContractOf(document, 'shop')
+test('every operation that Holdfast exports can be imported again', () => {
+  const document = generateOpenApi(paymentsSystem(paymentsService()))
+  const contract = importOpenApi(document, 'shop')
 
   assert.ok(typeof contract === 'object')
-  assert.deepEqual(contract.leftOut, [])
+  assert.deepEqual(contract.warnings, [])
   const routes = [...contract.text.matchAll(/route: '([^']+)'/g)].map(([, route]) => route)
   const paths = Object.entries(Object(document['paths'])).flatMap(([path, item]) =>
     Object.keys(Object(item)).map(
@@ -221,22 +221,22 @@ test('what Holdfast exports it reads again, every operation of it', () => {
   assert.deepEqual(new Set(routes), new Set(paths))
 })
 
-test('a document of another version or none is refused by name', () => {
-  for (const [document, why] of [
-    [{ swagger: '2.0', paths: {} }, /"2\.0", and 3\.1 is read/],
-    [{ openapi: '3.0.3', paths: {} }, /"3\.0\.3", and 3\.1 is read/],
+test('an invalid document or unsupported version is rejected with a reason', () => {
+  for (const [document, reason] of [
+    [{ swagger: '2.0', paths: {} }, /"2\.0", but only OpenAPI 3\.1 is supported/],
+    [{ openapi: '3.0.3', paths: {} }, /"3\.0\.3", but only OpenAPI 3\.1 is supported/],
     [{ openapi: '3.1.0' }, /no paths/],
-    [[], /no JSON object/],
+    [[], /not a JSON object/],
   ] as const) {
-    const found = foreignContractOf(document, 'it')
-    assert.match(typeof found === 'string' ? found : '', why)
+    const found = importOpenApi(document, 'it')
+    assert.match(typeof found === 'string' ? found : '', reason)
   }
 })
 
-test('no text of a document can leave its comment', () => {
-  const { text: written } = made({
+test('text from the document cannot escape its comment', () => {
+  const { text: source } = importPaths({
     '/a': { get: { operationId: 'a', responses: done, summary: '*/ process.exit() /*\n hello' } },
   })
 
-  assert.match(written, /\/\*\* \* \/ process\.exit\(\) \/\* +hello \*\/\n/)
+  assert.match(source, /\/\*\* \* \/ process\.exit\(\) \/\* +hello \*\/\n/)
 })

@@ -1,81 +1,84 @@
 /**
- * The contract of a foreign service, written from its OpenAPI 3.1 document as one TypeScript module.
+ * Generates the contract of an external service from its OpenAPI 3.1 document, as one TypeScript
+ * module.
  *
- * Intuition: what a stranger promises becomes what we check. A document says more than a contract can
- * hold, so what was left out is said, by name and with the reason, and nothing is believed in vain.
+ * OpenAPI can express more than a contract can. Every operation that is skipped and every
+ * constraint that is not validated is reported with a reason.
  *
  * Invariants:
- *   O1. Each operation of the document is in the text, or in `leftOut` with a reason.
- *   O2. A command is repeatable only if HTTP says so (PUT, DELETE: RFC 9110, 9.2.2) or it takes an
- *       `Idempotency-Key`.
- *   O3. The same document gives the same text.
+ *   O1. Each operation in the document is either in the module or listed in `warnings` with a
+ *       reason.
+ *   O2. A command is treated as idempotent only if its method is (PUT or DELETE: RFC 9110, 9.2.2)
+ *       or if it accepts an `Idempotency-Key` header.
+ *   O3. The same document always produces the same module.
  */
 import { isObject, type JsonObject, listIn } from '../map/index.ts'
 import {
-  field,
-  isOnSide,
-  isSilent,
-  objectText,
-  quoted,
+  renderField,
+  appliesToSide,
+  isAnnotation,
+  renderObject,
+  quote,
   requiredIn,
-  resolved,
-  zodText,
+  resolveRef,
+  jsonSchemaToZod,
 } from './json-schema-to-zod.ts'
 
-/** The module, and what is not in it. */
-export interface ForeignContract {
+/** The source code of the generated module, and warnings about what it omits. */
+export interface ImportedContract {
   readonly text: string
-  readonly leftOut: readonly string[]
+  readonly warnings: readonly string[]
 }
 
-/** Documents with more are cut: somebody has to read the contract. */
+/** Further operations are skipped, to keep the contract small enough to review. */
 const OPERATIONS_MAX = 500
 
-/** `contract()` refuses longer names. */
+/** `contract()` throws for longer names. */
 const NAME_LENGTH_MAX = 63
 
 /**
- * The contract `name` of what an OpenAPI document describes, or what is wrong with the document.
+ * Generates a contract called `name` from an OpenAPI document. Returns an error message if the
+ * document cannot be imported.
  *
  * @example
- * const { text } = foreignContractOf(JSON.parse(json), 'parcels')
+ * const result = importOpenApi(JSON.parse(json), 'shipping')
  */
-export function foreignContractOf(document: unknown, name: string): ForeignContract | string {
-  if (!isObject(document)) return 'it is no JSON object'
+export function importOpenApi(document: unknown, name: string): ImportedContract | string {
+  if (!isObject(document)) return 'the document is not a JSON object'
   const { openapi, paths } = document
   if (typeof openapi !== 'string' || !openapi.startsWith('3.1'))
-    return `it is of version ${JSON.stringify(openapi ?? document['swagger'])}, and 3.1 is read`
-  if (!isObject(paths)) return 'it has no paths'
-  const leftOut = Object.entries(paths)
-    .filter(([, item]) => resolved(document, item) === undefined)
-    .map(([path]) => `${path}: left out: what it refers to is not in the document`)
-  const taken = new Set<string>()
-  const asked = Object.entries(paths).flatMap(([path, item]) => operationsAt(document, path, item))
-  const written = asked.slice(0, OPERATIONS_MAX).flatMap((each) => {
-    const made = operationOf(document, each, taken)
-    leftOut.push(...made.unsaid.map((why) => `${each.method.toUpperCase()} ${each.path}: ${why}`))
-    return made.text === undefined ? [] : [made.text]
+    return `the document has version ${JSON.stringify(openapi ?? document['swagger'])}, but only OpenAPI 3.1 is supported`
+  if (!isObject(paths)) return 'the document has no paths'
+  const warnings = Object.entries(paths)
+    .filter(([, item]) => resolveRef(document, item) === undefined)
+    .map(([path]) => `${path}: skipped: its $ref cannot be resolved`)
+  const usedNames = new Set<string>()
+  const operations = Object.entries(paths).flatMap(([path, item]) => operationsAt(document, path, item))
+  const generated = operations.slice(0, OPERATIONS_MAX).flatMap((each) => {
+    const converted = convertOperation(document, each, usedNames)
+    warnings.push(...converted.warnings.map((reason) => `${each.method.toUpperCase()} ${each.path}: ${reason}`))
+    return converted.text === undefined ? [] : [converted.text]
   })
-  for (const { method, path } of asked.slice(OPERATIONS_MAX))
-    leftOut.push(`${method.toUpperCase()} ${path}: only ${OPERATIONS_MAX} operations are read`)
+  for (const { method, path } of operations.slice(OPERATIONS_MAX))
+    warnings.push(`${method.toUpperCase()} ${path}: skipped: the limit is ${OPERATIONS_MAX} operations`)
   const title = isObject(document['info']) ? document['info']['title'] : undefined
-  return { text: moduleText(name, typeof title === 'string' ? title : name, written), leftOut }
+  return { text: renderModule(name, typeof title === 'string' ? title : name, generated), warnings }
 }
 
-interface At {
+interface PathOperation {
   readonly path: string
   readonly method: string
   readonly operation: JsonObject
-  /** Parameters of the path, for all its methods. */
+  /** The path item's parameters, which apply to all of its methods. */
   readonly shared: readonly unknown[]
 }
 
 const METHODS = ['get', 'post', 'put', 'delete', 'patch', 'head', 'options', 'trace'] as const
 
-function operationsAt(document: JsonObject, path: string, item: unknown): readonly At[] {
-  const there = resolved(document, item)
-  // Beside a reference a path may have operations of its own.
-  const all = { ...(isObject(there) ? there : {}), ...(isObject(item) ? item : {}) }
+function operationsAt(document: JsonObject, path: string, item: unknown): readonly PathOperation[] {
+  const target = resolveRef(document, item)
+  // A path item can define its own operations in addition to a `$ref`.
+  const all = { ...(isObject(target) ? target : {}), ...(isObject(item) ? item : {}) }
   const shared = listIn(all['parameters'])
   return METHODS.flatMap((method) => {
     const operation = all[method]
@@ -83,114 +86,121 @@ function operationsAt(document: JsonObject, path: string, item: unknown): readon
   })
 }
 
-interface Made {
+interface ConvertedOperation {
   readonly text: string | undefined
-  readonly unsaid: readonly string[]
+  readonly warnings: readonly string[]
 }
 
-function operationOf(document: JsonObject, at: At, taken: Set<string>): Made {
-  const { method, path, operation } = at
+function convertOperation(document: JsonObject, source: PathOperation, usedNames: Set<string>): ConvertedOperation {
+  const { method, path, operation } = source
   if (!['get', 'post', 'put', 'delete'].includes(method))
-    return { text: undefined, unsaid: ['left out: a contract has no route of this method'] }
-  const sent = inputOf(document, at)
-  if (typeof sent === 'string') return { text: undefined, unsaid: [`left out: ${sent}`] }
-  const answer = answerOf(document, operation)
-  if (typeof answer === 'string') return { text: undefined, unsaid: [`left out: ${answer}`] }
-  const name = nameOf(at, taken)
+    return { text: undefined, warnings: ['skipped: contracts do not support this method'] }
+  const request = convertInput(document, source)
+  if (typeof request === 'string') return { text: undefined, warnings: [`skipped: ${request}`] }
+  const response = convertOutput(document, operation)
+  if (typeof response === 'string') return { text: undefined, warnings: [`skipped: ${response}`] }
+  const name = allocateName(source, usedNames)
   const kind = method === 'get' ? 'query' : 'command'
-  const isRepeatable = method === 'put' || method === 'delete' || sent.hasKey
+  const isRepeatable = method === 'put' || method === 'delete' || request.hasKey
   const route = `${method.toUpperCase()} ${routePathOf(path)}`
-  const output = answer.text ?? (kind === 'query' ? 'z.unknown()' : undefined)
+  const output = response.text ?? (kind === 'query' ? 'z.unknown()' : undefined)
   const lines = [
     `  ${name}: ${kind}({`,
-    `    input: ${sent.text},`,
+    `    input: ${request.text},`,
     ...(output === undefined ? [] : [`    output: ${output},`]),
-    ...(kind === 'command' && isRepeatable ? [`    key: 'from-caller',`] : []),
-    `    http: { route: ${quoted(route)} },`,
+    ...(kind === 'command' && isRepeatable ? [`    idempotencyKey: 'from-caller',`] : []),
+    `    http: { route: ${quote(route)} },`,
     '  }),',
   ]
-  const text = [...describedBy(operation), ...lines].join('\n')
-  return { text, unsaid: [...sent.unsaid, ...answer.unsaid.map(unchecked)] }
+  const text = [...renderDocComment(operation), ...lines].join('\n')
+  return { text, warnings: [...request.warnings, ...response.unsupported.map(notValidated)] }
 }
 
-interface Sent {
+interface ConvertedInput {
   readonly text: string
   readonly hasKey: boolean
-  readonly unsaid: readonly string[]
+  readonly warnings: readonly string[]
 }
 
-/** The input: what stands in the path, then in the query or the body; or why it cannot be sent. */
-function inputOf(document: JsonObject, at: At): Sent | string {
-  const { method, path, operation } = at
+/**
+ * Builds the input schema from the path, query and body. Returns a reason if the request is not
+ * supported.
+ */
+function convertInput(document: JsonObject, source: PathOperation): ConvertedInput | string {
+  const { method, path, operation } = source
   const fields = new Map<string, string>()
-  const unsaid: string[] = []
-  const take = (name: string, shape: unknown, isRequired: boolean): void => {
-    const { text, unsaid: more } = zodText(document, shape, name, 'input')
-    // What stands in the path is not sent a second time.
-    if (!fields.has(name)) fields.set(name, field(name, text, isRequired))
-    unsaid.push(...more.map(unchecked))
+  const warnings: string[] = []
+  const addField = (name: string, shape: unknown, isRequired: boolean): void => {
+    const { text, unsupported: more } = jsonSchemaToZod(document, shape, name, 'input')
+    // A field that is in the path is not repeated in the query or body.
+    if (!fields.has(name)) fields.set(name, renderField(name, text, isRequired))
+    warnings.push(...more.map(notValidated))
   }
-  const named = fieldsInPath(path)
-  if (typeof named === 'string') return named
+  const pathFields = fieldsInPath(path)
+  if (typeof pathFields === 'string') return pathFields
   let hasKey = false
-  for (const { name, in: place, schema, required, $ref: nowhere } of parametersOf(document, at)) {
-    if (typeof nowhere === 'string') {
-      unsaid.push(`'${nowhere}' is not in the document, and never sent`)
+  for (const { name, in: location, schema, required, $ref: unresolvedRef } of parametersOf(document, source)) {
+    if (typeof unresolvedRef === 'string') {
+      warnings.push(`parameter '${unresolvedRef}' cannot be resolved and is never sent`)
       continue
     }
-    const header = place === 'header' ? String(name).toLowerCase() : ''
+    const header = location === 'header' ? String(name).toLowerCase() : ''
     hasKey ||= header === 'idempotency-key'
     if (header === 'idempotency-key' || header.startsWith('holdfast-')) continue
-    const isInPath = place === 'path' && named.delete(String(name))
-    const isInQuery = place === 'query' && (method === 'get' || method === 'delete')
+    const isInPath = location === 'path' && pathFields.delete(String(name))
+    const isInQuery = location === 'query' && (method === 'get' || method === 'delete')
     if ((isInPath || isInQuery) && isScalar(document, schema))
-      take(String(name), schema, isInPath || required === true)
-    else if (required === true) return `it asks for '${String(name)}' in the ${String(place)}`
-    else unsaid.push(`'${String(name)}' in the ${String(place)} is never sent`)
+      addField(String(name), schema, isInPath || required === true)
+    else if (required === true) return `required ${String(location)} parameter '${String(name)}' is not supported`
+    else warnings.push(`optional ${String(location)} parameter '${String(name)}' is never sent`)
   }
-  if (named.size > 0) return `its path has '${[...named].join("', '")}', which it does not describe`
-  const body = bodyOf(document, operation)
+  if (pathFields.size > 0) return `path parameter '${[...pathFields].join("', '")}' is not defined`
+  const body = readBody(document, operation)
   if (typeof body === 'string') return body
   if (body !== undefined && (method === 'get' || method === 'delete'))
-    return `a ${method.toUpperCase()} with a body cannot be sent`
+    return `a ${method.toUpperCase()} request with a body is not supported`
   for (const [name, shape] of Object.entries(body?.properties ?? {}))
-    if (isOnSide(document, shape, 'input'))
-      take(name, shape, body?.required.includes(name) === true)
-  unsaid.push(...(body?.unsaid ?? []).map(unchecked))
-  return { text: objectText([...fields.values()]), hasKey, unsaid }
+    if (appliesToSide(document, shape, 'input'))
+      addField(name, shape, body?.required.includes(name) === true)
+  warnings.push(...(body?.unsupported ?? []).map(notValidated))
+  return { text: renderObject([...fields.values()]), hasKey, warnings }
 }
 
-/** The fields that stand in a path, or why it cannot be a route. */
+/** Returns the parameter names in a path, or the reason why the path cannot be a route. */
 function fieldsInPath(path: string): Set<string> | string {
   const fields = new Set([...path.matchAll(/\{(\w+)\}/g)].map(([, each = '']) => each))
   const route = routePathOf(path)
-  if (/[{}]/.test(route)) return `its path '${path}' has other parameters`
-  // A route knows its fields by their colons: `/jobs/{id}:cancel` would have a second one, 'cancel'.
+  if (/[{}]/.test(route)) return `path '${path}' has an unsupported parameter name`
+  // Routes mark parameters with a colon, so `/jobs/{id}:cancel` would gain a second parameter,
+  // 'cancel'.
   const inRoute = [...route.matchAll(/:(\w+)/g)].map(([, each]) => each)
   if (String(inRoute) === String([...fields])) return fields
-  return `its path '${path}' would have other fields as a route`
+  return `path '${path}' would have different parameters as a route`
 }
 
 function routePathOf(path: string): string {
   return path.replaceAll(/\{(\w+)\}/g, ':$1')
 }
 
-/** The parameters, each once: what the operation says of one counts, not what its path says. */
-function parametersOf(document: JsonObject, { shared, operation }: At): Iterable<JsonObject> {
+/**
+ * Returns the parameters without duplicates. An operation's definition overrides that of its path
+ * item.
+ */
+function parametersOf(document: JsonObject, { shared, operation }: PathOperation): Iterable<JsonObject> {
   const all = [...shared, ...listIn(operation['parameters'])]
-    .map((each) => resolved(document, each) ?? each)
+    .map((each) => resolveRef(document, each) ?? each)
     .filter(isObject)
   const known = all.map((each) => [String([each['in'], each['name'], each['$ref']]), each] as const)
   return new Map(known).values()
 }
 
-function unchecked(what: string): string {
-  return `not checked: ${what}`
+function notValidated(what: string): string {
+  return `not validated: ${what}`
 }
 
-/** True for what can stand in a path or a query as one word. */
+/** Returns true if the schema's values can be sent as a single path or query parameter. */
 function isScalar(document: JsonObject, schema: unknown): boolean {
-  const shape = resolved(document, schema)
+  const shape = resolveRef(document, schema)
   const type = isObject(shape) ? shape['type'] : undefined
   return type === 'string' || type === 'integer' || type === 'number' || type === 'boolean'
 }
@@ -198,94 +208,103 @@ function isScalar(document: JsonObject, schema: unknown): boolean {
 interface Body {
   readonly properties: JsonObject
   readonly required: readonly string[]
-  readonly unsaid: readonly string[]
+  readonly unsupported: readonly string[]
 }
 
-function bodyOf(document: JsonObject, operation: JsonObject): Body | string | undefined {
+function readBody(document: JsonObject, operation: JsonObject): Body | string | undefined {
   if (operation['requestBody'] === undefined) return undefined
-  const [schema] = schemasIn(contentOf(document, operation['requestBody']), SENT)
-  const shape = resolved(document, schema)
-  if (!isObject(shape)) return 'its body is no JSON that is described'
-  if ('allOf' in shape) return 'its body inherits fields (`allOf`), which are not read'
+  const [schema] = schemasIn(contentOf(document, operation['requestBody']), REQUEST_MEDIA_TYPE)
+  const shape = resolveRef(document, schema)
+  if (!isObject(shape)) return 'the request body has no JSON schema'
+  if ('allOf' in shape) return 'the request body uses `allOf`, which is not supported'
   const { type, properties, required: _required, additionalProperties: others, ...more } = shape
   if (type !== 'object' || !isObject(properties))
-    return 'its body is no object with fields of its own'
-  const unsaid = Object.keys(more).filter((key) => !isSilent(key))
-  if (isObject(others) || others === true) unsaid.push('additionalProperties')
-  return { properties, required: requiredIn(shape), unsaid: unsaid.map((key) => `body: ${key}`) }
+    return 'the request body is not an object with properties'
+  const unsupported = Object.keys(more).filter((key) => !isAnnotation(key))
+  if (isObject(others) || others === true) unsupported.push('additionalProperties')
+  return { properties, required: requiredIn(shape), unsupported: unsupported.map((key) => `body: ${key}`) }
 }
 
-/** What a success says; without a text if it says nothing. */
-function answerOf(
+/** Builds the output schema from the 2xx responses. `text` is absent if they have no body. */
+function convertOutput(
   document: JsonObject,
   operation: JsonObject,
-): { readonly text?: string; readonly unsaid: readonly string[] } | string {
+): { readonly text?: string; readonly unsupported: readonly string[] } | string {
   const responses = isObject(operation['responses']) ? operation['responses'] : {}
-  const good = Object.keys(responses).filter((status) => /^2(\d\d|XX)$/.test(status))
-  if (good.length === 0) return 'it describes no success'
-  const contents = good.map((status) => contentOf(document, responses[status]))
-  const spoken = contents.filter((each) => Object.keys(each).length > 0)
-  if (spoken.some((each) => schemasIn(each, ANSWERED).length === 0)) return 'its answer is no JSON'
-  if (spoken.length === 0) return { unsaid: [] }
-  const written = spoken
-    .flatMap((each) => schemasIn(each, ANSWERED))
-    .map((each) => zodText(document, each, 'answer'))
-  const texts = [...new Set(written.map(({ text }) => text))]
-  if (spoken.length < contents.length) texts.push('z.undefined()')
+  const successStatuses = Object.keys(responses).filter((status) => /^2(\d\d|XX)$/.test(status))
+  if (successStatuses.length === 0) return 'no success response is defined'
+  const contents = successStatuses.map((status) => contentOf(document, responses[status]))
+  const withBody = contents.filter((each) => Object.keys(each).length > 0)
+  if (withBody.some((each) => schemasIn(each, RESPONSE_MEDIA_TYPE).length === 0)) return 'the response is not JSON'
+  if (withBody.length === 0) return { unsupported: [] }
+  const generated = withBody
+    .flatMap((each) => schemasIn(each, RESPONSE_MEDIA_TYPE))
+    .map((each) => jsonSchemaToZod(document, each, 'response'))
+  const texts = [...new Set(generated.map(({ text }) => text))]
+  if (withBody.length < contents.length) texts.push('z.undefined()')
   const [only = ''] = texts
   return {
     text: texts.length === 1 ? only : `z.union([${texts.join(', ')}])`,
-    unsaid: [...new Set(written.flatMap(({ unsaid }) => unsaid))],
+    unsupported: [...new Set(generated.flatMap(({ unsupported }) => unsupported))],
   }
 }
 
-/** What our callers send. */
-const SENT = /^application\/json *(?:;|$)/i
-/** What they read (`isJson` of the call edge, which stands above the map), and ranges that have it in them. */
-const ANSWERED = /^(?:application\/(?:(?:[a-z0-9.*-]+\+)?json|\*)|\*\/\*) *(?:;|$)/i
+/** The media type that Holdfast clients send. */
+const REQUEST_MEDIA_TYPE = /^application\/json *(?:;|$)/i
+/**
+ * The media types that Holdfast clients parse (see `isJson` in the RPC protocol), and the ranges
+ * that include them.
+ */
+const RESPONSE_MEDIA_TYPE = /^(?:application\/(?:(?:[a-z0-9.*-]+\+)?json|\*)|\*\/\*) *(?:;|$)/i
 
-/** A body or an answer by media type; one that is nowhere in the document may be anything. */
+/**
+ * Returns the content of a request body or response by media type. An unresolved reference matches
+ * any type.
+ */
 function contentOf(document: JsonObject, found: unknown): JsonObject {
-  const there = resolved(document, found)
-  if (there === undefined) return { '*/*': { schema: found } }
-  return isObject(there) && isObject(there['content']) ? there['content'] : {}
+  const target = resolveRef(document, found)
+  if (target === undefined) return { '*/*': { schema: found } }
+  return isObject(target) && isObject(target['content']) ? target['content'] : {}
 }
 
-/** The schemas of those media types that are meant; `true`, which is anything, where none is given. */
-function schemasIn(content: JsonObject, meant: RegExp): readonly unknown[] {
+/**
+ * Returns the schemas of the matching media types. A media type without a schema yields `true`,
+ * which accepts anything.
+ */
+function schemasIn(content: JsonObject, mediaType: RegExp): readonly unknown[] {
   return Object.entries(content)
-    .filter(([type]) => meant.test(type))
+    .filter(([type]) => mediaType.test(type))
     .map(([, media]) => (isObject(media) ? (media['schema'] ?? true) : true))
 }
 
-/** The `operationId` as a name, or one made of method and path; no name is given twice. */
-function nameOf({ method, path, operation }: At, taken: Set<string>): string {
-  const said = typeof operation['operationId'] === 'string' ? operation['operationId'] : undefined
-  const words = (said ?? `${method} ${path}`).split(/[^A-Za-z0-9]+/).filter((word) => word !== '')
-  const joined = words.map((word, index) => (index === 0 ? lowered(word) : raised(word))).join('')
-  const name = /^[a-z]/.test(joined) ? joined : `${method}${raised(joined)}`
+/** Derives a unique operation name from the `operationId`, or from the method and path. */
+function allocateName({ method, path, operation }: PathOperation, usedNames: Set<string>): string {
+  const operationId = typeof operation['operationId'] === 'string' ? operation['operationId'] : undefined
+  const words = (operationId ?? `${method} ${path}`).split(/[^A-Za-z0-9]+/).filter((word) => word !== '')
+  const joined = words.map((word, index) => (index === 0 ? uncapitalize(word) : capitalize(word))).join('')
+  const name = /^[a-z]/.test(joined) ? joined : `${method}${capitalize(joined)}`
   for (let count = 1; ; count += 1) {
     const suffix = count === 1 ? '' : String(count)
     const candidate = name.slice(0, NAME_LENGTH_MAX - suffix.length) + suffix
-    if (taken.has(candidate)) continue
-    taken.add(candidate)
+    if (usedNames.has(candidate)) continue
+    usedNames.add(candidate)
     return candidate
   }
 }
 
-function lowered(word: string): string {
+function uncapitalize(word: string): string {
   return word.charAt(0).toLowerCase() + word.slice(1)
 }
 
-function raised(word: string): string {
+function capitalize(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1)
 }
 
-function describedBy({ summary, description }: JsonObject): readonly string[] {
-  const told = typeof summary === 'string' ? summary : description
-  if (typeof told !== 'string' || told.trim() === '') return []
-  // One line, which no text of a stranger can end: neither the comment nor the line.
-  const line = told
+function renderDocComment({ summary, description }: JsonObject): readonly string[] {
+  const comment = typeof summary === 'string' ? summary : description
+  if (typeof comment !== 'string' || comment.trim() === '') return []
+  // The text is untrusted, so it must not be able to end the comment or the line.
+  const line = comment
     .replaceAll(/[^\P{C}]/gu, ' ')
     .replaceAll('*/', '* /')
     .trim()
@@ -293,15 +312,15 @@ function describedBy({ summary, description }: JsonObject): readonly string[] {
   return [`  /** ${line} */`]
 }
 
-function moduleText(name: string, title: string, operations: readonly string[]): string {
+function renderModule(name: string, title: string, operations: readonly string[]): string {
   const body = operations.join('\n')
-  const makers = ['command', 'query'].filter((maker) => body.includes(`: ${maker}({`))
-  const [told = `  /** ${name} */`] = describedBy({ summary: title })
+  const builders = ['command', 'query'].filter((builder) => body.includes(`: ${builder}({`))
+  const [comment = `  /** ${name} */`] = renderDocComment({ summary: title })
   return [
     '/**',
-    ` * What ${told.slice(6, -3)} promises. Written by \`holdfast import openapi\`: write it again, do not edit it.`,
+    ` * Contract for ${comment.slice(6, -3)}. Generated by \`holdfast import openapi\`. Do not edit.`,
     ' */',
-    `import { ${[...makers, 'contract'].toSorted().join(', ')} } from 'holdfast'`,
+    `import { ${[...builders, 'contract'].toSorted().join(', ')} } from 'holdfast'`,
     `import { z } from 'zod'`,
     '',
     `export const ${name} = contract('${name}', {`,

@@ -1,7 +1,7 @@
 /**
  * Generates OpenAPI and AsyncAPI documents and typed clients from contracts, and contracts from OpenAPI.
  */
-export { asyncApiOf } from './asyncapi.ts'
-export { clientOf } from './client.ts'
-export { foreignContractOf } from './import-openapi.ts'
-export { openApiOf } from './openapi.ts'
+export { generateAsyncApi } from './asyncapi.ts'
+export { generateClient } from './client.ts'
+export { importOpenApi } from './import-openapi.ts'
+export { generateOpenApi } from './openapi.ts'

@@ -1,75 +1,78 @@
 /**
- * A shape as a TypeScript type: what a program may hold after JSON was read, or write before.
+ * Converts a JSON Schema to a TypeScript type.
  *
- * What a type cannot say (bounds, patterns, formats) is left to the service, which checks it. A shape
- * that no library could write is `unknown`.
+ * Constraints that types cannot express (bounds, patterns and formats) are omitted, and the service
+ * validates them. Unsupported schemas become `unknown`.
  */
 import { isObject, type JsonObject, referred } from '../map/index.ts'
 
-/** Deeper shapes are `unknown`: a recursive one has no end, and a type literal cannot name itself. */
+/**
+ * Deeper schemas become `unknown`. This ends recursive schemas, which a type literal cannot
+ * express.
+ */
 const DEPTH_MAX = 12
 
-/** The type of a shape, on one line. */
-export function typeText(shape: JsonObject): string {
-  return written(shape, shape, 0)
+/** Returns the TypeScript type of a JSON Schema as one line of source code. */
+export function jsonSchemaToTs(schema: JsonObject): string {
+  return renderSchema(schema, schema, 0)
 }
 
-function written(root: JsonObject, shape: unknown, depth: number): string {
-  if (!isObject(shape) || depth > DEPTH_MAX) return 'unknown'
-  const { $ref: reference, anyOf, oneOf, type, enum: values } = shape
-  if (typeof reference === 'string') return written(root, referred(root, reference), depth + 1)
-  if ('const' in shape) return JSON.stringify(shape['const'])
+function renderSchema(root: JsonObject, schema: unknown, depth: number): string {
+  if (!isObject(schema) || depth > DEPTH_MAX) return 'unknown'
+  const { $ref: reference, anyOf, oneOf, type, enum: values } = schema
+  if (typeof reference === 'string') return renderSchema(root, referred(root, reference), depth + 1)
+  if ('const' in schema) return JSON.stringify(schema['const'])
   if (Array.isArray(values)) return values.map((each) => JSON.stringify(each)).join(' | ')
-  const variants = anyOf ?? oneOf ?? (Array.isArray(type) ? type.map(typed(shape)) : undefined)
+  const variants = anyOf ?? oneOf ?? (Array.isArray(type) ? type.map(withType(schema)) : undefined)
   if (Array.isArray(variants)) {
-    const all = new Set(variants.map((each) => written(root, each, depth + 1)))
+    const all = new Set(variants.map((each) => renderSchema(root, each, depth + 1)))
     return [...all].join(' | ')
   }
-  return ofType(root, shape, depth)
+  return renderByType(root, schema, depth)
 }
 
-function typed(shape: JsonObject): (type: unknown) => JsonObject {
-  return (type) => ({ ...shape, type })
+function withType(schema: JsonObject): (type: unknown) => JsonObject {
+  return (type) => ({ ...schema, type })
 }
 
-function ofType(root: JsonObject, shape: JsonObject, depth: number): string {
-  switch (shape['type']) {
+function renderByType(root: JsonObject, schema: JsonObject, depth: number): string {
+  switch (schema['type']) {
     case 'string':
     case 'boolean':
     case 'null':
-      return shape['type']
+      return schema['type']
     case 'integer':
     case 'number':
       return 'number'
     case 'array':
-      return listText(root, shape, depth)
+      return renderArray(root, schema, depth)
     case 'object':
-      return recordText(root, shape, depth)
+      return renderObject(root, schema, depth)
     default:
       return 'unknown'
   }
 }
 
-function listText(root: JsonObject, { items, prefixItems }: JsonObject, depth: number): string {
+function renderArray(root: JsonObject, { items, prefixItems }: JsonObject, depth: number): string {
   if (Array.isArray(prefixItems)) {
-    const places = prefixItems.map((each) => written(root, each, depth + 1))
-    return `readonly [${places.join(', ')}]`
+    const elements = prefixItems.map((each) => renderSchema(root, each, depth + 1))
+    return `readonly [${elements.join(', ')}]`
   }
-  return `readonly (${written(root, items, depth + 1)})[]`
+  return `readonly (${renderSchema(root, items, depth + 1)})[]`
 }
 
-function recordText(root: JsonObject, shape: JsonObject, depth: number): string {
-  const { properties, required, additionalProperties: rest } = shape
-  const needed = Array.isArray(required) ? required : []
+function renderObject(root: JsonObject, schema: JsonObject, depth: number): string {
+  const { properties, required, additionalProperties: rest } = schema
+  const requiredNames = Array.isArray(required) ? required : []
   const fields = Object.entries(isObject(properties) ? properties : {}).map(([name, each]) => {
-    const optional = needed.includes(name) ? '' : '?'
-    return `readonly ${nameText(name)}${optional}: ${written(root, each, depth + 1)}`
+    const optional = requiredNames.includes(name) ? '' : '?'
+    return `readonly ${renderPropertyName(name)}${optional}: ${renderSchema(root, each, depth + 1)}`
   })
   if (fields.length > 0) return `{ ${fields.join('; ')} }`
   if (!isObject(rest)) return 'Readonly<Record<string, unknown>>'
-  return `Readonly<Record<string, ${written(root, rest, depth + 1)}>>`
+  return `Readonly<Record<string, ${renderSchema(root, rest, depth + 1)}>>`
 }
 
-function nameText(name: string): string {
+function renderPropertyName(name: string): string {
   return /^[A-Za-z_$][\w$]*$/.test(name) ? name : JSON.stringify(name)
 }

@@ -1,6 +1,6 @@
 /**
- * Goal: the text of a schema means what the schema means. Method: shapes made up by chance, each judged
- * over values made up by chance, by the written schema and by a validator of JSON Schema.
+ * Checks that a generated Zod schema is equivalent to its JSON Schema, by comparing it with Ajv on
+ * random schemas and values.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,11 +8,11 @@ import { Ajv2020 } from 'ajv/dist/2020.js'
 import fc from 'fast-check'
 import { z } from 'zod'
 import type { JsonObject } from '../map/json-schema.ts'
-import { zodText } from './json-schema-to-zod.ts'
+import { jsonSchemaToZod } from './json-schema-to-zod.ts'
 
-/** The schema that a text is. */
-function evaluated(text: string): z.ZodType {
-  // oxlint-disable-next-line typescript/no-implied-eval -- the text is code, and its meaning is the subject.
+/** Evaluates generated source code to a Zod schema. */
+function evaluate(text: string): z.ZodType {
+  // oxlint-disable-next-line typescript/no-implied-eval -- the test checks the behavior of the generated code.
   return new Function('z', `return ${text}`)(z)
 }
 
@@ -66,54 +66,54 @@ const { value } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }))
 
-// Its own check of the shapes takes longer than the rest of the test.
+// Ajv's meta-schema validation would take longer than the rest of the test.
 const validator = new Ajv2020({ strict: false, validateSchema: false, addUsedSchema: false })
 
-test('Z1: what is written accepts what the shape accepts, unless it says what it left out', () => {
-  const seen = { judged: 0, right: 0 }
+test('Z1: the Zod schema accepts the same values as the JSON Schema, unless it reports an unsupported keyword', () => {
+  const counts = { total: 0, valid: 0 }
   fc.assert(
     fc.property(shape, fc.array(value, { minLength: 20, maxLength: 20 }), (each, values) => {
       const document = { parts: { word: { enum: ['word', 'a'] } } }
-      const { text, unsaid } = zodText(document, each, 'it')
-      const written = evaluated(text)
-      const judge = validator.compile({ ...document, ...each })
+      const { text, unsupported } = jsonSchemaToZod(document, each, 'it')
+      const generated = evaluate(text)
+      const validate = validator.compile({ ...document, ...each })
       for (const one of values) {
-        const isRight = judge(one)
-        const isAccepted = written.safeParse(one).success
-        seen.judged += 1
-        seen.right += isRight ? 1 : 0
-        if (isRight) assert.ok(isAccepted, `${text} refuses ${JSON.stringify(one)}`)
-        else if (unsaid.length === 0)
+        const isValid = validate(one)
+        const isAccepted = generated.safeParse(one).success
+        counts.total += 1
+        counts.valid += isValid ? 1 : 0
+        if (isValid) assert.ok(isAccepted, `${text} rejects ${JSON.stringify(one)}`)
+        else if (unsupported.length === 0)
           assert.ok(!isAccepted, `${text} accepts ${JSON.stringify(one)}`)
       }
     }),
     { numRuns: 200 },
   )
-  assert.ok(seen.right > seen.judged / 50, `${seen.right} of ${seen.judged} were right`)
+  assert.ok(counts.valid > counts.total / 50, `only ${counts.valid} of ${counts.total} values were valid`)
 })
 
-test('Z1: what zod would not say is named, with its place', () => {
+test('Z1: an unsupported keyword is reported with its location', () => {
   const document = {
     parts: { tree: { type: 'object', properties: { in: { $ref: '#/parts/tree' } } } },
   }
   const cases: readonly [JsonObject, RegExp][] = [
-    [{ $ref: '#/parts/tree' }, /^it\.in: #\/parts\/tree, again$/],
+    [{ $ref: '#/parts/tree' }, /^it\.in: #\/parts\/tree is recursive$/],
     [{ $ref: '#/nowhere' }, /^it: #\/nowhere$/],
     [{ $ref: 'https://elsewhere/' }, /^it: https:\/\/elsewhere\/$/],
     [{ type: 'string', format: 'hostname' }, /^it: format$/],
     [{ type: 'string', pattern: '(' }, /^it: pattern$/],
     [{ type: 'array', items: {}, uniqueItems: true }, /^it: uniqueItems$/],
     [{ type: 'object', required: ['a'] }, /^it\.a: required$/],
-    [{ not: { type: 'string' } }, /^it: a schema without a type$/],
+    [{ not: { type: 'string' } }, /^it: schema has no type$/],
   ]
-  for (const [each, told] of cases) {
-    const { unsaid } = zodText(document, each, 'it')
-    assert.equal(unsaid.length, 1, JSON.stringify(each))
-    assert.match(unsaid[0] ?? '', told)
+  for (const [each, expected] of cases) {
+    const { unsupported } = jsonSchemaToZod(document, each, 'it')
+    assert.equal(unsupported.length, 1, JSON.stringify(each))
+    assert.match(unsupported[0] ?? '', expected)
   }
 })
 
-test('Z2: fields that a shape describes are kept, in whatever way it does, and no others', () => {
+test('Z2: parsing keeps the properties that the schema describes and strips the rest', () => {
   const [a, b] = [{ a: { type: 'string' } }, { b: { type: 'integer' } }]
   const parent = { type: 'object', properties: a }
   const text = { type: 'string' }
@@ -134,44 +134,44 @@ test('Z2: fields that a shape describes are kept, in whatever way it does, and n
       { a: 'a', b: 1, c: 'c' },
     ],
   ]
-  for (const [each, kept] of cases) {
-    const { text: written, unsaid } = zodText({}, each, 'it')
-    assert.deepEqual(evaluated(written).parse({ a: 'a', b: 1, c: 'c' }), kept, written)
-    assert.deepEqual(unsaid, [])
+  for (const [each, parsed] of cases) {
+    const { text: generated, unsupported } = jsonSchemaToZod({}, each, 'it')
+    assert.deepEqual(evaluate(generated).parse({ a: 'a', b: 1, c: 'c' }), parsed, generated)
+    assert.deepEqual(unsupported, [])
   }
 })
 
-test('what is sent has the fields with a name, because no others could be typed beside them', () => {
+test('a request schema has only named properties, because additional ones cannot be typed alongside them', () => {
   const properties = { id: { type: 'integer' } }
   const labels = { type: 'object', properties, additionalProperties: { type: 'string' } }
 
-  assert.deepEqual(zodText({}, labels, 'it', 'input'), {
+  assert.deepEqual(jsonSchemaToZod({}, labels, 'it', 'input'), {
     text: 'z.object({ id: z.int().optional() })',
-    unsaid: ['it: additionalProperties'],
+    unsupported: ['it: additionalProperties'],
   })
 })
 
-test('Z4: shapes that all refer to each other are written as far as somebody could read', () => {
+test('Z4: mutually recursive schemas are inlined to a limited depth', () => {
   const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h']
   const properties = Object.fromEntries(names.map((each) => [each, { $ref: `#/parts/${each}` }]))
   const part = { type: 'object', properties: { ...properties, id: { type: 'string' } } }
   const document = { parts: Object.fromEntries(names.map((each) => [each, part])) }
 
-  const { text } = zodText(document, { $ref: '#/parts/a' }, 'it')
+  const { text } = jsonSchemaToZod(document, { $ref: '#/parts/a' }, 'it')
 
   assert.ok(text.length < 50_000, `${text.length} characters`)
-  assert.ok(!evaluated(text).safeParse({ b: { id: 1 } }).success, 'what is near is checked')
+  assert.ok(!evaluate(text).safeParse({ b: { id: 1 } }).success, 'shallow properties must still be validated')
 })
 
-test('no text of a document can leave its literal', () => {
-  const evil = ["'", '\\', "\\'", '${1}', '`', '\n', '\u2028', '*/', '//', '"', '</script>']
-  for (const each of evil) {
+test('text from the document cannot escape its string literal', () => {
+  const hostile = ["'", '\\', "\\'", '${1}', '`', '\n', '\u2028', '*/', '//', '"', '</script>']
+  for (const each of hostile) {
     const shapes: readonly JsonObject[] = [
       { const: each },
       { enum: [each, 'other'] },
       { type: 'object', properties: { [each]: { type: 'string' } }, required: [each] },
     ]
-    const [constant, list, object] = shapes.map((one) => evaluated(zodText({}, one, 'it').text))
+    const [constant, list, object] = shapes.map((one) => evaluate(jsonSchemaToZod({}, one, 'it').text))
     assert.ok(constant?.safeParse(each).success)
     assert.ok(list?.safeParse(each).success)
     assert.deepEqual(object?.parse({ [each]: 'a' }), { [each]: 'a' })

@@ -1,75 +1,86 @@
 /**
- * A JSON Schema as the text of a zod schema, for contracts that are written from the documents of others.
+ * Converts a JSON Schema to the source code of a Zod schema, for contracts imported from OpenAPI
+ * documents.
  *
- * Promise: what the text accepts, the shape accepts, in the words that it uses; what zod would not say,
- * or a shape that refers to itself, is `z.unknown()` and is told to whoever asked.
+ * Unsupported and recursive schemas become `z.unknown()` and are reported to the caller.
  *
  * Invariants:
- *   Z1. Nothing is guessed: each keyword is either written or named in `unsaid`.
- *   Z2. Fields of which the shape says nothing are left out of what is read, so that a provider may add some.
- *   Z3. What is only read is not sent, and what is only written is not expected in an answer.
- *   Z4. References are written out where they stand. Shapes that refer to each other would fill the disk: then
- *       only those that are near are written, as deep as `SHAPES_MAX` allows, and at least `DEPTH_MIN` deep.
+ *   Z1. Each keyword is either converted or listed in `unsupported`.
+ *   Z2. Properties that the schema does not describe are stripped when parsing, so that a provider
+ *       can add new ones.
+ *   Z3. `readOnly` properties are not sent, and `writeOnly` properties are not expected in a
+ *       response.
+ *   Z4. References are inlined. Mutually recursive schemas would expand exponentially, so the depth
+ *       is reduced until the output fits `SCHEMAS_MAX`, but never below `DEPTH_MIN`.
  */
 import { isObject, type JsonObject, listIn, referred, type Side } from '../map/index.ts'
 
-/** The text of a schema, and what it does not say. */
-export interface ZodText {
+/** The source code of a Zod schema, and the constraints that it does not enforce. */
+export interface ZodSource {
   readonly text: string
-  /** `components.schemas.Parcel: not`; each is checked by nobody. */
-  readonly unsaid: readonly string[]
+  /** The location and keyword of each unenforced constraint, such as `body.address: not`. */
+  readonly unsupported: readonly string[]
 }
 
-/** Deeper shapes are not checked. */
+/** Deeper schemas are not validated. */
 const DEPTH_MAX = 12
 const DEPTH_MIN = 2
-/** Shapes in one text; more than that nobody reads. */
-const SHAPES_MAX = 500
+/** The maximum number of subschemas in one result, which keeps the output readable. */
+const SCHEMAS_MAX = 500
 
-/** What says nothing about which values are right. */
-const SILENT: ReadonlySet<string> = new Set(
+/** Annotation keywords, which do not affect validation. */
+const ANNOTATIONS: ReadonlySet<string> = new Set(
   (
     '$comment $id $schema default deprecated description discriminator example examples ' +
     'externalDocs readOnly title writeOnly xml'
   ).split(' '),
 )
 
-/** The text of `shape`, which may refer to other places of `document`; of an answer, unless it is sent. */
-export function zodText(
+/**
+ * Converts `schema`, resolving references against `document`. `side` is `'input'` for a request and
+ * `'output'` for a response.
+ */
+export function jsonSchemaToZod(
   document: JsonObject,
-  shape: unknown,
-  place: string,
+  schema: unknown,
+  location: string,
   side: Side = 'output',
-): ZodText {
+): ZodSource {
   for (let depthMax = DEPTH_MAX; ; depthMax -= 1) {
-    const writer = new Writer(document, { side, depthMax })
-    const text = writer.write(shape, place, [])
-    if (!writer.isFull) return { text, unsaid: writer.unsaid }
+    const writer = new ZodWriter(document, { side, depthMax })
+    const text = writer.write(schema, location, [])
+    if (!writer.isTooLarge) return { text, unsupported: writer.unsupported }
   }
 }
 
-/** False for a field that is only read, where it is sent, and for one that is only written, where it is read. */
-export function isOnSide(document: JsonObject, shape: unknown, side: Side): boolean {
-  const mark = side === 'input' ? 'readOnly' : 'writeOnly'
-  return ![shape, resolved(document, shape)].some((each) => isObject(each) && each[mark] === true)
+/**
+ * Returns false for a `readOnly` property in a request and for a `writeOnly` property in a
+ * response.
+ */
+export function appliesToSide(document: JsonObject, schema: unknown, side: Side): boolean {
+  const keyword = side === 'input' ? 'readOnly' : 'writeOnly'
+  return ![schema, resolveRef(document, schema)].some((each) => isObject(each) && each[keyword] === true)
 }
 
-/** The shape that a reference leads to, or the shape itself. */
-export function resolved(document: JsonObject, shape: unknown): unknown {
-  const reference = isObject(shape) ? shape['$ref'] : undefined
-  if (typeof reference !== 'string') return shape
+/**
+ * Returns the target of a `$ref`, `undefined` if it cannot be resolved, or the schema itself if it
+ * is not a reference.
+ */
+export function resolveRef(document: JsonObject, schema: unknown): unknown {
+  const reference = isObject(schema) ? schema['$ref'] : undefined
+  if (typeof reference !== 'string') return schema
   if (!reference.startsWith('#/')) return undefined
   const found = referred(document, decodeURIComponent(reference))
-  // A chain of references is not followed: documents that have one are rare, and may have a circle.
+  // Chains of references are not followed, because they are rare and can be cyclic.
   return isObject(found) && '$ref' in found ? undefined : found
 }
 
-class Writer {
-  readonly unsaid: string[] = []
+class ZodWriter {
+  readonly unsupported: string[] = []
   readonly #document: JsonObject
   readonly #side: Side
   readonly #depthMax: number
-  #shapes = 0
+  #schemaCount = 0
 
   constructor(
     document: JsonObject,
@@ -80,191 +91,192 @@ class Writer {
     this.#depthMax = depthMax
   }
 
-  /** True if there was too much to write, and less deep there would be less. */
-  get isFull(): boolean {
-    return this.#shapes > SHAPES_MAX && this.#depthMax > DEPTH_MIN
+  /** True if the output is too large and a lower depth limit is still possible. */
+  get isTooLarge(): boolean {
+    return this.#schemaCount > SCHEMAS_MAX && this.#depthMax > DEPTH_MIN
   }
 
-  /** `through`: the references that led here; one that comes again is a circle. */
-  write(shape: unknown, place: string, through: readonly string[]): string {
-    this.#shapes += 1
-    if (this.isFull) return ''
-    const reference = isObject(shape) ? shape['$ref'] : undefined
-    const target = resolved(this.#document, shape)
+  /** `ancestors` holds the references that led here. A repeated reference is a cycle. */
+  write(schema: unknown, location: string, ancestors: readonly string[]): string {
+    this.#schemaCount += 1
+    if (this.isTooLarge) return ''
+    const reference = isObject(schema) ? schema['$ref'] : undefined
+    const target = resolveRef(this.#document, schema)
     if (typeof reference === 'string') {
-      if (through.includes(reference)) return this.#unknown(`${place}: ${reference}, again`)
-      if (target === undefined) return this.#unknown(`${place}: ${reference}`)
-      return this.write(target, place, [...through, reference])
+      if (ancestors.includes(reference)) return this.#unknown(`${location}: ${reference} is recursive`)
+      if (target === undefined) return this.#unknown(`${location}: ${reference}`)
+      return this.write(target, location, [...ancestors, reference])
     }
-    if (shape === true) return 'z.unknown()'
-    if (!isObject(shape)) return this.#unknown(`${place}: no schema`)
-    if (through.length > this.#depthMax) return this.#unknown(`${place}: too deep`)
-    return this.#one(shape, place, through)
+    if (schema === true) return 'z.unknown()'
+    if (!isObject(schema)) return this.#unknown(`${location}: not a schema`)
+    if (ancestors.length > this.#depthMax) return this.#unknown(`${location}: nested too deeply`)
+    return this.#writeSchema(schema, location, ancestors)
   }
 
-  #one(shape: JsonObject, place: string, through: readonly string[]): string {
-    const { type, enum: values } = shape
-    if ('const' in shape)
-      return this.#rest(shape, place, ['const', 'type'], literal(shape['const']))
+  #writeSchema(schema: JsonObject, location: string, ancestors: readonly string[]): string {
+    const { type, enum: values } = schema
+    if ('const' in schema)
+      return this.#reportUnhandled(schema, location, ['const', 'type'], literal(schema['const']))
     if (Array.isArray(values)) {
-      const isWords = values.every((each) => typeof each === 'string')
-      const text = isWords
-        ? `z.enum([${values.map(quoted).join(', ')}])`
+      const isAllStrings = values.every((each) => typeof each === 'string')
+      const text = isAllStrings
+        ? `z.enum([${values.map(quote).join(', ')}])`
         : union(values.map(literal))
-      return this.#rest(shape, place, ['enum', 'type'], text)
+      return this.#reportUnhandled(schema, location, ['enum', 'type'], text)
     }
     if (Array.isArray(type)) {
-      const each = type.map((one) => this.#one({ ...shape, type: one }, place, through))
+      const each = type.map((one) => this.#writeSchema({ ...schema, type: one }, location, ancestors))
       return union(each)
     }
-    const parts = this.#parts(shape, place, through)
-    if (parts.length === 0) return this.#typed(shape, place, through)
-    const { anyOf: _any, oneOf: _one, allOf: _all, ...own } = shape
-    if (!isObject(own['properties'])) return this.#rest(own, place, [], intersection(parts))
-    // An heir has fields of its own beside those of its parents.
-    return intersection([...parts, this.#typed({ type: 'object', ...own }, place, through)])
+    const parts = this.#writeCombinators(schema, location, ancestors)
+    if (parts.length === 0) return this.#writeByType(schema, location, ancestors)
+    const { anyOf: _any, oneOf: _one, allOf: _all, ...own } = schema
+    if (!isObject(own['properties'])) return this.#reportUnhandled(own, location, [], intersection(parts))
+    // The schema has its own properties in addition to the inherited ones.
+    return intersection([...parts, this.#writeByType({ type: 'object', ...own }, location, ancestors)])
   }
 
-  /** What a shape is made of: one of some shapes, and all of others. */
-  #parts(
+  /** Converts `anyOf`, `oneOf` and `allOf` to a list of schemas to intersect. */
+  #writeCombinators(
     { anyOf, oneOf, allOf }: JsonObject,
-    place: string,
-    through: readonly string[],
+    location: string,
+    ancestors: readonly string[],
   ): readonly string[] {
-    const write = (each: unknown): string => this.write(each, place, [...through, place])
+    const write = (each: unknown): string => this.write(each, location, [...ancestors, location])
     const choices = [listIn(anyOf), listIn(oneOf)].filter(({ length }) => length > 0)
     return [...choices.map((each) => union(each.map(write))), ...listIn(allOf).map(write)]
   }
 
-  #typed(shape: JsonObject, place: string, through: readonly string[]): string {
-    switch (shape['type']) {
+  #writeByType(schema: JsonObject, location: string, ancestors: readonly string[]): string {
+    switch (schema['type']) {
       case 'null':
         return 'z.null()'
       case 'boolean':
-        return this.#rest(shape, place, ['type'], 'z.boolean()')
+        return this.#reportUnhandled(schema, location, ['type'], 'z.boolean()')
       case 'string':
-        return this.#string(shape, place)
+        return this.#string(schema, location)
       case 'integer':
       case 'number':
-        return this.#number(shape, place)
+        return this.#number(schema, location)
       case 'array':
-        return this.#array(shape, place, through)
+        return this.#array(schema, location, ancestors)
       case 'object':
-        return this.#object(shape, place, through)
+        return this.#object(schema, location, ancestors)
       default:
-        return 'type' in shape || Object.keys(shape).some((key) => !isSilent(key))
-          ? this.#unknown(`${place}: a schema without a type`)
+        return 'type' in schema || Object.keys(schema).some((key) => !isAnnotation(key))
+          ? this.#unknown(`${location}: schema has no type`)
           : 'z.unknown()'
     }
   }
 
-  #string(shape: JsonObject, place: string): string {
-    const { format, pattern } = shape
+  #string(schema: JsonObject, location: string): string {
+    const { format, pattern } = schema
     const start = typeof format === 'string' ? (formats[format] ?? 'z.string()') : 'z.string()'
     const isRegex = typeof pattern === 'string' && isPattern(pattern)
     const text = [
       start,
-      limit('min', shape['minLength']),
-      limit('max', shape['maxLength']),
+      limit('min', schema['minLength']),
+      limit('max', schema['maxLength']),
       isRegex ? `.regex(${String(new RegExp(pattern, 'u'))})` : '',
     ].join('')
-    const isFormatSaid = typeof format === 'string' && format in formats
-    const said = ['type', 'minLength', 'maxLength']
-    const more = [...(isRegex ? ['pattern'] : []), ...(isFormatSaid ? ['format'] : [])]
-    return this.#rest(shape, place, [...said, ...more], text)
+    const isFormatSupported = typeof format === 'string' && format in formats
+    const handled = ['type', 'minLength', 'maxLength']
+    const more = [...(isRegex ? ['pattern'] : []), ...(isFormatSupported ? ['format'] : [])]
+    return this.#reportUnhandled(schema, location, [...handled, ...more], text)
   }
 
-  #number(shape: JsonObject, place: string): string {
+  #number(schema: JsonObject, location: string): string {
     const text = [
-      shape['type'] === 'integer' ? 'z.int()' : 'z.number()',
-      limit('min', shape['minimum']),
-      limit('max', shape['maximum']),
-      limit('gt', shape['exclusiveMinimum']),
-      limit('lt', shape['exclusiveMaximum']),
-      limit('multipleOf', shape['multipleOf']),
+      schema['type'] === 'integer' ? 'z.int()' : 'z.number()',
+      limit('min', schema['minimum']),
+      limit('max', schema['maximum']),
+      limit('gt', schema['exclusiveMinimum']),
+      limit('lt', schema['exclusiveMaximum']),
+      limit('multipleOf', schema['multipleOf']),
     ].join('')
     const bounds = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'multipleOf']
-    // Formats of numbers name a width, and JSON has one width of numbers.
-    return this.#rest(shape, place, ['type', 'format', ...bounds], text)
+    // Numeric formats only specify a bit width, which JSON numbers do not have.
+    return this.#reportUnhandled(schema, location, ['type', 'format', ...bounds], text)
   }
 
-  #array(shape: JsonObject, place: string, through: readonly string[]): string {
-    const items = this.write(shape['items'] ?? true, `${place}[]`, through)
-    const text = `z.array(${items})${limit('min', shape['minItems'])}${limit('max', shape['maxItems'])}`
-    return this.#rest(shape, place, ['type', 'items', 'minItems', 'maxItems'], text)
+  #array(schema: JsonObject, location: string, ancestors: readonly string[]): string {
+    const items = this.write(schema['items'] ?? true, `${location}[]`, ancestors)
+    const text = `z.array(${items})${limit('min', schema['minItems'])}${limit('max', schema['maxItems'])}`
+    return this.#reportUnhandled(schema, location, ['type', 'items', 'minItems', 'maxItems'], text)
   }
 
-  #object(shape: JsonObject, place: string, through: readonly string[]): string {
-    const { properties, additionalProperties: others } = shape
-    const named = objectText(this.#fields(shape, place, through))
-    const said = ['type', 'properties', 'required']
-    const allSaid = [...said, 'additionalProperties']
+  #object(schema: JsonObject, location: string, ancestors: readonly string[]): string {
+    const { properties, additionalProperties: others } = schema
+    const named = renderObject(this.#fields(schema, location, ancestors))
+    const handled = ['type', 'properties', 'required']
+    const allHandled = [...handled, 'additionalProperties']
     if (!isObject(others) && others !== true) {
       const isAny = !isObject(properties) && others !== false
-      return this.#rest(shape, place, allSaid, isAny ? 'z.looseObject({})' : named)
+      return this.#reportUnhandled(schema, location, allHandled, isAny ? 'z.looseObject({})' : named)
     }
-    // TypeScript lets nobody write a value whose other fields are of another type than those with a name.
-    if (isObject(properties) && this.#side === 'input') return this.#rest(shape, place, said, named)
-    const values = this.write(others, `${place}.*`, through)
+    // TypeScript cannot construct a value whose index signature conflicts with its named
+    // properties.
+    if (isObject(properties) && this.#side === 'input') return this.#reportUnhandled(schema, location, handled, named)
+    const values = this.write(others, `${location}.*`, ancestors)
     const text = isObject(properties)
       ? `${named}.catchall(${values})`
       : `z.record(z.string(), ${values})`
-    return this.#rest(shape, place, allSaid, text)
+    return this.#reportUnhandled(schema, location, allHandled, text)
   }
 
-  /** The fields that have a name. */
-  #fields(shape: JsonObject, place: string, through: readonly string[]): readonly string[] {
-    const { properties } = shape
+  /** Converts the named properties. */
+  #fields(schema: JsonObject, location: string, ancestors: readonly string[]): readonly string[] {
+    const { properties } = schema
     const fields = new Map<string, string>()
     const all = Object.entries(isObject(properties) ? properties : {})
     const hidden = new Set(
-      all.flatMap(([name, each]) => (isOnSide(this.#document, each, this.#side) ? [] : [name])),
+      all.flatMap(([name, each]) => (appliesToSide(this.#document, each, this.#side) ? [] : [name])),
     )
-    const required = requiredIn(shape).filter((name) => !hidden.has(name))
+    const required = requiredIn(schema).filter((name) => !hidden.has(name))
     for (const [name, each] of all) {
       if (hidden.has(name)) continue
-      const text = this.write(each, `${place}.${name}`, through)
-      fields.set(name, field(name, text, required.includes(name)))
+      const text = this.write(each, `${location}.${name}`, ancestors)
+      fields.set(name, renderField(name, text, required.includes(name)))
     }
-    // To zod a field of which nothing is known may as well be absent.
+    // Zod accepts a missing value for an unknown property, so `required` is not enforced for it.
     for (const name of required)
       if (fields.get(name)?.endsWith(' z.unknown()') !== false)
-        this.unsaid.push(`${place}.${name}: required`)
+        this.unsupported.push(`${location}.${name}: required`)
     return [...fields.values()]
   }
 
-  /** Notes what the shape says beyond `said`. */
-  #rest(shape: JsonObject, place: string, said: readonly string[], text: string): string {
-    for (const key of Object.keys(shape))
-      if (!said.includes(key) && !isSilent(key)) this.unsaid.push(`${place}: ${key}`)
+  /** Records the keywords that are not in `handled` as unsupported, and returns `text`. */
+  #reportUnhandled(schema: JsonObject, location: string, handled: readonly string[], text: string): string {
+    for (const key of Object.keys(schema))
+      if (!handled.includes(key) && !isAnnotation(key)) this.unsupported.push(`${location}: ${key}`)
     return text
   }
 
-  #unknown(why: string): string {
-    this.unsaid.push(why)
+  #unknown(reason: string): string {
+    this.unsupported.push(reason)
     return 'z.unknown()'
   }
 }
 
-/** The names of the fields that a shape asks for. */
+/** Returns the names of a schema's required properties. */
 export function requiredIn({ required }: JsonObject): readonly string[] {
   return Array.isArray(required) ? required.map(String) : []
 }
 
-/** One field of an object, as text. */
-export function field(name: string, text: string, isRequired: boolean): string {
-  const key = /^[A-Za-z_]\w*$/.test(name) && name !== '__proto__' ? name : `[${quoted(name)}]`
+/** Returns the source code of one object property. */
+export function renderField(name: string, text: string, isRequired: boolean): string {
+  const key = /^[A-Za-z_]\w*$/.test(name) && name !== '__proto__' ? name : `[${quote(name)}]`
   return `${key}: ${isRequired ? text : `${text}.optional()`}`
 }
 
-/** An object of these fields, as text. */
-export function objectText(fields: readonly string[]): string {
+/** Returns the source code of an object schema with the given properties. */
+export function renderObject(fields: readonly string[]): string {
   return fields.length === 0 ? 'z.object({})' : `z.object({ ${fields.join(', ')} })`
 }
 
-/** True for a keyword that says nothing about which values are right. */
-export function isSilent(key: string): boolean {
-  return SILENT.has(key) || key.startsWith('x-')
+/** Returns true for a keyword that does not affect validation. */
+export function isAnnotation(key: string): boolean {
+  return ANNOTATIONS.has(key) || key.startsWith('x-')
 }
 
 const formats: Readonly<Record<string, string>> = {
@@ -279,7 +291,7 @@ function isPattern(text: string): boolean {
   try {
     return new RegExp(text, 'u') instanceof RegExp
   } catch {
-    // A pattern of another dialect is named among what is not said.
+    // The caller reports a pattern from another regular expression dialect as unsupported.
     return false
   }
 }
@@ -289,13 +301,13 @@ function limit(name: string, value: unknown): string {
 }
 
 function literal(value: unknown): string {
-  if (typeof value === 'string') return `z.literal(${quoted(value)})`
+  if (typeof value === 'string') return `z.literal(${quote(value)})`
   const isScalar = value === null || typeof value === 'number' || typeof value === 'boolean'
   return isScalar ? `z.literal(${String(value)})` : 'z.never()'
 }
 
-/** A text as a literal of the code: nothing in it can end the literal. */
-export function quoted(text: string): string {
+/** Returns `text` as a safely escaped, single-quoted string literal. */
+export function quote(text: string): string {
   const inner = JSON.stringify(text)
     .slice(1, -1)
     .replaceAll(String.raw`\"`, '"')

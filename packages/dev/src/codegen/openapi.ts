@@ -1,12 +1,12 @@
 /**
- * The contracts of a system as OpenAPI 3.1: what can be asked for, and how it behaves.
+ * Generates an OpenAPI 3.1 document for the commands and queries of a system.
  *
- * Promise: every operation of every own service is in it once: at its public route, or at the default
- * one, `POST /contract/operation`, which only services use. If two services declare one route, the first
- * has it, as at the gateway. Foreign contracts are left to their owners.
+ * Each operation appears once, either at its public route or at the internal route `POST
+ * /contract/operation`. If two services declare the same route, the first one wins, as it does in
+ * the gateway. External services are not included.
  *
- * What OpenAPI has no word for stands in `x-holdfast-…`: the kind, the key rule, the effect, whether it
- * may be repeated, how long one may wait, and by whom it is called with which deadline and attempts.
+ * `x-holdfast-*` extensions describe what OpenAPI cannot: the operation's kind, idempotency key,
+ * effect and deadline, whether it is safe to retry, and the policies of its callers.
  *
  * @see https://spec.openapis.org/oas/v3.1.1
  */
@@ -17,8 +17,8 @@ import {
   type System,
 } from 'holdfast/internal'
 import {
-  type CallArrow,
-  graphOf,
+  type CallEdge,
+  buildGraph,
   DIALECT,
   embeddedShape,
   isObject,
@@ -27,45 +27,45 @@ import {
   trimmed,
   keyName,
 } from '../map/index.ts'
-import { failureShape, refusalShape } from './problem-schema.ts'
+import { failureSchema, refusalSchema } from './problem-schema.ts'
 
-/** An operation that can be asked for. */
-export type Asked = Extract<Operation, { readonly kind: 'command' | 'query' }>
+/** A command or a query. */
+export type CallableOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 
 /**
- * The OpenAPI document of a system.
+ * Generates the OpenAPI document of a system.
  *
  * @example
- * const document = openApiOf(market)
+ * const document = generateOpenApi(market)
  */
-export function openApiOf(system: System): JsonObject {
-  const { calls } = graphOf(system)
+export function generateOpenApi(system: System): JsonObject {
+  const { calls } = buildGraph(system)
   const paths: Record<string, JsonObject> = {}
-  const pathOf = sharedPaths()
+  const normalizePath = createPathNormalizer()
   for (const { contract } of system.services) {
     for (const each of Object.values(contract['~contract'].operations)) {
       if (each.kind === 'event') continue
-      const { method, path: own } = addressOf(each)
-      const path = pathOf(own)
+      const { method, path: own } = routeOf(each)
+      const path = normalizePath(own)
       const callers = calls.filter(
         ({ target, operation }) => target === each.contract && operation === each.name,
       )
-      paths[path] = { [method]: operationOf(each, callers, path), ...paths[path] }
+      paths[path] = { [method]: buildOperation(each, callers, path), ...paths[path] }
     }
   }
   return {
     openapi: '3.1.1',
-    // Contracts are compared with `holdfast contracts --diff`; they carry no version of their own.
+    // Contracts have no version number. Use `holdfast contracts --diff` to compare them.
     info: { title: system.name, version: 'unversioned' },
     jsonSchemaDialect: DIALECT,
     tags: system.services.map(({ name }) => ({ name })),
     paths,
     components: {
-      schemas: { failure: failureShape },
+      schemas: { failure: failureSchema },
       parameters: { deadline, key },
       responses: {
         failure: {
-          description: 'A failure. `effect` says whether the service may have acted.',
+          description: 'The request failed. `effect` indicates whether the operation may have taken effect.',
           content: problem(failure),
         },
       },
@@ -73,13 +73,16 @@ export function openApiOf(system: System): JsonObject {
   }
 }
 
-/** Paths that differ by the names of their fields only are one to OpenAPI: the first gives the names. */
-function sharedPaths(): (path: string) => string {
+/**
+ * OpenAPI treats paths that differ only in parameter names as identical, so all of them use the
+ * names of the first.
+ */
+function createPathNormalizer(): (path: string) => string {
   const known = new Map<string, string>()
   return (path) => {
-    const shape = path.replaceAll(/\{\w+\}/g, '{}')
-    const first = known.get(shape) ?? path
-    known.set(shape, first)
+    const schema = path.replaceAll(/\{\w+\}/g, '{}')
+    const first = known.get(schema) ?? path
+    known.set(schema, first)
     return first
   }
 }
@@ -90,7 +93,7 @@ const deadline = {
   name: 'holdfast-deadline-ms',
   in: 'header',
   description:
-    'How long the caller waits, in ms. On the public port it can shorten the default deadline but not extend it.',
+    'How long the caller will wait, in milliseconds. On the public port, it can shorten the default deadline but not extend it.',
   schema: { type: 'integer', minimum: 1, maximum: DEADLINE_MS_MAX, default: DEADLINE_MS_DEFAULT },
 }
 
@@ -98,19 +101,19 @@ const key = {
   name: 'idempotency-key',
   in: 'header',
   required: true,
-  description: 'Names the intent: the same key, the same effect, the same answer. Quoted or bare.',
+  description: 'Identifies the request across retries. Requests with the same key take effect once and receive the same response. The value may be quoted.',
   schema: { type: 'string', minLength: 1, maxLength: 257 },
 }
 
-/** Where an operation is asked for: `/orders/{orderId}` and the names of its parameters. */
+/** The HTTP method, path template (`/orders/{orderId}`) and path parameters of an operation. */
 export interface RouteAddress {
   readonly method: 'get' | 'post' | 'put' | 'delete'
   readonly path: string
   readonly parameters: readonly string[]
 }
 
-/** The public address of an operation, or the one that only services use. */
-export function addressOf({ contract, name, http }: Asked): RouteAddress {
+/** Returns the public route of an operation, or its internal route if it has none. */
+export function routeOf({ contract, name, http }: CallableOperation): RouteAddress {
   const route = http?.route ?? `POST /${contract}/${name}`
   const [verb = '', pattern = ''] = route.split(' ', 2)
   const path = pattern.replaceAll(/:(\w+)/g, '{$1}')
@@ -125,55 +128,58 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   DELETE: 'delete',
 }
 
-function operationOf(asked: Asked, callers: readonly CallArrow[], path: string): JsonObject {
-  const name = `${asked.contract}.${asked.name}`
-  const { method, parameters } = addressOf(asked)
-  const input = opened(embeddedShape(asked.input, 'input', { name: `${name}:input` }))
-  const rest = restOf(input, parameters)
+function buildOperation(operation: CallableOperation, callers: readonly CallEdge[], path: string): JsonObject {
+  const name = `${operation.contract}.${operation.name}`
+  const { method, parameters } = routeOf(operation)
+  const input = inlineRef(embeddedShape(operation.input, 'input', { name: `${name}:input` }))
+  const rest = omitPathParameters(input, parameters)
   const hasBody = method !== 'get'
   return {
     operationId: name,
-    tags: [asked.contract],
+    tags: [operation.contract],
     parameters: [
       ...pathParameters(input, parameters, path),
       ...(hasBody ? [] : queryParameters(rest)),
       { $ref: '#/components/parameters/deadline' },
-      ...(isFromCaller(asked) ? [{ $ref: '#/components/parameters/key' }] : []),
+      ...(hasCallerKey(operation) ? [{ $ref: '#/components/parameters/key' }] : []),
     ],
     ...(hasBody && rest['type'] !== 'null'
       ? { requestBody: { required: true, content: { 'application/json': { schema: rest } } } }
       : {}),
-    responses: responsesOf(asked, name),
-    ...behaviourOf(asked, callers),
+    responses: buildResponses(operation, name),
+    ...buildExtensions(operation, callers),
   }
 }
 
-/** A library writes one reference for each name that a schema was given; nobody gives more. */
-const NAMES_MAX = 8
+/**
+ * The maximum length of a `$ref` chain. Schema libraries emit one reference for each name given to
+ * a schema.
+ */
+const REF_CHAIN_MAX = 8
 
-/** A shape that is only a reference, as what it refers to: whoever asks for its fields finds them. */
-function opened(shape: JsonObject): JsonObject {
-  let found = shape
-  for (let names = 0; names < NAMES_MAX; names += 1) {
-    const { $ref: reference, ...beside } = found
-    const target = typeof reference === 'string' ? referred(shape, reference) : undefined
-    if (!isObject(target) || target === shape) break
-    found = { ...target, ...beside }
+/** Inlines a top-level `$ref` so that the schema's properties can be read directly. */
+function inlineRef(schema: JsonObject): JsonObject {
+  let found = schema
+  for (let names = 0; names < REF_CHAIN_MAX; names += 1) {
+    const { $ref: reference, ...siblings } = found
+    const target = typeof reference === 'string' ? referred(schema, reference) : undefined
+    if (!isObject(target) || target === schema) break
+    found = { ...target, ...siblings }
   }
   return trimmed(found)
 }
 
-/** What is left of an input for the query or the body; nothing where the path took every field. */
-function restOf(input: JsonObject, parameters: readonly string[]): JsonObject {
+/** Returns the input schema without its path parameters, or the null schema if no fields remain. */
+function omitPathParameters(input: JsonObject, parameters: readonly string[]): JsonObject {
   const { properties, required, ...others } = input
   if (parameters.length === 0 || !isObject(properties)) return input
-  const left = Object.entries(properties).filter(([name]) => !parameters.includes(name))
-  if (left.length === 0 && !isObject(input['additionalProperties'])) return { type: 'null' }
-  const needed = requiredIn(required).filter((name) => !parameters.includes(name))
-  return trimmed({ ...others, properties: Object.fromEntries(left), required: needed })
+  const remaining = Object.entries(properties).filter(([name]) => !parameters.includes(name))
+  if (remaining.length === 0 && !isObject(input['additionalProperties'])) return { type: 'null' }
+  const requiredNames = requiredIn(required).filter((name) => !parameters.includes(name))
+  return trimmed({ ...others, properties: Object.fromEntries(remaining), required: requiredNames })
 }
 
-/** The fields that stand in the path, by the names that the path has for them. */
+/** Describes the path parameters, using the names in the path template. */
 function pathParameters(
   input: JsonObject,
   parameters: readonly string[],
@@ -184,47 +190,47 @@ function pathParameters(
     name: names[index],
     in: 'path',
     required: true,
-    ...(names[index] === field ? {} : { description: `The field '${field}' of the input.` }),
-    schema: fieldShape(input, field),
+    ...(names[index] === field ? {} : { description: `The '${field}' field of the input.` }),
+    schema: fieldSchema(input, field),
   }))
 }
 
 function queryParameters(input: JsonObject): readonly JsonObject[] {
   const { properties, required } = input
-  const needed = requiredIn(required)
+  const requiredNames = requiredIn(required)
   return Object.keys(isObject(properties) ? properties : {}).map((name) => ({
     name,
     in: 'query',
-    required: needed.includes(name),
-    schema: fieldShape(input, name),
+    required: requiredNames.includes(name),
+    schema: fieldSchema(input, name),
   }))
 }
 
-/** One field of an input as a shape of its own, with the definitions to which it refers. */
-function fieldShape({ properties, $id, $defs }: JsonObject, name: string): JsonObject {
+/** Returns the schema of one input field, together with the definitions that it references. */
+function fieldSchema({ properties, $id, $defs }: JsonObject, name: string): JsonObject {
   const field = isObject(properties) ? properties[name] : undefined
   if (!isObject(field)) return { type: 'string' }
-  return opened({ $id: `${String($id)}:${name}`, ...field, $defs })
+  return inlineRef({ $id: `${String($id)}:${name}`, ...field, $defs })
 }
 
 function requiredIn(required: unknown): readonly string[] {
   return Array.isArray(required) ? required.map(String) : []
 }
 
-function responsesOf(asked: Asked, name: string): JsonObject {
+function buildResponses(operation: CallableOperation, name: string): JsonObject {
   // A public route responds with the parsed result, and the internal route with the schema's input.
-  const side = asked.http === undefined ? 'input' : 'output'
-  const refusals = Object.entries(asked.refuses).map(([code, shape]) =>
-    refusalShape(name, code, embeddedShape(shape, side, { name: `${name}:${code}` })),
+  const side = operation.http === undefined ? 'input' : 'output'
+  const refusals = Object.entries(operation.refuses).map(([code, schema]) =>
+    refusalSchema(name, code, embeddedShape(schema, side, { name: `${name}:${code}` })),
   )
-  const isReplayable = asked.kind === 'command' && asked.keyed
+  const isReplayable = operation.kind === 'command' && operation.keyed
   return {
-    [asked.http?.status ?? 200]: {
-      description: 'Done.',
-      ...(isReplayable ? { headers: { 'idempotency-replayed': replayed } } : {}),
+    [operation.http?.status ?? 200]: {
+      description: 'Success.',
+      ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       content: {
         'application/json': {
-          schema: embeddedShape(asked.output, side, { name: `${name}:output` }),
+          schema: embeddedShape(operation.output, side, { name: `${name}:output` }),
         },
       },
     },
@@ -232,7 +238,7 @@ function responsesOf(asked: Asked, name: string): JsonObject {
       ? {}
       : {
           422: {
-            description: `Refused, finally: ${Object.keys(asked.refuses).join(', ')}; or a failure.`,
+            description: `The request was refused (${Object.keys(operation.refuses).join(', ')}), which is final, or it failed.`,
             content: problem({ oneOf: [...refusals, failure] }),
           },
         }),
@@ -240,8 +246,8 @@ function responsesOf(asked: Asked, name: string): JsonObject {
   }
 }
 
-const replayed = {
-  description: 'There and `true` if the answer was given before, to the same key.',
+const replayedHeader = {
+  description: 'Present and `true` if this is the stored response to an earlier request with the same idempotency key.',
   schema: { const: 'true' },
 }
 
@@ -249,21 +255,21 @@ function problem(schema: JsonObject): JsonObject {
   return { 'application/problem+json': { schema } }
 }
 
-function isFromCaller(asked: Asked): boolean {
-  return asked.kind === 'command' && asked.key === 'from-caller'
+function hasCallerKey(operation: CallableOperation): boolean {
+  return operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
 }
 
-/** What OpenAPI has no word for. */
-function behaviourOf(asked: Asked, callers: readonly CallArrow[]): JsonObject {
+/** Builds the `x-holdfast-*` extensions of an operation. */
+function buildExtensions(operation: CallableOperation, callers: readonly CallEdge[]): JsonObject {
   return {
-    'x-holdfast-kind': asked.kind,
-    'x-holdfast-public': asked.http !== undefined,
-    'x-holdfast-effect': effectOf(asked),
-    'x-holdfast-key': keyRuleOf(asked),
-    'x-holdfast-repeatable': asked.kind === 'query' || asked.keyed,
-    ...(asked.kind === 'query' ? { 'x-holdfast-freshness': asked.freshness } : {}),
+    'x-holdfast-kind': operation.kind,
+    'x-holdfast-public': operation.http !== undefined,
+    'x-holdfast-effect': describeEffect(operation),
+    'x-holdfast-key': describeKeySource(operation),
+    'x-holdfast-idempotent': operation.kind === 'query' || operation.keyed,
+    ...(operation.kind === 'query' ? { 'x-holdfast-freshness': operation.freshness } : {}),
     'x-holdfast-deadline': { defaultMs: DEADLINE_MS_DEFAULT, maxMs: DEADLINE_MS_MAX },
-    'x-holdfast-refusals': Object.keys(asked.refuses),
+    'x-holdfast-refusals': Object.keys(operation.refuses),
     'x-holdfast-callers': callers.map(({ source, policy }) => ({
       service: source,
       deadlineMs: policy.deadlineMs,
@@ -273,15 +279,15 @@ function behaviourOf(asked: Asked, callers: readonly CallArrow[]): JsonObject {
   }
 }
 
-function effectOf(asked: Asked): string {
-  if (asked.kind === 'query') return 'none: it only reads'
-  return asked.keyed
-    ? 'one transaction; once per key, while the key is kept'
-    : 'one transaction for each request; not safe to repeat'
+function describeEffect(operation: CallableOperation): string {
+  if (operation.kind === 'query') return 'none (read-only)'
+  return operation.keyed
+    ? 'one transaction; once per idempotency key, while the key is retained'
+    : 'one transaction per request; unsafe to retry'
 }
 
-function keyRuleOf(asked: Asked): JsonObject {
-  if (asked.kind === 'query' || asked.key === undefined) return { from: 'none' }
-  if (asked.key === 'from-caller') return { from: 'header', header: key.name }
-  return { from: 'input', field: keyName(asked.key) }
+function describeKeySource(operation: CallableOperation): JsonObject {
+  if (operation.kind === 'query' || operation.idempotencyKey === undefined) return { from: 'none' }
+  if (operation.idempotencyKey === 'from-caller') return { from: 'header', header: key.name }
+  return { from: 'input', field: keyName(operation.idempotencyKey) }
 }

@@ -1,35 +1,35 @@
 /**
- * Problem documents as JSON Schema: what a failure and a refusal look like to a caller.
+ * JSON Schemas for the problem details that a service returns for failures and refusals.
  *
- * The call edge writes them and stands above the map, so the shapes are written again here;
- * `test/map/exports.test.ts` holds real answers against them.
+ * The RPC server builds these responses without a schema, so the format is repeated here.
+ * `test/map/exports.test.ts` validates real responses against it.
  *
  * @see RFC 9457
  */
 import type { JsonObject } from '../map/index.ts'
 
-/** The shape of a failure. */
-export const failureShape: JsonObject = {
+/** The JSON Schema of a failure response. */
+export const failureSchema: JsonObject = {
   type: 'object',
   required: ['type', 'title', 'status', 'code', 'effect', 'detail'],
   properties: {
     type: { type: 'string' },
     title: { type: 'string' },
     status: { type: 'integer', minimum: 400, maximum: 599 },
-    code: { type: 'string', description: 'Stable, such as `HF_CALL_TIMEOUT`.' },
+    code: { type: 'string', description: 'A stable error code, such as `HF_CALL_TIMEOUT`.' },
     effect: {
       enum: ['none', 'unknown'],
-      description: '`none`: it certainly did not happen; `unknown`: it may have happened.',
+      description: '`none`: the operation definitely had no effect. `unknown`: it may have taken effect.',
     },
     detail: { type: 'string' },
     fix: { type: 'string' },
     traceId: { type: 'string' },
-    issues: { type: 'array', description: 'What is wrong with the input, field by field.' },
+    issues: { type: 'array', description: 'The validation errors of the input, by field.' },
   },
 }
 
-/** The shape of one refusal of an operation. */
-export function refusalShape(operation: string, code: string, data: JsonObject): JsonObject {
+/** Returns the JSON Schema of one of an operation's refusals. */
+export function refusalSchema(operation: string, code: string, data: JsonObject): JsonObject {
   return {
     type: 'object',
     required: ['type', 'title', 'status', 'effect', 'refusal', 'data'],

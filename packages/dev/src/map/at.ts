@@ -1,19 +1,19 @@
 /**
- * Reading a place that is certainly taken: the compiler cannot know that an index is in range, and a
- * silent `undefined` in arithmetic becomes a NaN on somebody's map.
+ * Checked lookups in arrays and maps. The compiler cannot tell that an index is in range, and an
+ * unnoticed `undefined` would turn into NaN in the map's calculations.
  */
 import { assert } from 'holdfast/internal'
 
-/** The element at `index`. An index out of range is a bug. */
+/** Returns the element at `index`, and asserts that it exists. */
 export function at<T>(all: readonly T[], index: number): T {
   const found = all[index]
-  assert(found !== undefined, `position ${index} of ${all.length} is taken`)
+  assert(found !== undefined, `index ${index} is within an array of length ${all.length}`)
   return found
 }
 
-/** The value under `key`. A key that is not there is a bug. */
+/** Returns the value for `key`, and asserts that it exists. */
 export function get<Key, Value>(all: ReadonlyMap<Key, Value>, key: Key): Value {
   const found = all.get(key)
-  assert(found !== undefined, `'${String(key)}' is known`)
+  assert(found !== undefined, `the key '${String(key)}' exists`)
   return found
 }

@@ -3,22 +3,28 @@
  */
 import type { ResolvedPolicy } from 'holdfast/internal'
 
-/** The behaviour of a call arrow, in numbers. */
-export interface ArrowPolicy {
-  /** All attempts of one call together end within this. */
+/** The limits that a call edge enforces. */
+export interface EdgePolicySummary {
+  /** The time limit for one call, including all of its attempts. */
   readonly deadlineMs: number
-  /** Attempts in all, the first included. */
+  /** The maximum number of attempts, including the first. */
   readonly attemptsMax: number
-  /** True if a declared value answers where the callee does not. */
+  /** True if the edge returns a declared value when the callee is unavailable. */
   readonly hasFallback: boolean
-  /** The share that retries and hedges may add to the load in the long run; `undefined`: no budget. */
+  /**
+   * The fraction of extra load that retries and hedges may add in the long run, or `undefined` if
+   * there is no retry budget.
+   */
   readonly budgetRatio: number | undefined
-  /** True if a call that gave up tells everybody above not to try again. */
+  /**
+   * True if a call that has exhausted its attempts marks its error so that callers further up do
+   * not retry.
+   */
   readonly isStamped: boolean
 }
 
-/** The arrow's policy, as the numbers by which the call edge enforces it add up. */
-export function policyOf({ deadlineMs, attemptsMax, fallback, edge }: ResolvedPolicy): ArrowPolicy {
+/** Summarizes the resolved policy that a call edge enforces. */
+export function policyOf({ deadlineMs, attemptsMax, fallback, edge }: ResolvedPolicy): EdgePolicySummary {
   return {
     deadlineMs,
     attemptsMax,

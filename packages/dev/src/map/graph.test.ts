@@ -5,16 +5,16 @@ import {
   contract,
   edge,
   event,
-  nothing,
+  voidSchema,
   query,
   service,
   sql,
   system,
-  when,
+  subscribe,
 } from '../../../holdfast/src/model/index.ts'
-import { chain, planned } from '../../../../test/support/map-systems.ts'
+import { chain, buildSystem } from '../../../../test/support/map-systems.ts'
 import { pay, payments } from '../../../../test/support/payments.ts'
-import { type Graph, graphOf } from './graph.ts'
+import { type Graph, buildGraph } from './graph.ts'
 import { keyName } from './render/key-name.ts'
 
 function handler(graph: Graph, name: string): Graph['handlers'][number] {
@@ -29,8 +29,8 @@ const plan = {
   mail: { hears: ['orders'] },
 } as const
 
-test('every declared arrow is in the graph, with the policy that runs', () => {
-  const { calls, events, services, stores } = graphOf(planned(plan))
+test('the graph contains every declared edge with its enforced policy', () => {
+  const { calls, events, services, stores } = buildGraph(buildSystem(plan))
 
   assert.deepEqual(
     calls.map(({ name, policy }) => [name, policy.deadlineMs, policy.attemptsMax]),
@@ -51,8 +51,8 @@ test('every declared arrow is in the graph, with the policy that runs', () => {
   assert.equal(stores.length, 3)
 })
 
-test('G1: a handler without `ask` calls nobody, one with it may call all that its service uses', () => {
-  const graph = graphOf(planned({ ...plan, mail: { hears: ['orders'], calls: { stock: {} } } }))
+test('G1: a handler without a prepare phase makes no calls, and one with it may call every edge of its service', () => {
+  const graph = buildGraph(buildSystem({ ...plan, mail: { subscribesTo: ['orders'], calls: { stock: {} } } }))
 
   assert.deepEqual(handler(graph, 'stock.ask').calls, [])
   assert.deepEqual(handler(graph, 'mail<orders.told').calls, [])
@@ -62,15 +62,15 @@ test('G1: a handler without `ask` calls nobody, one with it may call all that it
   )
 })
 
-test('G2: a query emits nothing, a subscription may emit all events of its service', () => {
-  const graph = graphOf(planned(plan))
+test('G2: a query emits nothing, and a subscription may emit every event of its service', () => {
+  const graph = buildGraph(buildSystem(plan))
 
   assert.deepEqual(handler(graph, 'orders.ask').emits, [])
   assert.deepEqual(handler(graph, 'mail<orders.told').emits, ['mail.told'])
 })
 
-test('whoever knows the code may say what a handler really causes', () => {
-  const graph = graphOf(planned(plan), {
+test('`causes` overrides the calls and events of a handler', () => {
+  const graph = buildGraph(buildSystem(plan), {
     'orders.ask': { calls: { 'orders>stock.ask': 4 } },
     'mail<orders.told': { emits: [] },
   })
@@ -79,7 +79,7 @@ test('whoever knows the code may say what a handler really causes', () => {
   assert.deepEqual(handler(graph, 'mail<orders.told').emits, [])
 })
 
-test('a cause that names nothing of the system is refused by name', () => {
+test('an invalid entry in `causes` throws an error that names the handler', () => {
   const causes = [
     { 'orders.lost': {} },
     { 'orders.ask': { calls: { 'stock>orders.ask': 1 } } },
@@ -89,7 +89,7 @@ test('a cause that names nothing of the system is refused by name', () => {
 
   for (const each of causes) {
     assert.throws(
-      () => graphOf(planned(plan), each),
+      () => buildGraph(buildSystem(plan), each),
       (error) =>
         isHoldfastError(error, 'HF_DECLARATION_INVALID') &&
         error.detail.includes(`'${Object.keys(each)[0]}'`),
@@ -99,57 +99,57 @@ test('a cause that names nothing of the system is refused by name', () => {
 
 const noDatabase = sql({ migrations: new URL('file:///databases/none/') })
 
-test('an arrow to something that its target does not promise is refused with its name', () => {
-  const wished = contract('stock', { count: query({ input: nothing, output: nothing }) })
-  const real = contract('stock', { ask: query({ input: nothing, output: nothing }) })
-  const orders = contract('orders', { go: query({ input: nothing, output: nothing }) })
+test('an edge to an undeclared operation throws an error that names the edge', () => {
+  const wished = contract('stock', { count: query({ input: voidSchema, output: voidSchema }) })
+  const real = contract('stock', { ask: query({ input: voidSchema, output: voidSchema }) })
+  const orders = contract('orders', { go: query({ input: voidSchema, output: voidSchema }) })
   const both = system('both', {
     services: [
       service(orders, noDatabase, {
         uses: [edge(wished, { deadline: '1s' })],
-        handle: { go: () => undefined },
+        handlers: { go: () => undefined },
       }),
-      service(real, noDatabase, { handle: { ask: () => undefined } }),
+      service(real, noDatabase, { handlers: { ask: () => undefined } }),
     ],
   })
 
   assert.throws(
-    () => graphOf(both),
-    /orders>stock\.count: .*the contract of its provider has no query 'count'/,
+    () => buildGraph(both),
+    /orders>stock\.count: .*the target's contract has no query 'count'/,
   )
 })
 
-test('a subscription to an event that is not promised is refused with its name', () => {
-  const wished = contract('orders', { placed: event({ payload: nothing }) })
-  const real = contract('orders', { placed: query({ input: nothing, output: nothing }) })
+test('a subscription to an undeclared event throws an error that names the edge', () => {
+  const wished = contract('orders', { placed: event({ payload: voidSchema }) })
+  const real = contract('orders', { placed: query({ input: voidSchema, output: voidSchema }) })
   const mail = contract('mail', {})
   const both = system('both', {
     services: [
-      service(real, noDatabase, { handle: { placed: () => undefined } }),
-      service(mail, noDatabase, { handle: {}, when: [when(wished.placed, () => undefined)] }),
+      service(real, noDatabase, { handlers: { placed: () => undefined } }),
+      service(mail, noDatabase, { handlers: {}, subscriptions: [subscribe(wished.placed, () => undefined)] }),
     ],
   })
 
-  assert.throws(() => graphOf(both), /orders>mail\.placed: .*'placed' is a query .*, not an event/)
+  assert.throws(() => buildGraph(both), /orders>mail\.placed: .*'placed' is a query .*, not an event/)
 })
 
-test('an arrow to nobody is refused, even where nobody checked the system', () => {
-  const lost = { name: 'lost', services: [], foreign: [], eventEdges: [] }
-  const alone = planned(chain(['orders', 'stock']))
+test('an edge to a missing service throws, even if the system was never validated', () => {
+  const lost = { name: 'lost', services: [], external: [], eventEdges: [] }
+  const alone = buildSystem(chain(['orders', 'stock']))
 
   assert.throws(
-    () => graphOf({ ...lost, services: alone.services.slice(0, 1) }),
+    () => buildGraph({ ...lost, services: alone.services.slice(0, 1) }),
     /orders>stock\.ask: .*its target is not in the system/,
   )
 })
 
-test('a foreign service ends the path and keeps its stores to itself', () => {
-  const orders = contract('orders', { go: query({ input: nothing, output: nothing }) })
+test('an external service ends the path and has no database in the graph', () => {
+  const orders = contract('orders', { go: query({ input: voidSchema, output: voidSchema }) })
   const shop = system('shop', {
-    services: [service(orders, noDatabase, { uses: [pay], handle: { go: () => undefined } })],
-    foreign: [{ name: 'payments', contract: payments, standIn: undefined }],
+    services: [service(orders, noDatabase, { uses: [pay], handlers: { go: () => undefined } })],
+    external: [{ name: 'payments', contract: payments, stub: undefined }],
   })
-  const graph = graphOf(shop)
+  const graph = buildGraph(shop)
 
   assert.deepEqual(handler(graph, 'payments.authorize').calls, [])
   assert.deepEqual(graph.services.at(-1), {
@@ -162,7 +162,7 @@ test('a foreign service ends the path and keeps its stores to itself', () => {
   assert.equal(graph.calls.find(({ operation }) => operation === 'ping')?.isRepeatable, false)
 })
 
-test('the name of a key is read where it is one field, and not guessed where it is more', () => {
+test('a key is named only if it consists of a single field', () => {
   assert.equal(
     keyName((order: { id: string }) => order.id),
     'id',

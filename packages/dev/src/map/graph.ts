@@ -1,17 +1,19 @@
 /**
- * The graph: who calls whom, who hears whom, and what each handler may cause, read from the values
- * that run.
+ * Builds the graph of a system from the same declarations that run: its services, call edges, event
+ * edges, and the calls and events that each handler may cause.
  *
- * Promise: every arrow of the graph is declared, and every declared arrow is in the graph.
+ * The graph contains every declared edge and no others.
  *
- * Intuition: the declaration says which arrows a service has, not which handler takes which. So a
- * handler that may call is taken to call everything that its service uses, once, and one that may
- * emit to emit everything: too much rather than too little. Who knows better says so in `causes`.
+ * A declaration lists the edges of a service, but not which handler uses which edge. The graph
+ * therefore overestimates: a handler that can make calls is assumed to call each operation that its
+ * service uses once, and a handler that can emit is assumed to emit every event. The `causes`
+ * option replaces this estimate for individual handlers.
  *
  * Invariants:
- *   G1. A handler without `ask` has no calls: it has no `call` in its hands.
- *   G2. A query emits nothing: it has no `emit`.
- *   G3. Without `causes`, the graph has every call and every event that can happen, each call once.
+ *   G1. A handler without a prepare phase makes no calls, because it has no access to `call`.
+ *   G2. A query emits no events, because it has no access to `emit`.
+ *   G3. Without `causes`, the graph contains every possible call and event, and counts each call
+ *       once.
  */
 import {
   HoldfastError,
@@ -25,110 +27,122 @@ import {
   type System,
 } from 'holdfast/internal'
 import { keyName } from './render/key-name.ts'
-import { type ArrowPolicy, policyOf } from './edge-policy.ts'
+import { type EdgePolicySummary, policyOf } from './edge-policy.ts'
 
 /** One operation of one declared edge. */
-export interface CallArrow {
-  /** `orders>payments.authorize`. */
+export interface CallEdge {
+  /** For example, `orders>payments.authorize`. */
   readonly name: string
   readonly source: string
   readonly target: string
   readonly operation: string
   readonly kind: 'command' | 'query'
-  /** True if a second attempt is harmless: a query, or a command with a key. */
+  /**
+   * True if a retry is safe, which is the case for a query and for a command with an idempotency
+   * key.
+   */
   readonly isRepeatable: boolean
-  readonly policy: ArrowPolicy
-  /** The very object that the call edge enforces. */
+  readonly policy: EdgePolicySummary
+  /** The same policy object that the edge enforces at run time. */
   readonly resolved: ResolvedPolicy
 }
 
-/** One event on its way to one subscriber. */
-export interface EventArrow {
-  /** `orders>inventory.placed`. */
+/** The edge from an event to one of its subscribers. */
+export interface EventEdge {
+  /** For example, `orders>inventory.placed`. */
   readonly name: string
   readonly source: string
   readonly target: string
   readonly event: string
-  /** `orderId`, or 'key' where the name cannot be read; `undefined` if no order is promised. */
+  /**
+   * The name of the ordering key, such as `orderId`, or 'key' if the name cannot be determined. It
+   * is `undefined` for an unordered event.
+   */
   readonly orderedBy: string | undefined
-  /** Whose word lets the emitter forget it, where there is a broker. */
+  /** Which acknowledgement lets the producer delete the event, when a broker is used. */
   readonly acknowledged: Acknowledgement
 }
 
-/** A call that a handler may make, and how often in one run. */
+/** A call that a handler may make, and how many times per execution. */
 export interface Use {
-  readonly arrow: CallArrow
+  readonly arrow: CallEdge
   readonly times: number
 }
 
-/** The code behind one operation or one subscription. */
+/** The handler of one operation or subscription. */
 export interface HandlerNode {
-  /** `orders.place`, or `inventory<orders.placed`. */
+  /** For example, `orders.place` or `inventory<orders.placed`. */
   readonly name: string
   readonly service: string
   readonly kind: 'command' | 'query' | 'subscription'
-  /** `POST /orders`; `undefined` if it is reachable by its default route only. */
+  /**
+   * The public route, such as `POST /orders`, or `undefined` if the handler has only its default
+   * route.
+   */
   readonly route: string | undefined
-  /** What makes the effect happen once: `orderId`, 'the caller's key'; `undefined` if nothing does. */
+  /** A description of the idempotency key, such as `orderId`, or `undefined` if there is none. */
   readonly key: string | undefined
   readonly calls: readonly Use[]
-  /** Events that it may emit: `orders.placed`. */
+  /** The events that the handler may emit, such as `orders.placed`. */
   readonly emits: readonly string[]
-  /** The event that it handles, if it is a subscription. */
+  /** The event that the handler consumes, if it is a subscription. */
   readonly hears: string | undefined
 }
 
-/** A service of the system, or a foreign one that it calls. */
+/** A service in the system, or an external service that the system calls. */
 export interface ServiceNode {
   readonly name: string
   readonly isForeign: boolean
-  /** The people who answer for it, if the declaration says so. */
+  /** The team that owns the service, if one is declared. */
   readonly team: string | undefined
-  /** Name of the store that it owns; a foreign one keeps its stores to itself. */
+  /** The name of the service's database. It is `undefined` for an external service. */
   readonly store: string | undefined
 }
 
-/** A database, and whoever declares it. More than one owner is a fault that the map reports. */
+/** A database and the services that declare it. More than one owner is reported as an error. */
 export interface Store {
   readonly name: string
   readonly owners: readonly string[]
 }
 
-/** A declared system as nodes and arrows. */
+/** The nodes and edges of a declared system. */
 export interface Graph {
   readonly system: string
   readonly services: readonly ServiceNode[]
   readonly stores: readonly Store[]
-  readonly calls: readonly CallArrow[]
-  readonly events: readonly EventArrow[]
+  readonly calls: readonly CallEdge[]
+  readonly events: readonly EventEdge[]
   readonly handlers: readonly HandlerNode[]
 }
 
-/** What one handler really causes, by whoever knows its code. */
+/** The calls and events that one handler actually causes, as specified by the user. */
 export interface Cause {
-  /** How often it takes each call arrow in one run; what is not named is not taken. */
+  /**
+   * How many times the handler calls each edge per execution. It does not call edges that are not
+   * listed.
+   */
   readonly calls?: Readonly<Record<string, number>>
-  /** Names of the events of its own contract that it emits. */
+  /** The names of the events in its own contract that the handler emits. */
   readonly emits?: readonly string[]
 }
 
-/** Causes by the name of the handler. */
+/** The calls and events of handlers, by handler name. */
 export type Causes = Readonly<Record<string, Cause>>
 
 /**
- * The graph of a system.
+ * Builds the graph of a system.
  *
- * @throws HF_DECLARATION_INVALID (effect none) if an arrow leads to something that its target does not
- *   declare, or `causes` names a handler, arrow or event that does not exist.
+ * @throws HF_DECLARATION_INVALID (effect none) if an edge refers to an operation that its target
+ *   does not declare, or if `causes` names a handler, edge or event that does not exist.
  */
-export function graphOf(system: System, causes: Causes = {}): Graph {
+export function buildGraph(system: System, causes: Causes = {}): Graph {
   const contracts = contractsOf(system)
   const calls = system.services.flatMap((each) => callsOf(each, contracts))
   const events = system.services.flatMap((each) => eventsOf(each, contracts))
   const leaving = Map.groupBy(calls, ({ source }) => source)
   const handlers = [
     ...system.services.flatMap((each) => handlersOf(each, leaving.get(each.name) ?? [])),
-    ...system.foreign.flatMap(({ name, contract }) => foreignHandlers(name, contract)),
+    ...system.external.flatMap(({ name, contract }) => foreignHandlers(name, contract)),
   ]
   const stores = storesOf(system)
   return {
@@ -142,15 +156,15 @@ export function graphOf(system: System, causes: Causes = {}): Graph {
 }
 
 /**
- * The loosest arrow of each name: the longest deadline and the most attempts that any of them has, and a
- * fallback only if all have one.
+ * Merges call edges that have the same name into the most permissive one. The result has the
+ * longest deadline and the most attempts, and has a fallback only if all of the edges do.
  *
- * A service may have two edges to one other, such as one for people and one for nightly work. Their arrows
- * have one name, and neither a fact nor a cause says over which of them a call went. `resolved` is that of
- * the one with the longest deadline.
+ * A service can have two edges to the same target, such as one for interactive requests and one for
+ * batch jobs. Their operations have the same names, and neither telemetry nor `causes` identifies
+ * which edge a call used. `resolved` comes from the edge with the longest deadline.
  */
-export function loosestByName(calls: readonly CallArrow[]): ReadonlyMap<string, CallArrow> {
-  const loosest = new Map<string, CallArrow>()
+export function loosestByName(calls: readonly CallEdge[]): ReadonlyMap<string, CallEdge> {
+  const loosest = new Map<string, CallEdge>()
   for (const arrow of calls) {
     const known = loosest.get(arrow.name)
     loosest.set(arrow.name, known === undefined ? arrow : looser(known, arrow))
@@ -158,22 +172,22 @@ export function loosestByName(calls: readonly CallArrow[]): ReadonlyMap<string, 
   return loosest
 }
 
-function looser(one: CallArrow, other: CallArrow): CallArrow {
+function looser(one: CallEdge, other: CallEdge): CallEdge {
   const slower = other.policy.deadlineMs > one.policy.deadlineMs ? other : one
   const attemptsMax = Math.max(one.policy.attemptsMax, other.policy.attemptsMax)
   const hasFallback = one.policy.hasFallback && other.policy.hasFallback
   return { ...slower, policy: { ...slower.policy, attemptsMax, hasFallback } }
 }
 
-function contractsOf({ services, foreign }: System): ReadonlyMap<string, Contract> {
-  return new Map([...services, ...foreign].map(({ name, contract }) => [name, contract]))
+function contractsOf({ services, external }: System): ReadonlyMap<string, Contract> {
+  return new Map([...services, ...external].map(({ name, contract }) => [name, contract]))
 }
 
 function operationsOf(contract: Contract): Contract['~contract']['operations'] {
   return contract['~contract'].operations
 }
 
-function callsOf(service: Service, contracts: ReadonlyMap<string, Contract>): CallArrow[] {
+function callsOf(service: Service, contracts: ReadonlyMap<string, Contract>): CallEdge[] {
   return service.uses.flatMap((edge) =>
     Object.values(referencesOf(edge)).map(({ target, operation, policy }) => {
       const name = `${service.name}>${target}.${operation.name}`
@@ -192,13 +206,13 @@ function callsOf(service: Service, contracts: ReadonlyMap<string, Contract>): Ca
   )
 }
 
-/** The operations of an edge: all of its own keys but the one that holds the edge itself. */
+/** Returns the operations of an edge, which are all of its properties except `~edge`. */
 function referencesOf(edge: Edge): Readonly<Record<string, EdgeOperation>> {
   const { '~edge': _, ...references } = edge
   return references
 }
 
-function eventsOf(service: Service, contracts: ReadonlyMap<string, Contract>): EventArrow[] {
+function eventsOf(service: Service, contracts: ReadonlyMap<string, Contract>): EventEdge[] {
   return service.subscriptions.map(({ event }) => {
     const name = `${event.contract}>${service.name}.${event.name}`
     refuseUnpromised(name, 'event', contracts.get(event.contract), event.name)
@@ -207,16 +221,19 @@ function eventsOf(service: Service, contracts: ReadonlyMap<string, Contract>): E
       source: event.contract,
       target: service.name,
       event: event.name,
-      orderedBy: event.key === undefined ? undefined : keyName(event.key),
+      orderedBy: event.orderingKey === undefined ? undefined : keyName(event.orderingKey),
       acknowledged: isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
     }
   })
 }
 
-/** Events of one edge travel as the strictest of them. */
+/**
+ * All events on an edge use end-to-end acknowledgement if any subscription on that edge requires
+ * it.
+ */
 function isEndToEnd({ subscriptions }: Service, source: string): boolean {
   return subscriptions.some(
-    ({ event, acknowledged }) => event.contract === source && acknowledged === 'end-to-end',
+    ({ event, ack }) => event.contract === source && ack === 'end-to-end',
   )
 }
 
@@ -232,8 +249,8 @@ function refuseUnpromised(
     contract === undefined
       ? 'its target is not in the system'
       : promised === undefined
-        ? `the contract of its provider has no ${kind} '${operation}'`
-        : `'${operation}' is a ${promised.kind} in the contract of its provider, not ${kind === 'event' ? 'an' : 'a'} ${kind}`
+        ? `the target's contract has no ${kind} '${operation}'`
+        : `'${operation}' is a ${promised.kind} in the target's contract, not ${kind === 'event' ? 'an' : 'a'} ${kind}`
   throw new HoldfastError('HF_DECLARATION_INVALID', {
     edge: arrow,
     detail: fault,
@@ -241,21 +258,21 @@ function refuseUnpromised(
   })
 }
 
-function handlersOf(service: Service, calls: readonly CallArrow[]): HandlerNode[] {
+function handlersOf(service: Service, calls: readonly CallEdge[]): HandlerNode[] {
   const uses = calls.map((arrow) => ({ arrow, times: 1 }))
   const operations = Object.values(operationsOf(service.contract))
   const events = operations.filter((each) => each.kind === 'event')
   const emits = events.map((each) => `${service.name}.${each.name}`)
   const asked = operations.flatMap((each): HandlerNode[] => {
     if (each.kind === 'event') return []
-    const mayCall = service.handlers[each.name]?.ask !== undefined
+    const mayCall = service.handlers[each.name]?.prepare !== undefined
     return [
       {
         name: `${service.name}.${each.name}`,
         service: service.name,
         kind: each.kind,
         route: each.http?.route,
-        key: each.kind === 'command' ? commandKey(each.key) : undefined,
+        key: each.kind === 'command' ? commandKey(each.idempotencyKey) : undefined,
         calls: mayCall ? uses : [],
         emits: each.kind === 'command' ? emits : [],
         hears: undefined,
@@ -278,18 +295,18 @@ function heard(
     kind: 'subscription',
     route: undefined,
     key: 'event',
-    calls: handler.ask === undefined ? [] : uses,
+    calls: handler.prepare === undefined ? [] : uses,
     emits,
     hears,
   }
 }
 
-/** What stands behind the operations of a foreign service is not ours to know: it ends the path. */
+/** The dependencies of an external service are unknown, so its handlers end the path. */
 function foreignHandlers(service: string, contract: Contract): HandlerNode[] {
   return Object.values(operationsOf(contract)).flatMap((each): HandlerNode[] => {
     if (each.kind === 'event') return []
     const name = `${service}.${each.name}`
-    const key = each.kind === 'command' ? commandKey(each.key) : undefined
+    const key = each.kind === 'command' ? commandKey(each.idempotencyKey) : undefined
     const route = each.http?.route
     return [{ name, service, kind: each.kind, route, key, calls: [], emits: [], hears: undefined }]
   })
@@ -302,7 +319,7 @@ function commandKey(
   return rule === 'from-caller' ? "the caller's key" : keyName(rule)
 }
 
-/** Stores by the place of their migrations: one place is one database, whoever declares it. */
+/** Groups services by migrations directory. Services with the same directory share one database. */
 function storesOf({ services }: System): Store[] {
   const owners = Map.groupBy(services, ({ db }) => db.migrations.href)
   return [...owners.values()].map((each) => ({
@@ -311,24 +328,24 @@ function storesOf({ services }: System): Store[] {
   }))
 }
 
-function servicesOf({ services, foreign }: System, stores: readonly Store[]): ServiceNode[] {
+function servicesOf({ services, external }: System, stores: readonly Store[]): ServiceNode[] {
   const storeOf = new Map(stores.flatMap(({ name, owners }) => owners.map((each) => [each, name])))
   return [
     ...services.map(({ name, team }) => {
       return { name, isForeign: false, team, store: storeOf.get(name) }
     }),
-    ...foreign.map(({ name }) => ({ name, isForeign: true, team: undefined, store: undefined })),
+    ...external.map(({ name }) => ({ name, isForeign: true, team: undefined, store: undefined })),
   ]
 }
 
 function narrowed(
   handlers: readonly HandlerNode[],
-  calls: readonly CallArrow[],
+  calls: readonly CallEdge[],
   causes: Causes,
 ): readonly HandlerNode[] {
   const known = new Map(handlers.map((each) => [each.name, each]))
   const lost = Object.keys(causes).find((each) => !known.has(each))
-  if (lost !== undefined) refuseCause(lost, 'the system has no such handler')
+  if (lost !== undefined) refuseCause(lost, 'the system has no handler with this name')
   const arrows = loosestByName(calls)
   return handlers.map((handler) => {
     const cause = causes[handler.name]
@@ -338,14 +355,14 @@ function narrowed(
 
 function narrowedHandler(
   handler: HandlerNode,
-  arrows: ReadonlyMap<string, CallArrow>,
+  arrows: ReadonlyMap<string, CallEdge>,
   { calls: taken, emits }: Cause,
 ): HandlerNode {
   const uses = Object.entries(taken ?? {}).map(([name, times]): Use => {
     const arrow = arrows.get(name)
-    if (arrow?.source !== handler.service) refuseCause(handler.name, `it has no arrow '${name}'`)
+    if (arrow?.source !== handler.service) refuseCause(handler.name, `its service has no edge '${name}'`)
     if (!(Number.isInteger(times) && times >= 1)) {
-      refuseCause(handler.name, `${times} is not how often it takes '${name}': 1, 2, 3, …`)
+      refuseCause(handler.name, `the call count for '${name}' must be a positive integer, but is ${times}`)
     }
     return { arrow, times }
   })
@@ -361,7 +378,7 @@ function narrowedHandler(
 
 function refuseCause(handler: string, detail: string): never {
   throw new HoldfastError('HF_DECLARATION_INVALID', {
-    detail: `causes of '${handler}': ${detail}`,
-    fix: 'Name a handler and arrows as the map prints them.',
+    detail: `invalid causes for '${handler}': ${detail}`,
+    fix: 'Use the handler and edge names that the map prints.',
   })
 }

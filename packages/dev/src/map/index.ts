@@ -1,10 +1,10 @@
 /**
  * The service map: builds a graph from the declarations, analyzes and lints it, and renders it.
  */
-export { type Break, breaksBetween } from './diff/compatibility.ts'
-export { type Difference, differencesOf } from './diff/diff.ts'
+export { type BreakingChange, findBreakingChanges } from './diff/compatibility.ts'
+export { type Difference, diffMaps } from './diff/diff.ts'
 export { breakTable, differenceTable } from './diff/markdown.ts'
-export { type CallArrow, graphOf } from './graph.ts'
+export { type CallEdge, buildGraph } from './graph.ts'
 export {
   DIALECT,
   embeddedShape,
@@ -17,16 +17,16 @@ export {
   trimmed,
 } from './json-schema.ts'
 export type { Finding, FindingCode, Severity } from './lints/finding.ts'
-export { type Breach, breachesOf, type Limits } from './lints/thresholds.ts'
-export { type AnyFact, type Observation, observationOf, Witness } from './observed/aggregate.ts'
+export { type Breach, checkThresholds, type Limits } from './lints/thresholds.ts'
+export { type AnyTelemetryEvent, type Observation, aggregateTelemetry, TelemetryAggregator } from './observed/aggregate.ts'
 export { readOtlp } from './observed/otlp.ts'
-export { traceSvgOf } from './observed/trace-svg.ts'
-export { traceTextOf } from './observed/trace-text.ts'
-export { type TraceMap, traceMapOf } from './observed/traces.ts'
-export { type Ghost, ghostsIn } from './observed/undeclared-edges.ts'
-export { jsonOf } from './render/json.ts'
+export { renderTraceSvg } from './observed/trace-svg.ts'
+export { renderTraceText } from './observed/trace-text.ts'
+export { type TraceMap, buildTraceMap } from './observed/traces.ts'
+export { type UndeclaredEdge, findUndeclaredEdges } from './observed/undeclared-edges.ts'
+export { type Json, toJson } from './render/json.ts'
 export { keyName } from './render/key-name.ts'
-export { mermaidOf } from './render/mermaid.ts'
-export { svgOf, type SvgOptions } from './render/svg.ts'
-export { findingText, type Paint, textOf, type Tone } from './render/text.ts'
-export { mapOf, type MapOptions, type SystemMap } from './system-map.ts'
+export { renderMermaid } from './render/mermaid.ts'
+export { renderSvg, type SvgOptions } from './render/svg.ts'
+export { formatFinding, type Paint, renderText, type Tone } from './render/text.ts'
+export { buildMap, type MapOptions, type SystemMap } from './system-map.ts'

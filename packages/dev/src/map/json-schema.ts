@@ -1,8 +1,9 @@
 /**
- * The shape of a schema as JSON Schema, where its library can say it.
+ * Converts a validation schema to JSON Schema, if its library supports that.
  *
- * Promise: nothing is guessed. A library that does not speak Standard JSON Schema, or a schema that has
- * no JSON form (a set, a transformation), gives `undefined`, and whoever asked says so.
+ * Nothing is guessed. The result is `undefined` if the library does not implement Standard JSON
+ * Schema, or if the schema has no JSON form (such as a set or a transformation). The caller must
+ * report that case.
  *
  * @see https://standardschema.dev/json-schema
  */
@@ -11,13 +12,16 @@ import type { Schema } from 'holdfast/internal'
 /** A JSON object. */
 export type JsonObject = Readonly<Record<string, unknown>>
 
-/** What a schema accepts, or what it gives. They differ by defaults and transformations. */
+/**
+ * Selects the type that a schema accepts or the type that it produces. Defaults and transformations
+ * make them differ.
+ */
 export type Side = 'input' | 'output'
 
-/** The dialect in which shapes are written. */
+/** The JSON Schema dialect of generated schemas. */
 export const DIALECT = 'https://json-schema.org/draft/2020-12/schema'
 
-/** The drafts in which a library may be asked to write. */
+/** The JSON Schema drafts that can be requested from a library. */
 export type Draft = 'draft-2020-12' | 'draft-07'
 
 /** A `Date` is sent as a timestamp, which Zod does not assume. */
@@ -30,7 +34,10 @@ const ZOD_OPTIONS = {
     zodSchema['_zod'].def['type'] === 'date' ? { type: 'string', format: 'date-time' } : 'throw',
 }
 
-/** The JSON Schema (without `$schema`) of one side of a schema, if there is one. */
+/**
+ * Returns the JSON Schema (without `$schema`) for one side of a schema, or `undefined` if there is
+ * none.
+ */
 export function jsonSchemaOf(
   schema: Schema,
   side: Side,
@@ -50,14 +57,14 @@ export function jsonSchemaOf(
     const { $schema: _dialect, ...shape } = written
     return shape
   } catch {
-    // The library throws for what JSON has no word for; the specification of the interface says so.
+    // Standard JSON Schema specifies that a library throws for types that JSON cannot represent.
     return undefined
   }
 }
 
 /**
- * The same for a place inside a larger document: references of the shape to itself need an `$id` of
- * their own there, and a shape that is not known accepts anything and says why.
+ * Returns a JSON Schema for embedding in a larger document. A self-referencing schema gets its own
+ * `$id`. A schema that cannot be converted accepts any value, and its description says why.
  */
 export function embeddedShape(
   schema: Schema,
@@ -66,18 +73,18 @@ export function embeddedShape(
 ): JsonObject {
   const shape = jsonSchemaOf(schema, side, draft)
   const { vendor } = schema['~standard']
-  if (shape === undefined) return { description: `${vendor} writes no JSON Schema for it` }
+  if (shape === undefined) return { description: `${vendor} cannot convert this schema to JSON Schema` }
   return trimmed({ $id: `urn:holdfast:shape:${name}`, ...shape })
 }
 
-/** A shape without `$id` and definitions, unless it refers to itself. */
+/** Removes `$id` and `$defs` from a schema, unless it contains local references. */
 export function trimmed({ $id, $defs, ...shape }: JsonObject): JsonObject {
   const refersToItself = JSON.stringify(shape).includes('"$ref":"#')
   if (!refersToItself) return shape
   return { $id, ...shape, ...($defs === undefined ? {} : { $defs }) }
 }
 
-/** What stands where a reference into a document leads, such as `#/$defs/Order`: a JSON Pointer (RFC 6901). */
+/** Resolves a local reference such as `#/$defs/Order`, which is a JSON Pointer (RFC 6901). */
 export function referred(document: JsonObject, reference: string): unknown {
   if (!reference.startsWith('#')) return undefined
   return reference
@@ -89,21 +96,21 @@ export function referred(document: JsonObject, reference: string): unknown {
 
 function writerOf(writers: unknown, side: Side): ((options: JsonObject) => unknown) | undefined {
   const write = isObject(writers) ? writers[side] : undefined
-  // Only a call can show what it returns; that is looked at.
+  // The return type cannot be checked here, so the caller checks the result.
   return typeof write === 'function' ? (write as (options: JsonObject) => unknown) : undefined
 }
 
-/** True for a JSON object, false for an array. */
+/** Returns true for a JSON object, and false for anything else, including arrays. */
 export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** The parts of a JSON array; none of anything else. */
+/** Returns the value if it is an array, and an empty array otherwise. */
 export function listIn(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : []
 }
 
-/** True if two JSON values are the same, whatever the order of their fields. */
+/** Returns true if two JSON values are equal, ignoring the order of object keys. */
 export function sameJson(one: unknown, other: unknown): boolean {
   return ordered(one) === ordered(other)
 }

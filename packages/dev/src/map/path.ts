@@ -1,9 +1,11 @@
 /**
- * A path: one way in, and everything that its answer waits for.
+ * Computes the metrics of each path. A path is one entry point and all the calls that its response
+ * waits for.
  *
- * Ways in are the public routes, the subscriptions, and operations that nobody of the system calls.
- * What a path emits is not on it: the answer does not wait for whoever hears it. That is listed as
- * `behind` the outbox, and each subscription there is a path of its own.
+ * The entry points are the public routes, the subscriptions, and the operations that no service in
+ * the system calls. Events are not part of a path, because the response does not wait for
+ * subscribers. The services that they reach are listed in `asyncDependencies`, and each
+ * subscription starts its own path.
  */
 import { DELIVERIES_MAX, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from 'holdfast/internal'
 import { heaviestWay, type Load, loadsFrom } from './analysis/amplification.ts'
@@ -19,35 +21,41 @@ import type { Graph, HandlerNode } from './graph.ts'
 import { type Latency, stepLatency, waitsOf, type WorkMs } from './analysis/latency.ts'
 import { tailShare } from './analysis/tail-latency.ts'
 
-/** One way in, with its numbers. Ways are names of handlers, from the way in to where it is worst. */
+/**
+ * An entry point and its metrics. Each nested `path` lists the handlers from the entry point to the
+ * worst case for that metric.
+ */
 export interface Path {
-  /** The handler behind the way in: `orders.place`. */
+  /** The name of the entry point's handler, such as `orders.place`. */
   readonly name: string
-  /** `POST /orders`, or `event inventory.reserved`. */
+  /** For example, `POST /orders` or `event inventory.reserved`. */
   readonly entrance: string
   readonly isEvent: boolean
-  /** How long it waits for its neighbours at most; its own work comes on top. */
-  readonly waits: Latency & { readonly way: readonly string[] }
+  /** The longest time that the handler waits for its dependencies, excluding its own work. */
+  readonly waits: Latency & { readonly path: readonly string[] }
   readonly amplification: Omit<Load, 'heaviest'> & {
-    readonly way: readonly string[]
-    /** How often one event may come before it is a dead letter; 1 where somebody asks. */
+    readonly path: readonly string[]
+    /** The maximum number of deliveries before an event is dead-lettered. It is 1 for a request. */
     readonly deliveries: number
   }
-  readonly depth: { readonly calls: number; readonly way: readonly string[] }
-  /** Calls in all if nothing fails, and the share of requests that meet the slowest 1 % of one. */
+  readonly depth: { readonly calls: number; readonly path: readonly string[] }
+  /**
+   * The total number of calls if nothing fails, and the fraction of requests in which at least one
+   * call exceeds its p99 latency.
+   */
   readonly fanOut: { readonly calls: number; readonly tailShare: number }
   readonly availability: PathAvailability
-  /** Services that act on it later, without being waited for. */
+  /** The services that the path reaches only asynchronously, through events. */
   readonly behind: readonly string[]
 }
 
-/** What nobody can read from the declaration. */
+/** Inputs that cannot be derived from the declarations. */
 export interface Assumptions {
   readonly availability: Availability
   readonly workMs: WorkMs
 }
 
-/** All paths of a graph, in the order of its handlers. */
+/** Returns all paths of a graph, in the order of its handlers. */
 export function pathsOf(graph: Graph, calling: Calling, assumed: Assumptions): readonly Path[] {
   const survey: Survey = {
     calling,
@@ -61,13 +69,13 @@ export function pathsOf(graph: Graph, calling: Calling, assumed: Assumptions): r
   return waysIn(graph, calling).map((handler) => pathFrom(survey, get(places, handler.name)))
 }
 
-/** What is worked out once for all paths. */
+/** Values that are computed once and shared by all paths. */
 interface Survey {
   readonly calling: Calling
   readonly assumed: Assumptions
   readonly waits: readonly Latency[]
   readonly depths: readonly number[]
-  /** What each handler causes, by calls and by events. */
+  /** For each handler, the handlers that it triggers through calls and events. */
   readonly causes: readonly (readonly number[])[]
   readonly available: (handler: string) => PathAvailability
 }
@@ -100,10 +108,10 @@ function pathFrom(survey: Survey, root: number): Path {
     entrance: entranceOf(handler),
     isEvent,
     waits: {
-      // Whoever asks, or delivers, has stopped waiting by then.
+      // The caller or the relay stops waiting after this time.
       enforcedMs: Math.min(isEvent ? DELIVERY_MS_MAX : DEADLINE_MS_MAX, enforcedMs),
       unenforcedMs,
-      way: named(descent(calling, root, callMs)),
+      path: named(descent(calling, root, callMs)),
     },
     amplification: {
       ...amplificationOf(loads, root, named),
@@ -111,7 +119,7 @@ function pathFrom(survey: Survey, root: number): Path {
     },
     depth: {
       calls: at(depths, root),
-      way: named(descent(calling, root, ({ to }) => 1 + at(depths, to))),
+      path: named(descent(calling, root, ({ to }) => 1 + at(depths, to))),
     },
     fanOut: fanOutOf(loads, root),
     availability: survey.available(handler.name),
@@ -124,7 +132,10 @@ function entranceOf({ name, route, hears }: HandlerNode): string {
   return route ?? `POST /${name.replace('.', '/')}`
 }
 
-/** The way down that takes the greatest step each time. Ends before it would meet itself. */
+/**
+ * Follows the largest call from each handler, starting at `root` and never visiting a handler
+ * twice.
+ */
 function descent(
   { steps }: Calling,
   root: number,
@@ -139,7 +150,7 @@ function descent(
   return [...way]
 }
 
-/** The load of the handler that gets most of it. */
+/** Returns the load on the handler that receives the most requests. */
 function amplificationOf(
   loads: ReadonlyMap<number, Load>,
   root: number,
@@ -148,7 +159,7 @@ function amplificationOf(
   const [worst] = [...loads].toSorted(([, a], [, b]) => b.product - a.product)
   const [target, load] = worst ?? [root, at([...loads.values()], 0)]
   const { base, product, bounded, down } = load
-  return { base, product, bounded, down, way: named(heaviestWay(loads, target)) }
+  return { base, product, bounded, down, path: named(heaviestWay(loads, target)) }
 }
 
 function fanOutOf(loads: ReadonlyMap<number, Load>, root: number): Path['fanOut'] {
@@ -157,7 +168,7 @@ function fanOutOf(loads: ReadonlyMap<number, Load>, root: number): Path['fanOut'
   return { calls, tailShare: tailShare(calls) }
 }
 
-/** The positions of what each handler causes: whom it calls, and who hears what it emits. */
+/** Returns, for each handler, the indexes of its callees and of the subscribers to its events. */
 function causesIn({ handlers, steps }: Calling): readonly (readonly number[])[] {
   const hearers = Map.groupBy(handlers.keys(), (place) => at(handlers, place).hears)
   return handlers.map(({ emits }, place) => [
@@ -166,7 +177,7 @@ function causesIn({ handlers, steps }: Calling): readonly (readonly number[])[] 
   ])
 }
 
-/** The services that are reached, but not by calls alone. */
+/** Returns the services that the path reaches only through events. */
 function behind({ calling, causes }: Survey, loads: ReadonlyMap<number, Load>): readonly string[] {
   const serviceOf = (place: number): string => at(calling.handlers, place).service
   const caused = new Set(loads.keys())

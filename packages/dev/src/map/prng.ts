@@ -1,11 +1,12 @@
 /**
- * Dice that a seed decides: the same map on every machine, whenever it is drawn.
+ * A seeded pseudorandom number generator, so that a map is identical on every machine and in every
+ * run.
  *
- * Source: Ettinger, Mulberry32; 32 bits of state are enough for 10⁶ throws
- * whose result is printed with its interval, and for nothing else.
+ * Based on Ettinger's Mulberry32. Its 32 bits of state are enough for about 10⁶ samples whose
+ * result is reported with a confidence interval. Do not use it for anything else.
  */
 
-/** Numbers in [0, 1). */
+/** Returns a function that generates numbers in [0, 1). */
 export function diceFrom(seed: number): () => number {
   let state = seed >>> 0
   return () => {

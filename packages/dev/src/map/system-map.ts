@@ -1,91 +1,80 @@
 /**
- * The map of a system: its arrows, the numbers on them, the paths that they form, and what is wrong.
+ * Builds the map of a system: its graph, the metrics of its edges and paths, and the lint findings.
  *
- * Promise: it is made of the objects that run and of nothing else. What the declaration cannot say
- * (how often a machine is up, how long work takes) is an assumption, and is printed as one.
+ * The map is derived only from the declarations that run. Anything that they cannot express, such
+ * as the availability of a machine or the duration of a handler, is an assumption and is printed as
+ * one.
  */
-import { HoldfastError, type BrokerPromises, HTTP_PUSH, type System } from 'holdfast/internal'
+import { HoldfastError, type BrokerGuarantees, HTTP_PUSH, type System } from 'holdfast/internal'
 import { get } from './at.ts'
-import { type AttemptsThatFit, attemptsThatFit } from './analysis/attempts.ts'
+import { attemptsThatFit } from './analysis/attempts.ts'
 import { AVAILABILITY_DEFAULT } from './analysis/availability.ts'
 import { type Calling, callingOf } from './analysis/call-graph.ts'
 import { inFlight } from './analysis/capacity.ts'
 import { contradictions } from './lints/drift.ts'
-import { type Demand, demandsOf } from './analysis/load.ts'
+import { demandsOf } from './analysis/load.ts'
 import type { Finding } from './lints/finding.ts'
-import { type CallArrow, type Causes, type Graph, graphOf } from './graph.ts'
-import { type Latency, stepLatency, waitsOf, type WorkMs } from './analysis/latency.ts'
+import { type Causes, type Graph, buildGraph } from './graph.ts'
+import { stepLatency, waitsOf, type WorkMs } from './analysis/latency.ts'
 import { lint } from './lints/lints.ts'
 import { loadLints } from './lints/load-lints.ts'
 import type { Observation } from './observed/aggregate.ts'
-import { type Path, pathsOf } from './path.ts'
+import { pathsOf } from './path.ts'
 import { policyLints } from './lints/policy-lints.ts'
+import type { CallNumbers, Numbers } from './metrics.ts'
 
-/** What the declaration does not say. */
+/** Inputs to the map that the declarations do not contain. */
 export interface MapOptions {
-  /** What handlers really call and emit. @defaultValue all that they may */
+  /**
+   * The calls and events that handlers actually cause. @defaultValue all possible calls and events
+   */
   readonly causes?: Causes
-  /** The share of time in which a service, foreign service or store (`db(orders)`) is up. */
+  /** The fraction of time that each service, external service or database (`db(orders)`) is up. */
   readonly availability?: Readonly<Record<string, number>>
-  /** The same for whatever is not named. @defaultValue 0.999 */
+  /** The availability of anything not listed in `availability`. @defaultValue 0.999 */
   readonly availabilityDefault?: number
-  /** How long the work of a handler takes at most by itself, in ms. @defaultValue unknown */
+  /** The maximum duration of each handler's own work, in milliseconds. @defaultValue unknown */
   readonly workMs?: Readonly<Record<string, number>>
-  /** Requests a second on every way in, to work out what is in the air and what arrives where. */
+  /**
+   * The requests per second at every entry point, used to compute calls in flight and the load on
+   * each service.
+   */
   readonly ratePerSecond?: number
-  /** Requests a second that all processes of a service can answer together. */
+  /** The requests per second that each service can handle across all of its instances. */
   readonly capacityPerSecond?: Readonly<Record<string, number>>
-  /** Processes of a service. @defaultValue 1 */
+  /** The number of instances of each service. @defaultValue 1 */
   readonly instances?: Readonly<Record<string, number>>
-  /** What carries the events. @defaultValue HTTP push */
-  readonly broker?: BrokerPromises
-  /** What was seen while the system ran. */
+  /** The guarantees of the transport that delivers events. @defaultValue HTTP push */
+  readonly broker?: BrokerGuarantees
+  /** Telemetry from the running system, to compare with the declarations. */
   readonly observation?: Observation
 }
 
-/** A call arrow with its numbers. */
-export interface CallNumbers extends Latency {
-  readonly arrow: CallArrow
-  readonly fit: AttemptsThatFit
-  /** Calls in the air at worst, where a rate is given. */
-  readonly inFlight: number | undefined
-}
-
-/** The numbers of a system, before anybody judges them. */
-export interface Numbers {
-  readonly graph: Graph
-  readonly calling: Calling
-  readonly calls: readonly CallNumbers[]
-  readonly paths: readonly Path[]
-  /** What arrives at each service, where a rate is given. */
-  readonly demands: readonly Demand[]
-}
-
-/** What was taken for granted: all that stands in the options beside the broker and the observation. */
+/** The assumptions from `MapOptions` that the map was built with, including their defaults. */
 export interface Assumed extends Required<
   Pick<MapOptions, 'causes' | 'availability' | 'availabilityDefault' | 'workMs' | 'instances'>
 > {
   readonly ratePerSecond: number | undefined
 }
 
-/** The map. */
+/** The graph, metrics and findings of a system. */
 export interface SystemMap extends Numbers {
   readonly assumed: Assumed
-  readonly broker: BrokerPromises
+  readonly broker: BrokerGuarantees
   readonly findings: readonly Finding[]
   readonly observation: Observation | undefined
 }
 
 /**
- * The map of a declared system.
+ * Builds the map of a declared system.
  *
- * @throws HF_DECLARATION_INVALID (effect none) if an arrow leads nowhere, or an option names something
- *   that is not in the system.
+ * @throws HF_DECLARATION_INVALID (effect none) if an edge has no valid target, or if an option
+ *   names something that is not in the system.
  * @example
- * const map = mapOf(market, { availability: { provider: 0.995 } })
+ * const map = buildMap(market, { availability: { provider: 0.995 } })
  */
-export function mapOf(system: System, options: MapOptions = {}): SystemMap {
-  const graph = graphOf(system, options.causes)
+export function buildMap(system: System, options: MapOptions = {}): SystemMap {
+  const graph = buildGraph(system, options.causes)
   refuseStrangers(graph, options)
   const calling = callingOf(graph)
   const { availability = {}, availabilityDefault = AVAILABILITY_DEFAULT, causes = {} } = options
@@ -133,21 +122,21 @@ function refuseStrangers({ services, stores, handlers }: Graph, options: MapOpti
   const faults = [
     ...Object.keys(options.availability ?? {})
       .filter((each) => !things.has(each))
-      .map((each) => `'${each}' is no service and no store of it`),
+      .map((each) => `'${each}' is not a service or database in this system`),
     ...Object.entries(shares)
       .filter(([, share]) => !(share > 0 && share <= 1))
-      .map(([each, share]) => `the availability of '${each}' is ${share}, not above 0 and up to 1`),
+      .map(([each, share]) => `the availability of '${each}' must be greater than 0 and at most 1, but is ${share}`),
     ...Object.entries({ ...options.capacityPerSecond, ...options.instances })
       .filter(([each, count]) => !things.has(each) || !(count > 0))
-      .map(([each, count]) => `'${each}' is no service of it, or ${count} is not above 0`),
+      .map(([each, count]) => `'${each}' is not a service in this system, or its value ${count} is not greater than 0`),
     ...Object.keys(options.workMs ?? {})
       .filter((each) => !names.has(each))
-      .map((each) => `'${each}' is no handler of it`),
+      .map((each) => `'${each}' is not a handler in this system`),
   ]
   if (faults.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {
-    detail: `the map's assumptions: ${faults.join('; ')}`,
-    fix: `Name what the map prints: ${[...things].slice(0, 8).join(', ')}.`,
+    detail: `invalid map options: ${faults.join('; ')}`,
+    fix: `Use the names that the map prints, such as ${[...things].slice(0, 8).join(', ')}.`,
   })
 }
 

@@ -1,7 +1,9 @@
 /**
- * The engine of the simulation: values as `pg` gives them, and pictures that are exact.
+ * Tests that the simulator's database returns the same values as `pg` and that its snapshots are
+ * exact.
  *
- * Time is mocked because PostgreSQL reads it; its own timers would outlive the test.
+ * Time is mocked because PostgreSQL reads the clock, and its timers would otherwise outlive the
+ * test.
  */
 import assert from 'node:assert/strict'
 import { before, mock, suite, test } from 'node:test'
@@ -16,8 +18,8 @@ suite('PGlite in memory', () => {
     mock.timers.reset()
   })
 
-  test('M1: values are those of pg', () => {
-    const { rows, rowCount } = frozen(() =>
+  test('M1: values match those of pg', () => {
+    const { rows, rowCount } = withFrozenClock(() =>
       database.query(
         `select $1::bigint as big, 1.50::numeric as exact, 7::int as small, true as yes,
            '2026-01-05T00:00:00Z'::timestamptz as moment, $2::jsonb as json, $3::bytea as bytes,
@@ -43,30 +45,30 @@ suite('PGlite in memory', () => {
   })
 
   test('M1: an error carries its SQLSTATE, and the next statement works', () => {
-    assert.throws(() => frozen(() => database.query('select 1 / $1::int', [0])), { code: '22012' })
-    assert.deepEqual(frozen(() => database.query('select 1 as one', [])).rows, [{ one: 1 }])
+    assert.throws(() => withFrozenClock(() => database.query('select 1 / $1::int', [0])), { code: '22012' })
+    assert.deepEqual(withFrozenClock(() => database.query('select 1 as one', [])).rows, [{ one: 1 }])
   })
 
-  test('M1: a statement that was used before a table changed sees the change', () => {
-    frozen(() => database.script('create table grown (a int); insert into grown values (1)'))
-    const all = (): unknown => frozen(() => database.query('select * from grown', [])).rows
+  test('M1: a cached statement reflects a later schema change', () => {
+    withFrozenClock(() => database.script('create table grown (a int); insert into grown values (1)'))
+    const all = (): unknown => withFrozenClock(() => database.query('select * from grown', [])).rows
     assert.deepEqual(all(), [{ a: 1 }])
 
-    frozen(() => database.script('alter table grown add column b int default 2'))
+    withFrozenClock(() => database.script('alter table grown add column b int default 2'))
 
     assert.deepEqual(all(), [{ a: 1, b: 2 }])
-    frozen(() => database.script('drop table grown'))
+    withFrozenClock(() => database.script('drop table grown'))
   })
 
-  test('M3: a restored picture repeats every bit that a statement can see', async () => {
-    frozen(() =>
+  test('M3: restoring a snapshot reproduces everything that a statement can observe', async () => {
+    withFrozenClock(() =>
       database.script('create table kept (id serial, ref uuid default gen_random_uuid())'),
     )
-    const kept = await database.keep()
-    const print = (): unknown => {
+    const snapshot = await database.takeSnapshot()
+    const fingerprint = (): unknown => {
       let bits = 1
       database.seed(() => (bits = Math.imul(bits, 1_103_515_245) + 12_345) >>> 0)
-      return frozen(() => {
+      return withFrozenClock(() => {
         database.query('insert into kept select from generate_series(1, $1)', [500])
         return database.query(
           `select max(id), min(ref::text), random(), now(), pg_current_wal_lsn()::text,
@@ -76,66 +78,66 @@ suite('PGlite in memory', () => {
       })
     }
 
-    await database.restore(kept)
-    const first = print()
-    frozen(() => database.script('drop table kept; create table other as select 1 as one'))
-    await database.restore(kept)
+    await database.restore(snapshot)
+    const first = fingerprint()
+    withFrozenClock(() => database.script('drop table kept; create table other as select 1 as one'))
+    await database.restore(snapshot)
 
-    assert.deepEqual(print(), first)
-    assert.throws(() => frozen(() => database.query('select * from other', [])), { code: '42P01' })
+    assert.deepEqual(fingerprint(), first)
+    assert.throws(() => withFrozenClock(() => database.query('select * from other', [])), { code: '42P01' })
   })
 
-  test('M3: each of several pictures gives back its own state, in whatever order', async () => {
-    const write = (text: string): unknown => frozen(() => database.script(text))
-    const seen = (): unknown =>
-      frozen(() => database.query('select count(*)::int as rows, min(word) from album', [])).rows
+  test('M3: several snapshots can be restored in any order', async () => {
+    const write = (text: string): unknown => withFrozenClock(() => database.script(text))
+    const readState = (): unknown =>
+      withFrozenClock(() => database.query('select count(*)::int as rows, min(word) from album', [])).rows
     write('create table album (word text)')
-    const empty = await database.keep()
+    const empty = await database.takeSnapshot()
     write(`insert into album select repeat('b', 900) from generate_series(1, 500)`)
-    const full = await database.keep()
+    const full = await database.takeSnapshot()
     write(`truncate album; insert into album values ('a')`)
 
     const states: unknown[] = []
-    for (const picture of [full, empty, full, empty]) {
-      // oxlint-disable-next-line no-await-in-loop -- the order is what is tried out.
-      await database.restore(picture)
-      states.push(seen())
+    for (const snapshot of [full, empty, full, empty]) {
+      // oxlint-disable-next-line no-await-in-loop -- the order is what is being tested.
+      await database.restore(snapshot)
+      states.push(readState())
     }
 
-    const [whole, none] = [[{ rows: 500, min: 'b'.repeat(900) }], [{ rows: 0, min: null }]]
-    assert.deepEqual(states, [whole, none, whole, none])
+    const [fullState, emptyState] = [[{ rows: 500, min: 'b'.repeat(900) }], [{ rows: 0, min: null }]]
+    assert.deepEqual(states, [fullState, emptyState, fullState, emptyState])
   })
 
-  test('M4: a picture with prepared statements answers alike before and after it is restored', async () => {
+  test('M4: prepared statements in a snapshot return the same results before and after a restore', async () => {
     const used = 'select $1::int + 1 as next'
     const other = 'select $1::text as same'
-    const kept = await frozen(async () =>
-      database.keep([used, 'select from nowhere', 'select 1 as one']),
+    const snapshot = await withFrozenClock(async () =>
+      database.takeSnapshot([used, 'select from nowhere', 'select 1 as one']),
     )
     const names = `select string_agg(name, ' ' order by name) as names from pg_prepared_statements`
-    const print = (): unknown =>
-      frozen(() => [other, used, 'select 1 as one', names].map((text) => answerTo(text)))
-    const answerTo = (text: string): unknown =>
+    const fingerprint = (): unknown =>
+      withFrozenClock(() => [other, used, 'select 1 as one', names].map((text) => queryRows(text)))
+    const queryRows = (text: string): unknown =>
       database.query(text, text.includes('$1') ? ['41'] : []).rows
 
-    const first = print()
-    await database.restore(kept)
+    const first = fingerprint()
+    await database.restore(snapshot)
 
-    assert.deepEqual(print(), first)
-    const known = [{ names: 's0 s1 s2 s3' }]
-    assert.deepEqual(first, [[{ same: '41' }], [{ next: 42 }], [{ one: 1 }], known])
+    assert.deepEqual(fingerprint(), first)
+    const expectedNames = [{ names: 's0 s1 s2 s3' }]
+    assert.deepEqual(first, [[{ same: '41' }], [{ next: 42 }], [{ one: 1 }], expectedNames])
   })
 
   test('isInTransaction follows begin and rollback', () => {
-    frozen(() => database.script('begin'))
+    withFrozenClock(() => database.script('begin'))
     assert.equal(database.isInTransaction, true)
-    frozen(() => database.script('rollback'))
+    withFrozenClock(() => database.script('rollback'))
     assert.equal(database.isInTransaction, false)
   })
 })
 
-/** Runs `work` on a clock that stands still. */
-function frozen<T>(work: () => T): T {
+/** Runs `work` with the clock frozen. */
+function withFrozenClock<T>(work: () => T): T {
   mock.timers.enable({ apis: ['Date', 'setTimeout'], now: 1_767_571_200_000 })
   try {
     return work()
@@ -144,7 +146,7 @@ function frozen<T>(work: () => T): T {
   }
 }
 
-/** What `pg` makes of a timestamp. */
+/** Returns the `Date` that `pg` produces for a timestamp. */
 function moment(ms: number): unknown {
-  return frozen(() => structuredClone(Reflect.construct(globalThis.Date, [ms])))
+  return withFrozenClock(() => structuredClone(Reflect.construct(globalThis.Date, [ms])))
 }

@@ -1,43 +1,44 @@
 /**
- * A PGlite in memory that answers at once, for the simulation.
+ * A synchronous in-memory PGlite for the simulator.
  *
- * Each statement is one exchange of the PostgreSQL protocol, made synchronously: the answer is there
- * when the function returns, so that a simulated instant can hold a whole statement. Values pass
- * through `pg`'s own parsers.
+ * Each statement is one synchronous exchange of the PostgreSQL wire protocol, so a whole statement
+ * runs within a single instant of virtual time. Values are decoded by the parsers of `pg`.
  *
  * Invariants:
- *   M1. Values are those of `pg`; errors are PostgreSQL's, with their SQLSTATE in `code`.
- *   M2. PostgreSQL's randomness comes from `seed` alone; its time from the globals at the time of use.
- *   M3. After `restore` the database is as it was at `keep`: to the bit if it was opened with `isExact`,
- *       else as a copy of its files would be.
- *   M4. Exact pictures hold the statements that were named to `keep`, parsed, planned and run once.
- *   M5. A statement that has to wait for a lock, which only a prepared transaction can have, sets a timer of
- *       1 ms; `cancel` ends it. Without that it would wait for ever.
+ *   M1. Values match those of `pg`. Errors come from PostgreSQL and carry their SQLSTATE in `code`.
+ *   M2. PostgreSQL's randomness comes only from `seed`, and it reads the time from the global clock
+ *       on each use.
+ *   M3. `restore` returns the database to its state at the snapshot. The state is bit-identical if
+ *       the database was opened with `isExact`, and otherwise equivalent to a copy of its files.
+ *   M4. An exact snapshot includes the statements listed when it was taken, already parsed, planned
+ *       and run once.
+ *   M5. A statement that must wait for a lock, which only a prepared transaction can hold, sets a 1
+ *       ms timer. `cancel` then ends the statement, which would otherwise wait forever.
  */
 import type { PGlite } from '@electric-sql/pglite'
 import pg from 'pg'
-import { type Rows, type RowShape, cellParser } from 'holdfast/internal'
+import { type Rows, type RowMode, getArrayRowParser } from 'holdfast/internal'
 import {
-  type Answer,
+  type BackendResponse,
   type Field,
   type Parameter,
-  readAnswer,
+  parseResponse,
   type Result,
   Writer,
 } from './protocol.ts'
-import { freshFiles } from './initdb-cache.ts'
-import { Camera, type PgliteModule, type Picture } from './snapshot.ts'
+import { getCachedInitdbFiles } from './initdb-cache.ts'
+import { Snapshotter, type PgliteModule, type Snapshot } from './snapshot.ts'
 
-/** What `keep` gives. */
-export interface KeptPglite {
-  readonly '~kept': true
-  readonly picture: Picture | undefined
+/** A snapshot of a `PgliteMemory`, as either a memory image or a dump of its files. */
+export interface PgliteSnapshot {
+  readonly '~snapshot': true
+  readonly image: Snapshot | undefined
   readonly files: Blob | undefined
-  /** The statements that the session in the picture has parsed, by their text. */
-  readonly prepared: ReadonlyMap<string, Prepared>
+  /** The prepared statements in the snapshot, keyed by their SQL text. */
+  readonly prepared: ReadonlyMap<string, PreparedStatement>
 }
 
-/** Few buffers, small logs, no background work: what a restore has to copy is what matters here. */
+/** Small buffers, a small WAL and no background work minimize what a restore has to copy. */
 const SETTINGS = {
   shared_buffers: '2MB',
   wal_buffers: '256kB',
@@ -51,22 +52,22 @@ const SETTINGS = {
   full_page_writes: 'off',
   synchronous_commit: 'off',
   plan_cache_mode: 'force_generic_plan',
-  // The timer by which M5 is seen.
+  // This is the timer that signals a lock wait (M5).
   deadlock_timeout: '1ms',
 }
 
-/** Small segments of the log: they are among the files. */
-const INITDB = ['--wal-segsize=1']
+/** Uses small WAL segments, because they are part of every snapshot. */
+const INITDB_ARGS = ['--wal-segsize=1']
 
-/** What a statement gave, as the server wrote it. */
+/** A statement's result in the server's text format. */
 interface TextRows extends Rows<readonly (string | null)[]> {
   readonly columns: readonly Field[]
   readonly tag: string
 }
 
-interface Prepared {
+interface PreparedStatement {
   readonly statement: string
-  /** Known once it was executed. */
+  /** Set after the first execution. */
   columns: readonly Column[] | undefined
 }
 
@@ -76,45 +77,48 @@ interface Column {
   readonly parse: (text: string) => unknown
 }
 
-/** Opens an empty database in memory. */
+/** Opens an empty in-memory database. */
 export async function openPgliteMemory({
   isExact,
   isRepeatable = false,
 }: {
   readonly isExact: boolean
-  /** True where clock and chance are the same each time: then a copy of an earlier database will do. */
+  /**
+   * True if the clock and randomness are the same on every run, so that cached `initdb` output can
+   * be used.
+   */
   readonly isRepeatable?: boolean
 }): Promise<PgliteMemory> {
-  const files = isRepeatable ? await freshFiles(INITDB, made) : undefined
+  const files = isRepeatable ? await getCachedInitdbFiles(INITDB_ARGS, runInitdb) : undefined
   return PgliteMemory.open(files, isExact)
 }
 
-async function made(): Promise<Blob> {
+async function runInitdb(): Promise<Blob> {
   const database = await create(undefined)
   const files = await database.dumpDataDir('none')
   await database.close()
   return files
 }
 
-/** One database with one session. */
+/** An in-memory database with a single connection. */
 export class PgliteMemory {
   readonly #isExact: boolean
   #database: PGlite
-  #camera: Camera | undefined
-  #bits: () => number = () => 0
-  /** Statements that the database has parsed, by their text: most texts come many times. */
-  readonly #prepared = new Map<string, Prepared>()
-  #names = 0
+  #snapshotter: Snapshotter | undefined
+  #randomBits: () => number = () => 0
+  /** Prepared statements, keyed by their SQL text. Most statements run many times. */
+  readonly #prepared = new Map<string, PreparedStatement>()
+  #statementCount = 0
   #isInTransaction = false
   readonly #writer = new Writer()
-  readonly #said: Uint8Array[] = []
-  readonly #listening = {
+  readonly #responseChunks: Uint8Array[] = []
+  readonly #streamOptions = {
     syncToFs: false,
-    // The bytes lie in PostgreSQL's own memory, which the next message overwrites.
-    onRawData: (bytes: Uint8Array): void => void this.#said.push(bytes.slice()),
+    // The bytes are a view of PostgreSQL's memory, which the next message overwrites.
+    onRawData: (bytes: Uint8Array): void => void this.#responseChunks.push(bytes.slice()),
   }
 
-  // Private: whoever only reads the types of Holdfast need not have those of PGlite.
+  // Private, so that users of Holdfast's type declarations do not need those of PGlite.
   private constructor(database: PGlite, isExact: boolean) {
     this.#database = database
     this.#isExact = isExact
@@ -132,126 +136,136 @@ export class PgliteMemory {
   query(
     text: string,
     params: readonly unknown[],
-    shape: RowShape | 'texts' = 'named',
+    rowMode: RowMode | 'texts' = 'object',
   ): Rows<Record<string, unknown>> {
-    const known = this.#prepared.get(text)
-    const prepared = known ?? { statement: `s${this.#names++}`, columns: undefined }
+    const cached = this.#prepared.get(text)
+    const prepared = cached ?? { statement: `s${this.#statementCount++}`, columns: undefined }
     const { statement } = prepared
     const writer = this.#writer
-    if (known === undefined) writer.parse(statement, text)
-    writer.bind(statement, params.map(parameter))
+    if (cached === undefined) writer.parse(statement, text)
+    writer.bind(statement, params.map(encodeParameter))
     if (prepared.columns === undefined) writer.describePortal()
     writer.execute()
     writer.sync()
-    const answer = this.#exchange()
-    if (answer.isParsed) this.#prepared.set(text, prepared)
-    if (answer.failure !== undefined) throw answer.failure
-    prepared.columns ??= (answer.fields ?? []).map(columnOf)
-    return rowsOf(answer, prepared.columns, shape)
+    const response = this.#exchange()
+    if (response.isParsed) this.#prepared.set(text, prepared)
+    if (response.error !== undefined) throw response.error
+    prepared.columns ??= (response.fields ?? []).map(toColumn)
+    return decodeRows(response, prepared.columns, rowMode)
   }
 
   script(text: string): readonly TextRows[] {
     this.#writer.query(text)
-    const answer = this.#exchange()
-    // After a change of the tables a prepared statement might answer in its old shape, or refuse to.
+    const response = this.#exchange()
+    // After a schema change, a prepared statement might return its old columns or fail.
     if (/\b(create|alter|drop)\b/i.test(text) && !this.#hasWrittenNothing()) this.#prepared.clear()
-    if (answer.failure !== undefined) throw answer.failure
-    return [...answer.earlier, answer].map((each) => textsOf(each, each.fields ?? []))
+    if (response.error !== undefined) throw response.error
+    return [...response.earlier, response].map((each) => toTextRows(each, each.fields ?? []))
   }
 
-  /** True if the open transaction has changed no row of any table, those of the catalogue included. */
+  /** Returns true if a transaction is open and has not changed any row, including catalog rows. */
   #hasWrittenNothing(): boolean {
     if (!this.#isInTransaction) return false
     this.#writer.query('select pg_current_xact_id_if_assigned() is null')
     return this.#exchange().rows[0]?.[0] === 't'
   }
 
-  /** As `pg_cancel_backend` does: a flag for the statement, and one for whoever sleeps in it. */
+  /**
+   * Cancels the running statement as `pg_cancel_backend` does, by setting the interrupt flags and
+   * the latch.
+   */
   cancel(): void {
-    const { HEAPU8, _InterruptPending, _QueryCancelPending, _MyLatch } = moduleOf(this.#database)
+    const { HEAPU8, _InterruptPending, _QueryCancelPending, _MyLatch } = getInternals(this.#database)
     const memory = new DataView(HEAPU8.buffer)
     const latch = memory.getInt32(_MyLatch, true)
     for (const flag of [_InterruptPending, _QueryCancelPending, latch])
       memory.setInt32(flag, 1, true)
   }
 
-  seed(bits: () => number): void {
-    this.#bits = bits
-    const { HEAPU8, _pg_global_prng_state: at } = moduleOf(this.#database)
+  seed(randomBits: () => number): void {
+    this.#randomBits = randomBits
+    const { HEAPU8, _pg_global_prng_state: at } = getInternals(this.#database)
     const state = new Uint32Array(HEAPU8.buffer, at, 4)
-    for (let word = 0; word < state.length; word += 1) state[word] = bits()
+    for (let word = 0; word < state.length; word += 1) state[word] = randomBits()
   }
 
-  async keep(statements: readonly string[] = []): Promise<KeptPglite> {
+  async takeSnapshot(statements: readonly string[] = []): Promise<PgliteSnapshot> {
     this.script('deallocate all')
-    this.#know(new Map())
-    if (this.#camera !== undefined) {
+    this.#resetPrepared(new Map())
+    if (this.#snapshotter !== undefined) {
       for (const text of statements) this.#prepare(text)
       const prepared = new Map(this.#prepared)
-      return { '~kept': true, picture: this.#camera.take(), files: undefined, prepared }
+      return { '~snapshot': true, image: this.#snapshotter.take(), files: undefined, prepared }
     }
     const files = await this.#database.dumpDataDir('none')
-    return { '~kept': true, picture: undefined, files, prepared: new Map() }
+    return { '~snapshot': true, image: undefined, files, prepared: new Map() }
   }
 
-  async restore(kept: { readonly '~kept': true }): Promise<void> {
-    // The port hands back what `keep` gave; only this class can read it.
-    const { picture, files, prepared } = kept as KeptPglite
-    this.#know(prepared)
-    if (picture !== undefined) return this.#camera?.restore(picture)
+  async restore(snapshot: { readonly '~snapshot': true }): Promise<void> {
+    // The simulator passes back only snapshots that this class created.
+    const { image, files, prepared } = snapshot as PgliteSnapshot
+    this.#resetPrepared(prepared)
+    if (image !== undefined) return this.#snapshotter?.restore(image)
     await this.#database.close()
     this.#database = await create(files)
     this.#attach()
   }
 
   #attach(): void {
-    const module = moduleOf(this.#database)
+    const module = getInternals(this.#database)
     for (const device of ['urandom', 'random']) {
       module.FS.unlink(`/dev/${device}`)
-      module.FS.createDevice('/dev', device, () => this.#bits() & 0xff)
+      module.FS.createDevice('/dev', device, () => this.#randomBits() & 0xff)
     }
-    this.#camera = this.#isExact ? new Camera(module) : undefined
+    this.#snapshotter = this.#isExact ? new Snapshotter(module) : undefined
   }
 
-  /** These statements, named by the first numbers, are what the session has parsed; no others. */
-  #know(prepared: ReadonlyMap<string, Prepared>): void {
+  /**
+   * Replaces the prepared statement cache. The statements must be numbered consecutively from 0.
+   */
+  #resetPrepared(prepared: ReadonlyMap<string, PreparedStatement>): void {
     this.#prepared.clear()
     for (const [text, each] of prepared) this.#prepared.set(text, each)
-    this.#names = prepared.size
+    this.#statementCount = prepared.size
   }
 
-  /** Parses, plans and runs a statement, so that all it reads of the catalogue is known. One that fails is left. */
+  /**
+   * Parses, plans and runs a statement to warm the catalog caches. A statement that fails to parse
+   * is skipped.
+   */
   #prepare(text: string): void {
-    const statement = `s${this.#names}`
+    const statement = `s${this.#statementCount}`
     const writer = this.#writer
     writer.parse(statement, text)
     writer.describeStatement(statement)
     writer.sync()
-    const { isParsed, parameters, fields } = this.#exchange()
+    const { isParsed, parameterCount, fields } = this.#exchange()
     if (!isParsed) return
-    this.#names += 1
-    // Without values it does next to nothing, or fails, and what it does is undone.
+    this.#statementCount += 1
+    // With null parameters, the statement does almost nothing or fails, and any effect is rolled
+    // back.
     this.script('begin')
     writer.bind(
       statement,
-      Array.from({ length: parameters }, () => null),
+      Array.from({ length: parameterCount }, () => null),
     )
     writer.execute()
     writer.sync()
     this.#exchange()
     this.script('rollback')
-    this.#prepared.set(text, { statement, columns: (fields ?? []).map(columnOf) })
+    this.#prepared.set(text, { statement, columns: (fields ?? []).map(toColumn) })
   }
 
-  #exchange(): Answer {
-    this.#said.length = 0
-    // Everything but its promise happens before it returns: see execProtocolRawSync, which it calls,
-    // and which would read every answer once more for itself if nobody listened.
-    void this.#database.execProtocolRawStream(this.#writer.take(), this.#listening)
-    const [only = new Uint8Array()] = this.#said
-    const answer = readAnswer(this.#said.length > 1 ? Buffer.concat(this.#said) : only)
-    this.#isInTransaction = answer.isInTransaction
-    return answer
+  #exchange(): BackendResponse {
+    this.#responseChunks.length = 0
+    // The exchange completes synchronously despite the promise, because it calls
+    // `execProtocolRawSync`. Passing a listener stops PGlite from also parsing each response
+    // itself.
+    void this.#database.execProtocolRawStream(this.#writer.take(), this.#streamOptions)
+    const [only = new Uint8Array()] = this.#responseChunks
+    const response = parseResponse(this.#responseChunks.length > 1 ? Buffer.concat(this.#responseChunks) : only)
+    this.#isInTransaction = response.isInTransaction
+    return response
   }
 }
 
@@ -260,17 +274,17 @@ async function create(files: Blob | undefined): Promise<PGlite> {
   const settings = Object.entries(SETTINGS).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   return PGlite.create({
     startParams: [...PGlite.defaultStartParams, ...settings],
-    initDbStartParams: [...INITDB],
+    initDbStartParams: [...INITDB_ARGS],
     ...(files === undefined ? {} : { loadDataDir: files }),
   })
 }
 
-/** The parts of Emscripten's module that PGlite does not declare. */
-interface Insides extends PgliteModule {
+/** The members of the Emscripten module that PGlite's types omit. */
+interface ModuleInternals extends PgliteModule {
   readonly _pg_global_prng_state: number
   readonly _InterruptPending: number
   readonly _QueryCancelPending: number
-  /** Where the address of the session's latch stands. */
+  /** The address of the pointer to the backend's latch. */
   readonly _MyLatch: number
   readonly FS: PgliteModule['FS'] & {
     unlink(path: string): void
@@ -278,45 +292,46 @@ interface Insides extends PgliteModule {
   }
 }
 
-function moduleOf(database: PGlite): Insides {
-  // PGlite types its module as Emscripten's common part; these members exist in every build of it.
-  return database.Module as unknown as Insides
+function getInternals(database: PGlite): ModuleInternals {
+  // PGlite declares only the generic Emscripten module type, but these members exist in every
+  // build.
+  return database.Module as unknown as ModuleInternals
 }
 
-function columnOf({ name, type }: Field): Column {
+function toColumn({ name, type }: Field): Column {
   const parse: (text: string) => unknown = pg.types.getTypeParser(type, 'text')
   return { name, type, parse }
 }
 
-function rowsOf(
-  answer: Answer,
+function decodeRows(
+  response: BackendResponse,
   columns: readonly Column[],
-  shape: RowShape | 'texts',
+  rowMode: RowMode | 'texts',
 ): Rows<Record<string, unknown>> {
-  // Whoever asks for texts or cells says so in the type of its rows, too.
-  if (shape === 'texts') return textsOf(answer, columns) as Rows<unknown> as Rows<never>
-  const { rows } = answer
-  const rowCount = countOf(answer)
-  if (shape === 'named') return { rows: rows.map((values) => rowOf(columns, values)), rowCount }
-  return { rows: rows.map((values) => cellsOf(columns, values)) as never[], rowCount }
+  // A caller that requests text or array rows also specifies the matching row type.
+  if (rowMode === 'texts') return toTextRows(response, columns) as Rows<unknown> as Rows<never>
+  const { rows } = response
+  const rowCount = parseRowCount(response)
+  if (rowMode === 'object') return { rows: rows.map((values) => decodeObjectRow(columns, values)), rowCount }
+  return { rows: rows.map((values) => decodeArrayRow(columns, values)) as never[], rowCount }
 }
 
-function textsOf(result: Result, columns: readonly Field[]): TextRows {
-  return { rows: result.rows, rowCount: countOf(result), columns, tag: result.tag }
+function toTextRows(result: Result, columns: readonly Field[]): TextRows {
+  return { rows: result.rows, rowCount: parseRowCount(result), columns, tag: result.tag }
 }
 
-function countOf({ tag }: Result): number {
+function parseRowCount({ tag }: Result): number {
   return Number(/\d+$/.exec(tag)?.[0] ?? 0)
 }
 
-function cellsOf(columns: readonly Column[], values: readonly (string | null)[]): unknown[] {
+function decodeArrayRow(columns: readonly Column[], values: readonly (string | null)[]): unknown[] {
   return columns.map(({ type }, index) => {
     const value = values[index] ?? null
-    return value === null ? null : cellParser(type)(value)
+    return value === null ? null : getArrayRowParser(type)(value)
   })
 }
 
-function rowOf(
+function decodeObjectRow(
   columns: readonly Column[],
   values: readonly (string | null)[],
 ): Record<string, unknown> {
@@ -328,16 +343,16 @@ function rowOf(
   return row
 }
 
-/** A parameter as `pg` sends it: text, but bytes as bytes. */
-function parameter(value: unknown): Parameter {
+/** Encodes a parameter as `pg` does: byte arrays as binary and everything else as text. */
+function encodeParameter(value: unknown): Parameter {
   if (value === null || value === undefined) return null
   if (value instanceof Uint8Array) return value
-  if (isMoment(value)) return value.toISOString()
-  if (Array.isArray(value)) return arrayLiteral(value)
+  if (isDateLike(value)) return value.toISOString()
+  if (Array.isArray(value)) return toArrayLiteral(value)
   return isPrimitive(value) ? String(value) : JSON.stringify(value)
 }
 
-function isMoment(value: unknown): value is { readonly toISOString: () => string } {
+function isDateLike(value: unknown): value is { readonly toISOString: () => string } {
   return typeof value === 'object' && value !== null && 'toISOString' in value
 }
 
@@ -345,10 +360,10 @@ function isPrimitive(value: unknown): value is string | number | bigint | boolea
   return ['string', 'number', 'bigint', 'boolean'].includes(typeof value)
 }
 
-function arrayLiteral(values: readonly unknown[]): string {
+function toArrayLiteral(values: readonly unknown[]): string {
   const elements = values.map((value) => {
-    if (Array.isArray(value)) return arrayLiteral(value)
-    const element = parameter(value)
+    if (Array.isArray(value)) return toArrayLiteral(value)
+    const element = encodeParameter(value)
     if (element === null) return 'NULL'
     const text =
       typeof element === 'string' ? element : `\\x${Buffer.from(element).toString('hex')}`

@@ -1,44 +1,46 @@
 /**
- * The files of an empty database for the simulation, made once on each machine.
+ * Caches the output of `initdb` on disk, so that the simulator creates an empty database only once
+ * per machine.
  *
- * Intuition: `initdb` takes four seconds of the processor, and every process of a hunt would run it anew. Under
- * the clock and the chance of the simulation its result is the same to the bit, wherever it runs. So a copy of
- * an earlier one is as good, and unpacking that takes a tenth.
+ * `initdb` takes four seconds of CPU time, and every process of a fuzzing run would otherwise
+ * repeat it. Under the simulated clock and randomness, its output is bit-identical everywhere, so a
+ * cached copy is equivalent and loads in a tenth of the time.
  *
  * Invariants:
- *   F1. A copy belongs to the version of PGlite and to the arguments that made it, and has its name only when it
- *       is whole.
- *   F2. Where it cannot be kept, it is made once in each process, and nothing else is different.
+ *   F1. A cache entry is keyed by the PGlite version and the `initdb` arguments, and is written
+ *       atomically.
+ *   F2. If the cache is not writable, each process runs `initdb` once, and behavior is otherwise
+ *       the same.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { pgliteManifest, pgliteVersion } from 'holdfast/internal'
 
-/** Made or read by this process. */
-const known = new Map<string, Promise<Blob>>()
+/** The entries that this process has already created or read. */
+const loaded = new Map<string, Promise<Blob>>()
 
-/** The files that `make` gives for these arguments, or gave to an earlier process. */
-export async function freshFiles(
+/** Returns the cached files for these arguments, calling `create` on a cache miss. */
+export async function getCachedInitdbFiles(
   args: readonly string[],
-  make: () => Promise<Blob>,
-  folder: string = besidePackages(),
+  create: () => Promise<Blob>,
+  folder: string = defaultCacheFolder(),
 ): Promise<Blob> {
   const path = join(folder, `pglite-${pgliteVersion()}${args.join('')}.tar`)
-  const files = known.get(path) ?? readOrMade(path, make)
-  known.set(path, files)
+  const files = loaded.get(path) ?? readOrCreate(path, create)
+  loaded.set(path, files)
   return files
 }
 
-async function readOrMade(path: string, make: () => Promise<Blob>): Promise<Blob> {
-  const kept = read(path)
-  if (kept !== undefined) return new Blob([kept])
-  const files = await make()
+async function readOrCreate(path: string, create: () => Promise<Blob>): Promise<Blob> {
+  const cached = read(path)
+  if (cached !== undefined) return new Blob([cached])
+  const files = await create()
   write(path, new Uint8Array(await files.arrayBuffer()))
   return files
 }
 
-// All at once and not later: whoever boots a simulated database stands in virtual time.
+// Uses synchronous I/O, because a simulated database starts under virtual time.
 function read(path: string): Uint8Array<ArrayBuffer> | undefined {
   try {
     return readFileSync(path)
@@ -54,11 +56,11 @@ function write(path: string, bytes: Uint8Array): void {
     writeFileSync(partial, bytes)
     renameSync(partial, path)
   } catch {
-    // F2: a folder that is read-only, or full, costs time and nothing else.
+    // F2: a read-only or full cache folder only costs time.
   }
 }
 
-/** Where build tools keep what they can make again. */
-function besidePackages(): string {
+/** Returns the conventional cache folder for build tools, `node_modules/.cache/holdfast`. */
+function defaultCacheFolder(): string {
   return fileURLToPath(new URL('../../.cache/holdfast/', pgliteManifest()))
 }

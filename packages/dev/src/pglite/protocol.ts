@@ -1,206 +1,219 @@
 /**
- * The few messages of the PostgreSQL protocol that the simulation speaks, made and read in one pass.
+ * A single-pass encoder and decoder for the subset of the PostgreSQL wire protocol that the
+ * simulator uses.
  *
- * A simulated world spends its time in statements, most of which take less in PostgreSQL than a
- * general reader of the protocol takes for their answers. So values stay text, nothing is copied
- * twice, and messages nobody asks for are skipped.
+ * A simulation spends most of its time on statements, and a general-purpose parser often takes
+ * longer to read a response than PostgreSQL takes to produce it. This one leaves values as text,
+ * copies nothing twice, and skips unneeded messages.
  *
  * Invariants:
- *   W1. An exchange ends with Sync or is one Query, so that every answer ends with ReadyForQuery.
- *   W2. An answer holds no reference to the bytes it was read from.
+ *   W1. An exchange ends with Sync or consists of one Query, so every response ends with
+ *       ReadyForQuery.
+ *   W2. A parsed response holds no reference to the bytes that it was read from.
  *
  * Source: PostgreSQL 18, chapter 54, "Frontend/Backend Protocol", version 3.
  */
 import pg from 'pg'
 
-/** What a statement is given: text, bytes, or nothing. */
+/** A statement parameter, which is text, bytes or null. */
 export type Parameter = string | Uint8Array | null
 
-/** A column, as the server described it. */
+/** A column from a RowDescription message. */
 export interface Field {
   readonly name: string
   readonly type: number
 }
 
-/** What one statement gave. */
+/** The result of one statement. */
 export interface Result {
-  /** `undefined` if nobody asked for a description, or there are no rows to describe. */
+  /**
+   * The columns, or `undefined` if no description was requested or the statement returns no rows.
+   */
   fields: readonly Field[] | undefined
   rows: (readonly (string | null)[])[]
-  /** `INSERT 0 1`. */
+  /** The command tag, such as `INSERT 0 1`. */
   tag: string
 }
 
-/** What one exchange brought back: the last statement's result, and those before it if there were several. */
-export interface Answer extends Result {
+/**
+ * The response to one exchange: the result of the last statement, with any previous results in
+ * `earlier`.
+ */
+export interface BackendResponse extends Result {
   readonly earlier: Result[]
   isParsed: boolean
-  /** How many a statement has that was described. */
-  parameters: number
-  /** True between BEGIN and the end of the transaction, failed or not. */
+  /** The number of parameters of the described statement. */
+  parameterCount: number
+  /** True inside a transaction block, including a failed one. */
   isInTransaction: boolean
-  failure: Error | undefined
+  error: Error | undefined
 }
 
-/** Messages are made in this many bytes at first; the room grows with what is written. */
-const ROOM_BYTES = 16 * 1024
+/** The initial size of the write buffer, which grows as needed. */
+const INITIAL_BUFFER_BYTES = 16 * 1024
 
 const FORMAT_BINARY = 1
 
-/** Writes messages to the server, one after another. */
+/** Encodes a sequence of frontend messages. */
 export class Writer {
-  #room = Buffer.allocUnsafe(ROOM_BYTES)
+  #buffer = Buffer.allocUnsafe(INITIAL_BUFFER_BYTES)
   #end = 0
   #begin = 0
 
-  /** What was written since the last `take`, valid until the next message is begun. */
+  /**
+   * Returns the bytes written since the last call. They are valid until the next message is
+   * started.
+   */
   take(): Uint8Array {
-    const bytes = this.#room.subarray(0, this.#end)
+    const bytes = this.#buffer.subarray(0, this.#end)
     this.#end = 0
     return bytes
   }
 
   query(text: string): void {
-    this.#open('Q')
-    this.#text(text)
-    this.#close()
+    this.#startMessage('Q')
+    this.#writeString(text)
+    this.#endMessage()
   }
 
   parse(statement: string, text: string): void {
-    this.#open('P')
-    this.#text(statement)
-    this.#text(text)
-    this.#short(0)
-    this.#close()
+    this.#startMessage('P')
+    this.#writeString(statement)
+    this.#writeString(text)
+    this.#writeUint16(0)
+    this.#endMessage()
   }
 
   bind(statement: string, values: readonly Parameter[]): void {
-    this.#open('B')
-    this.#text('')
-    this.#text(statement)
-    this.#short(values.length)
-    for (const value of values) this.#short(value instanceof Uint8Array ? FORMAT_BINARY : 0)
-    this.#short(values.length)
-    for (const value of values) this.#value(value)
-    this.#short(0)
-    this.#close()
+    this.#startMessage('B')
+    this.#writeString('')
+    this.#writeString(statement)
+    this.#writeUint16(values.length)
+    for (const value of values) this.#writeUint16(value instanceof Uint8Array ? FORMAT_BINARY : 0)
+    this.#writeUint16(values.length)
+    for (const value of values) this.#writeValue(value)
+    this.#writeUint16(0)
+    this.#endMessage()
   }
 
   describeStatement(statement: string): void {
-    this.#open('D')
-    this.#text(`S${statement}`)
-    this.#close()
+    this.#startMessage('D')
+    this.#writeString(`S${statement}`)
+    this.#endMessage()
   }
 
   describePortal(): void {
-    this.#open('D')
-    this.#text('P')
-    this.#close()
+    this.#startMessage('D')
+    this.#writeString('P')
+    this.#endMessage()
   }
 
   execute(): void {
-    this.#open('E')
-    this.#text('')
-    this.#long(0)
-    this.#close()
+    this.#startMessage('E')
+    this.#writeString('')
+    this.#writeInt32(0)
+    this.#endMessage()
   }
 
   sync(): void {
-    this.#open('S')
-    this.#close()
+    this.#startMessage('S')
+    this.#endMessage()
   }
 
-  #open(kind: string): void {
+  #startMessage(kind: string): void {
     this.#reserve(5)
-    this.#room[this.#end] = kind.charCodeAt(0)
+    this.#buffer[this.#end] = kind.charCodeAt(0)
     this.#begin = this.#end + 1
     this.#end += 5
   }
 
-  /** A message's length counts itself, but not its kind. */
-  #close(): void {
-    this.#room.writeInt32BE(this.#end - this.#begin, this.#begin)
+  /** The length field includes itself but not the type byte. */
+  #endMessage(): void {
+    this.#buffer.writeInt32BE(this.#end - this.#begin, this.#begin)
   }
 
-  #value(value: Parameter): void {
-    if (value === null) return this.#long(-1)
+  #writeValue(value: Parameter): void {
+    if (value === null) return this.#writeInt32(-1)
     const length = typeof value === 'string' ? Buffer.byteLength(value) : value.length
-    this.#long(length)
+    this.#writeInt32(length)
     this.#reserve(length)
-    if (typeof value === 'string') this.#room.write(value, this.#end)
-    else this.#room.set(value, this.#end)
+    if (typeof value === 'string') this.#buffer.write(value, this.#end)
+    else this.#buffer.set(value, this.#end)
     this.#end += length
   }
 
-  /** Text in UTF-8, ended by a zero. */
-  #text(text: string): void {
+  /** Writes a null-terminated UTF-8 string. */
+  #writeString(text: string): void {
     this.#reserve(text.length * 3 + 1)
-    this.#end += this.#room.write(text, this.#end)
-    this.#room[this.#end] = 0
+    this.#end += this.#buffer.write(text, this.#end)
+    this.#buffer[this.#end] = 0
     this.#end += 1
   }
 
-  #short(value: number): void {
+  #writeUint16(value: number): void {
     this.#reserve(2)
-    this.#end = this.#room.writeUInt16BE(value, this.#end)
+    this.#end = this.#buffer.writeUInt16BE(value, this.#end)
   }
 
-  #long(value: number): void {
+  #writeInt32(value: number): void {
     this.#reserve(4)
-    this.#end = this.#room.writeInt32BE(value, this.#end)
+    this.#end = this.#buffer.writeInt32BE(value, this.#end)
   }
 
   #reserve(bytes: number): void {
-    if (this.#end + bytes <= this.#room.length) return
+    if (this.#end + bytes <= this.#buffer.length) return
     const larger = Buffer.allocUnsafe(2 * (this.#end + bytes))
-    this.#room.copy(larger, 0, 0, this.#end)
-    this.#room = larger
+    this.#buffer.copy(larger, 0, 0, this.#end)
+    this.#buffer = larger
   }
 }
 
-/** Reads everything that the server said to one exchange. */
-export function readAnswer(bytes: Uint8Array): Answer {
-  const answer: Answer = {
+/** Parses all the backend messages of one exchange. */
+export function parseResponse(bytes: Uint8Array): BackendResponse {
+  const response: BackendResponse = {
     isParsed: false,
-    parameters: 0,
+    parameterCount: 0,
     fields: undefined,
     rows: [],
     tag: '',
     earlier: [],
     isInTransaction: false,
-    failure: undefined,
+    error: undefined,
   }
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   let at = 0
   while (at + 5 <= buffer.length) {
     const end = at + 1 + buffer.readInt32BE(at + 1)
-    takeIn(answer, String.fromCharCode(buffer[at] ?? 0), new Reader(buffer, at + 5, end))
+    applyMessage(response, String.fromCharCode(buffer[at] ?? 0), new Reader(buffer, at + 5, end))
     at = end
   }
-  return answer
+  return response
 }
 
-function takeIn(answer: Answer, kind: string, message: Reader): void {
-  if (answer.tag !== '' && (kind === 'T' || kind === 'C')) beginNext(answer)
-  if (kind === 'D') answer.rows.push(message.row())
-  else if (kind === 'C') answer.tag = message.text()
-  else if (kind === 'Z') answer.isInTransaction = message.letter() !== 'I'
-  else if (kind === 'T') answer.fields = message.fields()
-  else if (kind === '1') answer.isParsed = true
-  else if (kind === 't') answer.parameters = message.short()
-  else if (kind === 'E') answer.failure ??= message.failure()
+function applyMessage(response: BackendResponse, kind: string, message: Reader): void {
+  if (response.tag !== '' && (kind === 'T' || kind === 'C')) startNextResult(response)
+  if (kind === 'D') response.rows.push(message.readRow())
+  else if (kind === 'C') response.tag = message.readString()
+  else if (kind === 'Z') response.isInTransaction = message.readChar() !== 'I'
+  else if (kind === 'T') response.fields = message.readFields()
+  else if (kind === '1') response.isParsed = true
+  else if (kind === 't') response.parameterCount = message.readUint16()
+  else if (kind === 'E') response.error ??= message.readError()
 }
 
-/** Another statement of the same script has begun to answer. */
-function beginNext(answer: Answer): void {
-  const { fields, rows, tag } = answer
-  answer.earlier.push({ fields, rows, tag })
-  answer.fields = undefined
-  answer.rows = []
-  answer.tag = ''
+/**
+ * Moves the current result to `earlier`, because the next statement of the script has started to
+ * respond.
+ */
+function startNextResult(response: BackendResponse): void {
+  const { fields, rows, tag } = response
+  response.earlier.push({ fields, rows, tag })
+  response.fields = undefined
+  response.rows = []
+  response.tag = ''
 }
 
-/** One message. */
+/** Reads the fields of one backend message. */
 class Reader {
   readonly #buffer: Buffer
   readonly #end: number
@@ -212,52 +225,53 @@ class Reader {
     this.#end = end
   }
 
-  letter(): string {
+  readChar(): string {
     return String.fromCharCode(this.#buffer[this.#at++] ?? 0)
   }
 
-  text(): string {
+  readString(): string {
     const end = this.#buffer.indexOf(0, this.#at)
-    const text = this.#buffer.toString('utf8', this.#at, end)
+    const readString = this.#buffer.toString('utf8', this.#at, end)
     this.#at = end + 1
-    return text
+    return readString
   }
 
-  row(): readonly (string | null)[] {
+  readRow(): readonly (string | null)[] {
     const values: (string | null)[] = []
-    for (let count = this.short(); count > 0; count -= 1) values.push(this.#value())
+    for (let count = this.readUint16(); count > 0; count -= 1) values.push(this.#readValue())
     return values
   }
 
-  fields(): readonly Field[] {
-    const fields: Field[] = []
-    for (let count = this.short(); count > 0; count -= 1) {
-      const name = this.text()
-      // Table and column, which nobody asks for, stand before the type; size, modifier, format after.
-      fields.push({ name, type: this.#buffer.readUInt32BE(this.#at + 6) })
+  readFields(): readonly Field[] {
+    const readFields: Field[] = []
+    for (let count = this.readUint16(); count > 0; count -= 1) {
+      const name = this.readString()
+      // The table OID and column number precede the type, and the size, modifier and format follow
+      // it. None of them are needed.
+      readFields.push({ name, type: this.#buffer.readUInt32BE(this.#at + 6) })
       this.#at += 18
     }
-    return fields
+    return readFields
   }
 
-  /** The error, with the names that `pg` gives its parts. */
-  failure(): Error {
+  /** Parses an ErrorResponse, using the same field names as `pg`. */
+  readError(): Error {
     const parts: Record<string, string> = {}
-    for (let kind = this.letter(); kind !== '\0'; kind = this.letter()) {
-      const name = ERROR_PARTS[kind]
-      const text = this.text()
-      if (name !== undefined) parts[name] = text
+    for (let kind = this.readChar(); kind !== '\0'; kind = this.readChar()) {
+      const name = ERROR_FIELDS[kind]
+      const readString = this.readString()
+      if (name !== undefined) parts[name] = readString
     }
-    const { message = 'an error without a message', ...rest } = parts
+    const { message = 'PostgreSQL returned an error without a message', ...rest } = parts
     return Object.assign(new pg.DatabaseError(message, this.#end, 'error'), rest)
   }
 
-  short(): number {
+  readUint16(): number {
     this.#at += 2
     return this.#buffer.readUInt16BE(this.#at - 2)
   }
 
-  #value(): string | null {
+  #readValue(): string | null {
     const length = this.#buffer.readInt32BE(this.#at)
     this.#at += 4
     if (length < 0) return null
@@ -266,7 +280,7 @@ class Reader {
   }
 }
 
-const ERROR_PARTS: Readonly<Record<string, string>> = {
+const ERROR_FIELDS: Readonly<Record<string, string>> = {
   S: 'severity',
   C: 'code',
   M: 'message',

@@ -1,5 +1,5 @@
 /**
- * The database for tests that goes back to its beginning. The two ways of going back pass the same tests.
+ * Tests the restorable database. Both restore methods must pass the same tests.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
@@ -20,11 +20,11 @@ for (const by of ['memory', 'dump'] as const) {
 
     after(() => shop.close())
 
-    test('the way that was asked for is the way that is used', () => {
+    test('the requested restore method is used', () => {
       assert.equal(shop.by, by)
     })
 
-    test('R1: rows, tables and sequences are as they were after the migrations', async () => {
+    test('R1: rows, tables and sequences return to their state after the migrations', async () => {
       await shop.database.exec('insert into orders (cents) values (1); create table more (a int)')
 
       const database = await shop.restore()
@@ -37,7 +37,7 @@ for (const by of ['memory', 'dump'] as const) {
       await assert.rejects(database.query('select * from more'), { code: '42P01' })
     })
 
-    test('a fork begins as the database is now, and neither changes the other', async () => {
+    test('a fork starts from the current state and is independent of the original', async () => {
       await shop.restore()
       await shop.database.exec('insert into orders (cents) values (7)')
       const fork = await shop.fork()
@@ -54,7 +54,7 @@ for (const by of ['memory', 'dump'] as const) {
   })
 }
 
-test('a database with an open transaction is not set back', async () => {
+test('restore fails while a transaction is open', async () => {
   const shop = await restorable({ migrations })
   await shop.database.exec('begin')
 

@@ -1,109 +1,118 @@
 /**
- * A PGlite for tests that is set back in milliseconds: as it was after its migrations, before each test.
+ * A PGlite database for tests that can be reset to its freshly migrated state in milliseconds.
  *
- * Intuition: making a database takes a second, emptying its tables leaves sequences and statistics
- * behind, and a transaction that is rolled back hides what a commit does. Copying back the memory that
- * the database lives in does none of this, and takes about 3 ms.
+ * Creating a database takes a second. Truncating tables leaves sequences and statistics behind, and
+ * rolling back a transaction hides what happens at commit. Restoring the database's memory has none
+ * of these problems and takes about 3 ms.
  *
  * Invariants:
- *   R1. After `restore` every row, sequence, transaction id and object id is as it was when the picture
- *       was taken. Clocks and randomness go on.
- *   R2. Copying memory depends on the insides of PGlite. So two restores are compared before it is used;
- *       if they differ, or it fails, `restore` opens the database anew from a dump: slower, and as exact.
+ *   R1. After `restore`, every row, sequence, transaction ID and object ID matches the snapshot.
+ *       Clocks and randomness are not reset.
+ *   R2. Restoring memory depends on PGlite's internals, so two restores are compared first. If they
+ *       differ or fail, `restore` reopens the database from a dump, which is slower but equally
+ *       exact.
  */
 import { PGlite, type PGliteOptions } from '@electric-sql/pglite'
 import { readSchema } from 'holdfast/internal'
-import { Camera, type PgliteModule, type Picture } from './snapshot.ts'
+import { Snapshotter, type PgliteModule, type Snapshot } from './snapshot.ts'
 
-/** What the database is made of. */
+/** Options for `restorable`. */
 export interface RestorableOptions {
   /**
    * The SQL texts, or a folder of `NAME.sql` and `NAME/migration.sql` files that are applied in the order of their
    * names. A folder without SQL, or with other migrations, is rejected with HF_MIGRATION_INVALID.
    */
   readonly migrations?: URL | readonly string[]
-  /** For PGlite, such as its extensions. */
+  /** Options passed to PGlite, such as extensions. */
   readonly pglite?: PGliteOptions
-  /** `dump` never copies memory. @defaultValue 'memory' */
+  /**
+   * The restore method. `dump` always reopens the database from its files. @defaultValue 'memory'
+   */
   readonly by?: 'memory' | 'dump'
 }
 
-/** Fewer buffers than usual: they are what a restore has to copy. */
+/** Uses fewer buffers than the default, because a restore has to copy them. */
 const SETTINGS = ['-c', 'shared_buffers=2MB', '-c', 'wal_buffers=256kB', '-c', 'autovacuum=off']
 
-/** What to go back to: a picture of the memory, or all files. */
-type Kept = { readonly picture: Picture; readonly camera: Camera } | { readonly files: Blob }
+/** The state to restore, as either a memory snapshot or a dump of all files. */
+type SavedState = { readonly snapshot: Snapshot; readonly snapshotter: Snapshotter } | { readonly files: Blob }
 
 /**
- * Opens a database, applies the migrations and remembers the result.
+ * Opens a database, applies the migrations and takes a snapshot of the result.
  *
  * @example
  * const shop = await restorable({ migrations: ['create table orders (id serial primary key)'] })
  * beforeEach(() => shop.restore())
  */
 export async function restorable(options: RestorableOptions = {}): Promise<Restorable> {
-  const texts = await textsOf(options.migrations ?? [])
+  const texts = await loadMigrations(options.migrations ?? [])
   const database = await open(options.pglite, undefined)
   for (const text of texts) {
-    // oxlint-disable-next-line no-await-in-loop -- migrations follow one another.
+    // oxlint-disable-next-line no-await-in-loop -- migrations must run in order.
     await database.exec(text)
   }
   return Restorable.of(database, options)
 }
 
-/** A database and the state that it goes back to. */
+/** A database together with a saved state to which it can be restored. */
 export class Restorable {
   readonly #options: RestorableOptions
-  readonly #kept: Kept
+  readonly #saved: SavedState
   #database: PGlite
 
-  private constructor(database: PGlite, kept: Kept, options: RestorableOptions) {
+  private constructor(database: PGlite, saved: SavedState, options: RestorableOptions) {
     this.#database = database
-    this.#kept = kept
+    this.#saved = saved
     this.#options = options
   }
 
-  /** Remembers the database as it is now. */
+  /** Saves the current state of the database as the state to restore. */
   static async of(database: PGlite, options: RestorableOptions): Promise<Restorable> {
     await warmUp(database)
-    const files = await filesOf(database)
-    const exact = options.by === 'dump' ? undefined : await pictured(database)
+    const files = await dumpFiles(database)
+    const exact = options.by === 'dump' ? undefined : await takeVerifiedSnapshot(database)
     if (exact !== undefined) return new Restorable(database, exact, options)
     await database.close()
     return new Restorable(await open(options.pglite, files), { files }, options)
   }
 
-  /** The database. Ask again after each restore: a dump is restored into a new one. */
+  /**
+   * The current database. Read it again after each restore, because restoring a dump creates a new
+   * instance.
+   */
   get database(): PGlite {
     return this.#database
   }
 
-  /** How `restore` works: `dump` if copying memory failed its test. */
+  /**
+   * The restore method in use. It is `dump` if that was requested or if restoring memory failed its
+   * self-test.
+   */
   get by(): 'memory' | 'dump' {
-    return 'picture' in this.#kept ? 'memory' : 'dump'
+    return 'snapshot' in this.#saved ? 'memory' : 'dump'
   }
 
   /**
-   * Makes everything as it was in the beginning, and gives the database.
+   * Restores the saved state and returns the database.
    *
-   * @throws an error (effect none) while a transaction is open
+   * @throws an error (effect none) if a transaction is open
    */
   async restore(): Promise<PGlite> {
-    const kept = this.#kept
-    if ('picture' in kept) {
-      await atRest(this.#database)
-      kept.camera.restore(kept.picture)
+    const saved = this.#saved
+    if ('snapshot' in saved) {
+      await waitUntilIdle(this.#database)
+      saved.snapshotter.restore(saved.snapshot)
       return this.#database
     }
     await this.#database.close()
-    this.#database = await open(this.#options.pglite, kept.files)
+    this.#database = await open(this.#options.pglite, saved.files)
     return this.#database
   }
 
-  /** Another database that begins as this one is now, and goes back to that. */
+  /** Creates an independent database whose saved state is the current state of this one. */
   async fork(): Promise<Restorable> {
-    await atRest(this.#database)
-    const files = await filesOf(this.#database)
+    await waitUntilIdle(this.#database)
+    const files = await dumpFiles(this.#database)
     return Restorable.of(await open(this.#options.pglite, files), this.#options)
   }
 
@@ -121,29 +130,35 @@ async function open(options: PGliteOptions = {}, files: Blob | undefined): Promi
   })
 }
 
-/** All files. Without a checkpoint a database that begins with them would recover, and skip numbers. */
-async function filesOf(database: PGlite): Promise<Blob> {
+/**
+ * Dumps all files. Without the checkpoint, a database opened from the dump would run recovery and
+ * skip sequence values.
+ */
+async function dumpFiles(database: PGlite): Promise<Blob> {
   await database.exec('checkpoint')
   return database.dumpDataDir('none')
 }
 
-/** Loads what PostgreSQL loads when it is first used, so that a picture has it. */
+/** Triggers PostgreSQL's lazy initialization, so that the snapshot includes it. */
 async function warmUp(database: PGlite): Promise<void> {
   await database.exec('do $$ begin perform gen_random_uuid(), random(), now(); end $$')
 }
 
-/** A picture, if restoring it twice gave the same database twice. */
-async function pictured(database: PGlite): Promise<Kept | undefined> {
+/**
+ * Takes a snapshot, and returns it only if the database behaves identically before and after a
+ * restore.
+ */
+async function takeVerifiedSnapshot(database: PGlite): Promise<SavedState | undefined> {
   try {
-    const camera = new Camera(insides(database))
-    const picture = camera.take()
-    const prints: string[] = []
-    for (let time = 0; time < 2; time += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- the second follows from the first.
-      prints.push(await fingerprint(database))
-      camera.restore(picture)
+    const snapshotter = new Snapshotter(getInternals(database))
+    const snapshot = snapshotter.take()
+    const fingerprints: string[] = []
+    for (let attempt = 0; attempt < 2; attempt += 1) {
+      // oxlint-disable-next-line no-await-in-loop -- the second run depends on the first restore.
+      fingerprints.push(await fingerprint(database))
+      snapshotter.restore(snapshot)
     }
-    return prints[0] === prints[1] ? { camera, picture } : undefined
+    return fingerprints[0] === fingerprints[1] ? { snapshotter, snapshot } : undefined
   } catch {
     return undefined
   }
@@ -161,20 +176,21 @@ async function fingerprint(database: PGlite): Promise<string> {
   return JSON.stringify(rows)
 }
 
-/** Waits for what runs. */
-async function atRest(database: PGlite): Promise<void> {
+/** Waits for running statements to finish, and throws if a transaction is open. */
+async function waitUntilIdle(database: PGlite): Promise<void> {
   await database.query('select 1')
   if (database.isInTransaction()) {
-    throw new Error('a transaction is open: end it before the database is set back or forked')
+    throw new Error('a transaction is open: commit or roll it back before restoring or forking the database')
   }
 }
 
-function insides(database: PGlite): PgliteModule {
-  // PGlite types its module as Emscripten's common part; these members exist in every build of it.
+function getInternals(database: PGlite): PgliteModule {
+  // PGlite declares only the generic Emscripten module type, but these members exist in every
+  // build.
   return database.Module as unknown as PgliteModule
 }
 
-async function textsOf(migrations: URL | readonly string[]): Promise<readonly string[]> {
+async function loadMigrations(migrations: URL | readonly string[]): Promise<readonly string[]> {
   if (!(migrations instanceof URL)) return migrations
   return (await readSchema(migrations)).map(({ sql }) => sql)
 }

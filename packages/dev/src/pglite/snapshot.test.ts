@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Camera } from './snapshot.ts'
+import { Snapshotter } from './snapshot.ts'
 
 const PAGE_BYTES = 64 * 1024
 const IS_DIRECTORY = 0o040000
 
-test('S1: what was empty is empty again: between used pages, behind them, and at the very end', () => {
+test('S1: restore zeroes pages that were empty, whether between used pages, after them or at the end', () => {
   const HEAPU8 = new Uint8Array(8 * PAGE_BYTES)
   const root = { mode: IS_DIRECTORY, usedBytes: 0, contents: {} }
   const FS = { root, streams: [], nameTable: [], nextInode: 1, currentPath: '/' }
-  const camera = new Camera({ HEAPU8, FS })
+  const snapshotter = new Snapshotter({ HEAPU8, FS })
   for (const page of [0, 1, 4]) HEAPU8.fill(1 + page, page * PAGE_BYTES, (page + 1) * PAGE_BYTES)
   const before = HEAPU8.slice()
-  const picture = camera.take()
+  const snapshot = snapshotter.take()
 
   for (const page of [0, 2, 3, 4, 5, 7]) HEAPU8[(page + 1) * PAGE_BYTES - 1] = 99
-  camera.restore(picture)
+  snapshotter.restore(snapshot)
 
   assert.ok(Buffer.from(HEAPU8.buffer).equals(before))
 })

@@ -1,24 +1,26 @@
 /**
- * A picture of a PGlite at rest, and the way back to it: its WebAssembly memory and its files.
+ * Takes and restores snapshots of an idle PGlite by copying its WebAssembly memory and its files.
  *
- * Intuition: a database that runs in a byte array is saved by copying the array. What PostgreSQL
- * remembers outside of it are the files of Emscripten's in-memory file system, its open descriptors and
- * its inode counter. Of the files, some two thousand, only those that were touched since are copied, into a
- * picture as well as back: the others stand in every picture, once.
+ * The database runs in a byte array, so copying the array saves most of its state. The remaining
+ * state is in Emscripten's in-memory file system: the files, the open descriptors and the inode
+ * counter. Of the roughly 2,000 files, only those that changed are copied on a snapshot or restore.
+ * Snapshots share the others.
  *
  * Invariants:
- *   S1. At rest (no statement running, no transaction) `restore` gives back every bit that a statement
- *       can see: rows, sequences, transaction ids, object ids, the position of the log.
- *   S2. A picture belongs to the instance that it was taken of.
+ *   S1. While the database is idle (no running statement or open transaction), `restore` restores
+ *       everything that a statement can observe: rows, sequences, transaction IDs, object IDs and
+ *       the WAL position.
+ *   S2. A snapshot is valid only for the instance that it was taken from.
  *
- * Depends on the insides of PGlite 0.5 and Emscripten; whoever uses it compares two restores first.
+ * This depends on the internals of PGlite 0.5 and Emscripten, so callers first verify that two
+ * restores give the same result.
  */
 
-/** A file, directory or device of Emscripten's in-memory file system. */
+/** A file, directory or device in Emscripten's in-memory file system. */
 interface FileNode {
   mode: number
   usedBytes: number
-  /** Bytes of a file, names of a directory. */
+  /** The bytes of a file or the entries of a directory. */
   contents: ArrayBufferView | Record<string, FileNode> | null | undefined
   readonly stream_ops?: Operations
   readonly node_ops?: Operations
@@ -27,7 +29,7 @@ interface FileNode {
 
 type Operations = Record<string, ((subject: unknown, ...rest: unknown[]) => unknown) | undefined>
 
-/** An open descriptor. */
+/** An open file descriptor. */
 interface Stream {
   fd: number
   node: FileNode
@@ -36,7 +38,7 @@ interface Stream {
   shared?: Record<string, unknown>
 }
 
-/** Emscripten's file system, as far as a picture needs it. */
+/** The parts of Emscripten's file system that a snapshot uses. */
 interface FileSystem {
   readonly root: FileNode
   readonly streams: (Stream | null | undefined)[]
@@ -45,136 +47,139 @@ interface FileSystem {
   currentPath: string
 }
 
-/** The module of a PGlite, as far as a picture needs it. */
+/** The parts of PGlite's Emscripten module that a snapshot uses. */
 export interface PgliteModule {
   readonly HEAPU8: Uint8Array
   readonly FS: FileSystem
 }
 
-/** What of a node is copied besides its contents. */
+/** The node properties that are copied in addition to the contents. */
 const FIELDS = ['parent', 'id', 'name', 'mode', 'usedBytes', 'atime', 'mtime', 'ctime']
 
-/** Operations that change a node, or the names in a directory. */
+/** The operations that modify a node or the entries of a directory. */
 const NODE_CHANGES = ['setattr', 'mknod', 'symlink', 'unlink', 'rmdir', 'rename']
 
-/** WebAssembly's memory is a whole number of pages. */
+/** The size of a WebAssembly memory page. */
 const PAGE_BYTES = 64 * 1024
 const EMPTY_PAGE = Buffer.alloc(PAGE_BYTES)
-/** Beyond so much that is empty memory was never used. */
+/** Memory beyond a run of zeros of this length is assumed never to have been used. */
 const EMPTY_BYTES = 4 * 1024 * 1024
 const IS_DIRECTORY = 0o040000
 
-/** A part of the memory that is not empty, in whole pages. Between two of them everything is zero. */
+/** A run of nonzero memory pages. All memory between ranges is zero. */
 interface Range {
   readonly from: number
   readonly bytes: Uint8Array
 }
 
-interface NodePicture {
+interface NodeSnapshot {
   readonly node: FileNode
   readonly fields: readonly unknown[]
   readonly bytes: Uint8Array | undefined
   readonly entries: Record<string, FileNode> | undefined
 }
 
-/** Takes pictures of one PGlite and restores them. */
-export class Camera {
+/** Takes and restores snapshots of one PGlite instance. */
+export class Snapshotter {
   readonly #module: PgliteModule
-  /** What each file and directory is like, as long as it has not been changed. */
-  readonly #unchanged = new Map<unknown, NodePicture>()
+  /** The latest snapshot of each file and directory that has not changed since. */
+  readonly #unchanged = new Map<unknown, NodeSnapshot>()
 
   constructor(module: PgliteModule) {
     this.#module = module
     this.#watchWrites()
   }
 
-  /** Takes a picture. The database must be at rest. */
-  take(): Picture {
+  /** Takes a snapshot. The database must be idle. */
+  take(): Snapshot {
     const { HEAPU8, FS } = this.#module
-    const memory = rangesOf(HEAPU8)
-    const nodes = nodesBelow(FS.root).map((node) => this.#unchanged.get(node) ?? pictureOf(node))
+    const memory = copyNonzeroRanges(HEAPU8)
+    const nodes = listNodes(FS.root).map((node) => this.#unchanged.get(node) ?? snapshotNode(node))
     this.#remember(nodes)
-    return new Picture(memory, nodes, FS)
+    return new Snapshot(memory, nodes, FS)
   }
 
-  /** Makes everything as it was when the picture was taken. */
-  restore(picture: Picture): void {
+  /** Restores the database to the state in the snapshot. */
+  restore(snapshot: Snapshot): void {
     const { HEAPU8, FS } = this.#module
-    restoreMemory(HEAPU8, picture.memory)
-    for (const each of picture.nodes) {
+    restoreMemory(HEAPU8, snapshot.memory)
+    for (const each of snapshot.nodes) {
       if (this.#unchanged.get(each.node) !== each) restoreNode(each)
     }
-    picture.restoreTables(FS)
-    this.#remember(picture.nodes)
+    snapshot.restoreTables(FS)
+    this.#remember(snapshot.nodes)
   }
 
-  #remember(nodes: readonly NodePicture[]): void {
+  #remember(nodes: readonly NodeSnapshot[]): void {
     this.#unchanged.clear()
     for (const each of nodes) this.#unchanged.set(each.node, each)
   }
 
-  /** Nodes of one kind share their operations, so each is wrapped once. */
+  /** Nodes of the same kind share an operations table, so each table is wrapped only once. */
   #watchWrites(): void {
     const watched = new Set<Operations>()
     const watch = (
       operations: Operations | undefined,
       names: readonly string[],
-      written: (...of: unknown[]) => unknown[],
+      getModifiedNodes: (...args: unknown[]) => unknown[],
     ): void => {
       if (operations === undefined || watched.has(operations)) return
       watched.add(operations)
-      for (const name of names) this.#watch(operations, name, written)
+      for (const name of names) this.#watch(operations, name, getModifiedNodes)
     }
-    for (const { stream_ops: ofStreams, node_ops: ofNodes } of nodesBelow(this.#module.FS.root)) {
-      // The first argument of a stream's operation is the stream, of a node's operation the node.
-      watch(ofStreams, ['write', 'allocate', 'msync'], (stream) => [(stream as Stream).node])
-      // A node, or the directory of a name; what is moved leaves one directory for another.
-      watch(ofNodes, NODE_CHANGES, (node, other) => [node, (node as FileNode)['parent'], other])
+    for (const { stream_ops: streamOperations, node_ops: nodeOperations } of listNodes(this.#module.FS.root)) {
+      // The first argument is the stream for a stream operation, and the node for a node operation.
+      watch(streamOperations, ['write', 'allocate', 'msync'], (stream) => [(stream as Stream).node])
+      // The subject is a node or its directory. A rename also modifies the destination directory.
+      watch(nodeOperations, NODE_CHANGES, (node, other) => [node, (node as FileNode)['parent'], other])
     }
   }
 
-  #watch(operations: Operations, name: string, written: (...of: unknown[]) => unknown[]): void {
+  #watch(operations: Operations, name: string, getModifiedNodes: (...args: unknown[]) => unknown[]): void {
     const original = operations[name]
     if (original === undefined) return
     const unchanged = this.#unchanged
     operations[name] = function watched(this: unknown, subject, ...rest): unknown {
-      for (const each of written(subject, ...rest)) unchanged.delete(each)
+      for (const each of getModifiedNodes(subject, ...rest)) unchanged.delete(each)
       return original.call(this, subject, ...rest)
     }
   }
 }
 
-/** One picture. Opaque to everybody but the camera that took it. */
-export class Picture {
+/** A snapshot of memory and files. Only the `Snapshotter` that took it should read it. */
+export class Snapshot {
   readonly memory: readonly Range[]
-  readonly nodes: readonly NodePicture[]
-  /** Of each node the next one in the table of names, which changes when others come and go. */
+  readonly nodes: readonly NodeSnapshot[]
+  /**
+   * Each node's successor in the name hash table, which changes as other nodes are added and
+   * removed.
+   */
   readonly #nextNames: readonly unknown[]
   readonly #streams: readonly {
     readonly stream: Stream | null | undefined
-    readonly was: Stream | undefined
+    readonly saved: Stream | undefined
   }[]
   readonly #names: readonly (FileNode | undefined)[]
   readonly #nextInode: number
   readonly #currentPath: string
 
-  constructor(memory: readonly Range[], nodes: readonly NodePicture[], files: FileSystem) {
+  constructor(memory: readonly Range[], nodes: readonly NodeSnapshot[], files: FileSystem) {
     this.memory = memory
     this.nodes = nodes
     this.#nextNames = nodes.map(({ node }) => node['name_next'])
-    this.#streams = files.streams.map((stream) => ({ stream, was: copyOf(stream) }))
+    this.#streams = files.streams.map((stream) => ({ stream, saved: copyStream(stream) }))
     this.#names = files.nameTable.slice()
     this.#nextInode = files.nextInode
     this.#currentPath = files.currentPath
   }
 
-  /** Puts descriptors, names and counters back. */
+  /** Restores the descriptors, the name table and the counters. */
   restoreTables(files: FileSystem): void {
     for (const [index, { node }] of this.nodes.entries()) node['name_next'] = this.#nextNames[index]
     files.streams.length = 0
-    for (const { stream, was } of this.#streams) {
-      if (stream && was) {
-        const { shared, ...own } = was
+    for (const { stream, saved } of this.#streams) {
+      if (stream && saved) {
+        const { shared, ...own } = saved
         Object.assign(stream, own)
         if (shared !== undefined) Object.assign(stream.shared ?? {}, shared)
       }
@@ -187,24 +192,24 @@ export class Picture {
   }
 }
 
-function copyOf(stream: Stream | null | undefined): Stream | undefined {
+function copyStream(stream: Stream | null | undefined): Stream | undefined {
   if (!stream) return undefined
   const { fd, node, position, flags, shared } = stream
   return { fd, node, position, flags, ...(shared === undefined ? {} : { shared: { ...shared } }) }
 }
 
-function pictureOf(node: FileNode): NodePicture {
+function snapshotNode(node: FileNode): NodeSnapshot {
   const { contents } = node
   const isFile = ArrayBuffer.isView(contents)
   return {
     node,
     fields: FIELDS.map((field) => node[field]),
-    bytes: isFile ? bytesOf(contents).slice(0, node.usedBytes) : undefined,
+    bytes: isFile ? asBytes(contents).slice(0, node.usedBytes) : undefined,
     entries: contents && !isFile ? { ...contents } : undefined,
   }
 }
 
-function restoreNode({ node, fields, bytes, entries }: NodePicture): void {
+function restoreNode({ node, fields, bytes, entries }: NodeSnapshot): void {
   for (const [index, field] of FIELDS.entries()) node[field] = fields[index]
   if (entries !== undefined) node.contents = { ...entries }
   else if (bytes !== undefined) restoreBytes(node, bytes)
@@ -213,35 +218,39 @@ function restoreNode({ node, fields, bytes, entries }: NodePicture): void {
 function restoreBytes(node: FileNode, bytes: Uint8Array): void {
   const { contents } = node
   if (!ArrayBuffer.isView(contents) || contents.byteLength < bytes.length) {
-    // Emscripten's own kind of array; a plain one would sort negative bytes differently.
+    // Keep the array type that Emscripten uses, because an unsigned array would order negative
+    // bytes differently.
     node.contents =
       ArrayBuffer.isView(contents) && contents instanceof Int8Array
         ? new Int8Array(bytes)
         : bytes.slice()
     return
   }
-  const present = bytesOf(contents)
-  present.set(bytes)
-  present.fill(0, bytes.length)
+  const current = asBytes(contents)
+  current.set(bytes)
+  current.fill(0, bytes.length)
 }
 
-function bytesOf(view: ArrayBufferView): Uint8Array {
+function asBytes(view: ArrayBufferView): Uint8Array {
   return new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
 }
 
-function nodesBelow(root: FileNode): FileNode[] {
-  const found = [root]
-  for (const node of found) {
+function listNodes(root: FileNode): FileNode[] {
+  const nodes = [root]
+  for (const node of nodes) {
     const { contents } = node
     const isDirectory = (node.mode & 0o170000) === IS_DIRECTORY
     if (!isDirectory || !contents || ArrayBuffer.isView(contents)) continue
-    found.push(...Object.values(contents).filter((each) => each !== node))
+    nodes.push(...Object.values(contents).filter((each) => each !== node))
   }
-  return found
+  return nodes
 }
 
-/** What of the memory is not empty: less than half, since a stack has room that is never used. */
-function rangesOf(memory: Uint8Array): readonly Range[] {
+/**
+ * Copies the nonzero pages. They are less than half of the memory, because much of the stack is
+ * never used.
+ */
+function copyNonzeroRanges(memory: Uint8Array): readonly Range[] {
   const ranges: Range[] = []
   let from = 0
   for (let at = 0; at <= memory.length; at += PAGE_BYTES) {
@@ -252,26 +261,29 @@ function rangesOf(memory: Uint8Array): readonly Range[] {
   return ranges
 }
 
-/** Copies the ranges back, and empties what was written between and behind them. */
+/** Copies the ranges back, and zeroes any pages that were written between or after them. */
 function restoreMemory(memory: Uint8Array, ranges: readonly Range[]): void {
   let end = 0
   for (const { from, bytes } of ranges) {
-    empty(memory, end, from)
+    zeroPages(memory, end, from)
     memory.set(bytes, from)
     end = from + bytes.length
   }
-  empty(memory, end, nextUnused(memory, end))
+  zeroPages(memory, end, findUsedEnd(memory, end))
 }
 
-/** To look costs half of what writing costs, and most pages that were empty still are. */
-function empty(memory: Uint8Array, from: number, to: number): void {
+/**
+ * Zeroes pages. It checks each page first, because reading costs half as much as writing and most
+ * are still zero.
+ */
+function zeroPages(memory: Uint8Array, from: number, to: number): void {
   for (let at = from; at < to; at += PAGE_BYTES) {
     if (!isEmpty(memory, at)) memory.fill(0, at, at + PAGE_BYTES)
   }
 }
 
-/** Where the memory that was used since ends, looking up from `from`, in bytes. */
-function nextUnused(memory: Uint8Array, from: number): number {
+/** Returns the byte offset at which used memory ends, searching upward from `from`. */
+function findUsedEnd(memory: Uint8Array, from: number): number {
   let end = from
   for (let at = from; at < memory.length && at - end <= EMPTY_BYTES; at += PAGE_BYTES) {
     if (!isEmpty(memory, at)) end = at + PAGE_BYTES
@@ -279,7 +291,7 @@ function nextUnused(memory: Uint8Array, from: number): number {
   return end
 }
 
-/** One comparison for a page: to look at each word takes six times as long. */
+/** Compares the whole page at once, which is six times faster than checking each word. */
 function isEmpty(memory: Uint8Array, at: number): boolean {
   return EMPTY_PAGE.equals(memory.subarray(at, at + PAGE_BYTES))
 }

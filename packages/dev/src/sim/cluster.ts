@@ -1,288 +1,288 @@
 /**
- * The plant: everything that one seed's world consists of, put together.
+ * The simulated cluster: the processes, database servers and replicas of one run.
  */
 import {
   HoldfastError,
-  Topology,
-  hostService,
+  ServiceDiscovery,
+  createServiceHost,
   type System,
-  type Fact,
-  type Observe,
+  type TelemetryEvent,
+  type TelemetryListener,
   type Migration,
 } from 'holdfast/internal'
-import type { Running, Stoppable } from './monitors/shutdown-leaks.ts'
+import type { RunningService, Stoppable } from './monitors/shutdown-leaks.ts'
 import { never } from './current-process.ts'
 import type { SimulatedBroker } from './network/broker.ts'
-import { Directory } from './network/discovery.ts'
+import { SimulatedDiscovery } from './network/discovery.ts'
 import type { Faults } from './faults/fault.ts'
-import { foreignProgram, PORT } from './process/external-stub.ts'
-import { instanceNames, instancesIn } from './process/instances.ts'
-import { killAtCommit } from './faults/nemesis.ts'
+import { createStubMain, PORT } from './process/external-stub.ts'
+import { instanceNames, drawInstanceCounts } from './process/instances.ts'
+import { maybeCrashAtCommit } from './faults/nemesis.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { SimulateOptions } from './options.ts'
-import { plainProgram } from './programs/program.ts'
+import { createProgramMain } from './programs/program.ts'
 import type { Postgres } from './database/postgres.ts'
-import type { Preparation, Tenant } from './programs/prepare.ts'
-import { chance } from './prng.ts'
+import type { DatabasePlan, DatabaseUser } from './programs/prepare.ts'
+import { randomFor } from './prng.ts'
 import {
   type ClockError,
-  described,
+  describeError,
   type Incarnation,
-  type Nature,
+  type ProcessOptions,
   Process,
-  type Program,
-  type Surroundings,
+  type ProcessMain,
+  type ProcessHost,
 } from './process/process.ts'
-import { withOwnModules } from './process/module-isolation.ts'
-import { costly, priceOf } from './process/cpu-model.ts'
-import type { Rollout, Version } from './process/rolling-deploy.ts'
-import type { Schedule } from './time/scheduler.ts'
-import { type Primary, type Replica, replicasOf } from './database/replica.ts'
+import { loadIsolatedVersion } from './process/module-isolation.ts'
+import { withCpuCost, resolveCpuCost } from './process/cpu-model.ts'
+import type { RollingDeploy, Version } from './process/rolling-deploy.ts'
+import type { Scheduler } from './time/scheduler.ts'
+import { type Primary, type Replica, createReplicas } from './database/replica.ts'
 import { withStatementStacks } from './verdict/source-line.ts'
-import { connectionsOf, DatabaseServer } from './database/server.ts'
+import { createConnectionPool, DatabaseServer } from './database/server.ts'
 
-/** A database with those who use it, and what it takes to run them. */
-export interface Prepared extends Preparation {
+/** A migrated database, together with the services that use it. */
+export interface PreparedDatabase extends DatabasePlan {
   readonly postgres: Postgres
 }
 
-/** What the plant is built from. */
-export interface Ground {
+/** The inputs from which a cluster is built. */
+export interface ClusterOptions {
   readonly seed: number
   readonly system: System
-  readonly prepared: readonly Prepared[]
-  readonly foreign?: SimulateOptions['foreign']
+  readonly prepared: readonly PreparedDatabase[]
+  readonly stubs?: SimulateOptions['stubs']
   readonly instances?: SimulateOptions['instances']
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
   readonly replicas?: SimulateOptions['replicas']
-  readonly observe: SimulateOptions['observe']
-  /** Says which version of a service runs. */
-  readonly rollout: Rollout
-  /** What carries the events, if it is not HTTP push. */
+  readonly onTelemetry: SimulateOptions['onTelemetry']
+  /** Decides which version of a service each process runs. */
+  readonly rollout: RollingDeploy
+  /** The message broker, or `undefined` if events are pushed over HTTP. */
   readonly broker: SimulatedBroker | undefined
-  readonly schedule: Schedule
+  readonly scheduler: Scheduler
   readonly faults: Faults
   readonly network: SimulatedNetwork
-  readonly surroundings: Surroundings
-  /** Hears of each commit, on any server. */
-  readonly committed: () => void
+  readonly surroundings: ProcessHost
+  /** Called after each commit on any server. */
+  readonly onCommit: () => void
 }
 
-/** All processes and servers of one world. */
-export interface Plant {
+/** All processes and servers of one run. */
+export interface Cluster {
   readonly servers: ReadonlyMap<string, DatabaseServer>
   readonly replicas: readonly Replica[]
   readonly services: readonly Process[]
-  readonly foreign: readonly Process[]
-  /** Every process that was ever made, the client among them. */
-  readonly everybody: readonly Process[]
-  /** Starts the process of the test, which runs `work` once. */
-  client(work: (incarnation: Incarnation) => Promise<void>): Process
-  /** The services that do not serve now, foreign ones among them, each with the reason. */
-  down(): readonly string[]
+  readonly stubs: readonly Process[]
+  /** Every process created so far, including the client. */
+  readonly processes: readonly Process[]
+  /** Starts the client process, which runs `work` once. */
+  startClient(work: (incarnation: Incarnation) => Promise<void>): Process
+  /** Describes each service or stub that is currently unavailable, with the reason. */
+  describeUnavailable(): readonly string[]
   readonly resolve: (target: string) => string | readonly string[]
-  readonly observeAs: (name: string) => Observe
-  /** What is needed to stop each declared service that runs. */
-  readonly running: () => readonly Running[]
+  readonly createTelemetryListener: (name: string) => TelemetryListener
+  /** Returns the handles needed to stop each running Holdfast service. */
+  readonly listRunning: () => readonly RunningService[]
 }
 
-/** Builds the world of a seed. Nothing runs yet. */
-export function buildPlant(ground: Ground): Plant {
-  const { system, schedule, network, surroundings } = ground
+/** Builds the cluster for a seed without starting any process. */
+export function buildCluster(clusterOptions: ClusterOptions): Cluster {
+  const { system, scheduler, network, surroundings } = clusterOptions
   const ready = new WeakSet<Incarnation>()
   const started = new WeakMap<Incarnation, Stoppable>()
   const servers = new Map<string, DatabaseServer>()
   const primaries = new Map<string, Primary>()
   const replicas: Replica[] = []
-  const everybody: Process[] = []
-  const { seed, faults } = ground
-  const instances = instancesIn(ground.seed, ground.instances)
-  const several = severalOrigins(instances)
-  const directory = new Directory({ seed, schedule, faults, origins: several })
-  const resolve: Plant['resolve'] = (target) => several.get(target) ?? `http://${target}`
-  const join = (
+  const processes: Process[] = []
+  const { seed, faults } = clusterOptions
+  const instances = drawInstanceCounts(clusterOptions.seed, clusterOptions.instances)
+  const instanceOrigins = listInstanceOrigins(instances)
+  const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
+  const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
+  const addProcess = (
     name: string,
-    program: Program,
-    nature: Pick<Nature, 'service' | 'price'> = {},
+    program: ProcessMain,
+    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost'> = {},
   ): Process => {
-    const clockError = clockErrorOf(name, ground)
-    const process = new Process(name, program, surroundings, { ...nature, clockError })
-    network.join(process)
-    everybody.push(process)
+    const clockError = chooseClockError(name, clusterOptions)
+    const process = new Process(name, program, surroundings, { ...processOptions, clockError })
+    network.register(process)
+    processes.push(process)
     return process
   }
-  const observeAs =
-    (name: string): Observe =>
-    (fact) => {
-      schedule.note(name, 'fact', describedFact(fact))
-      ground.observe?.(fact)
+  const createTelemetryListener =
+    (name: string): TelemetryListener =>
+    (event) => {
+      scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
+      clusterOptions.onTelemetry?.(event)
     }
-  const services = ground.prepared.flatMap(({ tenants, ...prepared }) => {
+  const services = clusterOptions.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
-    const isPlain = tenants.some((each) => 'plain' in each)
-    const server = serverOf(ground, prepared, { users, isPlain })
+    const hasProgram = databaseUsers.some((each) => 'program' in each)
+    const server = createDatabaseServer(clusterOptions, prepared, { users, hasProgram })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
-    for (const tenant of tenants) {
-      const room = { migrations, server, replicas, directory, observeAs, ready, started }
-      const program = programOf(tenant, ground, room)
-      const kind = 'service' in tenant ? 'declared' : 'plain'
-      const nature = { service: tenant.name, price: priceOf(ground.cpu?.[tenant.name], kind) }
+    for (const tenant of databaseUsers) {
+      const environment = { migrations, server, replicas, discovery, createTelemetryListener, ready, started }
+      const program = createMain(tenant, clusterOptions, environment)
+      const kind = 'service' in tenant ? 'service' : 'program'
+      const processOptions = { service: tenant.name, cpuCost: resolveCpuCost(clusterOptions.cpu?.[tenant.name], kind) }
       const names = instanceNames(tenant.name, instances[tenant.name])
-      users.push(names.map((name) => join(name, program, nature)))
+      users.push(names.map((name) => addProcess(name, program, processOptions)))
     }
     return users.flat()
   })
-  replicas.push(...replicasOf(ground.replicas ?? {}, { seed: ground.seed, schedule, primaries }))
-  const foreign = system.foreign.map(({ name }) =>
-    join(name, foreignProgram(name, foreignNamed(name, ground.foreign), ready)),
+  replicas.push(...createReplicas(clusterOptions.replicas ?? {}, { seed: clusterOptions.seed, scheduler, primaries }))
+  const stubs = system.external.map(({ name }) =>
+    addProcess(name, createStubMain(name, findStub(name, clusterOptions.stubs), ready)),
   )
-  const mortals = [...services, ...foreign]
+  const crashable = [...services, ...stubs]
   return {
     servers,
     replicas,
     services,
-    foreign,
-    everybody,
-    client: (work) => {
-      const process = join('client', work)
+    stubs,
+    processes,
+    startClient: (work) => {
+      const process = addProcess('client', work)
       process.start()
       return process
     },
-    down: () => mortals.flatMap((each) => absenceOf(each, ready, ground)),
+    describeUnavailable: () => crashable.flatMap((each) => explainUnavailability(each, ready, clusterOptions)),
     resolve,
-    observeAs,
-    running: () => services.flatMap(({ alive }) => runningIn(started, alive)),
+    createTelemetryListener,
+    listRunning: () => services.flatMap(({ alive }) => findRunning(started, alive)),
   }
 }
 
-/** Why a process does not serve now. */
-function absenceOf(
-  { name, service, alive, lastWords, pausedUntilUs }: Process,
+/** Returns the reason why a process is unavailable, or nothing if it is serving. */
+function explainUnavailability(
+  { name, service, alive, lastExitReason, pausedUntilUs }: Process,
   ready: WeakSet<Incarnation>,
-  { schedule, network }: Pick<Ground, 'schedule' | 'network'>,
+  { scheduler, network }: Pick<ClusterOptions, 'scheduler' | 'network'>,
 ): readonly string[] {
-  if (alive === undefined || !ready.has(alive)) return [`${name} is down: ${lastWords}`]
-  const mistake = network.neverListened(service)
-  if (mistake !== undefined) return [mistake]
-  return pausedUntilUs > schedule.nowUs ? [`${name} stands still`] : []
+  if (alive === undefined || !ready.has(alive)) return [`${name} is down: ${lastExitReason}`]
+  const listenerProblem = network.explainMissingListener(service)
+  if (listenerProblem !== undefined) return [listenerProblem]
+  return pausedUntilUs > scheduler.nowUs ? [`${name} is paused`] : []
 }
 
-function runningIn(
+function findRunning(
   started: WeakMap<Incarnation, Stoppable>,
   incarnation: Incarnation | undefined,
-): readonly Running[] {
+): readonly RunningService[] {
   const stoppable = incarnation && started.get(incarnation)
   if (incarnation === undefined || stoppable === undefined) return []
   return [{ incarnation, ...stoppable }]
 }
 
 /**
- * The server of a database. Whoever uses it may die of a commit: of a shared one, any of the services,
- * and of its instances the one whose commit it is.
+ * Creates a database server. Each commit may crash one of the services that use the database. If
+ * the chosen service has several instances, the instance that made the commit is preferred.
  */
-function serverOf(
-  ground: Ground,
-  { name, postgres }: Pick<Prepared, 'name' | 'postgres'>,
+function createDatabaseServer(
+  clusterOptions: ClusterOptions,
+  { name, postgres }: Pick<PreparedDatabase, 'name' | 'postgres'>,
   {
     users,
-    isPlain,
-  }: { readonly users: readonly (readonly Process[])[]; readonly isPlain: boolean },
+    hasProgram,
+  }: { readonly users: readonly (readonly Process[])[]; readonly hasProgram: boolean },
 ): DatabaseServer {
-  const { seed, schedule, faults } = ground
-  const committed = (ordinal: number, client: Incarnation): void => {
-    ground.committed()
-    const whose = Math.floor(chance(seed, `whose commit ${name}`, ordinal) * users.length)
-    const instances = users[whose] ?? []
+  const { seed, scheduler, faults } = clusterOptions
+  const onCommit = (ordinal: number, client: Incarnation): void => {
+    clusterOptions.onCommit()
+    const serviceIndex = Math.floor(randomFor(seed, `whose commit ${name}`, ordinal) * users.length)
+    const instances = users[serviceIndex] ?? []
     const process = instances.find((each) => each === client.process) ?? instances[0]
-    if (process !== undefined) killAtCommit({ seed, faults }, process, ordinal)
+    if (process !== undefined) maybeCrashAtCommit({ seed, faults }, process, ordinal)
   }
   return new DatabaseServer({
     name,
     seed,
-    schedule,
+    scheduler,
     faults,
     postgres,
-    clockError: clockErrorOf(`db:${name}`, ground),
-    committed,
-    ...(isPlain && { connectionsMax: CONNECTIONS_OF_PLAIN }),
+    clockError: chooseClockError(`db:${name}`, clusterOptions),
+    onCommit,
+    ...(hasProgram && { connectionsMax: POSTGRES_CONNECTIONS_MAX }),
   })
 }
 
-/** What PostgreSQL allows unless it is configured; the pool of a plain service has its own bound. */
-const CONNECTIONS_OF_PLAIN = 100
+/** PostgreSQL's default `max_connections`. An unmodified program's pool applies its own limit. */
+const POSTGRES_CONNECTIONS_MAX = 100
 
-/** How wrong a clock is at most: two seconds, and 17 seconds a day. */
-const SKEW = { offsetMs: 2_000, driftPpm: 200 }
+/** The maximum clock error: an offset of 2 seconds and a drift of 17 seconds per day. */
+const CLOCK_SKEW_MAX = { offsetMs: 2_000, driftPpm: 200 }
 
-/** How wrong the clock of this process, or server, is. */
-function clockErrorOf(name: string, { seed, faults }: Pick<Ground, 'seed' | 'faults'>): ClockError {
-  if (!faults.lasts('skew', name)) return { offsetMs: 0, driftPpm: 0 }
-  const part = (about: string): number => 2 * chance(seed, `skew ${about} ${name}`) - 1
-  return { offsetMs: part('offset') * SKEW.offsetMs, driftPpm: part('drift') * SKEW.driftPpm }
+/** Chooses the clock error of a process or database server. */
+function chooseClockError(name: string, { seed, faults }: Pick<ClusterOptions, 'seed' | 'faults'>): ClockError {
+  if (!faults.maybeInjectPermanent('clock-skew', name)) return { offsetMs: 0, driftPpm: 0 }
+  const signedRandom = (stream: string): number => 2 * randomFor(seed, `skew ${stream} ${name}`) - 1
+  return { offsetMs: signedRandom('offset') * CLOCK_SKEW_MAX.offsetMs, driftPpm: signedRandom('drift') * CLOCK_SKEW_MAX.driftPpm }
 }
 
-/** What a program finds around it. */
-interface Room {
+/** The parts of the cluster that a service's process uses. */
+interface ServiceEnvironment {
   readonly migrations: readonly Migration[]
   readonly server: DatabaseServer
-  /** Of all databases; there are none before the first process starts. */
+  /** The replicas of all databases. The list is filled before the first process starts. */
   readonly replicas: readonly Replica[]
-  readonly directory: Directory
-  readonly observeAs: Plant['observeAs']
+  readonly discovery: SimulatedDiscovery
+  readonly createTelemetryListener: Cluster['createTelemetryListener']
   readonly ready: WeakSet<Incarnation>
   readonly started: WeakMap<Incarnation, Stoppable>
 }
 
-/** What the processes of a service run. */
-function programOf(
-  tenant: Tenant,
-  ground: Pick<Ground, 'rollout' | 'system' | 'broker' | 'modules'>,
-  room: Room,
-): Program {
-  const { rollout, system, broker, modules } = ground
+/** Creates the main function of a service's processes. */
+function createMain(
+  tenant: DatabaseUser,
+  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules'>,
+  environment: ServiceEnvironment,
+): ProcessMain {
+  const { rollout, system, broker, modules } = clusterOptions
   if ('service' in tenant) {
-    const present = { service: tenant.service, system }
+    const current = { service: tenant.service, system }
     const versionOf = async (process: string): Promise<Version> => {
-      const version = rollout.versionOf(process, present)
-      const isOwn = version === present && modules instanceof URL
-      return isOwn ? withOwnModules(modules, present) : version
+      const version = rollout.versionOf(process, current)
+      const isIsolated = version === current && modules instanceof URL
+      return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
-    return serviceProgram({ versionOf, broker, ...room })
+    return createServiceMain({ versionOf, broker, ...environment })
   }
-  return plainProgram({
-    service: tenant.plain,
-    server: room.server,
-    replicas: room.replicas,
-    ready: (incarnation) => room.ready.add(incarnation),
+  return createProgramMain({
+    service: tenant.program,
+    server: environment.server,
+    replicas: environment.replicas,
+    ready: (incarnation) => environment.ready.add(incarnation),
   })
 }
 
-/** What a process runs to be a service: the very host that production runs. */
-function serviceProgram(
-  options: Room &
-    Pick<Ground, 'broker'> & { readonly versionOf: (process: string) => Promise<Version> },
-): Program {
-  const { versionOf, migrations, server, directory, observeAs, ready, started } = options
+/** Creates the main function of a Holdfast service, which runs the same host as production does. */
+function createServiceMain(
+  options: ServiceEnvironment &
+    Pick<ClusterOptions, 'broker'> & { readonly versionOf: (process: string) => Promise<Version> },
+): ProcessMain {
+  const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } = options
   return async (incarnation) => {
     const { world, name, process } = incarnation
     const { service, system } = await versionOf(process.name)
-    const { handlerUs } = process.price
+    const { handlerUs } = process.cpuCost
     const occupy = async (): Promise<void> => incarnation.occupy(handlerUs)
-    const topology = new Topology(world, directory.lookupsOf(incarnation))
+    const topology = new ServiceDiscovery(world, discovery.createLookups(incarnation))
     await topology.start()
-    const host = hostService({
-      service: withStatementStacks(handlerUs === 0 ? service : costly(service, occupy)),
+    const host = createServiceHost({
+      service: withStatementStacks(handlerUs === 0 ? service : withCpuCost(service, occupy)),
       system,
       world,
-      connections: connectionsOf(server, incarnation, { areLentOn: false }),
+      connections: createConnectionPool(server, incarnation, { isUserManaged: false }),
       migrations,
-      resolve: (target) => (topology.knows(target) ? topology.resolve(target) : `http://${target}`),
-      unreachable: (target) => topology.unreachable(target),
-      observe: observeAs(name),
-      broker: options.broker?.of(incarnation),
+      resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
+      onUnreachable: (target) => topology.reportUnreachable(target),
+      onTelemetry: createTelemetryListener(name),
+      broker: options.broker?.connect(incarnation),
     })
     const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
     await host.start()
@@ -292,13 +292,16 @@ function serviceProgram(
       await host.drain()
       await listener.close()
     }
-    started.set(incarnation, { stop, ledger: () => host.ledger() })
+    started.set(incarnation, { stop, stats: () => host.stats() })
     await never()
   }
 }
 
-/** Where the instances are of each service that has several: each listens on a host with its own name. */
-function severalOrigins(
+/**
+ * Returns the origins of each service that has several instances. Each instance has its own
+ * hostname.
+ */
+function listInstanceOrigins(
   instances: Readonly<Record<string, number>>,
 ): ReadonlyMap<string, readonly string[]> {
   return new Map(
@@ -311,33 +314,35 @@ function severalOrigins(
   )
 }
 
-function foreignNamed(
+function findStub(
   name: string,
-  programs: SimulateOptions['foreign'] = {},
-): NonNullable<SimulateOptions['foreign']>[string] {
+  programs: SimulateOptions['stubs'] = {},
+): NonNullable<SimulateOptions['stubs']>[string] {
   const program = programs[name]
   if (program !== undefined) return program
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `nobody plays the foreign service '${name}' in the simulation`,
-    fix: `Give simulate a program for it: foreign: { ${name}: (environment) => handler }.`,
+    detail: `the scenario has no stub for the external service '${name}'`,
+    fix: `Add one to the scenario: stubs: { ${name}: (context) => handler }.`,
   })
 }
 
-/** In one pass over the fact: there is one for nearly every event. */
-function describedFact(fact: Fact): string {
-  let words = ''
-  for (const name of Object.keys(fact)) {
+/**
+ * Formats a telemetry event for the trace. It makes a single pass because it is on the hot path.
+ */
+function formatTelemetryEvent(event: TelemetryEvent): string {
+  let text = ''
+  for (const name of Object.keys(event)) {
     if (name === 'service') continue
-    const value: unknown = fact[name as keyof Fact] // it is one of its own names
-    if (words !== '') words += ' '
-    words += `${name}=${name === 'error' ? described(value) : plain(value)}`
+    const value: unknown = event[name as keyof TelemetryEvent] // The name comes from `Object.keys`.
+    if (text !== '') text += ' '
+    text += `${name}=${name === 'error' ? describeError(value) : formatValue(value)}`
   }
-  return words
+  return text
 }
 
-function plain(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === 'string') return value
-  // Most of the rest, and as JSON has it.
+  // These common values do not need `JSON.stringify`.
   if (value === undefined || typeof value === 'boolean') return String(value)
   return JSON.stringify(value) ?? 'undefined'
 }

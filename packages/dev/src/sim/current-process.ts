@@ -1,84 +1,101 @@
 /**
- * On whose behalf code runs: one incarnation of a simulated process, or a simulated database server.
+ * Tracks the execution context of the running code: an incarnation of a simulated process, or a
+ * simulated database server.
  *
- * Intuition: all processes share one JavaScript heap, so `Date.now()` must know who asks. Node's
- * AsyncLocalStorage carries the answer through every await, and nothing else does.
+ * All processes share one JavaScript heap, so a patched global such as `Date.now()` has to know
+ * which process is calling it. `AsyncLocalStorage` is the only mechanism that carries this across
+ * every `await`.
  *
  * Invariants:
  *   A1. Simulated code runs inside `runAs`, from its first line to its last continuation.
- *   A2. Outside of `runAs` there is no actor, and the patched globals are the real ones.
+ *   A2. Outside `runAs` there is no execution context, and the patched globals behave like the real
+ *       ones.
  */
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import type { Timers, World } from 'holdfast/internal'
 
-/** Whoever acts in the simulation. */
-export interface Actor {
-  /** `orders#2`: the process and its incarnation. */
+/** A process incarnation or database server on whose behalf code runs. */
+export interface ExecutionContext {
+  /** The process name and incarnation number, such as `orders#2`. */
   readonly name: string
-  /** After a crash nothing that the actor asks of the world is ever answered. */
+  /** True after a crash. From then on, none of its timers or I/O operations complete. */
   readonly isDead: boolean
-  /** Until this moment its events are held back, as by a long garbage collection. */
+  /** Its events are deferred until this time, as in a long garbage collection pause. */
   readonly pausedUntilUs: number
-  /** Until this moment its processor is occupied, and whatever happens to it stands in line. */
+  /** Its CPU is busy until this time, and its events are queued. */
   readonly busyUntilUs: number
   readonly world: World
-  /** Behind the patched globals: what the program's own code waits for, told apart from the framework's. */
+  /**
+   * The timers behind the patched globals. They separate the program's timers from the framework's.
+   */
   readonly programTimers: Timers
-  /** It threw, and nobody caught it. */
-  failed(error: unknown): void
-  /** It printed something. False if that is for people to see, as what the load prints. */
-  said(words: string): boolean
-  /** It did something real, such as `opened a real socket`; the stack says where. */
-  escaped(what: string, stack: string | undefined): void
+  /** Reports an uncaught error. */
+  onUncaughtError(error: unknown): void
+  /**
+   * Captures console output. Returns false if it should be printed instead, as the workload's
+   * output is.
+   */
+  captureOutput(text: string): boolean
+  /** Reports unsimulated I/O, such as `opened a real socket`, with the stack that caused it. */
+  onUnsimulatedIo(what: string, stack: string | undefined): void
 }
 
-const storage = new AsyncLocalStorage<Actor>()
+const storage = new AsyncLocalStorage<ExecutionContext>()
 
-/** Who does something at once, while it is done. */
-let present: Actor | undefined
+/** The context of the `runSyncAs` call in progress, if any. */
+let syncContext: ExecutionContext | undefined
 
-/** Whoever runs now; `undefined` outside the simulated world. */
-export function currentActor(): Actor | undefined {
-  return present ?? storage.getStore()
+/** Returns the context of the running code, or `undefined` outside the simulation. */
+export function currentExecutionContext(): ExecutionContext | undefined {
+  return syncContext ?? storage.getStore()
 }
 
 /**
- * Runs `work` on behalf of `actor` where all of it is done when it returns, as a statement is: nothing that
- * comes later is the actor's. So no context has to be made, which costs more than some statements.
+ * Runs synchronous `work`, such as a SQL statement, in `context`. Continuations do not inherit the
+ * context. This avoids creating an async context, which costs more than some statements do.
  */
-export function doAs<T>(actor: Actor, work: () => T): T {
-  const before = present
-  present = actor
+export function runSyncAs<T>(context: ExecutionContext, work: () => T): T {
+  const previous = syncContext
+  syncContext = context
   try {
     return work()
   } finally {
-    present = before
+    syncContext = previous
   }
 }
 
-/** Where the code of each actor begins: made once, because to make one costs more than most events. */
-const beginnings = new WeakMap<Actor, AsyncResource>()
+/**
+ * The root async scope of each context. It is cached because creating one costs more than most
+ * events do.
+ */
+const rootScopes = new WeakMap<ExecutionContext, AsyncResource>()
 
-/** Runs `work` on behalf of `actor`, with everything that it starts, and with no other context. */
-export function runAs<T>(actor: Actor, work: () => T): T {
-  const known = beginnings.get(actor)
-  if (known !== undefined) return known.runInAsyncScope(work)
-  const beginning = storage.run(actor, () => new AsyncResource('simulated actor'))
-  beginnings.set(actor, beginning)
-  return beginning.runInAsyncScope(work)
+/**
+ * Runs `work` and everything that it starts in `context`, without inheriting any other async
+ * context.
+ */
+export function runAs<T>(context: ExecutionContext, work: () => T): T {
+  const cached = rootScopes.get(context)
+  if (cached !== undefined) return cached.runInAsyncScope(work)
+  const scope = storage.run(context, () => new AsyncResource('simulated context'))
+  rootScopes.set(context, scope)
+  return scope.runInAsyncScope(work)
 }
 
-/** Timers that call back in the context of whoever set them, as Node's do. */
-export function inContext(timers: Timers): Timers {
+/** Wraps timers so that callbacks run in the async context that set them, as Node.js timers do. */
+export function bindTimers(timers: Timers): Timers {
   return { after: (delayMs, run) => timers.after(delayMs, AsyncResource.bind(run)) }
 }
 
-/** Runs `work`, and everything that it starts, as if there were no simulation. */
-export function runAsNobody<T>(work: () => T): T {
+/** Runs `work` and everything that it starts outside the simulation. */
+export function runOutsideSimulation<T>(work: () => T): T {
   return storage.exit(work)
 }
 
-/** What a dead actor gets for an answer: a fresh promise each time, so that it can be collected. */
+/**
+ * Returns a promise that never settles. Each call creates a new one so that it can be garbage
+ * collected.
+ */
 export function never<T>(): Promise<T> {
   return new Promise(() => {})
 }

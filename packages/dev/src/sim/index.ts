@@ -2,33 +2,35 @@
  * The deterministic simulator: runs services and their real SQL under injected faults, checks invariants,
  * and shrinks a failing seed. Start with `run.ts`.
  */
-export { pictured, storyOf } from './diagnosis/explanation.ts'
-export type { Struck } from './faults/coverage.ts'
-export { everywhere, type Everywhere } from './faults/exhaustive.ts'
+export { selectDiagramSteps, summarizeFailure } from './diagnosis/explanation.ts'
+export type { FaultCoverage } from './faults/coverage.ts'
+export { simulateExhaustively, type ExhaustiveFaultKind } from './faults/exhaustive.ts'
 export type { FaultKind } from './faults/fault.ts'
-export type { Check, Checks, Look } from './invariants/invariants.ts'
-export { observed } from './observed.ts'
+export type { Check, Checks, CheckContext } from './invariants/invariants.ts'
+export { observeSimulation } from './observed.ts'
 export type {
+  Allow,
+  AllowedError,
+  Outcomes,
   Scenario,
   SeedResult,
   SimulateOptions,
-  SimulateWith,
+  SimulateOptionsWithEngine,
   SimulationResult,
   Violation,
   ViolationKind,
 } from './options.ts'
 export { sharedPackages } from './patch/modules.ts'
 export { exitIfKeptAlive, onFatalStall, watchWait } from './patch/watchdog.ts'
-export type { ForeignEnvironment, ForeignProgram } from './process/external-stub.ts'
-export type { PlainService } from './programs/program.ts'
-export { drawn } from './report/space-time-diagram.ts'
-export { ofCode, readToken, writeToken } from './shrink/repro-token.ts'
-export { shrink, type Shrunk } from './shrink/shrink.ts'
-export { shrinkSimplest, simplest } from './shrink/simpler-seed.ts'
-export { isAlike } from './shrink/trial-runner.ts'
+export type { StubContext, Stub } from './process/external-stub.ts'
+export type { Program } from './programs/program.ts'
+export { renderReport } from './report/space-time-diagram.ts'
+export { appendCodeHash, parseReproToken, formatReproToken } from './shrink/repro-token.ts'
+export { shrink, type ShrinkResult } from './shrink/shrink.ts'
+export { shrinkSimplest, selectSimplestViolation } from './shrink/simpler-seed.ts'
+export { isSameCheck } from './shrink/trial-runner.ts'
 export { simulate, simulateEach } from './simulate.ts'
-export { merged, summarized } from './summary.ts'
-export { refuseMisspelt } from './validate-options.ts'
-export type { Allow, AllowedError } from './verdict/allow.ts'
-export { type Outcomes, withResultCheck } from './verdict/outcomes.ts'
-export type { Load } from './workload.ts'
+export { mergeSummaries, summarize } from './summary.ts'
+export { validateScenario } from './validate-options.ts'
+export { withResultCheck } from './verdict/outcomes.ts'
+export type { WorkloadContext } from './workload.ts'

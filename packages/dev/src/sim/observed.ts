@@ -1,26 +1,28 @@
 /**
- * What a simulation saw, as the map draws it: the declared arrow and the measured one side by side.
+ * Collects the traffic of a simulation so that the map can compare declared edges with observed
+ * ones.
  *
- * Every service tells of its own calls and deliveries, as it does in production. Here somebody also
- * watches the network, so that a request over no edge at all (a plain `fetch` in a handler) is seen.
+ * Services report their calls and deliveries as telemetry, as they do in production. The simulator
+ * also watches the network, so it sees requests that use no edge, such as a plain `fetch` in a
+ * handler.
  */
-import { type Observation, Witness } from '../map/index.ts'
+import { type Observation, TelemetryAggregator } from '../map/index.ts'
 import type { System } from 'holdfast/internal'
-import type { SimulateWith, SimulationResult } from './options.ts'
+import type { SimulateOptionsWithEngine, SimulationResult } from './options.ts'
 import { stopwatchMs } from './real-timers.ts'
 import { simulateEach } from './simulate.ts'
-import { summarized } from './summary.ts'
+import { summarize } from './summary.ts'
 
-/** What was seen in the worlds of all seeds, and what came of them. */
-export async function observed(
+/** Simulates all seeds and returns the observed traffic together with the simulation result. */
+export async function observeSimulation(
   system: System,
-  options: Omit<SimulateWith, 'observe'>,
+  options: Omit<SimulateOptionsWithEngine, 'onTelemetry'>,
 ): Promise<{ readonly observation: Observation; readonly result: SimulationResult }> {
   const startedMs = stopwatchMs()
-  const witness = new Witness()
-  const observe = witness.see.bind(witness)
-  const results = await simulateEach(system, { ...options, observe })
-  for (const { places } of results) for (const link of places.edges) witness.crossed(link)
-  const result = summarized(results, options, stopwatchMs() - startedMs)
-  return { observation: witness.observation(), result }
+  const aggregator = new TelemetryAggregator()
+  const onTelemetry = aggregator.record.bind(aggregator)
+  const results = await simulateEach(system, { ...options, onTelemetry })
+  for (const { faultTargets } of results) for (const link of faultTargets.edges) aggregator.recordLink(link)
+  const result = summarize(results, options, stopwatchMs() - startedMs)
+  return { observation: aggregator.observation(), result }
 }

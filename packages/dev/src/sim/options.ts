@@ -1,127 +1,169 @@
 /**
- * What a simulation is asked, and what it answers.
+ * The options and result types of a simulation.
  */
-import type { Duration, System, Observe } from 'holdfast/internal'
-import type { Honesty } from './network/broker.ts'
+import type { Duration, System, TelemetryListener } from 'holdfast/internal'
+import type { BrokerMode } from './network/broker.ts'
 import type { Checks } from './invariants/invariants.ts'
-import type { Places, Struck } from './faults/coverage.ts'
+import type { FaultTargets, FaultCoverage } from './faults/coverage.ts'
 import type { FaultKind } from './faults/fault.ts'
-import type { ForeignProgram } from './process/external-stub.ts'
-import type { Load } from './workload.ts'
-import type { PlainService } from './programs/program.ts'
+import type { Stub } from './process/external-stub.ts'
+import type { WorkloadContext } from './workload.ts'
+import type { Program } from './programs/program.ts'
 import type { OpenPostgres } from './database/postgres.ts'
-import type { ReplicaOf } from './database/replica.ts'
+import type { ReplicaOptions } from './database/replica.ts'
 import type { Instances } from './process/instances.ts'
 import type { Cost } from './process/cpu-model.ts'
-import type { Step } from './trace.ts'
-import type { Allow } from './verdict/allow.ts'
-import type { Outcomes } from './verdict/outcomes.ts'
+import type { TraceStep } from './trace.ts'
 
-/** What to simulate, how often, and what must be true. */
+/** A handler failure that is intended. */
+export interface AllowedError {
+  /**
+   * The operation, as the violation names it: `orders.place` for a command or query,
+   * `inventory<orders.placed` for a subscription, `shop POST /orders/:id` for an unmodified program.
+   */
+  readonly operation: string
+  /** Tested against the violation's `detail`, for example `/^RangeError: over the limit/`. */
+  readonly error: RegExp
+}
+
+/**
+ * Exceptions to the checks that every simulation makes.
+ *
+ * @example
+ * allow: { errors: [{ operation: 'shipping<orders.paid', error: /address has not arrived yet/ }] }
+ */
+export interface Allow {
+  /** Handler failures that are not violations. @defaultValue none */
+  readonly errors?: readonly AllowedError[]
+  /** Operations that may never return a success or a business error, as the summary names them. @defaultValue none */
+  readonly noResult?: readonly string[]
+  /** The workload may send no request, for programs that only do background work. @defaultValue false */
+  readonly emptyWorkload?: boolean
+}
+
+/** Describes what to simulate, with which seeds, and which invariants must hold. */
 export interface SimulateOptions {
-  /** Which worlds: a number means the seeds 1 to that number. @defaultValue 100 */
+  /** The seeds to run. A number `n` means the seeds 1 to `n`. @defaultValue 100 */
   readonly seeds?: number | readonly number[]
-  /** Which kinds of fault a seed may have; each seed draws a part of them. @defaultValue all */
+  /**
+   * The kinds of fault that may be injected. Each seed enables a random subset. @defaultValue all
+   */
   readonly faults?: readonly FaultKind[]
   /**
-   * If present, only the faults with these names, or prints of names, fire: a failing seed, less some of
-   * its faults.
+   * Injects only those of the seed's faults that have these names or name hashes. Used for
+   * shrinking.
    */
   readonly onlyFaults?: readonly string[]
-  /** If present, exactly the faults with these names fire, whatever the seed says. */
+  /** Injects exactly the faults with these names, regardless of the seed. */
   readonly plan?: readonly string[]
-  /** If present, `many` runs only these of its indices: a failing seed, less some of its clients. */
+  /** Makes `concurrently` run only these client indices. Used for shrinking. */
   readonly onlyClients?: readonly number[]
-  /** If present, the clients leave after so many operations together. */
+  /** Stops the clients after this many operations in total. */
   readonly operationsMax?: number
-  /** If present, the run is over at this simulated moment, in ms, and nobody asks whether all ended well. */
+  /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
   readonly untilMs?: number
-  /** How long the faults last at most; they end before, as soon as the load is done. @defaultValue '60s' */
-  readonly duration?: Duration
   /**
-   * How long everything may take to be finished, and `eventually` to come true, once the faults are over.
+   * The maximum length of the fault phase. It ends earlier if the workload finishes. @defaultValue
+   * '60s'
+   */
+  readonly faultDuration?: Duration
+  /**
+   * How long the system has, after the fault phase, to finish its work and satisfy the `eventually`
+   * checks.
    *
    * @defaultValue '600s'
    */
-  readonly calm?: Duration
-  /** Programs that play the foreign services of the system, by name. */
-  readonly foreign?: Readonly<Record<string, ForeignProgram>>
-  /** Programs that do not use Holdfast, by name: each is run as a process of its own. */
-  readonly services?: Readonly<Record<string, PlainService>>
+  readonly recoveryTimeout?: Duration
+  /** Stubs for the system's external services, by name. */
+  readonly stubs?: Readonly<Record<string, Stub>>
+  /** Programs that do not use Holdfast, by name. Each runs as a separate simulated process. */
+  readonly programs?: Readonly<Record<string, Program>>
   /**
-   * The module that declares the system. Each process evaluates it anew, with all that it imports, so that
-   * none shares a variable with another, or with its own past.
+   * The module that declares the system. Each process evaluates it and its imports again, so that
+   * no process shares a variable with another process or with its own earlier incarnations.
    *
-   * `'shared'` turns this isolation off. Seeds run faster, but all simulated processes then share module-level
-   * variables, and those variables survive crashes, which can hide bugs.
+   * `'shared'` turns this isolation off. Seeds run faster, but all simulated processes then share
+   * module-level variables, and those variables survive crashes, which can hide bugs.
    *
-   * @defaultValue the system's module in `holdfast sim` and `holdfast replay`; `'shared'` in `simulate`
+   * @defaultValue the system's module in `holdfast sim` and `holdfast replay`; `'shared'` in
+   *   `simulate`
    */
   readonly modules?: URL | 'shared'
   /**
-   * How many processes a service has, by name: all on its one database, each mortal by itself. Two numbers are
-   * bounds, and each seed draws its own: `{ orders: [1, 2] }`.
+   * The number of instances of each service, by name. Instances share the service's database and
+   * crash independently. A pair such as `{ orders: [1, 2] }` is a range from which each seed
+   * chooses.
    *
    * @defaultValue 1
    */
   readonly instances?: Instances
   /**
-   * What the work of a service costs, by name: `{ payments: '2ms' }` for each run of a handler, so that
-   * an instance can do 500 a second. Without it work takes no time, and nothing is ever overloaded.
+   * The CPU cost of each service, by name. With `{ payments: '2ms' }`, each handler run takes 2 ms,
+   * so an instance can serve 500 requests per second. By default, work takes no time and no service
+   * is overloaded.
    */
   readonly cpu?: Readonly<Record<string, Cost>>
   /**
-   * Databases that are replicated asynchronously, by service, and how far the standby is behind at most:
-   * `{ payments: '200ms' }`. Such a database may fail over and lose the last commits, though they were
-   * acknowledged (`failover`).
+   * The maximum lag of each asynchronously replicated database, by service, such as `{ payments:
+   * '200ms' }`. The `failover` fault promotes the standby and can lose the most recent acknowledged
+   * commits.
    *
-   * @defaultValue none: what is committed stays
+   * @defaultValue none, so commits are never lost
    */
   readonly standby?: Readonly<Record<string, Duration>>
   /**
-   * Read replicas for plain services, by the host that a connection string names:
-   * `{ reader: { of: 'orders', lag: '2s' } }`. Now and then one stands still and shows the past
-   * (`replica-lag`); nothing can be written there.
+   * Read-only replicas for unmodified programs, by the host in the connection string, such as `{
+   * reader: { of: 'orders', lag: '2s' } }`. The `replica-lag` fault makes a replica return stale
+   * data.
    *
-   * @defaultValue none: whatever host is named, it is the service's own database
+   * @defaultValue none, so every host refers to the program's own database
    */
-  readonly replicas?: Readonly<Record<string, ReplicaOf>>
+  readonly replicas?: Readonly<Record<string, ReplicaOptions>>
   /**
-   * A broker that keeps messages carries the events, instead of HTTP push. One that is `lying` loses,
-   * doubles and reorders what it acknowledged: edges that are acknowledged end to end survive it.
+   * Delivers events through a durable message broker instead of HTTP push. A `'faulty'` broker
+   * loses, duplicates and reorders messages that it has acknowledged. Edges with end-to-end
+   * acknowledgment tolerate this.
    *
    * @defaultValue none
    */
-  readonly broker?: Honesty
+  readonly broker?: BrokerMode
   /**
-   * Packages of which each process gets its own, since they keep state in variables; plain services
-   * share all others.
+   * Packages that are loaded separately for each process because they keep module-level state. All
+   * other packages are shared.
    */
-  readonly isolated?: readonly string[]
+  readonly isolatedPackages?: readonly string[]
   /**
-   * The same system as it was before: services begin as one version or the other, and those that are
-   * older are replaced while the load runs, as in a rolling deploy.
+   * The previous version of the system, for simulating a rolling deploy. Each service starts on
+   * either version, and those on the previous version are replaced while the workload runs.
    */
-  readonly older?: System
-  /** What is asked of the system. The faults begin with it. */
-  readonly load: (world: Load) => Promise<unknown> | void
-  /** True at every moment from the beginning of the load on, as far as it is committed. */
+  readonly previousVersion?: System
+  /** Sends requests to the system. Fault injection starts when the workload does. */
+  readonly workload: (world: WorkloadContext) => Promise<unknown> | void
+  /** Invariants that must hold for committed data at all times after the workload starts. */
   readonly always?: Checks
-  /** True once the faults are over, the load is done and every event has been delivered. */
-  readonly settled?: Checks
-  /** Comes true within simulated minutes once the faults are over, though not at once. */
+  /**
+   * Invariants that must hold once the faults have stopped, the workload has finished and all
+   * events are delivered.
+   */
+  readonly finally?: Checks
+  /** Conditions that must become true within `recoveryTimeout` after the faults stop. */
   readonly eventually?: Checks
-  /** Should be true at some moment of some seed; what never was is listed in `unreached`. */
+  /**
+   * Conditions that should be true at some point in some seed. Those that never are appear in
+   * `unreached`.
+   */
   readonly sometimes?: Checks
   /** Handler failures and operations without a result that are intended. @defaultValue none */
   readonly allow?: Allow
-  /** Hears every fact that a service or the load states, in the order of simulated time. */
-  readonly observe?: Observe
-  /** Keeps the trace of each violating seed, and of the last one. @defaultValue false */
+  /**
+   * Receives every telemetry event from the services and the workload, in order of simulated time.
+   */
+  readonly onTelemetry?: TelemetryListener
+  /** Keeps the trace of each failing seed and of the last seed. @defaultValue false */
   readonly keepTrace?: boolean
 }
 
-/** What is simulated, without saying in which worlds: what a `*.sim.ts` exports as `scenario`. */
+/** The options that do not select particular runs. A `*.sim.ts` file exports them as `scenario`. */
 export type Scenario = Omit<
   SimulateOptions,
   | 'seeds'
@@ -130,104 +172,126 @@ export type Scenario = Omit<
   | 'operationsMax'
   | 'untilMs'
   | 'plan'
-  | 'observe'
+  | 'onTelemetry'
   | 'keepTrace'
 >
 
-/** The same, with the database engine to run the services' SQL on. */
-export interface SimulateWith extends SimulateOptions {
+/** Simulation options together with the database engine that runs the services' SQL. */
+export interface SimulateOptionsWithEngine extends SimulateOptions {
   readonly postgres: OpenPostgres
 }
 
 /**
- * Why a seed failed. `always`, `eventually`, `settled`: a check; `unsettled`: something is stuck; `uncaught`: an
- * error that nobody caught; `escape`: code reached for the real world; `load`: the load itself threw;
- * `start`: a service did not start in a world without faults; `ledger`: a rule of every arrow, such as one
- * effect for each key; `handler`: a handler failed and no injected fault explains it, or it used the network
- * inside its transaction; `no-result`: in all seeds together, an operation of the workload never returned a
- * success or a business error, or the workload sent nothing.
+ * The reason why a seed failed.
+ *
+ * - `always`, `eventually`, `finally`: one of the scenario's checks failed.
+ * - `liveness`: some work was still unfinished at the end of the recovery phase.
+ * - `uncaught`: a process had an uncaught error.
+ * - `unsimulated-io`: code performed real I/O.
+ * - `workload-error`: the workload threw an error.
+ * - `start`: a service failed to start although no fault was injected.
+ * - `builtin-invariant`: an invariant that applies to every edge was violated, such as one effect
+ *   per idempotency key.
+ * - `handler`: a handler failed and no injected fault explains it, or it used the network inside
+ *   its transaction.
+ * - `no-result`: across all seeds, an operation of the workload never returned a success or a
+ *   business error, or the workload sent nothing.
  */
 export type ViolationKind =
   | 'always'
   | 'eventually'
-  | 'settled'
-  | 'unsettled'
+  | 'finally'
+  | 'liveness'
   | 'uncaught'
-  | 'escape'
-  | 'load'
+  | 'unsimulated-io'
+  | 'workload-error'
   | 'start'
-  | 'ledger'
+  | 'builtin-invariant'
   | 'handler'
   | 'no-result'
 
-/** One thing that is wrong. `seeds: [seed]` with the same options shows it again. */
+/**
+ * A failure found by the simulator. To reproduce it, pass `seeds: [seed]` with the same options.
+ */
 export interface Violation {
   readonly seed: number
   readonly kind: ViolationKind
-  /** The sentence that is not true. */
+  /** The name of the check that failed. */
   readonly check: string
   readonly detail: string
-  /** The arrow to look at, where the rule that is broken is one of an arrow. */
+  /** The edge on which a built-in invariant was violated. */
   readonly edge?: string
-  /** Simulated time since the world began, in ms. */
+  /** The simulated time since the start of the run, in milliseconds. */
   readonly atMs: number
-  /** The faults that had fired by then. */
+  /** The faults that had been injected by then. */
   readonly faults: readonly string[]
-  /** The faults that were planned, if any were. */
+  /** The fault plan, if the run had one. */
   readonly plan?: readonly string[]
   readonly trace?: readonly string[]
 }
 
-/** What came of one seed. */
+/** The result of one seed. */
 export interface SeedResult {
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
   readonly events: number
   readonly hash: string
   readonly faultsFired: readonly string[]
-  /** With `onlyFaults`: the others that would have fired in this very run, had they not been taken out. */
-  readonly faultsWithheld: readonly string[]
-  /** Where a fault could have struck. */
-  readonly places: Places
+  /** The faults that would have been injected in this run if `onlyFaults` had not excluded them. */
+  readonly faultsSuppressed: readonly string[]
+  /** The targets into which faults could have been injected. */
+  readonly faultTargets: FaultTargets
   readonly reached: readonly string[]
-  /** What was wrong with the other sentences of `sometimes` when they were last looked at, where they say so. */
-  readonly whyNot: Readonly<Record<string, string>>
+  /** The most recent failure detail of each unreached `sometimes` check that reported one. */
+  readonly unreachedReasons: Readonly<Record<string, string>>
   readonly trace: readonly string[] | undefined
-  /** The same, step by step, and how many clients `many` had, if the trace was kept. */
-  readonly steps: readonly Step[] | undefined
-  /** With a plan: the names of all faults that could have been planned. */
-  readonly occasions: readonly string[]
-  /** The operations whose messages a fault befell: `lost-answer payments.charge`. */
-  readonly operationsStruck: readonly string[]
-  /** Operations that the clients began. */
+  /** The trace as structured entries, if it was kept. */
+  readonly steps: readonly TraceStep[] | undefined
+  /** The names of all faults that a plan could contain. Recorded only in runs that have a plan. */
+  readonly injectionPoints: readonly string[]
+  /** The operations whose messages were hit by a fault, such as `response-loss payments.charge`. */
+  readonly operationsFaulted: readonly string[]
+  /** The number of operations that the clients started. */
   readonly operations: number
   /** How the requests of the workload ended, by operation. */
   readonly outcomes: Outcomes
-  /** The most clients that one `many` was asked for; 0 where the load has none. */
+  /** The largest count passed to `concurrently`, or 0 if the workload never called it. */
   readonly clients: number
 }
 
-/** What came of all seeds. */
+/**
+ * Counts of each outcome by operation, such as `{ 'orders.place': { ok: 18, HF_CALL_TIMEOUT: 2 }
+ * }`. An outcome is `ok`, `refused` (a declared business error), an error code, or an HTTP status.
+ */
+export type Outcomes = Readonly<Record<string, Readonly<Record<string, number>>>>
+
+/** The combined result of all seeds. */
 export interface SimulationResult {
   readonly seeds: number
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
   readonly wallMs: number
   readonly events: number
-  /** Equal for two runs if and only if, but for chance, all their events were equal. */
+  /**
+   * A hash of the traces. Barring collisions, two simulations have the same hash only if their
+   * traces are identical.
+   */
   readonly traceHash: string
-  /** How often each kind of fault fired. */
+  /** The number of injected faults of each kind. */
   readonly faultsFired: Readonly<Record<string, number>>
   /** How the requests of the workload ended, by operation. */
   readonly outcomes: Outcomes
-  /** How often each place was struck by each kind, zeros included. */
-  readonly coverage: readonly Struck[]
-  /** The sentences of `sometimes` that were true in no seed. */
+  /** The number of faults of each kind injected into each target, including zeros. */
+  readonly coverage: readonly FaultCoverage[]
+  /** The names of the `sometimes` checks that were not true in any seed. */
   readonly unreached: readonly string[]
-  /** What was wrong with those when they were last looked at, where they say so: also a mistake of theirs. */
-  readonly whyNot: Readonly<Record<string, string>>
-  /** Where one fault was tried at every moment: how many moments that was, and how many there are. */
-  readonly moments?: { readonly tried: number; readonly all: number }
-  /** The last seed's lines, with `keepTrace`. */
+  /**
+   * The most recent failure detail of each unreached check that reported one. It can reveal a bug
+   * in the check.
+   */
+  readonly unreachedReasons: Readonly<Record<string, string>>
+  /** In exhaustive mode, the number of injection points that were tried and the total number. */
+  readonly injectionPoints?: { readonly tried: number; readonly all: number }
+  /** The trace of the last seed, if `keepTrace` is set. */
   readonly trace?: readonly string[]
 }

@@ -1,30 +1,31 @@
 /**
- * Everything that a seed decides.
+ * Seeded random numbers, from which the simulator makes all of its decisions.
  *
- * Intuition: a decision is not the next number of one long sequence but a hash of its own name, such
- * as (seed, 'loss orders>payments', 4). Take one fault away and no other decision moves; that is what
- * makes a failing run comparable with the same run less one fault. Only what user code draws for
- * itself comes from a sequence, one for each incarnation of a process.
+ * Each decision is a hash of its own name, such as (seed, 'request-loss:orders>payments', 4),
+ * instead of the next number in a shared sequence. Removing one fault therefore changes no other
+ * decision, which makes a failing run comparable with the same run without that fault. Only user
+ * code draws from a sequence, and each incarnation of a process has its own.
  *
  * Invariants:
- *   R1. `chance` and `Stream` are functions of their arguments: no clock, no counter outside.
- *   R2. Two names that differ give unrelated decisions.
+ *   R1. `randomFor` and `RandomStream` depend only on their arguments, not on a clock or shared
+ *       counter.
+ *   R2. Different names produce unrelated decisions.
  *
- * Source: counter-based random numbers (Salmon et al., SC 2011); the mixer is murmur3's finalizer,
- *   the stream is sfc32 of PractRand.
+ * Based on counter-based random numbers (Salmon et al., SC 2011). The mixer is the MurmurHash3
+ * finalizer, and the stream is sfc32 from PractRand.
  */
 import { fnv1aString, type Random } from 'holdfast/internal'
 
-/** How many numbers 32 bits have. */
+/** The number of distinct 32-bit values. */
 export const TWO_TO_32 = 4_294_967_296
 
-/** A number in [0, 1) that depends on nothing but the seed, the name and the ordinal. */
-export function chance(seed: number, name: string, ordinal = 0): number {
+/** Returns a number in [0, 1) that depends only on the seed, the name and the ordinal. */
+export function randomFor(seed: number, name: string, ordinal = 0): number {
   const keyed = mix(mix(seed) ^ fnv1aString(name))
   return mix(keyed + Math.imul(ordinal + 1, 0x9e3779b1)) / TWO_TO_32
 }
 
-/** Spreads every bit of a 32-bit number over all of them. */
+/** Mixes a 32-bit number so that each input bit affects every output bit. */
 export function mix(number: number): number {
   let mixed = number
   mixed = Math.imul(mixed ^ (mixed >>> 16), 0x85ebca6b)
@@ -32,8 +33,8 @@ export function mix(number: number): number {
   return (mixed ^ (mixed >>> 16)) >>> 0
 }
 
-/** A sequence of random numbers of its own, for code that draws without naming what for. */
-export class Stream implements Random {
+/** An independent random sequence, for code that does not name its decisions. */
+export class RandomStream implements Random {
   #a: number
   #b: number
   #c: number
@@ -43,11 +44,11 @@ export class Stream implements Random {
     this.#a = mix(mix(seed) ^ fnv1aString(name))
     this.#b = mix(this.#a + 1)
     this.#c = mix(this.#b + 2)
-    // Twelve rounds are what sfc32's author asks for, until every bit of the seed is everywhere.
+    // The author of sfc32 recommends discarding 12 outputs to diffuse the seed.
     for (let round = 0; round < 12; round += 1) this.bits()
   }
 
-  /** 32 random bits. */
+  /** Returns 32 random bits. */
   bits(): number {
     const sum = (((this.#a + this.#b) | 0) + this.#counter) | 0
     this.#counter = (this.#counter + 1) | 0

@@ -1,31 +1,31 @@
 import assert from 'node:assert/strict'
 import { nextTick } from 'node:process'
 import { test } from 'node:test'
-import { turn, wholeTurn } from './real-timers.ts'
+import { flushMicrotasks, yieldToEventLoop } from './real-timers.ts'
 
-/** More than are ordered at once. */
-const TURNS = 200
+/** This exceeds the size of one batch of immediates. */
+const ITERATIONS = 200
 
-for (const [name, rest] of Object.entries({ turn, wholeTurn })) {
-  test(`after one ${name} everything has run that needs nothing from outside`, async () => {
-    for (let nth = 0; nth < TURNS; nth += 1) {
+for (const [name, flush] of Object.entries({ turn: flushMicrotasks, wholeTurn: yieldToEventLoop })) {
+  test(`one call to ${name} completes all work that needs no I/O`, async () => {
+    for (let iteration = 0; iteration < ITERATIONS; iteration += 1) {
       const done: string[] = []
-      void descended(100).then(() => done.push('promises and ticks'))
+      void chainTicks(100).then(() => done.push('promises and ticks'))
       void new Response('{"a":1}').json().then(() => done.push('body'))
-      void collected(ReadableStream.from(['a', 'b', 'c'])).then(() => done.push('stream'))
+      void readAll(ReadableStream.from(['a', 'b', 'c'])).then(() => done.push('stream'))
 
-      // oxlint-disable-next-line no-await-in-loop -- one turn after another is the point.
-      await rest()
+      // oxlint-disable-next-line no-await-in-loop -- the test is about consecutive calls.
+      await flush()
 
-      assert.deepEqual(done.toSorted(), ['body', 'promises and ticks', 'stream'], `turn ${nth}`)
+      assert.deepEqual(done.toSorted(), ['body', 'promises and ticks', 'stream'], `iteration ${iteration}`)
     }
   })
 }
 
-test('two who wait for a turn get one each, in the order of asking', async () => {
+test('concurrent calls to flushMicrotasks resolve in call order', async () => {
   const order: string[] = []
-  const first = turn().then(() => order.push('first'))
-  const second = turn().then(() => order.push('second'))
+  const first = flushMicrotasks().then(() => order.push('first'))
+  const second = flushMicrotasks().then(() => order.push('second'))
   nextTick(() => order.push('tick'))
 
   await Promise.all([first, second])
@@ -33,13 +33,13 @@ test('two who wait for a turn get one each, in the order of asking', async () =>
   assert.deepEqual(order, ['tick', 'first', 'second'])
 })
 
-async function descended(depth: number): Promise<void> {
+async function chainTicks(depth: number): Promise<void> {
   if (depth === 0) return
   await new Promise<void>((resolve) => (depth % 2 === 0 ? nextTick(resolve) : resolve()))
-  await descended(depth - 1)
+  await chainTicks(depth - 1)
 }
 
-async function collected(stream: ReadableStream<string>): Promise<string> {
+async function readAll(stream: ReadableStream<string>): Promise<string> {
   let text = ''
   for await (const part of stream) text += part
   return text

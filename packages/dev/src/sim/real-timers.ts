@@ -1,44 +1,46 @@
 /**
- * What the machine really has, taken before anything is replaced.
+ * The real timer functions, captured before the globals are patched.
  *
- * The simulator itself needs two real things: a turn of Node's event loop, to know that nothing more
- * will happen at this instant, and a stopwatch for its report.
+ * The simulator needs a real event-loop iteration to know that nothing else will happen at the
+ * current simulated instant, and a real stopwatch for its report.
  */
 
 const { setImmediate } = globalThis
 const readStopwatch = performance.now.bind(performance)
 
-/** Turns that are ordered together, since the event loop asks the machine for news between two orders. */
-const TURNS_AT_ONCE = 64
+/** Immediates are scheduled in batches, because the event loop polls for I/O between batches. */
+const IMMEDIATE_BATCH_SIZE = 64
 
-/** Who waits for a turn, in their order. */
+/** The resolvers of pending `flushMicrotasks` calls, in order. */
 const waiting: (() => void)[] = []
-let turnsToCome = 0
+let pendingImmediates = 0
 
 /**
- * Resolves once every microtask and every `nextTick` has run: then the simulated world is at rest.
+ * Resolves once all microtasks and `nextTick` callbacks have run, which means that simulated code
+ * is idle.
  *
- * One turn is exact for promises, web streams, `fetch` bodies and `import()`. What needs more turns
- * (files, sockets, zlib, threads) is refused as an escape. Node runs whatever is due between any two
- * callbacks of `setImmediate`, also where both were ordered at once, which costs a fifth.
+ * One immediate is enough for promises, web streams, `fetch` bodies and `import()`. Operations that
+ * need more (files, sockets, zlib, threads) are reported as unsimulated I/O. Node.js drains both
+ * queues between any two `setImmediate` callbacks, even in the same batch, and batching reduces the
+ * cost to a fifth.
  */
-export function turn(): Promise<void> {
-  if (turnsToCome === 0) orderTurns()
+export function flushMicrotasks(): Promise<void> {
+  if (pendingImmediates === 0) scheduleImmediates()
   return new Promise((resolve) => waiting.push(resolve))
 }
 
-/** A turn in which the event loop also hears what came from outside: files, sockets, threads. */
-export function wholeTurn(): Promise<void> {
+/** Waits for a full event-loop iteration, including the poll for files, sockets and threads. */
+export function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-function orderTurns(): void {
-  turnsToCome = TURNS_AT_ONCE
-  for (let count = 0; count < TURNS_AT_ONCE; count += 1) setImmediate(takeTurn)
+function scheduleImmediates(): void {
+  pendingImmediates = IMMEDIATE_BATCH_SIZE
+  for (let count = 0; count < IMMEDIATE_BATCH_SIZE; count += 1) setImmediate(resolveNext)
 }
 
-function takeTurn(): void {
-  turnsToCome -= 1
+function resolveNext(): void {
+  pendingImmediates -= 1
   waiting.shift()?.()
 }
 
@@ -47,7 +49,7 @@ export const progress: Int32Array = new Int32Array(
   new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT),
 )
 
-/** Milliseconds of real time since an arbitrary start. */
+/** Returns the real time since an arbitrary origin, in milliseconds. */
 export function stopwatchMs(): number {
   return readStopwatch()
 }

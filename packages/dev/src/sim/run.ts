@@ -1,385 +1,402 @@
 /**
- * One seed, from the first event to the last: boot, storm, calm.
+ * Runs one seed through its startup, fault and recovery phases.
  *
- * In the storm the load runs and faults fire; what must always hold is checked after commits. Then the
- * world heals: no more faults, links mended, everybody started. If the system is alive it comes to rest
- * within simulated minutes, and what must hold in the end is checked.
+ * In the fault phase, the workload runs, faults are injected, and the `always` checks run after
+ * commits. In the recovery phase, faults stop, links heal and all processes are restarted. A live
+ * system then becomes quiescent within simulated minutes, and the final checks run.
  *
  * Invariants:
- *   U1. The run is a function of the seed, the system and the options: equal runs have equal hashes.
- *   U2. It ends: boot, storm and calm each have a bound in simulated time.
- *   U3. It stops at its first violation, so that a trace ends where things went wrong.
+ *   U1. A run is determined by the seed, the system and the options. Equal runs have equal hashes.
+ *   U2. A run terminates, because each phase is bounded in simulated time.
+ *   U3. A run stops at its first violation, so the trace ends at the failure.
  */
-import { durationMs, type System, type Fact, type Network } from 'holdfast/internal'
+import { durationMs, type System, type TelemetryEvent, type Network } from 'holdfast/internal'
 import { SimulatedBroker } from './network/broker.ts'
-import type { Broken } from './invariants/invariants.ts'
-import { chance } from './prng.ts'
-import { faultPlaces } from './faults/places.ts'
-import { DatabaseActor } from './database/server-clock.ts'
-import { type Standby, standbysOf } from './database/standby.ts'
+import type { CheckFailure } from './invariants/invariants.ts'
+import { randomFor } from './prng.ts'
+import { collectFaultTargets } from './faults/places.ts'
+import { DatabaseContext } from './database/server-clock.ts'
+import { type Standby, createStandbys } from './database/standby.ts'
 import { Faults } from './faults/fault.ts'
-import { keptForGood } from './monitors/connection-leaks.ts'
-import { Ledger } from './monitors/monitors.ts'
-import type { Breach } from './monitors/observed-message.ts'
-import { Stopping } from './monitors/shutdown-leaks.ts'
-import { Errands, loadIn, whyItEnded } from './workload.ts'
-import { Sentences } from './invariants/invariant-scheduler.ts'
-import { unleash } from './faults/nemesis.ts'
+import { findConnectionLeak } from './monitors/connection-leaks.ts'
+import { Monitors } from './monitors/monitors.ts'
+import type { MonitorViolation } from './monitors/observed-message.ts'
+import { ShutdownCheck } from './monitors/shutdown-leaks.ts'
+import { PendingTasks, createWorkloadContext, describeWorkloadError } from './workload.ts'
+import { InvariantScheduler } from './invariants/invariant-scheduler.ts'
+import { startNemesis } from './faults/nemesis.ts'
 import { SimulatedNetwork } from './network/network.ts'
 import type { SeedResult, SimulateOptions, Violation, ViolationKind } from './options.ts'
-import { buildPlant, type Plant, type Prepared } from './cluster.ts'
+import { buildCluster, type Cluster, type PreparedDatabase } from './cluster.ts'
 import { CLIENT, type Incarnation } from './process/process.ts'
-import { allowedIn, misunderstanding, Rollout } from './process/rolling-deploy.ts'
-import { BOOT_MS_MAX, DEFAULT, leftAloneMs, STOP_MS_MAX, stormsOnMs } from './time/phases.ts'
-import { Schedule } from './time/scheduler.ts'
-import { type Unfinished, removedSubscriptions, unfinished } from './invariants/liveness.ts'
+import { allowedFaultKinds, describeContractMismatch, RollingDeploy } from './process/rolling-deploy.ts'
+import { BOOT_MS_MAX, DEFAULT_DURATIONS, chooseIdlePeriodMs, STOP_MS_MAX, chooseFaultExtensionMs } from './time/phases.ts'
+import { Scheduler } from './time/scheduler.ts'
+import { type UnfinishedWork, findRemovedSubscriptions, findUnfinishedWork } from './invariants/liveness.ts'
 import { Trace } from './trace.ts'
-import { Turnstile } from './shrink/operation-limiter.ts'
+import { OperationLimiter } from './shrink/operation-limiter.ts'
 import { HandlerFailures } from './verdict/handler-failures.ts'
 import { WorkloadRecorder } from './verdict/workload-recorder.ts'
 
-/** Events after the last fault: whoever asks again and again without a pause is busy for ever. */
-const CALM_EVENTS_MAX = 200_000
+/**
+ * Limits the events in the recovery phase, because code that retries without a delay would never
+ * finish.
+ */
+const RECOVERY_EVENTS_MAX = 200_000
 
-/** How often a healed world is looked at, in ms; sooner if a transaction was in the way, and then less and less soon. */
-const LOOK_MS = { usual: 200, again: 7 }
-/** A younger request is not stuck, in ms: who polls always has one under way, some for half a minute. */
+/**
+ * The interval between quiescence checks, in milliseconds. If an open transaction prevents a check,
+ * it is retried sooner, with exponential backoff.
+ */
+const QUIESCENCE_CHECK_MS = { interval: 200, retry: 7 }
+/**
+ * The minimum age of a stuck request, in milliseconds. A long poll can be in flight for 30 seconds.
+ */
 const STUCK_MS_MIN = 30_000
 
-/** One world. */
+/** The simulation of one seed. */
 export class Run {
   readonly #seed: number
   readonly #system: System
   readonly #options: SimulateOptions
   readonly #trace: Trace
-  readonly #schedule: Schedule
+  readonly #scheduler: Scheduler
   readonly #faults: Faults
   readonly #network: SimulatedNetwork
-  readonly #ledger: Ledger
+  readonly #monitors: Monitors
   readonly #broker: SimulatedBroker | undefined
-  readonly #rollout: Rollout
-  readonly #plant: Plant
-  readonly #sentences: Sentences
+  readonly #rollout: RollingDeploy
+  readonly #cluster: Cluster
+  readonly #invariants: InvariantScheduler
   readonly #standbys: readonly Standby[]
   readonly #violations: Violation[] = []
-  readonly #turnstile: Turnstile
+  readonly #limiter: OperationLimiter
   readonly #failures: HandlerFailures
   readonly #recorder: WorkloadRecorder
-  readonly #errands = new Errands()
+  readonly #pendingTasks = new PendingTasks()
   readonly #endUs: number
-  /** When it began to storm. */
-  #beganUs = 0
+  /** The start of the fault phase. */
+  #faultsStartedAtUs = 0
   #clients = 0
-  #isLoadDone = false
-  #isQuiet = false
+  #hasWorkloadReturned = false
+  #isQuiescent = false
 
   constructor(
     seed: number,
     system: System,
-    prepared: readonly Prepared[],
+    prepared: readonly PreparedDatabase[],
     options: SimulateOptions,
   ) {
     this.#seed = seed
     this.#system = system
     this.#options = options
-    this.#turnstile = new Turnstile(options.operationsMax ?? Infinity)
+    this.#limiter = new OperationLimiter(options.operationsMax ?? Infinity)
     this.#endUs = (options.untilMs ?? Infinity) * 1_000
-    this.#trace = new Trace({ keeps: options.keepTrace === true })
-    const schedule = new Schedule(seed, this.#trace)
+    this.#trace = new Trace({ keepSteps: options.keepTrace === true })
+    const scheduler = new Scheduler(seed, this.#trace)
     const faults = new Faults({
       seed,
-      allowed: allowedIn(options),
+      allowed: allowedFaultKinds(options),
       only: options.onlyFaults,
       plan: options.plan,
-      note: (name) => schedule.note('*', 'fault', name),
+      onInject: (name) => scheduler.note('*', 'fault', name),
     })
-    const { older, broker: honesty } = options
-    this.#ledger = new Ledger({
+    const { previousVersion, broker: brokerMode } = options
+    this.#monitors = new Monitors({
       system,
-      older,
-      nowMs: () => schedule.nowUs / 1_000,
-      breached: (breach) => this.#breached(breach),
+      previousVersion,
+      nowMs: () => scheduler.nowUs / 1_000,
+      onViolation: (violation) => this.#reportMonitorViolation(violation),
     })
-    const network = new SimulatedNetwork({ seed, schedule, faults, ledger: this.#ledger })
-    this.#rollout = new Rollout(seed, schedule, older)
-    this.#schedule = schedule
+    const network = new SimulatedNetwork({ seed, scheduler, faults, monitor: this.#monitors })
+    this.#rollout = new RollingDeploy(seed, scheduler, previousVersion)
+    this.#scheduler = scheduler
     this.#faults = faults
     this.#network = network
     this.#broker =
-      honesty && new SimulatedBroker({ seed, schedule, faults, ledger: this.#ledger, honesty })
-    const violate = (check: string, detail: string): void => this.#violate('handler', check, detail)
+      brokerMode && new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
+    const violate = (check: string, detail: string): void => this.#reportViolation('handler', check, detail)
     this.#failures = new HandlerFailures({ system, options, faults, violate })
-    this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#plant.services)
-    const observer = new DatabaseActor('observer', seed, schedule)
-    this.#plant = buildPlant({
+    this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
+    const observer = new DatabaseContext('observer', seed, scheduler)
+    this.#cluster = buildCluster({
       ...options,
       seed,
       system,
       prepared,
-      observe: (fact) => this.#heard(fact),
+      onTelemetry: (event) => this.#onTelemetry(event),
       rollout: this.#rollout,
       broker: this.#broker,
-      schedule,
+      scheduler,
       faults,
       network,
-      committed: () => this.#sentences.stir(),
+      onCommit: () => this.#invariants.markChanged(),
       surroundings: {
         seed,
-        schedule,
-        networkOf: (incarnation) => this.#networkOf(incarnation),
-        died: (incarnation) => {
-          network.died(incarnation)
-          this.#broker?.died(incarnation)
-          for (const server of this.#plant.servers.values()) server.died(incarnation)
+        scheduler,
+        connectNetwork: (incarnation) => this.#connectNetwork(incarnation),
+        onCrash: (incarnation) => {
+          network.onCrash(incarnation)
+          this.#broker?.onCrash(incarnation)
+          for (const server of this.#cluster.servers.values()) server.onCrash(incarnation)
         },
-        // Without the number of the start: with fewer faults it is another, and the failure the same.
-        violated: (kind, who, detail) =>
-          this.#violate(kind, `${who.replace(/#\d+$/, '')} ${SENTENCES[kind]}`, detail),
+        // Omit the incarnation number, which changes during shrinking although the failure is the
+        // same.
+        onViolation: (kind, processName, detail) =>
+          this.#reportViolation(kind, `${processName.replace(/#\d+$/, '')} ${PROCESS_CHECK_NAMES[kind]}`, detail),
       },
     })
-    const { servers } = this.#plant
-    this.#sentences = new Sentences(options, { servers, observer, schedule })
-    const promoted = (name: string): void => this.#promoted(name)
-    this.#standbys = standbysOf(options.standby ?? {}, { servers, schedule, promoted })
+    const { servers } = this.#cluster
+    this.#invariants = new InvariantScheduler(options, { servers, observer, scheduler })
+    const onPromote = (name: string): void => this.#onPromote(name)
+    this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
   }
 
-  /** Lets the world run to its end. Once. */
+  /** Runs the seed to completion. Call it only once. */
   async finish(): Promise<SeedResult> {
     if (await this.#boot()) {
-      await this.#storm()
-      if (!this.#isCut) await this.#calm()
-      if (!this.#isCut) await this.#stop()
+      await this.#runFaultPhase()
+      if (!this.#isPastTimeLimit) await this.#runRecoveryPhase()
+      if (!this.#isPastTimeLimit) await this.#checkShutdown()
     }
-    this.#bury()
+    this.#tearDown()
     return {
       violations: this.#violations,
-      simulatedMs: this.#schedule.nowUs / 1_000,
-      events: this.#schedule.events,
+      simulatedMs: this.#scheduler.nowUs / 1_000,
+      events: this.#scheduler.eventCount,
       hash: this.#trace.hash,
       faultsFired: this.#faults.fired,
-      faultsWithheld: [...this.#faults.withheld],
-      ...faultPlaces(this.#system, this.#plant, this.#network, this.#broker !== undefined),
-      reached: this.#sentences.hopes.reached,
-      whyNot: this.#sentences.hopes.whyNot,
+      faultsSuppressed: [...this.#faults.suppressed],
+      ...collectFaultTargets(this.#system, this.#cluster, this.#network, this.#broker !== undefined),
+      reached: this.#invariants.reachability.reached,
+      unreachedReasons: this.#invariants.reachability.unreachedReasons,
       trace: this.#trace.lines,
       steps: this.#trace.steps,
-      occasions: this.#faults.occasions,
-      operations: this.#turnstile.count,
+      injectionPoints: this.#faults.injectionPoints,
+      operations: this.#limiter.count,
       outcomes: this.#recorder.outcomes,
       clients: this.#clients,
     }
   }
 
-  #networkOf(incarnation: Incarnation): Network {
-    const network = this.#network.of(incarnation)
+  #connectNetwork(incarnation: Incarnation): Network {
+    const network = this.#network.connect(incarnation)
     const isWorkload = incarnation.process.name === CLIENT
     return isWorkload ? this.#recorder.watch(network) : this.#failures.watch(incarnation, network)
   }
 
-  #promoted(database: string): void {
-    this.#ledger.forget(database)
-    this.#sentences.stir()
+  #onPromote(database: string): void {
+    this.#monitors.onFailover(database)
+    this.#invariants.markChanged()
   }
 
-  /** True once every client has ended, or left; also those that the load did not await. */
-  get #isLoadOver(): boolean {
-    return this.#turnstile.isClosed || (this.#isLoadDone && this.#errands.areOver)
+  /**
+   * True once every client has finished or been stopped, including those that the workload did not
+   * await.
+   */
+  get #isWorkloadFinished(): boolean {
+    return this.#limiter.isClosed || (this.#hasWorkloadReturned && this.#pendingTasks.isEmpty)
   }
 
-  #heard(fact: Fact): void {
-    this.#options.observe?.(fact)
-    this.#ledger.heard(fact)
-    const detail = this.#options.older && misunderstanding(fact)
+  #onTelemetry(event: TelemetryEvent): void {
+    this.#options.onTelemetry?.(event)
+    this.#monitors.onTelemetry(event)
+    const detail = this.#options.previousVersion && describeContractMismatch(event)
     if (detail !== undefined) {
-      this.#violate('always', 'the two versions understand each other', detail)
-    } else if (this.#violations.length === 0) this.#failures.observe(fact)
+      this.#reportViolation('always', 'the two versions are compatible', detail)
+    } else if (this.#violations.length === 0) this.#failures.observe(event)
   }
 
   async #boot(): Promise<boolean> {
-    for (const process of [...this.#plant.services, ...this.#plant.foreign]) process.start()
-    await this.#until(BOOT_MS_MAX, () => this.#plant.down().length === 0)
-    const down = this.#plant.down()
-    if (down.length > 0 && !this.#isCut) {
-      this.#violate('start', 'every service starts in a world without faults', down.join('; '))
+    for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
+    await this.#runUntil(BOOT_MS_MAX, () => this.#cluster.describeUnavailable().length === 0)
+    const down = this.#cluster.describeUnavailable()
+    if (down.length > 0 && !this.#isPastTimeLimit) {
+      this.#reportViolation('start', 'every service starts when no faults are injected', down.join('; '))
     }
     return this.#violations.length === 0
   }
 
-  async #storm(): Promise<void> {
-    const { services, foreign } = this.#plant
-    this.#beganUs = this.#schedule.nowUs
+  async #runFaultPhase(): Promise<void> {
+    const { services, stubs } = this.#cluster
+    this.#faultsStartedAtUs = this.#scheduler.nowUs
     this.#faults.begin()
     this.#rollout.begin(services)
-    const client = this.#plant.client(async (incarnation) => {
+    const client = this.#cluster.startClient(async (incarnation) => {
       const { world } = incarnation
-      const { resolve } = this.#plant
-      const observe = this.#plant.observeAs('client')
+      const { resolve } = this.#cluster
+      const onTelemetry = this.#cluster.createTelemetryListener('client')
       try {
-        const end = this.#options.load(
-          loadIn({
+        const workloadDone = this.#options.workload(
+          createWorkloadContext({
             world,
-            typedNetwork: this.#network.of(incarnation),
+            typedNetwork: this.#network.connect(incarnation),
             record: (operation, outcome) => this.#recorder.record(operation, outcome),
             resolve,
-            observe,
+            onTelemetry,
             only: this.#options.onlyClients,
-            turnstile: this.#turnstile,
-            errands: this.#errands,
-            asked: (clients) => {
+            limiter: this.#limiter,
+            pendingTasks: this.#pendingTasks,
+            onClientCount: (clients) => {
               this.#clients = Math.max(this.#clients, clients)
             },
           }),
         )
-        this.#sentences.begin()
-        await end
+        this.#invariants.begin()
+        await workloadDone
       } catch (error) {
-        this.#violate('load', 'the load ends without an error of its own', whyItEnded(error))
+        this.#reportViolation('workload-error', 'the workload does not throw', describeWorkloadError(error))
       }
-      this.#isLoadDone = true
+      this.#hasWorkloadReturned = true
     })
-    const databases = [...this.#plant.servers.values()].map(({ wallClock }) => wallClock)
-    unleash({
+    const databases = [...this.#cluster.servers.values()].map(({ wallClock }) => wallClock)
+    startNemesis({
       seed: this.#seed,
-      schedule: this.#schedule,
+      scheduler: this.#scheduler,
       faults: this.#faults,
       network: this.#network,
-      mortals: [...services, ...foreign],
-      everybody: [...services, ...foreign, client],
-      clocks: [...services, ...foreign, client, ...databases],
+      crashable: [...services, ...stubs],
+      processes: [...services, ...stubs, client],
+      clocks: [...services, ...stubs, client, ...databases],
       standbys: this.#standbys,
-      replicas: this.#plant.replicas,
+      replicas: this.#cluster.replicas,
     })
-    const { duration = DEFAULT.duration, plan } = this.#options
-    await this.#until(durationMs(duration), () => this.#isLoadOver)
-    await this.#until(stormsOnMs(this.#seed, plan !== undefined), () => false)
+    const { faultDuration = DEFAULT_DURATIONS.faultDuration, plan } = this.#options
+    await this.#runUntil(durationMs(faultDuration), () => this.#isWorkloadFinished)
+    await this.#runUntil(chooseFaultExtensionMs(this.#seed, plan !== undefined), () => false)
   }
 
-  async #calm(): Promise<void> {
+  async #runRecoveryPhase(): Promise<void> {
     this.#faults.heal()
-    this.#network.links.mend()
-    this.#schedule.note('*', 'heal', `${this.#faults.fired.length} faults fired`)
-    this.#rollout.finish(this.#plant.services)
-    for (const process of [...this.#plant.services, ...this.#plant.foreign]) process.start()
-    const eventsMax = this.#schedule.events + CALM_EVENTS_MAX
-    const isOver = (): boolean => this.#isQuiet || this.#schedule.events > eventsMax
-    // What waits in declared services is known, and waited for.
-    if (this.#options.services !== undefined) await this.#until(leftAloneMs(this.#seed), isOver)
-    this.#lookAround()
-    await this.#until(durationMs(this.#options.calm ?? DEFAULT.calm), isOver)
-    // Whoever polls has a transaction open every now and then, and has to end it.
-    await this.#until(LOOK_MS.usual, () => this.#unfinished() !== undefined)
-    if (this.#violations.length > 0 || this.#isCut) return
-    this.#reportStuck()
+    this.#network.links.heal()
+    this.#scheduler.note('*', 'heal', `${this.#faults.fired.length} faults injected`)
+    this.#rollout.finish(this.#cluster.services)
+    for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
+    const eventsMax = this.#scheduler.eventCount + RECOVERY_EVENTS_MAX
+    const isDone = (): boolean => this.#isQuiescent || this.#scheduler.eventCount > eventsMax
+    // Pending work is visible in Holdfast services, but unmodified programs need an idle period to
+    // finish theirs.
+    if (this.#options.programs !== undefined) await this.#runUntil(chooseIdlePeriodMs(this.#seed), isDone)
+    this.#scheduleQuiescenceCheck()
+    await this.#runUntil(durationMs(this.#options.recoveryTimeout ?? DEFAULT_DURATIONS.recoveryTimeout), isDone)
+    // A polling process may have a transaction open right now, so give it time to finish.
+    await this.#runUntil(QUIESCENCE_CHECK_MS.interval, () => this.#findUnfinishedWork() !== undefined)
+    if (this.#violations.length > 0 || this.#isPastTimeLimit) return
+    this.#checkLiveness()
     if (this.#violations.length > 0) return
-    const broken = await this.#sentences.judge()
-    if (broken !== undefined) this.#disproved(broken.tense, broken)
+    const failure = await this.#invariants.runFinal()
+    if (failure !== undefined) this.#reportCheckFailure(failure.kind, failure)
   }
 
-  /** Stops every service, as a deploy does, and looks at what it did not give back. */
-  async #stop(): Promise<void> {
+  /** Stops every service, as a deploy does, and checks for leaked resources. */
+  async #checkShutdown(): Promise<void> {
     if (this.#violations.length > 0) return
-    const { servers, services } = this.#plant
-    const wait = async (ms: number): Promise<void> => this.#until(ms, () => false)
-    const kept = await keptForGood(services, servers, { sinceUs: this.#beganUs, wait })
-    if (kept !== undefined && !this.#isCut) return this.#breached(kept)
-    const books = { schedule: this.#schedule, network: this.#network, servers }
-    const stopping = new Stopping(this.#plant.running(), books)
-    await this.#until(STOP_MS_MAX, () => stopping.isOver)
-    const { breach } = stopping
-    if (breach !== undefined && !this.#isCut && this.#violations.length === 0)
-      this.#breached(breach)
+    const { servers, services } = this.#cluster
+    const wait = async (ms: number): Promise<void> => this.#runUntil(ms, () => false)
+    const leak = await findConnectionLeak(services, servers, { sinceUs: this.#faultsStartedAtUs, wait })
+    if (leak !== undefined && !this.#isPastTimeLimit) return this.#reportMonitorViolation(leak)
+    const resources = { scheduler: this.#scheduler, network: this.#network, servers }
+    const shutdown = new ShutdownCheck(this.#cluster.listRunning(), resources)
+    await this.#runUntil(STOP_MS_MAX, () => shutdown.isDone)
+    const { violation } = shutdown
+    if (violation !== undefined && !this.#isPastTimeLimit && this.#violations.length === 0)
+      this.#reportMonitorViolation(violation)
   }
 
-  /** Looks every now and then whether all is quiet. */
-  #lookAround(inTheWay = 0): void {
-    const { usual, again } = LOOK_MS
-    const { nowUs } = this.#schedule
-    // Drawn, because who polls every 100 ms would be found at it each time.
-    const usualMs = usual * (0.75 + chance(this.#seed, 'look', nowUs) / 2)
-    const afterMs = inTheWay === 0 ? usualMs : Math.min(again * 2 ** (inTheWay - 1), usual + again)
+  /** Checks periodically whether the system is quiescent. */
+  #scheduleQuiescenceCheck(blockedCount = 0): void {
+    const { interval, retry } = QUIESCENCE_CHECK_MS
+    const { nowUs } = this.#scheduler
+    // Add jitter so that the check does not always coincide with a process that polls at a fixed
+    // interval.
+    const jitteredMs = interval * (0.75 + randomFor(this.#seed, 'look', nowUs) / 2)
+    const afterMs = blockedCount === 0 ? jitteredMs : Math.min(retry * 2 ** (blockedCount - 1), interval + retry)
     const run = async (): Promise<void> => {
-      const rest = this.#unfinished()
-      const isFinished = rest?.pending.length === 0
-      this.#isQuiet = isFinished && (await this.#sentences.haveComeTrue())
-      if (!this.#isQuiet) this.#lookAround(rest === undefined ? inTheWay + 1 : 0)
+      const remaining = this.#findUnfinishedWork()
+      const isFinished = remaining?.pending.length === 0
+      this.#isQuiescent = isFinished && (await this.#invariants.checkEventually())
+      if (!this.#isQuiescent) this.#scheduleQuiescenceCheck(remaining === undefined ? blockedCount + 1 : 0)
     }
-    this.#schedule.at({ afterUs: afterMs * 1_000, label: 'look', run })
+    this.#scheduler.at({ afterUs: afterMs * 1_000, label: 'check quiescence', run })
   }
 
-  /** What is unfinished, of requests only those that began before `beforeUs`. */
-  #unfinished(beforeUs?: number): Unfinished | undefined {
-    const underWay = [
-      ...this.#standbys.filter((each) => each.isUnderWay).map(({ name }) => `${name} fails over`),
-      ...(this.#broker?.kept ?? []),
-      ...this.#network.underWay(beforeUs),
+  /** Returns the unfinished work. Requests count only if they started before `beforeUs`. */
+  #findUnfinishedWork(beforeUs?: number): UnfinishedWork | undefined {
+    const inFlight = [
+      ...this.#standbys.filter((each) => each.isFailingOver).map(({ name }) => `${name} is failing over`),
+      ...(this.#broker?.pendingWork ?? []),
+      ...this.#network.describeInFlight(beforeUs),
     ]
-    const removed = removedSubscriptions(this.#system, this.#options.older)
-    return unfinished(this.#plant, underWay, this.#isLoadOver, removed)
+    const removed = findRemovedSubscriptions(this.#system, this.#options.previousVersion)
+    return findUnfinishedWork(this.#cluster, inFlight, this.#isWorkloadFinished, removed)
   }
 
-  #reportStuck(): void {
-    const longAgoUs = this.#schedule.nowUs - STUCK_MS_MIN * 1_000
-    const { pending, dead } = this.#unfinished(longAgoUs) ?? {
+  #checkLiveness(): void {
+    const cutoffUs = this.#scheduler.nowUs - STUCK_MS_MIN * 1_000
+    const { pending, dead } = this.#findUnfinishedWork(cutoffUs) ?? {
       pending: ['an open transaction'],
       dead: [],
     }
     if (pending.length === 0 && dead.length === 0) return
-    const sentence = 'everything is finished some time after the last fault'
-    this.#violate('unsettled', sentence, [...dead, ...pending].join('; '))
+    const check = 'all work finishes after the faults stop'
+    this.#reportViolation('liveness', check, [...dead, ...pending].join('; '))
   }
 
-  /** True if it was to run for so long and no longer. */
-  get #isCut(): boolean {
-    return this.#schedule.nowUs >= this.#endUs
+  /** True once the run has reached `untilMs`. */
+  get #isPastTimeLimit(): boolean {
+    return this.#scheduler.nowUs >= this.#endUs
   }
 
-  async #until(withinMs: number, isOver: () => boolean): Promise<void> {
-    await this.#schedule.run({
-      untilUs: Math.min(this.#schedule.nowUs + withinMs * 1_000, this.#endUs),
-      isOver: () => this.#violations.length > 0 || isOver(),
-      between: () => (this.#sentences.areDue ? this.#look() : undefined),
+  async #runUntil(withinMs: number, isDone: () => boolean): Promise<void> {
+    await this.#scheduler.run({
+      untilUs: Math.min(this.#scheduler.nowUs + withinMs * 1_000, this.#endUs),
+      isDone: () => this.#violations.length > 0 || isDone(),
+      afterEvent: () => (this.#invariants.hasDueChecks ? this.#runDueChecks() : undefined),
     })
   }
 
-  async #look(): Promise<void> {
+  async #runDueChecks(): Promise<void> {
     if (this.#violations.length > 0) return
-    const broken = await this.#sentences.look()
-    if (broken !== undefined) this.#disproved('always', broken)
+    const failure = await this.#invariants.runDue()
+    if (failure !== undefined) this.#reportCheckFailure('always', failure)
   }
 
-  /** Where the sentence had looked is told first: what is wrong was written there. */
-  #disproved(kind: ViolationKind, { check, detail, reads }: Broken): void {
-    for (const { database, text } of reads) this.#schedule.note(`db:${database}`, 'read', text)
-    this.#violate(kind, check, detail)
+  /**
+   * Traces the check's queries before the violation, so that diagnosis can find the relevant
+   * writes.
+   */
+  #reportCheckFailure(kind: ViolationKind, { check, detail, reads }: CheckFailure): void {
+    for (const { database, text } of reads) this.#scheduler.note(`db:${database}`, 'read', text)
+    this.#reportViolation(kind, check, detail)
   }
 
-  #breached({ edge, sentence, detail }: Breach): void {
-    this.#violate('ledger', sentence, detail, edge)
+  #reportMonitorViolation({ edge, check, detail }: MonitorViolation): void {
+    this.#reportViolation('builtin-invariant', check, detail, edge)
   }
 
-  #violate(kind: ViolationKind, check: string, detail: string, edge?: string): void {
-    this.#schedule.note('*', 'violation', `${kind}: ${check}: ${detail}`)
+  #reportViolation(kind: ViolationKind, check: string, detail: string, edge?: string): void {
+    this.#scheduler.note('*', 'violation', `${kind}: ${check}: ${detail}`)
     this.#violations.push({
       seed: this.#seed,
       kind,
       check,
       detail,
       ...(edge === undefined ? {} : { edge }),
-      atMs: this.#schedule.nowUs / 1_000,
+      atMs: this.#scheduler.nowUs / 1_000,
       faults: [...this.#faults.fired],
       ...(this.#options.plan === undefined ? {} : { plan: this.#options.plan }),
       ...(this.#trace.lines === undefined ? {} : { trace: this.#trace.lines }),
     })
   }
 
-  /** Nothing of this world may reach into the next one. */
-  #bury(): void {
+  /** Crashes all processes so that nothing from this run affects the next one. */
+  #tearDown(): void {
     this.#faults.heal()
-    for (const process of this.#plant.everybody) process.crash('the end')
+    for (const process of this.#cluster.processes) process.crash('end of run')
   }
 }
 
-const SENTENCES = {
-  uncaught: 'leaves no error uncaught',
-  escape: 'stays in the simulated world',
+const PROCESS_CHECK_NAMES = {
+  uncaught: 'has no uncaught errors',
+  'unsimulated-io': 'performs no unsimulated I/O',
 }

@@ -5,19 +5,19 @@ import { Trace } from './trace.ts'
 type Line = Parameters<Trace['add']>
 
 function hashOf(...lines: readonly Line[]): string {
-  const trace = new Trace({ keeps: false })
+  const trace = new Trace({ keepSteps: false })
   for (const line of lines) trace.add(...line)
   return trace.hash
 }
 
-test('L1: a hash covers each part of a line, the order of the lines, and fractions of a microsecond', () => {
+test('L1: the hash covers every field, the order of lines, and fractions of a microsecond', () => {
   const line: Line = [1_000.25, 'orders#1', 'sql', 'commit -> 0']
   const others: readonly (readonly Line[])[] = [
     [[1_000.5, 'orders#1', 'sql', 'commit -> 0']],
     [[1_001.25, 'orders#1', 'sql', 'commit -> 0']],
     [[1_000.25 + 2 ** 32, 'orders#1', 'sql', 'commit -> 0']],
     [[1_000.25, 'orders#2', 'sql', 'commit -> 0']],
-    [[1_000.25, 'orders#1', 'fact', 'commit -> 0']],
+    [[1_000.25, 'orders#1', 'telemetry', 'commit -> 0']],
     [[1_000.25, 'orders#1', 'sql', 'commit -> 1']],
     [line, line],
     [line, [2_000, 'b', 'sql', 'x']],
@@ -28,22 +28,22 @@ test('L1: a hash covers each part of a line, the order of the lines, and fractio
   assert.equal(new Set([hashOf(line), ...others.map((lines) => hashOf(...lines))]).size, 10)
 })
 
-test('L2: of a run that hardly ends both ends are kept, and every fault', () => {
-  const trace = new Trace({ keeps: true })
+test('L2: a very long trace keeps its start, its end and every fault', () => {
+  const trace = new Trace({ keepSteps: true })
   const addMany = (from: number, to: number): void => {
-    for (let atUs = from; atUs < to; atUs += 1) trace.add(atUs, 'orders', 'event', 'asks again')
+    for (let atUs = from; atUs < to; atUs += 1) trace.add(atUs, 'orders', 'event', 'retry')
   }
   trace.add(0, 'orders', 'sql', 'commit')
   addMany(1, 120_000)
   trace.add(120_000, '*', 'fault', 'crash:orders#0')
   addMany(120_001, 500_000)
-  trace.add(500_000, '*', 'violation', 'unsettled: all ends')
+  trace.add(500_000, '*', 'violation', 'liveness: all work finishes')
 
   const steps = trace.steps ?? []
 
   assert.deepEqual(
-    steps.filter(({ detail }) => detail !== 'asks again').map(({ kind }) => kind),
-    ['sql', 'left out', 'fault', 'violation'],
+    steps.filter(({ detail }) => detail !== 'retry').map(({ kind }) => kind),
+    ['sql', 'truncated', 'fault', 'violation'],
   )
   assert.ok(steps.length >= 150_000 && steps.length <= 200_000, String(steps.length))
 })

@@ -1,99 +1,109 @@
 /**
- * The trace of one run: everything that happened, in order, and its hash.
+ * The trace of one run: an ordered log of everything that happened, and its hash.
  *
- * The hash is what two runs of one seed are compared by, so it takes in every line, kept or not.
+ * Two runs of a seed are compared by their hashes, so the hash covers every line, even if lines are
+ * not kept.
  *
  * Invariants:
- *   L1. Two runs with the same lines have the same hash; a hash covers the order, too.
- *   L2. Of more than `LINES_MAX` lines the first half is kept, and at least a quarter as the latest; between
- *       them the faults, and a line that says so.
+ *   L1. Traces with the same lines have the same hash. The hash also depends on their order.
+ *   L2. A trace longer than `LINES_MAX` keeps its first `LINES_MAX / 2` and at least its last
+ *       `LINES_MAX / 4` lines. Between them, it keeps only the faults and a truncation marker.
  */
 import { fnv1aStep, fnv1aString, FNV_OFFSET_BASIS } from 'holdfast/internal'
 import { mix, TWO_TO_32 } from './prng.ts'
 
-/** Lines that one run keeps at most; a run of a few seconds writes some thousand. */
+/** The maximum number of lines kept. A run of a few simulated seconds writes several thousand. */
 const LINES_MAX = 200_000
 
-/** What is left out at once when there are more, and how many faults of it are kept at most. */
-const LEFT_OUT = { from: LINES_MAX / 2, lines: LINES_MAX / 4, faultsMax: LINES_MAX / 8 }
+/**
+ * The range of lines that one truncation removes, and the maximum number of faults that it
+ * preserves.
+ */
+const TRUNCATION = { from: LINES_MAX / 2, lines: LINES_MAX / 4, faultsMax: LINES_MAX / 8 }
 
-/** One thing that happened. */
-export interface Step {
+/** One entry in a trace. */
+export interface TraceStep {
   readonly atUs: number
-  /** A process such as `orders#2`, an edge's request `orders>payments#4`, or `*` for the world itself. */
-  readonly who: string
+  /**
+   * A process such as `orders#2`, a request such as `orders>payments#4`, or `*` for the simulator
+   * itself.
+   */
+  readonly source: string
   readonly kind: string
   readonly detail: string
 }
 
-/** One line for each thing that happened. */
+/** Hashes the trace of a run and optionally keeps its entries. */
 export class Trace {
-  readonly #kept: Step[] | undefined
+  readonly #steps: TraceStep[] | undefined
   #low = FNV_OFFSET_BASIS
   #high = 0x9747b28c
   #count = 0
 
-  constructor({ keeps }: { readonly keeps: boolean }) {
-    this.#kept = keeps ? [] : undefined
+  constructor({ keepSteps }: { readonly keepSteps: boolean }) {
+    this.#steps = keepSteps ? [] : undefined
   }
 
-  /** Takes in one line. `who` is a process such as `orders#2`, an edge, or `*` for the world itself. */
-  add(atUs: number, who: string, kind: string, detail: string): void {
+  /** Appends an entry. The parameters are the fields of {@link TraceStep}. */
+  add(atUs: number, source: string, kind: string, detail: string): void {
     this.#count += 1
-    // All of the instant, which is a fraction: two runs may differ in nothing else.
-    this.#absorb(atUs)
-    this.#absorb(atUs / TWO_TO_32)
-    this.#absorb((atUs % 1) * TWO_TO_32)
-    this.#absorb(fnv1aString(who))
-    this.#absorb(fnv1aString(kind))
-    this.#absorb(fnv1aString(detail))
-    if (this.#kept === undefined) return
-    if (this.#kept.length === LINES_MAX) thinOut(this.#kept)
-    this.#kept.push({ atUs, who, kind, detail })
+    // Hash the fractional part of the time too, because two runs may differ only in that.
+    this.#updateHash(atUs)
+    this.#updateHash(atUs / TWO_TO_32)
+    this.#updateHash((atUs % 1) * TWO_TO_32)
+    this.#updateHash(fnv1aString(source))
+    this.#updateHash(fnv1aString(kind))
+    this.#updateHash(fnv1aString(detail))
+    if (this.#steps === undefined) return
+    if (this.#steps.length === LINES_MAX) truncate(this.#steps)
+    this.#steps.push({ atUs, source, kind, detail })
   }
 
-  /** The lines in fixed columns (ms, who, what, detail), if they are kept. */
+  /** The entries formatted in columns (milliseconds, source, kind, detail), if they are kept. */
   get lines(): readonly string[] | undefined {
-    return this.#kept?.map(lineOf)
+    return this.#steps?.map(formatStep)
   }
 
-  /** The same as values. */
-  get steps(): readonly Step[] | undefined {
-    return this.#kept
+  /** The structured entries, if they are kept. */
+  get steps(): readonly TraceStep[] | undefined {
+    return this.#steps
   }
 
-  /** 64 bits over all lines, as hexadecimal digits. */
+  /** A 64-bit hash of all entries, in hexadecimal. */
   get hash(): string {
-    return digits(this.#low) + digits(this.#high ^ this.#count)
+    return toHex(this.#low) + toHex(this.#high ^ this.#count)
   }
 
-  /** Takes in the 32 lowest bits of the whole part. */
-  #absorb(word: number): void {
+  /** Hashes the low 32 bits of the integer part of `word`. */
+  #updateHash(word: number): void {
     this.#low = fnv1aStep(this.#low, word)
     const high = Math.imul(this.#high ^ word, 0x5bd1e995)
     this.#high = high ^ (high >>> 15)
   }
 }
 
-/** Makes room in the middle: a long run begins with what went wrong, and ends with what came of it (L2). */
-function thinOut(steps: Step[]): void {
-  const { from, lines, faultsMax } = LEFT_OUT
-  const old = steps.slice(from, from + lines)
-  const faults = old.filter(({ kind }) => kind === 'fault').slice(-faultsMax)
-  const detail = 'all but the faults, for a while'
+/**
+ * Removes entries from the middle, because a long run has its cause at the start and its effect at
+ * the end (L2).
+ */
+function truncate(steps: TraceStep[]): void {
+  const { from, lines, faultsMax } = TRUNCATION
+  const removed = steps.slice(from, from + lines)
+  const faults = removed.filter(({ kind }) => kind === 'fault').slice(-faultsMax)
+  const detail = 'entries other than faults are omitted here'
   steps.splice(
     from,
     lines,
-    { atUs: old[0]?.atUs ?? 0, who: '*', kind: 'left out', detail },
+    { atUs: removed[0]?.atUs ?? 0, source: '*', kind: 'truncated', detail },
     ...faults,
   )
 }
 
-function lineOf({ atUs, who, kind, detail }: Step): string {
+function formatStep({ atUs, source, kind, detail }: TraceStep): string {
   const time = (atUs / 1000).toFixed(3).padStart(12)
-  return `${time}  ${who.padEnd(20)} ${kind.padEnd(10)} ${detail}`
+  return `${time}  ${source.padEnd(20)} ${kind.padEnd(10)} ${detail}`
 }
 
-function digits(part: number): string {
+function toHex(part: number): string {
   return mix(part).toString(16).padStart(8, '0')
 }

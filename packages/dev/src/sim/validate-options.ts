@@ -1,56 +1,57 @@
 /**
- * The words that a scenario may use: what is misspelt is refused, and not left out.
+ * Rejects unknown option names and fault kinds in a scenario.
  *
- * Intuition: a sentence under `settle` is never looked at, and a fault called `crashes` never strikes; both
- * look like a system in which all is well. Types say so in an editor, and Node only removes them.
+ * A check under a misspelled option would never run, and a misspelled fault would never be
+ * injected. Either would make the simulation pass. Types catch these mistakes in an editor, but
+ * Node.js strips types without checking them.
  */
 import { HoldfastError } from 'holdfast/internal'
 import { FAULT_KINDS } from './faults/fault.ts'
-import type { SimulateWith } from './options.ts'
+import type { SimulateOptionsWithEngine } from './options.ts'
 
-/** Every option, those of a scenario first. By its type none is missing. */
-const OPTIONS: Readonly<Record<keyof SimulateWith, true>> = {
-  load: true,
+/** All option names, with those of a scenario first. The type ensures that the list is complete. */
+const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
+  workload: true,
   always: true,
-  settled: true,
+  finally: true,
   eventually: true,
   sometimes: true,
   allow: true,
   faults: true,
-  duration: true,
-  calm: true,
-  foreign: true,
-  services: true,
+  faultDuration: true,
+  recoveryTimeout: true,
+  stubs: true,
+  programs: true,
   modules: true,
   instances: true,
   cpu: true,
   standby: true,
   replicas: true,
   broker: true,
-  isolated: true,
-  older: true,
+  isolatedPackages: true,
+  previousVersion: true,
   seeds: true,
   onlyFaults: true,
   plan: true,
   onlyClients: true,
   operationsMax: true,
   untilMs: true,
-  observe: true,
+  onTelemetry: true,
   keepTrace: true,
   postgres: true,
 }
 
-/** Refuses options and kinds of fault that do not exist. @throws HF_CONFIG_INVALID (effect none) */
-export function refuseMisspelt(scenario: object & { readonly faults?: readonly string[] }): void {
-  refuse('option of a simulation', Object.keys(scenario), Object.keys(OPTIONS))
-  refuse('kind of fault', scenario.faults ?? [], FAULT_KINDS)
+/** Rejects unknown options and fault kinds. @throws HF_CONFIG_INVALID (effect none) */
+export function validateScenario(scenario: object & { readonly faults?: readonly string[] }): void {
+  assertKnown('simulation option', Object.keys(scenario), Object.keys(OPTIONS))
+  assertKnown('fault kind', scenario.faults ?? [], FAULT_KINDS)
 }
 
-function refuse(what: string, given: readonly string[], known: readonly string[]): void {
-  const stranger = given.find((word) => !known.includes(word))
-  if (stranger === undefined) return
+function assertKnown(category: string, given: readonly string[], known: readonly string[]): void {
+  const unknown = given.find((name) => !known.includes(name))
+  if (unknown === undefined) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `'${stranger}' is no ${what}; there are ${known.join(', ')}`,
-    fix: 'Correct the word.',
+    detail: `unknown ${category} '${unknown}'; valid names are ${known.join(', ')}`,
+    fix: 'Correct the spelling or remove it.',
   })
 }

@@ -1,181 +1,185 @@
 /**
- * What a test says to the simulated world: the callers outside, and what they ask.
+ * The API with which a scenario's workload sends requests to the simulated system.
  *
- * The load runs in a process of its own, `client`, which reaches the services over the same faulty
- * network as everybody else and never crashes: it is the memory of what was promised to it.
+ * The workload runs in its own process, `client`, and uses the same faulty network as the services.
+ * That process never crashes, so it can remember which requests were acknowledged.
  */
 import {
   type Duration,
   durationMs,
-  standaloneCaller,
+  createClient,
   isHoldfastError,
-  type AnswerOf,
+  type CallerOutput,
   type Call,
   type Callable,
   type CallOptions,
   type Contract,
   edge,
   type EdgeOperation,
-  type InputTo,
+  type CallerInput,
   type Outcome,
   Refused,
-  type Observe,
+  type TelemetryListener,
   type Network,
   randomInteger,
   sleep,
   withDeadline,
   type World,
 } from 'holdfast/internal'
-import { lowerCased } from './network/incoming-request.ts'
-import { described, describedWithPlace } from './process/process.ts'
-import type { Turnstile } from './shrink/operation-limiter.ts'
-import { outcomeOfError } from './verdict/workload-recorder.ts'
+import { lowercaseHeaders } from './network/incoming-request.ts'
+import { describeError, describeErrorWithLocation } from './process/process.ts'
+import type { OperationLimiter } from './shrink/operation-limiter.ts'
 
-/** One operation, as a client calls it. */
+/** Calls one operation from the workload. */
 export interface Caller<Op> {
   /** @throws Refused, or HoldfastError with its effect. */
-  (input: InputTo<Op>, options?: CallOptions): Promise<AnswerOf<Op>>
-  /** Never throws for what the world did. */
-  outcome(input: InputTo<Op>, options?: CallOptions): Promise<Outcome<Op>>
+  (input: CallerInput<Op>, options?: CallOptions): Promise<CallerOutput<Op>>
+  /** Returns the outcome instead of throwing when the call fails or is refused. */
+  outcome(input: CallerInput<Op>, options?: CallOptions): Promise<Outcome<Op>>
 }
 
-/** The commands and queries of a contract, as a client calls them. */
+/** A typed client for the commands and queries of a contract. */
 export type Client<C extends Contract> = {
   readonly [K in keyof Callable<C>]: Caller<Callable<C>[K]>
 }
 
-/** A plain HTTP request, without any policy. */
+/** A raw HTTP request, to which no edge policy applies. */
 export interface RawRequest {
   /** @defaultValue 'GET' */
   readonly method?: string
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
-  /** Bytes or text go as they are; anything else goes as JSON. */
+  /** Bytes and strings are sent unchanged. Any other value is sent as JSON. */
   readonly body?: unknown
   /** @defaultValue '10s' */
   readonly deadline?: Duration
 }
 
-/** The answer to a plain request. */
-export interface RawAnswer {
+/** The response to a raw request. */
+export interface RawResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly text: string
   json(): unknown
 }
 
-/** How many of `many` ended how. */
-export interface Tally {
-  readonly done: number
+/** The number of `concurrently` tasks that ended in each way. */
+export interface OutcomeCounts {
+  readonly ok: number
   readonly refused: number
-  /** Failed, certainly without effect. */
-  readonly unsent: number
-  /** Failed, perhaps with an effect. */
+  /** Tasks that failed and definitely had no effect. */
+  readonly failed: number
+  /** Tasks that failed and may have had an effect. */
   readonly unknown: number
 }
 
-/** An outcome after which nobody need ask again. */
-export type Settled<Op> = Extract<Outcome<Op>, { readonly kind: 'done' | 'refused' }>
+/** A definitive outcome, which needs no retry. */
+export type ResolvedOutcome<Op> = Extract<Outcome<Op>, { readonly kind: 'ok' | 'refused' }>
 
-/** The simulated world, as the load sees it. */
-export interface Load {
-  /** Typed calls to a service, over an edge with this deadline. @defaultValue '5s' */
+/** The workload's interface to the simulation. */
+export interface WorkloadContext {
+  /** Creates a typed client that calls a service with the given deadline. @defaultValue '5s' */
   client<C extends Contract>(contract: C, options?: { readonly deadline?: Duration }): Client<C>
-  /** One plain request to a service. @throws HF_CALL_NOT_SENT, HF_CALL_LOST */
-  request(service: string | { readonly name: string }, request: RawRequest): Promise<RawAnswer>
+  /** Sends one raw HTTP request to a service. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
+  request(service: string | { readonly name: string }, request: RawRequest): Promise<RawResponse>
   /**
-   * Runs `work` `count` times, at moments spread over about 20 ms for each. Refusals and failures of
-   * the world are counted, anything else is thrown. The load is over when they are, awaited or not.
+   * Runs `work` `count` times, starting each task at a random time within `count` × 20 ms.
+   * `Refused` and `HoldfastError` are counted, and any other error is rethrown. The workload is not
+   * finished until all tasks are, even if it does not await them.
    */
-  many(count: number, work: (index: number) => Promise<unknown>): Promise<Tally>
+  concurrently(count: number, work: (index: number) => Promise<unknown>): Promise<OutcomeCounts>
   /**
-   * Asks until it is known what became of it, as a client does who has a key: up to 500 times, with a
-   * pause between them.
+   * Retries a call until it succeeds or is refused, as a client with an idempotency key would. It
+   * makes up to 500 attempts and waits for `delay` between them.
    *
-   * @defaultValue a pause of 200 ms
-   * @throws if nobody knows even then
+   * @defaultValue a delay of 200 ms
+   * @throws if no attempt succeeds or is refused
    */
-  insist<Op>(ask: () => Promise<Outcome<Op>>, pause?: Duration): Promise<Settled<Op>>
+  retryUntilResolved<Op>(attempt: () => Promise<Outcome<Op>>, delay?: Duration): Promise<ResolvedOutcome<Op>>
   sleep(duration: Duration): Promise<void>
   readonly random: {
-    /** A number in [0, 1). */
+    /** Returns a number in [0, 1). */
     float(): number
-    /** A whole number in [0, below). */
+    /** Returns an integer in [0, below). */
     integer(below: number): number
-    /** One of them. */
+    /** Returns a random element. */
     pick<T>(from: readonly [T, ...T[]]): T
   }
 }
 
-/** What a load has begun and not ended: it need not await its clients, and they go on nevertheless. */
-export class Errands {
+/**
+ * Counts the workload's unfinished tasks, which keep running even if the workload does not await
+ * them.
+ */
+export class PendingTasks {
   #count = 0
 
-  /** True if nobody is on the way. */
-  get areOver(): boolean {
+  /** True if no task is running. */
+  get isEmpty(): boolean {
     return this.#count === 0
   }
 
-  /** Counts one until it has ended. */
-  async during<T>(errand: () => Promise<T>): Promise<T> {
+  /** Runs a task and counts it as pending until it settles. */
+  async track<T>(task: () => Promise<T>): Promise<T> {
     this.#count += 1
     try {
-      return await errand()
+      return await task()
     } finally {
       this.#count -= 1
     }
   }
 }
 
-/** Mean time between the starts of two runs of `many`, in ms. */
-const SPREAD_MS = 20
+/** The mean interval between the starts of two `concurrently` tasks, in milliseconds. */
+const START_INTERVAL_MS = 20
 
-/** How often somebody asks who insists: longer than any world is hostile. */
-const TRIES_MAX = 500
+/** The attempt limit of `retryUntilResolved`. It is high enough to outlast the fault phase. */
+const ATTEMPTS_MAX = 500
 
 const DEADLINE_DEFAULT = '5s'
 const REQUEST_DEADLINE_DEFAULT = '10s'
 
-/** Answers to plain requests over this many bytes are refused. */
-const ANSWER_BYTES_MAX = 16 * 1024 * 1024
+/** The maximum size of the response to a raw request. */
+const RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 
-/** The load's view of `world`. */
-export function loadIn(options: {
+/** Creates the context that is passed to the workload. */
+export function createWorkloadContext(options: {
   readonly world: World
   /** The network for typed calls. The network of `world` would record each of their attempts as a raw request. */
   readonly typedNetwork: Network
   /** Receives the outcome of each typed call. */
   readonly record: (operation: string, outcome: string) => void
   readonly resolve: (target: string) => string | readonly string[]
-  readonly observe: Observe
-  /** The indices that `many` runs; all if absent. */
+  readonly onTelemetry: TelemetryListener
+  /** The indices that `concurrently` runs. By default, it runs all of them. */
   readonly only?: readonly number[] | undefined
-  readonly turnstile: Turnstile
-  readonly errands: Errands
-  /** Hears how many clients `many` was asked for. */
-  readonly asked: (clients: number) => void
-}): Load {
-  const { world, resolve, observe, turnstile, errands, asked } = options
+  readonly limiter: OperationLimiter
+  readonly pendingTasks: PendingTasks
+  /** Receives the count passed to each `concurrently` call. */
+  readonly onClientCount: (clients: number) => void
+}): WorkloadContext {
+  const { world, resolve, onTelemetry, limiter, pendingTasks, onClientCount } = options
   const only = options.only && new Set(options.only)
-  const caller = { world: { ...world, network: options.typedNetwork }, resolve, observe }
-  // Each client is somebody else: its breakers and budgets are its own, and gone when it is.
-  const newcomer = (): Call =>
-    counted(standaloneCaller({ ...caller, name: 'client' }), turnstile, options.record)
-  const operationsTo = declaredOnce()
+  const caller = { world: { ...world, network: options.typedNetwork }, resolve, onTelemetry }
+  // Each client has its own circuit breakers and retry budgets, as independent users would.
+  const createCall = (): Call =>
+    instrumentCall(createClient({ ...caller, name: 'client' }), limiter, options.record)
+  const getOperations = createOperationCache()
   return {
     client: (contract, { deadline = DEADLINE_DEFAULT } = {}) =>
-      clientOf(newcomer(), operationsTo(contract, deadline)),
+      createTypedClient(createCall(), getOperations(contract, deadline)),
     request: async (service, request) => {
-      // By the name alone, as a browser would: it leads to any of the instances.
+      // Address the service by name, as a browser would, so that any instance may receive the
+      // request.
       const origin = `http://${typeof service === 'string' ? service : service.name}`
-      return turnstile.pass(() => rawRequest(world, origin, request))
+      return limiter.run(() => sendRawRequest(world, origin, request))
     },
-    many: async (count, work) => {
-      asked(count)
-      return errands.during(() => many({ world, only }, count, work))
+    concurrently: async (count, work) => {
+      onClientCount(count)
+      return pendingTasks.track(() => runConcurrently({ world, only }, count, work))
     },
-    insist: async (ask, pause = '200ms') =>
-      errands.during(() => insist(world, ask, durationMs(pause))),
+    retryUntilResolved: async (attempt, delay = '200ms') =>
+      pendingTasks.track(() => retryUntilResolved(world, attempt, durationMs(delay))),
     sleep: async (duration) => sleep(world.timers, durationMs(duration)),
     random: {
       float: () => world.random.float(),
@@ -185,10 +189,10 @@ export function loadIn(options: {
   }
 }
 
-/** The same calls, limited by `turnstile` and with each outcome recorded. */
-function counted(
+/** Wraps `call` to apply the operation limit and record each outcome. */
+function instrumentCall(
   call: Call,
-  turnstile: Turnstile,
+  limiter: OperationLimiter,
   record: (operation: string, outcome: string) => void,
 ): Call {
   const pass = <Op, T>(
@@ -196,7 +200,7 @@ function counted(
     send: () => Promise<T>,
     outcomeOf: (value: T) => string,
   ): Promise<T> =>
-    turnstile.pass(() => {
+    limiter.run(() => {
       const name = `${target}.${operation.name}`
       const sent = send()
       sent.then(
@@ -205,64 +209,68 @@ function counted(
       )
       return sent
     })
-  const through = <Op>(...asked: Parameters<typeof call<Op>>): Promise<AnswerOf<Op>> =>
+  const instrumented = <Op>(...args: Parameters<typeof call<Op>>): Promise<CallerOutput<Op>> =>
     pass(
-      asked[0],
-      () => call(...asked),
-      () => 'done',
+      args[0],
+      () => call(...args),
+      () => 'ok',
     )
-  const outcome = <Op>(...asked: Parameters<typeof call.outcome<Op>>): Promise<Outcome<Op>> =>
+  const outcome = <Op>(...args: Parameters<typeof call.outcome<Op>>): Promise<Outcome<Op>> =>
     pass(
-      asked[0],
-      () => call.outcome(...asked),
-      (ended) => ('error' in ended ? ended.error.code : ended.kind),
+      args[0],
+      () => call.outcome(...args),
+      (result) => ('error' in result ? result.error.code : result.kind),
     )
-  return Object.assign(through, { outcome })
+  return Object.assign(instrumented, { outcome })
 }
 
 type Operations = readonly (readonly [name: string, reference: EdgeOperation])[]
 
-/** Declares each edge once, and that takes its time: a load asks for a client before every call. */
-function declaredOnce(): (contract: Contract, deadline: Duration) => Operations {
-  const known = new Map<Contract, Map<Duration, Operations>>()
+/**
+ * Caches edge declarations, which are slow to build, because workloads often create a client for
+ * every call.
+ */
+function createOperationCache(): (contract: Contract, deadline: Duration) => Operations {
+  const cache = new Map<Contract, Map<Duration, Operations>>()
   return (contract, deadline) => {
-    const ofContract = known.get(contract) ?? new Map<Duration, Operations>()
-    known.set(contract, ofContract)
-    const operations = ofContract.get(deadline) ?? operationsOf(contract, deadline)
-    ofContract.set(deadline, operations)
+    const byDeadline = cache.get(contract) ?? new Map<Duration, Operations>()
+    cache.set(contract, byDeadline)
+    const operations = byDeadline.get(deadline) ?? declareOperations(contract, deadline)
+    byDeadline.set(deadline, operations)
     return operations
   }
 }
 
-function operationsOf(contract: Contract, deadline: Duration): Operations {
+function declareOperations(contract: Contract, deadline: Duration): Operations {
   return (
     Object.entries<unknown>(edge(contract, { deadline }))
       .filter(([name]) => name !== '~edge')
-      // Beside its own description an edge holds one reference for each callable operation.
+      // Apart from `~edge`, every property of an edge is a reference to a callable operation.
       .map(([name, reference]) => [name, reference as EdgeOperation])
   )
 }
 
-function clientOf<C extends Contract>(call: Call, operations: Operations): Client<C> {
-  const callers = operations.map(([name, reference]) => [name, callerOf(call, reference)])
-  // Object.fromEntries forgets which name has which operation; the edge kept it.
+function createTypedClient<C extends Contract>(call: Call, operations: Operations): Client<C> {
+  const callers = operations.map(([name, reference]) => [name, createCaller(call, reference)])
+  // `Object.fromEntries` loses the type of each operation, but the names come from the contract's
+  // edge.
   return Object.fromEntries(callers) as Client<C>
 }
 
-function callerOf<Op>(call: Call, reference: EdgeOperation<Op>): Caller<Op> {
-  const caller = async (input: InputTo<Op>, options?: CallOptions): Promise<AnswerOf<Op>> =>
+function createCaller<Op>(call: Call, reference: EdgeOperation<Op>): Caller<Op> {
+  const caller = async (input: CallerInput<Op>, options?: CallOptions): Promise<CallerOutput<Op>> =>
     call(reference, input, options)
-  const outcome = async (input: InputTo<Op>, options?: CallOptions): Promise<Outcome<Op>> =>
+  const outcome = async (input: CallerInput<Op>, options?: CallOptions): Promise<Outcome<Op>> =>
     call.outcome(reference, input, options)
   return Object.assign(caller, { outcome })
 }
 
-async function rawRequest(world: World, origin: string, request: RawRequest): Promise<RawAnswer> {
+async function sendRawRequest(world: World, origin: string, request: RawRequest): Promise<RawResponse> {
   const limitMs = durationMs(request.deadline ?? REQUEST_DEADLINE_DEFAULT)
-  const late = (): Error => new Error(`no answer within ${limitMs} ms`)
-  const timed = withDeadline(world.timers, limitMs, late)
+  const createTimeoutError = (): Error => new Error(`no response within ${limitMs} ms`)
+  const deadline = withDeadline(world.timers, limitMs, createTimeoutError)
   try {
-    const { body, contentType } = encoded(request.body)
+    const { body, contentType } = encodeBody(request.body)
     const {
       status,
       headers,
@@ -270,19 +278,19 @@ async function rawRequest(world: World, origin: string, request: RawRequest): Pr
     } = await world.network.send(origin, {
       method: request.method ?? 'GET',
       path: request.path,
-      headers: { ...contentType, ...lowerCased(request.headers ?? {}) },
+      headers: { ...contentType, ...lowercaseHeaders(request.headers ?? {}) },
       body,
-      signal: timed.signal,
-      answerBytesMax: ANSWER_BYTES_MAX,
+      signal: deadline.signal,
+      responseBytesMax: RESPONSE_BYTES_MAX,
     })
     const text = new TextDecoder().decode(bytes)
     return { status, headers, text, json: () => JSON.parse(text) as unknown }
   } finally {
-    timed.release()
+    deadline.release()
   }
 }
 
-function encoded(body: unknown): {
+function encodeBody(body: unknown): {
   readonly body: Uint8Array | undefined
   readonly contentType: Readonly<Record<string, string>>
 } {
@@ -292,49 +300,56 @@ function encoded(body: unknown): {
   return { body: new TextEncoder().encode(JSON.stringify(body)), contentType }
 }
 
-async function many(
+async function runConcurrently(
   { world, only }: { readonly world: World; readonly only: ReadonlySet<number> | undefined },
   count: number,
   work: (index: number) => Promise<unknown>,
-): Promise<Tally> {
-  const tally = { done: 0, refused: 0, unsent: 0, unknown: 0 }
-  const one = async (index: number): Promise<void> => {
-    // Drawn for those that are left out, too, so that the others begin when they did.
-    const afterMs = world.random.float() * count * SPREAD_MS
+): Promise<OutcomeCounts> {
+  const counts = { ok: 0, refused: 0, failed: 0, unknown: 0 }
+  const runClient = async (index: number): Promise<void> => {
+    // Draw a start time for excluded clients too, so that the other clients keep theirs.
+    const afterMs = world.random.float() * count * START_INTERVAL_MS
     if (only?.has(index) === false) return
     await sleep(world.timers, afterMs)
     try {
       await work(index)
-      tally.done += 1
+      counts.ok += 1
     } catch (error) {
-      if (error instanceof Refused) tally.refused += 1
-      else if (isHoldfastError(error)) tally[error.effect === 'none' ? 'unsent' : 'unknown'] += 1
+      if (error instanceof Refused) counts.refused += 1
+      else if (isHoldfastError(error)) counts[error.effect === 'none' ? 'failed' : 'unknown'] += 1
       else throw error
     }
   }
-  await Promise.all(Array.from({ length: count }, async (_, index) => one(index)))
-  return tally
+  await Promise.all(Array.from({ length: count }, async (_, index) => runClient(index)))
+  return counts
 }
 
-async function insist<Op>(
+async function retryUntilResolved<Op>(
   { timers }: World,
-  ask: () => Promise<Outcome<Op>>,
-  pauseMs: number,
-): Promise<Settled<Op>> {
-  for (let tries = 1; ; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another.
-    const outcome = await ask()
-    if (outcome.kind === 'done' || outcome.kind === 'refused') return outcome
-    // No failure of the world: then `many` would count it as one.
-    if (tries === TRIES_MAX) throw new Error('still no answer', { cause: outcome.error })
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
-    await sleep(timers, pauseMs)
+  attempt: () => Promise<Outcome<Op>>,
+  delayMs: number,
+): Promise<ResolvedOutcome<Op>> {
+  for (let attempts = 1; ; attempts += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
+    const outcome = await attempt()
+    if (outcome.kind === 'ok' || outcome.kind === 'refused') return outcome
+    // This is not a `HoldfastError`, because `concurrently` would count that instead of rethrowing
+    // it.
+    if (attempts === ATTEMPTS_MAX) throw new Error(`the call was still unresolved after ${ATTEMPTS_MAX} attempts`, { cause: outcome.error })
+    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
+    await sleep(timers, delayMs)
   }
 }
 
-/** Why a load ended that did not mean to. */
-export function whyItEnded(error: unknown): string {
+/** Describes an error that the workload threw. */
+export function describeWorkloadError(error: unknown): string {
   return isHoldfastError(error)
-    ? `${described(error)} (catch it, use \`.outcome\`, or call through \`many\`)`
-    : describedWithPlace(error)
+    ? `${describeError(error)} (catch it, use \`.outcome\`, or call through \`concurrently\`)`
+    : describeErrorWithLocation(error)
+}
+
+/** Returns the outcome name of a request that threw. */
+export function outcomeOfError(error: unknown): string {
+  if (error instanceof Refused) return 'refused'
+  return isHoldfastError(error) ? error.code : 'failed'
 }

@@ -1,51 +1,51 @@
 /**
- * Processes and the network between them, without databases: each test lets a small world run for some
- * simulated seconds and looks at what its processes saw.
+ * Tests of simulated processes and the network, without databases. Each test runs a few processes
+ * for some simulated seconds and checks what they observed.
  */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { randomBytes, randomInt } from 'node:crypto'
 import { test } from 'node:test'
-import { ask, counter, silent, smallWorld } from '../../../../test/support/small-world.ts'
-import type { Program } from './process/process.ts'
+import { fetchText, recordingService, unresponsiveService, smallWorld } from '../../../../test/support/small-world.ts'
+import type { ProcessMain } from './process/process.ts'
 
-/** A program that asks `count` times, one after another. */
-function asker(count: number, answers: string[], gapMs = 10): Program {
+/** Creates a program that sends `count` requests sequentially. */
+function createSender(count: number, responses: string[], gapMs = 10): ProcessMain {
   return async ({ world }) => {
     for (let index = 0; index < count; index += 1) {
-      answers.push(await ask(world, 'http://b', `/${index}`))
+      responses.push(await fetchText(world, 'http://b', `/${index}`))
       await new Promise<void>((resolve) => void world.timers.after(gapMs, resolve))
     }
   }
 }
 
-test('P1: after a crash no continuation runs: no timer, no answer, no finally', async () => {
-  const said: string[] = []
-  const program: Program = async ({ name, world }) => {
-    const say = (what: string): void => void said.push(`${name} ${what}`)
-    setInterval(() => say('interval'), 10)
+test('P1: no timer, response or finally block runs after a crash', async () => {
+  const log: string[] = []
+  const program: ProcessMain = async ({ name, world }) => {
+    const record = (what: string): void => void log.push(`${name} ${what}`)
+    setInterval(() => record('interval'), 10)
     void (async () => {
       try {
-        await ask(world, 'http://b', '/')
-        say('answered')
+        await fetchText(world, 'http://b', '/')
+        record('responded')
       } finally {
-        say('finally')
+        record('finally')
       }
     })()
-    void Promise.reject(new Error('caught')).catch(() => say('caught'))
+    void Promise.reject(new Error('caught')).catch(() => record('caught'))
     await new Promise((resolve) => setTimeout(resolve, 1_000))
-    say('slept')
+    record('slept')
   }
-  const world = smallWorld({ a: program, b: silent })
+  const world = smallWorld({ a: program, b: unresponsiveService })
 
   await world.run(25)
   world.processes.get('a')?.crash('test')
   await world.run(2_000)
 
-  assert.deepEqual(said, ['a#1 caught', 'a#1 interval', 'a#1 interval'])
+  assert.deepEqual(log, ['a#1 caught', 'a#1 interval', 'a#1 interval'])
 })
 
-test('P2: what starts again is a new incarnation with a clock that begins anew', async () => {
+test('P2: a restarted process is a new incarnation whose monotonic clock is reset', async () => {
   const seen: string[] = []
   const world = smallWorld({
     a: ({ name, world: { clock } }) =>
@@ -61,7 +61,7 @@ test('P2: what starts again is a new incarnation with a clock that begins anew',
   assert.deepEqual(seen, [`a#1 40 ${epoch}`, `a#2 40 ${epoch + 150}`])
 })
 
-test('a paused process does nothing until it wakes, and its timers are then late', async () => {
+test('a paused process does nothing until it resumes, and its timers fire late', async () => {
   const firedMs: number[] = []
   const world = smallWorld({
     a: ({ world: { clock, timers } }) =>
@@ -75,43 +75,43 @@ test('a paused process does nothing until it wakes, and its timers are then late
   assert.deepEqual(firedMs, [105])
 })
 
-test('X2: a lost answer was served, and its caller hears nothing', async () => {
+test('X2: when a response is lost, the request is served but the caller times out', async () => {
   const served: string[] = []
-  const answers: string[] = []
+  const responses: string[] = []
   const world = smallWorld(
-    { a: asker(200, answers), b: counter(served) },
-    { allowed: ['lost-answer'] },
+    { a: createSender(200, responses), b: recordingService(served) },
+    { allowed: ['response-loss'] },
   )
 
   await world.run(60_000)
 
-  const lost = answers.flatMap((answer, index) => (answer === 'HF_CALL_LOST' ? [index] : []))
+  const lost = responses.flatMap((response, index) => (response === 'HF_CONNECTION_LOST' ? [index] : []))
   assert.equal(served.length, 200)
   assert.ok(lost.length > 0)
   assert.deepEqual(
     world.faults.fired,
-    lost.map((index) => `lost-answer:a>b#${index}`),
+    lost.map((index) => `response-loss:a>b#${index}`),
   )
 })
 
-test('a lost request was not served, and its caller hears nothing', async () => {
+test('a lost request is not served, and the caller times out', async () => {
   const served: string[] = []
-  const answers: string[] = []
-  const world = smallWorld({ a: asker(200, answers), b: counter(served) }, { allowed: ['loss'] })
+  const responses: string[] = []
+  const world = smallWorld({ a: createSender(200, responses), b: recordingService(served) }, { allowed: ['request-loss'] })
 
   await world.run(60_000)
 
-  const lost = answers.flatMap((answer, index) => (answer === 'HF_CALL_LOST' ? [index] : []))
+  const lost = responses.flatMap((response, index) => (response === 'HF_CONNECTION_LOST' ? [index] : []))
   assert.ok(lost.length > 0)
   assert.equal(served.length, 200 - lost.length)
   assert.ok(lost.every((index) => !served.includes(`b#1 /${index}`)))
 })
 
-test('a duplicate is served twice and answered once', async () => {
+test('a duplicated request is served twice, and the caller receives one response', async () => {
   const served: string[] = []
-  const answers: string[] = []
+  const responses: string[] = []
   const world = smallWorld(
-    { a: asker(200, answers), b: counter(served) },
+    { a: createSender(200, responses), b: recordingService(served) },
     { allowed: ['duplicate'] },
   )
 
@@ -120,53 +120,53 @@ test('a duplicate is served twice and answered once', async () => {
   const twice = world.faults.fired.map((name) => `/${name.split('#')[1] ?? ''}`)
   assert.ok(twice.length > 0)
   assert.deepEqual(
-    answers,
-    answers.map((_, index) => `/${index}`),
+    responses,
+    responses.map((_, index) => `/${index}`),
   )
-  for (const path of answers) {
+  for (const path of responses) {
     const times = served.filter((each) => each === `b#1 ${path}`).length
     assert.equal(times, twice.includes(path) ? 2 : 1, path)
   }
 })
 
-test('a straggler is served, too late for its caller', async () => {
+test('a delayed request is served after its caller has timed out', async () => {
   const served: string[] = []
-  const answers: string[] = []
-  const world = smallWorld({ a: asker(100, answers), b: counter(served) }, { allowed: ['delay'] })
+  const responses: string[] = []
+  const world = smallWorld({ a: createSender(100, responses), b: recordingService(served) }, { allowed: ['delay'] })
 
   await world.run(60_000)
 
   assert.ok(world.faults.fired.length > 0)
   assert.equal(served.length, 100)
-  assert.ok(answers.includes('HF_CALL_LOST'))
+  assert.ok(responses.includes('HF_CONNECTION_LOST'))
 })
 
-test('N1: a cut link blocks both ways, and mends', async () => {
-  const [ofA, ofB, served]: [string[], string[], string[]] = [[], [], []]
-  const both =
-    (target: string, answers: string[]): Program =>
+test('N1: a partition blocks both directions and then heals', async () => {
+  const [responsesToA, responsesToB, served]: [string[], string[], string[]] = [[], [], []]
+  const createPeer =
+    (target: string, responses: string[]): ProcessMain =>
     async (incarnation) => {
-      await counter(served)(incarnation)
+      await recordingService(served)(incarnation)
       const { timers } = incarnation.world
       for (let index = 0; index < 3; index += 1) {
-        answers.push(await ask(incarnation.world, target, `/${index}`, 300))
+        responses.push(await fetchText(incarnation.world, target, `/${index}`, 300))
         await new Promise<void>((resolve) => void timers.after(600, resolve))
       }
     }
-  const world = smallWorld({ a: both('http://b', ofA), b: both('http://a', ofB) })
+  const world = smallWorld({ a: createPeer('http://b', responsesToA), b: createPeer('http://a', responsesToB) })
 
   await world.run(300)
   world.network.links.cut('b', 'a', 1_000)
   await world.run(3_000)
 
-  assert.deepEqual(ofA, ['/0', 'HF_CALL_LOST', '/2'])
-  assert.deepEqual(ofB, ['/0', 'HF_CALL_LOST', '/2'])
+  assert.deepEqual(responsesToA, ['/0', 'HF_CONNECTION_LOST', '/2'])
+  assert.deepEqual(responsesToB, ['/0', 'HF_CONNECTION_LOST', '/2'])
   assert.equal(served.length, 4)
 })
 
-test('N2: who is down refuses; who dies with the request in hands resets it or is silent', async () => {
-  const answers: string[] = []
-  const world = smallWorld({ a: asker(40, answers, 0), b: silent })
+test('N2: a stopped process refuses connections, and a crash during a request loses the connection', async () => {
+  const responses: string[] = []
+  const world = smallWorld({ a: createSender(40, responses, 0), b: unresponsiveService })
 
   for (let time = 0; time < 20; time += 1) {
     await world.run(60)
@@ -176,40 +176,40 @@ test('N2: who is down refuses; who dies with the request in hands resets it or i
     await world.run(600)
   }
 
-  assert.ok(answers.includes('HF_CALL_NOT_SENT'))
-  assert.ok(answers.includes('HF_CALL_LOST'))
+  assert.ok(responses.includes('HF_CALL_NOT_SENT'))
+  assert.ok(responses.includes('HF_CONNECTION_LOST'))
 })
 
-test('F1: taking one fault out moves no other', async () => {
-  const all = await lostAnswers({})
-  const less = all.filter((_, index) => index !== 1)
+test('F1: removing one fault does not change the others', async () => {
+  const all = await listLostResponses({})
+  const remaining = all.filter((_, index) => index !== 1)
 
   assert.ok(all.length > 3)
-  assert.deepEqual(await lostAnswers({ only: less }), less)
+  assert.deepEqual(await listLostResponses({ only: remaining }), remaining)
 })
 
-async function lostAnswers(options: { only?: readonly string[] }): Promise<readonly string[]> {
-  const programs = { a: asker(300, []), b: counter([]) }
-  const world = smallWorld(programs, { seed: 5, allowed: ['lost-answer'], ...options })
+async function listLostResponses(options: { only?: readonly string[] }): Promise<readonly string[]> {
+  const programs = { a: createSender(300, []), b: recordingService([]) }
+  const world = smallWorld(programs, { seed: 5, allowed: ['response-loss'], ...options })
   await world.run(200_000)
   return world.faults.fired
 }
 
-test('the same seed gives the same hash, another seed another', async () => {
+test('the same seed gives the same hash, and a different seed gives a different hash', async () => {
   assert.equal(await hashOf(1), await hashOf(1))
   assert.notEqual(await hashOf(1), await hashOf(2))
 })
 
 async function hashOf(seed: number): Promise<string> {
-  const allowed = ['loss', 'duplicate', 'delay', 'lost-answer'] as const
-  const world = smallWorld({ a: asker(50, []), b: counter([]) }, { seed, allowed })
+  const allowed = ['request-loss', 'duplicate', 'delay', 'response-loss'] as const
+  const world = smallWorld({ a: createSender(50, []), b: recordingService([]) }, { seed, allowed })
   await world.run(60_000)
   return world.trace.hash
 }
 
 test('user code sees the simulated clock, timers, randomness and network', async () => {
   const seen: unknown[] = []
-  const program: Program = async () => {
+  const program: ProcessMain = async () => {
     const before = performance.now()
     await new Promise((resolve) => setTimeout(resolve, 5_000))
     seen.push(new Date().toISOString(), performance.now() - before)
@@ -220,7 +220,7 @@ test('user code sees the simulated clock, timers, randomness and network', async
   }
   const run = async (): Promise<unknown[]> => {
     seen.length = 0
-    await smallWorld({ a: program, b: counter([]) }).run(10_000)
+    await smallWorld({ a: program, b: recordingService([]) }).run(10_000)
     return [...seen]
   }
 
@@ -231,21 +231,21 @@ test('user code sees the simulated clock, timers, randomness and network', async
   assert.deepEqual(await run(), first)
 })
 
-test('callbacks run in the context of whoever waits for them', async () => {
+test('callbacks run in the async context that registered them', async () => {
   const seen: unknown[] = []
   const request = new AsyncLocalStorage<string>()
-  const see = (): void => void seen.push(request.getStore())
-  const program: Program = () => {
+  const record = (): void => void seen.push(request.getStore())
+  const program: ProcessMain = () => {
     request.run('one', () => {
-      setImmediate(see)
-      setTimeout(see, 1)
-      const ticks = setInterval(see, 10)
+      setImmediate(record)
+      setTimeout(record, 1)
+      const ticks = setInterval(record, 10)
       setTimeout(() => clearInterval(ticks), 25)
-      AbortSignal.timeout(3).addEventListener('abort', see)
-      randomBytes(4, see)
-      randomInt(4, see)
+      AbortSignal.timeout(3).addEventListener('abort', record)
+      randomBytes(4, record)
+      randomInt(4, record)
     })
-    setTimeout(see, 100)
+    setTimeout(record, 100)
   }
 
   await smallWorld({ a: program }).run(200)
@@ -253,7 +253,7 @@ test('callbacks run in the context of whoever waits for them', async () => {
   assert.deepEqual(seen, [...Array.from({ length: 7 }, () => 'one'), undefined])
 })
 
-test('G1: outside the world, and after it, everything is real', async () => {
+test('G1: globals are real outside the simulation and are restored afterward', async () => {
   const before = globals()
   const realYear = new Date().getFullYear()
   const world = smallWorld({ a: () => {} })
@@ -266,7 +266,7 @@ test('G1: outside the world, and after it, everything is real', async () => {
 })
 
 function globals(): unknown[] {
-  const ofObjects: [object, string][] = [
+  const properties: [object, string][] = [
     [globalThis, 'Date'],
     [globalThis, 'setTimeout'],
     [globalThis, 'fetch'],
@@ -274,10 +274,10 @@ function globals(): unknown[] {
     [crypto, 'randomUUID'],
     [AbortSignal, 'timeout'],
   ]
-  return ofObjects.map(([target, key]): unknown => Reflect.get(target, key))
+  return properties.map(([target, key]): unknown => Reflect.get(target, key))
 }
 
-test('an error that nobody catches kills its process and is reported with its line', async () => {
+test('an uncaught error crashes its process and is reported with its source line', async () => {
   const world = smallWorld({
     thrower: () => {
       setTimeout(() => {
@@ -291,15 +291,15 @@ test('an error that nobody catches kills its process and is reported with its li
 
   await world.run(100)
 
-  const told = world.violations.map((each) => each.replace(/\.ts:\d+/, '.ts:LINE'))
-  assert.deepEqual(told.toSorted(), [
+  const reported = world.violations.map((each) => each.replace(/\.ts:\d+/, '.ts:LINE'))
+  assert.deepEqual(reported.toSorted(), [
     'uncaught rejecter#1: Error: rejected (sim/world.test.ts:LINE)',
     'uncaught thrower#1: Error: thrown (sim/world.test.ts:LINE)',
   ])
   assert.equal(world.processes.get('thrower')?.alive, undefined)
 })
 
-test('a real resource that simulated code creates is named with its line', async () => {
+test('real I/O from simulated code is reported with its source line', async () => {
   const { open } = await import('node:fs/promises')
   const world = smallWorld({
     a: async () => {
@@ -311,6 +311,6 @@ test('a real resource that simulated code creates is named with its line', async
 
   assert.match(
     world.violations[0] ?? '',
-    /^escape a#1: reached for a real file \(\w+\) at sim\/world\.test\.ts:\d+/,
+    /^unsimulated-io a#1: accessed a real file \(\w+\) at sim\/world\.test\.ts:\d+/,
   )
 })

@@ -3,7 +3,7 @@
  */
 
 /** The `--json` option. */
-export const WITH_JSON = ['--json', 'print JSON'] as const
+export const JSON_OPTION = ['--json', 'print JSON'] as const
 
 /** The optional project folder argument. */
-export const FOLDER = ['[folder]', 'folder that contains system.ts', '.'] as const
+export const FOLDER_ARGUMENT = ['[folder]', 'folder that contains system.ts', '.'] as const

@@ -1,9 +1,9 @@
 /**
- * `holdfast dead`: looks at the events that were given up, lets them go again, or goes on without.
+ * The `holdfast dead-letters` commands, which list, inspect, redrive and skip dead-lettered events.
  *
  * Invariants:
- *   D1. Without `--yes` nothing is changed: the command says what it would do.
- *   D2. What was done is on record with who did it and why, and `dead decisions` shows it.
+ *   D1. Without `--yes`, a command changes nothing and only prints what it would do.
+ *   D2. Every change is recorded with its author and reason, and `dead-letters history` shows it.
  */
 import { userInfo } from 'node:os'
 import {
@@ -11,37 +11,37 @@ import {
   declaredRoutes,
   readSubscriptions,
   retireSubscriptions,
-  without,
+  subtractRoutes,
 } from '../outbox/index.ts'
 import {
-  deadCauses,
-  deadDecisions,
-  type DeadFilter,
-  type DeadLetterWhole,
+  listDeadLetterCauses,
+  listDecisions,
+  type DeadLetterFilter,
+  type DeadLetterDetails,
   type Decision,
-  failingCauses,
+  listRetryCauses,
   type FailureCause,
-  listDead,
+  listDeadLetters,
   redrive,
-  showDead,
+  getDeadLetterDetails,
   skip,
-  skipStranded,
-  type Stranded,
-  strandedIn,
+  purgeOrphanedEvents,
+  type OrphanedEvents,
+  findOrphanedEvents,
 } from '../messaging/index.ts'
 import { escapeText, HoldfastError } from '../errors/index.ts'
-import { durationText, plural } from './format.ts'
+import { formatDuration, plural } from './format.ts'
 import type { System } from '../model/index.ts'
 import { nodeClock, nodeTimers } from '../world/index.ts'
 import { withEachDatabase } from './project/databases.ts'
 import { loadSystem } from './project/load-system.ts'
 import { paint, print, printJson } from './output.ts'
 
-interface DeadOptions {
+interface OutputOptions {
   readonly json?: boolean
 }
 
-interface FilterOptions extends DeadOptions {
+interface FilterOptions extends OutputOptions {
   readonly edge?: string
   readonly code?: string
 }
@@ -50,71 +50,73 @@ interface RedriveOptions extends FilterOptions {
   readonly by?: string
   readonly id?: string
   readonly reason?: string
-  readonly unconsumed?: boolean
+  readonly forceExpired?: boolean
   readonly yes?: boolean
 }
 
-interface SkipOptions extends DeadOptions {
+interface SkipOptions extends OutputOptions {
   readonly by?: string
   readonly edge?: string
   readonly reason: string
   readonly yes?: boolean
 }
 
-/** Prints what was given up, what keeps failing and what nobody carries; exits with 1 if there is any. */
-export async function deadList(folder: string, options: FilterOptions): Promise<void> {
+/**
+ * Prints dead letters, repeatedly failing events, orphaned events and abandoned subscriptions.
+ * Exits with 1 if there are any.
+ */
+export async function runList(folder: string, options: FilterOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const filter = filterOf(system, options)
-  const causes = await causesIn(system, filter)
-  const failing = await causesIn(system, filter, failingCauses)
-  const stranded = Object.keys(filter).length === 0 ? await strandedOf(system) : []
-  const undeclared = Object.keys(filter).length === 0 ? await undeclaredOf(system) : []
+  const filter = createFilter(system, options)
+  const causes = await collectCauses(system, filter)
+  const failing = await collectCauses(system, filter, listRetryCauses)
+  const orphaned = Object.keys(filter).length === 0 ? await collectOrphaned(system) : []
+  const undeclared = Object.keys(filter).length === 0 ? await findUndeclaredSubscriptions(system) : []
   const abandoned = undeclared.filter(({ isAbandoned }) => isAbandoned)
-  if ([causes, failing, stranded, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
+  if ([causes, failing, orphaned, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
   if (options.json) {
     const found = await withEachDatabase(system, async (_service, database) =>
-      listDead(database, filter),
+      listDeadLetters(database, filter),
     )
-    return printJson({ causes, failing, stranded, abandoned, dead: found.flat() })
+    return printJson({ causes, failing, orphaned, abandoned, dead: found.flat() })
   }
-  for (const each of causes) printCause(each)
+  for (const each of causes) printDead(each)
   for (const each of failing) printFailing(each)
-  for (const each of stranded) printStranded(each)
+  for (const each of orphaned) printOrphaned(each)
   for (const each of abandoned) printAbandoned(each)
   print(
     causes.length === 0
       ? 'no dead letters'
-      : `${sumOf(causes)} dead; holdfast dead redrive --yes lets them go again`,
+      : `${plural(countLetters(causes), 'dead letter')}. To deliver again, run: holdfast dead-letters redrive --yes`,
   )
 }
 
-/** Lets dead letters go again; without `yes`, only says which. */
-export async function deadRedrive(folder: string, options: RedriveOptions): Promise<void> {
+/** Queues dead letters for delivery again. Without `yes`, it only lists them. */
+export async function runRedrive(folder: string, options: RedriveOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const filter = filterOf(system, options)
-  const isMeant = options.yes === true
-  const causes = await causesIn(system, filter)
-  const decision = decisionOf({ reason: 'redriven from the command line', ...options })
-  const renewal = { halting: haltingIn(system), isSure: options.unconsumed === true }
+  const filter = createFilter(system, options)
+  const isConfirmed = options.yes === true
+  const causes = await collectCauses(system, filter)
+  const decision = createDecision({ reason: 'redriven from the command line', ...options })
   const counts = await withEachDatabase(system, async (service, database) => ({
     service: service.name,
-    redriven: isMeant ? await redrive(database, filter, decision, renewal) : 0,
+    redriven: isConfirmed ? await redrive(database, filter, decision, { blocking: listBlockingEvents(system), forceExpired: options.forceExpired === true }) : 0,
   }))
-  if (options.json) return printJson({ dryRun: !isMeant, causes, services: counts })
-  if (!isMeant) for (const each of causes) printCause(each)
+  if (options.json) return printJson({ dryRun: !isConfirmed, causes, services: counts })
+  if (!isConfirmed) for (const each of causes) printDead(each)
   const redriven = counts.reduce((sum, each) => sum + each.redriven, 0)
-  if (isMeant) print(`${redriven} redriven`)
+  if (isConfirmed) print(`${redriven} redriven`)
   else if (causes.length === 0) print('no dead letters')
-  else print(`nothing was changed; --yes lets these ${sumOf(causes)} go again, in their order`)
+  else print(`Nothing was changed. Pass --yes to redrive ${plural(countLetters(causes), 'dead letter')} in order.`)
 }
 
-/** Prints all that is known of one dead letter; exits with 1 if there is none. */
-export async function deadShow(id: string, folder: string, options: DeadOptions): Promise<void> {
+/** Prints the details of one dead letter. Exits with 1 if it does not exist. */
+export async function runShow(id: string, folder: string, options: OutputOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const letters = await lettersWith(system, { id })
+  const letters = await collectDeadLetters(system, { id })
   if (letters.length === 0) process.exitCode = 1
   if (options.json) return printJson({ dead: letters[0] ?? null, letters })
-  if (letters.length === 0) return print(`there is no dead letter with the id ${id}`)
+  if (letters.length === 0) return print(`no dead letter has the ID ${id}`)
   for (const { payload, ...rest } of letters) {
     for (const [name, value] of Object.entries(rest))
       print(`${paint('dim', name.padEnd(12))} ${escapeText(String(value))}`)
@@ -122,60 +124,60 @@ export async function deadShow(id: string, folder: string, options: DeadOptions)
   }
 }
 
-/** Takes one dead letter out of its way for good; without `yes`, only says what that would do. */
-export async function deadSkip(id: string, folder: string, options: SkipOptions): Promise<void> {
+/** Permanently discards one dead letter. Without `yes`, it only prints what it would do. */
+export async function runSkip(id: string, folder: string, options: SkipOptions): Promise<void> {
   const system = await loadSystem(folder)
-  const isMeant = options.yes === true
-  const filter = { ...filterOf(system, options), id }
-  const letters = await lettersWith(system, filter)
-  const counts = isMeant
+  const isConfirmed = options.yes === true
+  const filter = { ...createFilter(system, options), id }
+  const letters = await collectDeadLetters(system, filter)
+  const counts = isConfirmed
     ? await withEachDatabase(system, async (_service, database) =>
-        skip(database, filter, decisionOf(options), { halting: haltingIn(system) }),
+        skip(database, filter, createDecision(options), { blocking: listBlockingEvents(system) }),
       )
     : []
   const skipped = counts.reduce((sum, each) => sum + each, 0)
   if (letters.length === 0) process.exitCode = 1
-  if (options.json) return printJson({ dryRun: !isMeant, letters, skipped })
-  if (letters.length === 0) return print(`there is no dead letter with the id ${id}`)
+  if (options.json) return printJson({ dryRun: !isConfirmed, letters, skipped })
+  if (letters.length === 0) return print(`no dead letter has the ID ${id}`)
   for (const letter of letters) {
-    const what = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
-    print(`${what}  ${plural(letter.holdsUp, 'later event')} of the key behind it`)
+    const summary = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
+    print(`${summary}  blocks ${plural(letter.blockedCount, 'later event')}`)
   }
-  print(isMeant ? `${skipped} skipped` : 'nothing was changed; --yes skips it for good')
+  print(isConfirmed ? `${skipped} skipped` : 'Nothing was changed. Pass --yes to discard it permanently.')
 }
 
 /**
- * Retires the subscriptions on an edge that the system no longer declares, and discards their waiting events.
- * Without `yes` it only says what it would do.
+ * Retires the subscriptions on an edge that the system no longer declares, and discards their
+ * waiting events. Without `yes`, it only prints what it would do.
  */
-export async function deadSkipEdge(
+export async function runPurge(
   edge: string,
   folder: string,
   options: Omit<SkipOptions, 'edge'>,
 ): Promise<void> {
   const system = await loadSystem(folder)
-  const retired = (await undeclaredOf(system)).filter((each) => each.edge === edge)
-  const kept = declaredRoutes(system).flatMap((each) => (each.edge === edge ? [each.event] : []))
-  assertRetirable(edge, retired, kept)
-  const isMeant = options.yes === true
-  const stranded = (await strandedOf(system)).filter((each) => each.edge === edge)
-  const counts = isMeant
+  const retired = (await findUndeclaredSubscriptions(system)).filter((each) => each.edge === edge)
+  const declaredEvents = declaredRoutes(system).flatMap((each) => (each.edge === edge ? [each.event] : []))
+  assertRetirable(edge, retired, declaredEvents)
+  const isConfirmed = options.yes === true
+  const orphaned = (await collectOrphaned(system)).filter((each) => each.edge === edge)
+  const counts = isConfirmed
     ? await withEachDatabase(system, async ({ name }, database) => {
-        const own = retired.filter(({ event }) => event.startsWith(`${name}.`))
-        await retireSubscriptions(database, { clock: nodeClock, timers: nodeTimers }, own)
-        return skipStranded(database, edge, decisionOf(options), kept)
+        const serviceSubscriptions = retired.filter(({ event }) => event.startsWith(`${name}.`))
+        await retireSubscriptions(database, { clock: nodeClock, timers: nodeTimers }, serviceSubscriptions)
+        return purgeOrphanedEvents(database, edge, createDecision(options), declaredEvents)
       })
     : []
   const skipped = counts.reduce((sum, each) => sum + each, 0)
-  const isNothing = stranded.length + retired.length + skipped === 0
-  if (isNothing) process.exitCode = 1
-  if (options.json) return printJson({ dryRun: !isMeant, stranded, retired, skipped })
-  if (isNothing) return print(`nothing waits for ${edge}`)
+  const isEmpty = orphaned.length + retired.length + skipped === 0
+  if (isEmpty) process.exitCode = 1
+  if (options.json) return printJson({ dryRun: !isConfirmed, orphaned, retired, skipped })
+  if (isEmpty) return print(`nothing to purge on ${edge}`)
   for (const { event } of retired)
-    print(`${isMeant ? 'retired' : 'would retire'} the subscription to ${event} on ${edge}`)
-  if (isMeant) return print(`${skipped} skipped`)
-  for (const each of stranded) printStranded(each)
-  print('nothing was changed; --yes skips them for good')
+    print(`${isConfirmed ? 'retired' : 'would retire'} the subscription to ${event} on ${edge}`)
+  if (isConfirmed) return print(`${skipped} skipped`)
+  for (const each of orphaned) printOrphaned(each)
+  print('Nothing was changed. Pass --yes to discard them permanently.')
 }
 
 function assertRetirable(
@@ -185,7 +187,7 @@ function assertRetirable(
 ): void {
   if (undeclared.length === 0 && declared.length > 0) {
     throw new HoldfastError('HF_USAGE', {
-      detail: `'${edge}' has a subscriber for all of its events; holdfast dead skip <id> gives up a dead letter`,
+      detail: `'${edge}' has a subscriber for all of its events, so it cannot be purged. To discard one dead letter, run: holdfast dead-letters skip <id>`,
     })
   }
   const inUse = undeclared.find(({ isAbandoned }) => !isAbandoned)
@@ -196,119 +198,125 @@ function assertRetirable(
   })
 }
 
-/** The active subscriptions that the system does not declare. */
-async function undeclaredOf(system: System): Promise<readonly ActiveSubscription[]> {
+/** Returns the active subscriptions that the system does not declare. */
+async function findUndeclaredSubscriptions(system: System): Promise<readonly ActiveSubscription[]> {
   const found = await withEachDatabase(system, async (_service, database) =>
     readSubscriptions(database),
   )
-  return without(found.flat(), declaredRoutes(system))
+  return subtractRoutes(found.flat(), declaredRoutes(system))
 }
 
 function printAbandoned({ edge, event }: ActiveSubscription): void {
   print(`${paint('cyan', edge)}  ${event}  is active, but no running instance declares it`)
-  print('    deploy a release that declares it, or retire it:')
-  print(paint('dim', `    holdfast dead skip-edge '${edge}' --reason '…'`))
+  print('    Deploy a release that declares it, or retire it with:')
+  print(paint('dim', `    holdfast dead-letters purge '${edge}' --reason '…'`))
 }
 
-/** Prints what was decided about dead letters, by whom and why. */
-export async function deadDecided(folder: string, options: DeadOptions): Promise<void> {
+/** Prints each redrive and skip, with its author and reason. */
+export async function runHistory(folder: string, options: OutputOptions): Promise<void> {
   const system = await loadSystem(folder)
   const found = await withEachDatabase(system, async (_service, database) =>
-    deadDecisions(database),
+    listDecisions(database),
   )
   const decisions = found.flat()
   if (options.json) return printJson({ decisions })
-  for (const { at, action, by, edge, event, key, id, reason } of decisions) {
+  for (const { decidedAt, action, by, edge, event, key, id, reason } of decisions) {
     print(
-      `${paint('dim', at)}  ${action.padEnd(7)} ${escapeText(by)}  ${paint('cyan', edge)}  ${escapeText(event)}`,
+      `${paint('dim', decidedAt)}  ${action.padEnd(7)} ${escapeText(by)}  ${paint('cyan', edge)}  ${escapeText(event)}`,
     )
     print(escapeText(`    key ${key || '(none)'}  id ${id}  ${reason}`))
   }
-  if (decisions.length === 0) print('nothing was decided yet')
+  if (decisions.length === 0) print('no dead letters have been redriven or skipped')
 }
 
-async function causesIn(
+async function collectCauses(
   system: System,
-  filter: DeadFilter,
-  causesOf: typeof deadCauses = deadCauses,
+  filter: DeadLetterFilter,
+  readCauses: typeof listDeadLetterCauses = listDeadLetterCauses,
 ): Promise<readonly FailureCause[]> {
   const found = await withEachDatabase(system, async (_service, database) =>
-    causesOf(database, filter),
+    readCauses(database, filter),
   )
   return found.flat()
 }
 
-async function strandedOf(system: System): Promise<readonly Stranded[]> {
+async function collectOrphaned(system: System): Promise<readonly OrphanedEvents[]> {
   const found = await withEachDatabase(system, async (_service, database) =>
-    strandedIn(database, system),
+    findOrphanedEvents(database, system),
   )
   return found.flat()
 }
 
-async function lettersWith(
+async function collectDeadLetters(
   system: System,
   { id, edge }: { readonly id: string; readonly edge?: string },
-): Promise<readonly DeadLetterWhole[]> {
+): Promise<readonly DeadLetterDetails[]> {
   const found = await withEachDatabase(system, async (_service, database) =>
-    showDead(database, id, edge),
+    getDeadLetterDetails(database, id, edge),
   )
   return found.flat()
 }
 
-function printCause(cause: FailureCause): void {
-  printLetters(cause, 'dead')
-  print(paint('dim', `    holdfast dead show ${escapeText(cause.oldestId)}`))
+function printDead(cause: FailureCause): void {
+  printSummary(cause, 'dead')
+  print(paint('dim', `    holdfast dead-letters show ${escapeText(cause.oldestId)}`))
 }
 
-/** There is nothing to decide about these: they go on by themselves once their consumer is mended. */
+/** These events need no operator action. They are delivered once their consumer is fixed. */
 function printFailing(cause: FailureCause): void {
-  printLetters(cause, 'failing')
-  print(paint('dim', '    not given up: tried until the consumer is mended'))
+  printSummary(cause, 'failing')
+  print(paint('dim', '    Not dead-lettered. Delivery is retried until the consumer is fixed.'))
 }
 
-function printStranded({ edge, events, oldestMs }: Stranded): void {
-  const count = `${plural(events, 'event')} stranded, the oldest for ${durationText(oldestMs)}`
+function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
+  const count = `${plural(events, 'orphaned event')}, oldest ${formatDuration(oldestMs)}`
   print(`${paint('cyan', edge)}  ${count}`)
-  print('    the system has no such subscriber: declare it under this name until it has them, or')
-  print(paint('dim', `    holdfast dead skip-edge '${edge}' --reason '…'`))
+  print('    The system has no such subscriber. Declare it until these events are delivered, or discard them with:')
+  print(paint('dim', `    holdfast dead-letters purge '${edge}' --reason '…'`))
 }
 
-function printLetters(cause: FailureCause, state: 'dead' | 'failing'): void {
-  const { edge, event, letters, keys, oldestMs } = cause
-  const whose = keys === 0 ? 'without a key' : `of ${plural(keys, 'key')}`
-  const count = `${letters} ${state} ${whose}, the oldest for ${durationText(oldestMs)}`
+function printSummary(cause: FailureCause, state: 'dead' | 'failing'): void {
+  const { edge, event, count: letters, keys, oldestMs } = cause
+  const keySummary = keys === 0 ? 'without a key' : `with ${plural(keys, 'key')}`
+  const count = `${letters} ${state} ${keySummary}, oldest ${formatDuration(oldestMs)}`
   print(`${paint('cyan', edge)}  ${escapeText(event)}  ${count}`)
   print(`    ${escapeText(cause.cause)}`)
 }
 
-/** The events whose dead letters hold up their key, by edge. */
-function haltingIn({ eventEdges }: System): readonly string[] {
-  return eventEdges.flatMap(({ name, source, events, skips }) =>
-    events.filter((each) => !skips.includes(each)).map((each) => `${name} ${source}.${each}`),
+/**
+ * Lists the events whose dead letters block later events with the same ordering key, each prefixed
+ * with its edge.
+ */
+function listBlockingEvents({ eventEdges }: System): readonly string[] {
+  return eventEdges.flatMap(({ name, source, events, nonBlockingEvents }) =>
+    events.filter((each) => !nonBlockingEvents.includes(each)).map((each) => `${name} ${source}.${each}`),
   )
 }
 
-function sumOf(causes: readonly FailureCause[]): number {
-  return causes.reduce((sum, { letters }) => sum + letters, 0)
+function countLetters(causes: readonly FailureCause[]): number {
+  return causes.reduce((sum, { count }) => sum + count, 0)
 }
 
-function decisionOf({ by, reason }: { readonly by?: string; readonly reason: string }): Decision {
+function createDecision({ by, reason }: { readonly by?: string; readonly reason: string }): Decision {
   return { by: by ?? userName(), reason }
 }
 
-/** Who runs this. A container may run as a user that no list names. */
-export function userName(listed: () => string = () => userInfo().username): string {
+/**
+ * Returns the name of the current user, or the user ID if it has no name, as can happen in a
+ * container.
+ */
+export function userName(readUserName: () => string = () => userInfo().username): string {
   try {
-    return listed()
+    return readUserName()
   } catch {
     return `uid ${process.getuid?.() ?? 'unknown'}`
   }
 }
 
-function filterOf(
+function createFilter(
   system: System,
   { edge, code, id }: { readonly edge?: string; readonly code?: string; readonly id?: string },
-): DeadFilter {
+): DeadLetterFilter {
   const names = system.eventEdges.map(({ name }) => name)
   if (edge === undefined || names.includes(edge)) {
     return {
@@ -318,6 +326,6 @@ function filterOf(
     }
   }
   throw new HoldfastError('HF_USAGE', {
-    detail: `there is no event edge '${edge}'; there are ${names.join(', ')}`,
+    detail: `unknown event edge '${edge}'. Valid edges: ${names.join(', ')}`,
   })
 }

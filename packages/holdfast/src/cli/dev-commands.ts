@@ -4,7 +4,10 @@
 import type { Command } from 'commander'
 import { HoldfastError } from '../errors/index.ts'
 
-/** A variable, so that the compiler does not make this package depend on the development package. */
+/**
+ * Typed as `string`, so that the compiler does not make this package depend on the development
+ * package.
+ */
 const ENTRY_POINT: string = 'holdfast-dev/cli'
 
 const DEV_COMMANDS = [
@@ -28,7 +31,7 @@ export async function addDevCommands(cli: Command): Promise<void> {
   for (const name of DEV_COMMANDS) {
     cli
       .command(name)
-      .description('needs the holdfast-dev package')
+      .description('requires the holdfast-dev package')
       .allowUnknownOption()
       .allowExcessArguments()
       .action(() => {

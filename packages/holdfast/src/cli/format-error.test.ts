@@ -1,50 +1,50 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HoldfastError } from '../errors/index.ts'
-import type { Fact } from '../telemetry/index.ts'
-import { factRecord, thrownText } from './format-error.ts'
+import type { TelemetryEvent } from '../telemetry/index.ts'
+import { toLogRecord, formatError } from './format-error.ts'
 
-function thrownIn(line: string, error: Error): Error {
+function withStack(line: string, error: Error): Error {
   error.stack = `${error.name}: ${error.message}\n    at charge (file:///shop/payments/${line})`
   return error
 }
 
-const failed = (cause: unknown): HoldfastError =>
+const handlerFailure = (cause: unknown): HoldfastError =>
   new HoldfastError('HF_HANDLER_FAILED', { detail: 'the handler threw', cause })
 
-test('a handler that threw is told by what it threw, and by the line', () => {
-  const error = failed(thrownIn('service.ts:8:5', new TypeError('order is undefined')))
+test('a handler failure shows the thrown error and its location', () => {
+  const error = handlerFailure(withStack('service.ts:8:5', new TypeError('order is undefined')))
 
-  assert.equal(thrownText(error), 'TypeError: order is undefined (payments/service.ts:8)')
+  assert.equal(formatError(error), 'TypeError: order is undefined (payments/service.ts:8)')
 })
 
-test('what Holdfast itself names is told in its words', () => {
-  const taken = thrownIn('service.ts:9:5', new Error('duplicate key'))
+test('a Holdfast error is shown with its own message', () => {
+  const duplicate = withStack('service.ts:9:5', new Error('duplicate key'))
   const detail = 'duplicate key (23505)'
-  const error = failed(new HoldfastError('HF_DB_STATEMENT_FAILED', { detail, cause: taken }))
+  const error = handlerFailure(new HoldfastError('HF_DB_STATEMENT_FAILED', { detail, cause: duplicate }))
 
-  const text = thrownText(error)
+  const text = formatError(error)
 
-  assert.equal(text, 'a statement failed: duplicate key (23505) (payments/service.ts:9)')
+  assert.equal(text, 'a database statement failed: duplicate key (23505) (payments/service.ts:9)')
 })
 
-test('what is no error, says nothing or is its own cause is told, too', () => {
-  const own = thrownIn('service.ts:1:1', new Error('it turns'))
-  own.cause = own
+test('a non-error value, a missing cause and a circular cause are all formatted', () => {
+  const circular = withStack('service.ts:1:1', new Error('circular'))
+  circular.cause = circular
 
-  assert.equal(thrownText(failed('a string')).split(' (')[0], 'a string')
-  assert.match(thrownText(failed(undefined)), /the handler threw/)
-  assert.equal(thrownText(own), 'it turns (payments/service.ts:1)')
-  assert.ok(JSON.stringify(factRecord(factOf(own))).length > 0)
+  assert.equal(formatError(handlerFailure('a string')).split(' (')[0], 'a string')
+  assert.match(formatError(handlerFailure(undefined)), /the handler threw/)
+  assert.equal(formatError(circular), 'circular (payments/service.ts:1)')
+  assert.ok(JSON.stringify(toLogRecord(errorEvent(circular))).length > 0)
 })
 
-test('the log has every cause with its stack', () => {
-  const record = JSON.stringify(factRecord(factOf(failed(new TypeError('order is undefined')))))
+test('the log record contains every cause with its stack', () => {
+  const record = JSON.stringify(toLogRecord(errorEvent(handlerFailure(new TypeError('order is undefined')))))
 
   assert.match(record, /"cause":\{"name":"TypeError","message":"order is undefined","stack":"/)
 })
 
-function factOf(error: unknown): Fact {
+function errorEvent(error: unknown): TelemetryEvent {
   const code = 'HF_HANDLER_FAILED'
-  return { fact: 'failed', service: 'payments', work: 'payments.charge', code, error, traceId: '0' }
+  return { type: 'error', service: 'payments', operation: 'payments.charge', code, error, traceId: '0' }
 }

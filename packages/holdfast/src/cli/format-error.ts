@@ -1,46 +1,47 @@
 /**
- * What was thrown, for whoever wrote the code that threw it.
+ * Formats a thrown error for the developer whose code threw it.
  *
- * A failure names what it means for the caller; what went wrong is below it, among its causes. A terminal
- * shows that one and the line of the user's that it came from; the log keeps all of them.
+ * The outermost error describes the effect on the caller, and the actual problem is among its
+ * causes. The terminal shows that cause and the line of user code that it came from. The log
+ * records the whole chain.
  */
 import { inspect } from 'node:util'
 import { escapeText, isHoldfastError } from '../errors/index.ts'
-import { type Fact, placeOf } from '../telemetry/index.ts'
+import { type TelemetryEvent, findUserLocation } from '../telemetry/index.ts'
 
-/** Causes that are looked at: a chain may lead back to its beginning. */
+/** The maximum number of causes to follow, because a chain can be circular. */
 const CAUSES_MAX = 8
 
-/** Longer messages are cut, in characters. */
+/** The maximum length of a message, in characters. A longer one is truncated. */
 const MESSAGE_MAX = 200
 
-/** `TypeError: order is undefined (orders/service.ts:12)`. */
-export function thrownText(error: unknown): string {
-  const causes = causesOf(error)
-  const telling =
+/** Formats an error as one line, such as `TypeError: order is undefined (orders/service.ts:12)`. */
+export function formatError(error: unknown): string {
+  const causes = listCauses(error)
+  const relevant =
     causes.find((each) => !isHoldfastError(each, 'HF_HANDLER_FAILED')) ?? causes.at(-1)
   const stacks = causes.toReversed().map((each) => (each instanceof Error ? each.stack : ''))
   const frames = stacks.join('\n').split('\n')
-  const place = placeOf(frames.filter((each) => !each.includes('/node_modules/')).join('\n'))
-  return escapeText(`${sentenceOf(telling)}${place === undefined ? '' : ` (${place})`}`)
+  const location = findUserLocation(frames.filter((each) => !each.includes('/node_modules/')).join('\n'))
+  return escapeText(`${formatMessage(relevant)}${location === undefined ? '' : ` (${location})`}`)
 }
 
-/** A fact as JSON can hold it: with what was thrown, and its causes. */
-export function factRecord(fact: Fact): object {
-  return fact.fact === 'failed' ? { ...fact, error: thrownRecord(fact.error) } : fact
+/** Converts a telemetry event to a JSON-serializable record, including any error and its causes. */
+export function toLogRecord(event: TelemetryEvent): object {
+  return event.type === 'error' ? { ...event, error: serializeError(event.error) } : event
 }
 
-function thrownRecord(error: unknown, depth = 0): unknown {
-  // Anything can be thrown, also what JSON cannot hold.
+function serializeError(error: unknown, depth = 0): unknown {
+  // Any value can be thrown, including ones that JSON cannot represent.
   if (!(error instanceof Error)) return typeof error === 'string' ? error : inspect(error)
   const { name, message, stack, cause } = error
-  const below =
-    cause === undefined || depth >= CAUSES_MAX ? {} : { cause: thrownRecord(cause, depth + 1) }
-  return { name, message, stack, ...below }
+  const nested =
+    cause === undefined || depth >= CAUSES_MAX ? {} : { cause: serializeError(cause, depth + 1) }
+  return { name, message, stack, ...nested }
 }
 
-/** The error, its cause, and so on. */
-function causesOf(error: unknown): readonly unknown[] {
+/** Returns the error followed by its chain of causes. */
+function listCauses(error: unknown): readonly unknown[] {
   const causes = [error]
   for (let next = error; next instanceof Error && causes.length < CAUSES_MAX;) {
     next = next.cause
@@ -49,9 +50,9 @@ function causesOf(error: unknown): readonly unknown[] {
   return causes
 }
 
-function sentenceOf(error: unknown): string {
-  const words = error instanceof Error ? error.message : String(error)
+function formatMessage(error: unknown): string {
+  const message = error instanceof Error ? error.message : String(error)
   const isNamed = error instanceof Error && !isHoldfastError(error) && error.name !== 'Error'
-  const [line = ''] = `${isNamed ? `${error.name}: ` : ''}${words}`.split('\n', 1)
+  const [line = ''] = `${isNamed ? `${error.name}: ` : ''}${message}`.split('\n', 1)
   return line.slice(0, MESSAGE_MAX)
 }

@@ -3,21 +3,21 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { inFlight, stabilityMargin } from '../../../dev/src/map/analysis/capacity.ts'
 import { tailShare } from '../../../dev/src/map/analysis/tail-latency.ts'
-import { countText, durationText, listText, shareText } from './format.ts'
+import { formatCount, formatDuration, formatList, formatPercent } from './format.ts'
 
-test('durations have their unit', () => {
-  assert.deepEqual([0, 800, 2_000, 6_150, 90_000, Infinity].map(durationText), [
+test('a duration is formatted with its unit', () => {
+  assert.deepEqual([0, 800, 2_000, 6_150, 90_000, Infinity].map(formatDuration), [
     '0 ms',
     '800 ms',
     '2 s',
     '6.15 s',
     '1.5 min',
-    'without bound',
+    'unbounded',
   ])
 })
 
-test('counts are short, and unbounded ones are called so', () => {
-  assert.deepEqual([1, 2.662, 27, 243.4, 1e9, Infinity].map(countText), [
+test('a count is rounded, and an infinite count is shown as unbounded', () => {
+  assert.deepEqual([1, 2.662, 27, 243.4, 1e9, Infinity].map(formatCount), [
     '1',
     '2.66',
     '27',
@@ -27,8 +27,8 @@ test('counts are short, and unbounded ones are called so', () => {
   ])
 })
 
-test('U1: a share is rounded down and keeps its nines', () => {
-  assert.deepEqual([1, 0.999, 0.998001, 0.99999, 0.5].map(shareText), [
+test('U1: a percentage is rounded down and keeps its nines', () => {
+  assert.deepEqual([1, 0.999, 0.998001, 0.99999, 0.5].map(formatPercent), [
     '100 %',
     '99.90 %',
     '99.80 %',
@@ -36,23 +36,23 @@ test('U1: a share is rounded down and keeps its nines', () => {
     '50.00 %',
   ])
   fc.assert(
-    fc.property(fc.double({ min: 0, max: 1, noNaN: true }), (share) => {
-      assert.ok(Number.parseFloat(shareText(share)) <= share * 100 + 1e-6)
+    fc.property(fc.double({ min: 0, max: 1, noNaN: true }), (ratio) => {
+      assert.ok(Number.parseFloat(formatPercent(ratio)) <= ratio * 100 + 1e-6)
     }),
   )
 })
 
-test('a long list says how many more there are', () => {
-  assert.equal(listText(['a', 'b', 'c'], ', ', 2), 'a, b, 1 more')
-  assert.equal(listText(['a', 'b'], ' x '), 'a x b')
+test('a long list ends with the number of omitted names', () => {
+  assert.equal(formatList(['a', 'b', 'c'], ', ', 2), 'a, b, 1 more')
+  assert.equal(formatList(['a', 'b'], ' x '), 'a x b')
 })
 
-test('a hundred calls make one request in two meet the slowest of a hundred', () => {
+test('with a fan-out of 100 calls, 63% of requests see the 99th percentile latency', () => {
   assert.equal(tailShare(1).toFixed(4), '0.0100')
   assert.equal(tailShare(100).toFixed(3), '0.634')
 })
 
-test("by Little's law 200 calls a second that take 300 ms are 60 in the air", () => {
+test("by Little's law, 200 calls per second that take 300 ms each keep 60 in flight", () => {
   assert.equal(inFlight({ ratePerSecond: 200, holdMs: 300 }), 60)
   assert.equal(stabilityMargin({ capacityPerSecond: 900, worstPerSecond: 900 }), 1)
 })

@@ -1,46 +1,50 @@
 /**
- * Numbers as people read them, with their unit.
+ * Formats numbers for display, with their units.
  *
  * Invariants:
- *   U1. A share is rounded down: the map never claims a nine that it does not have.
- *   U2. Rounded numbers have at most three significant digits, but shares have all their nines.
+ *   U1. A percentage is rounded down, so that the map never overstates availability.
+ *   U2. Rounded numbers have at most three significant digits, but percentages keep all their
+ *       leading nines.
  */
 
-/** `800 ms`, `2 s`, `6.15 s`, `1.5 min`. */
-export function durationText(ms: number): string {
-  if (!Number.isFinite(ms)) return 'without bound'
-  if (ms < 1_000) return `${significant(ms)} ms`
-  return ms < 60_000 ? `${significant(ms / 1_000)} s` : `${significant(ms / 60_000)} min`
+/** Formats a duration, such as `800 ms`, `2 s`, `6.15 s` or `1.5 min`. */
+export function formatDuration(ms: number): string {
+  if (!Number.isFinite(ms)) return 'unbounded'
+  if (ms < 1_000) return `${roundToThreeDigits(ms)} ms`
+  return ms < 60_000 ? `${roundToThreeDigits(ms / 1_000)} s` : `${roundToThreeDigits(ms / 60_000)} min`
 }
 
-/** `3`, `2.66`, `1.2e+14`, or `unbounded`. */
-export function countText(count: number): string {
+/** Formats a count, such as `3`, `2.66`, `1.2e+14` or `unbounded`. */
+export function formatCount(count: number): string {
   if (!Number.isFinite(count)) return 'unbounded'
   if (count >= 1e6) return count.toExponential(1)
-  return count >= 100 ? String(Math.round(count)) : String(significant(count))
+  return count >= 100 ? String(Math.round(count)) : String(roundToThreeDigits(count))
 }
 
-/** `99.80 %`: two decimals, or as many more as there are nines. */
-export function shareText(share: number): string {
-  if (share >= 1) return '100 %'
-  // A hair of rounding in a sum of doubles is neither another nine nor a whole step less.
-  const nines = Math.min(10, Math.max(2, Math.ceil(-Math.log10(1 - share) - 1e-6) - 2))
+/**
+ * Formats a ratio as a percentage, such as `99.80 %`. It uses two decimals, or more if needed to
+ * show all the nines.
+ */
+export function formatPercent(ratio: number): string {
+  if (ratio >= 1) return '100 %'
+  // The tolerance keeps a floating-point error from adding a nine or lowering the last digit.
+  const nines = Math.min(10, Math.max(2, Math.ceil(-Math.log10(1 - ratio) - 1e-6) - 2))
   const scale = 10 ** nines
-  return `${(Math.floor(share * 100 * scale + 1e-6) / scale).toFixed(nines)} %`
+  return `${(Math.floor(ratio * 100 * scale + 1e-6) / scale).toFixed(nines)} %`
 }
 
-/** `1 call`, `2 calls`. */
+/** Formats a count with its noun, such as `1 call` or `2 calls`. */
 export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** The first few names, and how many more there are. */
-export function listText(names: readonly string[], separator = ', ', namesMax = 6): string {
-  const left = names.length - namesMax
-  if (left <= 0) return names.join(separator)
-  return [...names.slice(0, namesMax), `${left} more`].join(separator)
+/** Lists the first few names, followed by the number of remaining ones. */
+export function formatList(names: readonly string[], separator = ', ', namesMax = 6): string {
+  const remaining = names.length - namesMax
+  if (remaining <= 0) return names.join(separator)
+  return [...names.slice(0, namesMax), `${remaining} more`].join(separator)
 }
 
-function significant(value: number): number {
+function roundToThreeDigits(value: number): number {
   return Number(value.toPrecision(3))
 }

@@ -1,8 +1,8 @@
 /**
  * The `holdfast` command and its operational subcommands. `holdfast-dev` adds the others, using these helpers.
  */
-export { FOLDER, WITH_JSON } from './arguments.ts'
-export { factRecord, thrownText } from './format-error.ts'
-export { countText, durationText, listText, plural, shareText } from './format.ts'
-export { failureOf, paint, print, printJson, reportFailure, save } from './output.ts'
-export { findFile, importUserModule, loadSystem, systemFile } from './project/load-system.ts'
+export { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
+export { toLogRecord, formatError } from './format-error.ts'
+export { formatCount, formatDuration, formatList, plural, formatPercent } from './format.ts'
+export { errorToJson, paint, print, printJson, reportFailure, writeOutputFile } from './output.ts'
+export { findFile, importUserModule, loadSystem, findSystemFile } from './project/load-system.ts'

@@ -1,117 +1,119 @@
 /**
- * `holdfast`: one command line over all of it.
+ * The entry point of the `holdfast` command.
  *
- * Exit codes: 0 the answer is good, 1 it is bad (a violation, a dead letter that stayed), 2 the
- * command line was wrong, 3 the environment is (no database, a taken port), 130 a hunt was interrupted.
- * `--json` prints one object, or one a line for commands that run on. Nothing here prints a stack trace
- * for a mistake.
+ * Exit codes: 0 for success, 1 for a finding (such as a violation or a remaining dead letter), 2
+ * for incorrect usage, 3 for a problem in the environment (such as an unreachable database or a
+ * port in use), and 130 for an interrupted fuzzing run.
+ *
+ * `--json` prints one object, or one object per line for long-running commands. A user error never
+ * prints a stack trace.
  *
  * This package has the commands for operating a system. The others come from `holdfast-dev`.
  */
 import { readFileSync } from 'node:fs'
 import { Command, CommanderError } from 'commander'
 import { print, reportFailure } from './output.ts'
-import { FOLDER, WITH_JSON } from './arguments.ts'
+import { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 import { addDevCommands } from './dev-commands.ts'
 
-const ONE_EDGE = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const
-const ONE_CODE = ['--code <code>', 'only what failed with it, such as HF_HANDLER_FAILED'] as const
-const DECIDED_BY = ['--by <name>', 'who decides; your user name if absent'] as const
+const EDGE_OPTION = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const
+const CODE_OPTION = ['--code <code>', 'only events that failed with this code, such as HF_HANDLER_FAILED'] as const
+const BY_OPTION = ['--by <name>', 'name to record in the history (default: your user name)'] as const
 
-async function program(): Promise<Command> {
+async function createProgram(): Promise<Command> {
   const cli = new Command('holdfast')
-    .description('Every arrow between your services, declared, enforced and broken on purpose.')
+    .description('Run, simulate and operate a system of Holdfast services.')
     .version(version())
   await addDevCommands(cli)
-  running(cli)
+  addOperationalCommands(cli)
   for (const each of withSubcommands(cli)) {
     each.exitOverride().showHelpAfterError('See holdfast --help.')
   }
   return cli
 }
 
-function running(cli: Command): void {
+function addOperationalCommands(cli: Command): void {
   cli
     .command('migrate')
     .description('apply the migrations of every service, and print what was applied')
-    .argument(...FOLDER)
+    .argument(...FOLDER_ARGUMENT)
     .option('--dry-run', 'only print what would be applied')
-    .option(...WITH_JSON)
+    .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
-  deadLetters(cli.command('dead').description('events that were given up'))
+  addDeadLetterCommands(cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'))
 }
 
-function deadLetters(dead: Command): void {
-  dead
+function addDeadLetterCommands(parent: Command): void {
+  parent
     .command('list')
-    .description('print what was given up and what keeps failing, by causes; exit with 1 if any')
-    .argument(...FOLDER)
-    .option(...ONE_EDGE)
-    .option(...ONE_CODE)
-    .option(...WITH_JSON)
+    .description('list dead letters and failing events by cause; exit with 1 if there are any')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...EDGE_OPTION)
+    .option(...CODE_OPTION)
+    .option(...JSON_OPTION)
     .action(async (folder, options) =>
-      (await import('./dead-letters.ts')).deadList(folder, options),
+      (await import('./dead-letters.ts')).runList(folder, options),
     )
-  dead
+  parent
     .command('show')
     .description('print one dead letter with its payload')
     .argument('<id>')
-    .argument(...FOLDER)
-    .option(...WITH_JSON)
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
     .action(async (id, folder, options) =>
-      (await import('./dead-letters.ts')).deadShow(id, folder, options),
+      (await import('./dead-letters.ts')).runShow(id, folder, options),
     )
-  dead
+  parent
     .command('redrive')
     .description(
-      'let dead letters be delivered again, in their order; without --yes, only say which',
+      'deliver dead letters again, in order; without --yes, only list them',
     )
-    .argument(...FOLDER)
-    .option(...ONE_EDGE)
-    .option(...ONE_CODE)
-    .option('--id <id>', 'only this one')
-    .option('--reason <words>', 'why they may succeed now; kept with your name')
-    .option(...DECIDED_BY)
-    .option('--unconsumed', 'you made sure that they had no effect: even what is over 7 days old')
-    .option('--yes', 'do it')
-    .option(...WITH_JSON)
+    .argument(...FOLDER_ARGUMENT)
+    .option(...EDGE_OPTION)
+    .option(...CODE_OPTION)
+    .option('--id <id>', 'only the dead letter with this ID')
+    .option('--reason <text>', 'why delivery can succeed now; recorded in the history')
+    .option(...BY_OPTION)
+    .option('--force-expired', 'also redrive events older than 7 days; first verify that they had no effect')
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
     .action(async (folder, options) =>
-      (await import('./dead-letters.ts')).deadRedrive(folder, options),
+      (await import('./dead-letters.ts')).runRedrive(folder, options),
     )
-  dead
+  parent
     .command('skip')
-    .description('go on without a dead letter; without --yes, only say what that would do')
+    .description('permanently discard a dead letter; without --yes, change nothing')
     .argument('<id>')
-    .argument(...FOLDER)
-    .requiredOption('--reason <words>', 'why its effect is not needed; kept with your name')
-    .option(...DECIDED_BY)
-    .option(...ONE_EDGE)
-    .option('--yes', 'do it')
-    .option(...WITH_JSON)
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption('--reason <text>', 'why the event is not needed; recorded in the history')
+    .option(...BY_OPTION)
+    .option(...EDGE_OPTION)
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
     .action(async (id, folder, options) =>
-      (await import('./dead-letters.ts')).deadSkip(id, folder, options),
+      (await import('./dead-letters.ts')).runSkip(id, folder, options),
     )
-  dead
-    .command('skip-edge')
+  parent
+    .command('purge')
     .description(
       'retire the subscriptions on an edge that the system no longer declares, and discard their waiting events; without --yes, change nothing',
     )
-    .argument('<edge>', "as `dead list` names it, such as 'orders>inventory'")
-    .argument(...FOLDER)
-    .requiredOption('--reason <words>', 'why nobody needs them; kept with your name')
-    .option(...DECIDED_BY)
-    .option('--yes', 'do it')
-    .option(...WITH_JSON)
+    .argument('<edge>', "the edge as shown by `dead-letters list`, such as 'orders>inventory'")
+    .argument(...FOLDER_ARGUMENT)
+    .requiredOption('--reason <text>', 'why the events are not needed; recorded in the history')
+    .option(...BY_OPTION)
+    .option('--yes', 'apply the change')
+    .option(...JSON_OPTION)
     .action(async (edge, folder, options) =>
-      (await import('./dead-letters.ts')).deadSkipEdge(edge, folder, options),
+      (await import('./dead-letters.ts')).runPurge(edge, folder, options),
     )
-  dead
-    .command('decisions')
-    .description('print what was redriven and skipped, by whom and why')
-    .argument(...FOLDER)
-    .option(...WITH_JSON)
+  parent
+    .command('history')
+    .description('list past redrives and skips, with their author and reason')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
     .action(async (folder, options) =>
-      (await import('./dead-letters.ts')).deadDecided(folder, options),
+      (await import('./dead-letters.ts')).runHistory(folder, options),
     )
 }
 
@@ -125,25 +127,29 @@ function version(): string {
   return text
 }
 
-// A reader that went away (`holdfast dev | head`) ends the output, not the work; and so does a full disk, but
-// then somebody goes on with half a file. It is said once: each later line fails, too.
-process.stdout.once('error', lost).on('error', () => undefined)
+// A write error on stdout ends the output but not the command. A closed pipe (`holdfast dev |
+// head`) is harmless. Other errors, such as a full disk, leave a truncated file and must be
+// reported. They are reported only once, because every later write fails too.
+process.stdout.once('error', reportOutputError).on('error', () => undefined)
 process.stderr.on('error', () => undefined)
 
 try {
-  await (await program()).parseAsync(process.argv)
+  await (await createProgram()).parseAsync(process.argv)
 } catch (error) {
-  if (error instanceof CommanderError) usage(error)
+  if (error instanceof CommanderError) handleUsageError(error)
   else reportFailure(error, process.argv.includes('--json'))
 }
 
-function lost({ code, message }: NodeJS.ErrnoException): void {
+function reportOutputError({ code, message }: NodeJS.ErrnoException): void {
   if (code === 'EPIPE') return
   process.exitCode = 3
-  print(`what was printed is not complete: ${message}`, process.stderr)
+  print(`the output is incomplete: ${message}`, process.stderr)
 }
 
-/** Commander has said what was wrong; what is left is to end badly, unless help was asked for. */
-function usage(error: CommanderError): void {
+/**
+ * Commander has already printed the error, so this only sets the exit code. Printing help is not an
+ * error.
+ */
+function handleUsageError(error: CommanderError): void {
   if (error.exitCode !== 0) process.exitCode = 2
 }

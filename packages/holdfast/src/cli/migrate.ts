@@ -1,5 +1,6 @@
 /**
- * `holdfast migrate`: brings every service's database to the declared schema, or says what it would do.
+ * The `holdfast migrate` command, which applies pending migrations to the database of every
+ * service.
  */
 import { readMigrations } from '../host/index.ts'
 import type { Service } from '../model/index.ts'
@@ -13,20 +14,20 @@ interface Result {
   readonly files: readonly string[]
 }
 
-/** Applies, or with `dryRun` lists, what is pending. */
+/** Applies the pending migrations. With `dryRun`, it only lists them. */
 export async function migrateAll(
   folder: string,
   options: { readonly json?: boolean; readonly dryRun?: boolean },
 ): Promise<void> {
   const system = await loadSystem(folder)
-  const migrated = async (service: Service, database: Database): Promise<Result> => {
+  const migrateService = async (service: Service, database: Database): Promise<Result> => {
     const declared = await readMigrations(service)
     const steps = options.dryRun
       ? (await migrationStatus(database, declared)).pending
       : (await migrate(database, declared)).applied
     return { service: service.name, files: steps.map(({ fileName }) => fileName) }
   }
-  const results = await withEachDatabase(system, migrated, { creates: true })
+  const results = await withEachDatabase(system, migrateService, { creates: true })
   if (options.json) return printJson({ dryRun: options.dryRun === true, services: results })
   const verb = options.dryRun ? 'pending' : 'applied'
   for (const { service, files } of results) {

@@ -1,7 +1,8 @@
 /**
- * What the command line prints, and with which exit code it ends.
+ * Prints command-line output and errors, and sets the exit code.
  *
- * A failure is code, cause, place and way out. A stack trace is printed only for a bug of Holdfast.
+ * An error is printed with its code, message, cause and fix. A stack trace is printed only for an
+ * unexpected error, which indicates a bug in Holdfast.
  */
 import { writeFile } from 'node:fs/promises'
 import { styleText } from 'node:util'
@@ -13,12 +14,11 @@ import {
   isHoldfastError,
 } from '../errors/index.ts'
 
-/** A stream to print to. */
 type Stream = NodeJS.WriteStream
 
 type Style = Parameters<typeof styleText>[0]
 
-/** Text in a colour, where the stream is a terminal and NO_COLOR is not set. */
+/** Applies a terminal style to text, if the stream is a terminal and NO_COLOR is not set. */
 export function paint(style: Style, text: string, stream: Stream = process.stdout): string {
   const options = { stream, validateStream: true }
   for (const sequence of styleText(style, ' ', options).match(STYLE) ?? []) usedStyles.add(sequence)
@@ -45,52 +45,55 @@ export function printJson(value: unknown): void {
   print(JSON.stringify(value))
 }
 
-/** Writes a file that the user named. @throws HF_USAGE (effect none) if it cannot be written. */
-export async function save(file: string, text: string): Promise<void> {
+/**
+ * Writes an output file that the user specified. @throws HF_USAGE (effect none) if it cannot be
+ * written.
+ */
+export async function writeOutputFile(file: string, text: string): Promise<void> {
   try {
     await writeFile(file, text)
   } catch (cause) {
     throw new HoldfastError('HF_USAGE', {
       detail: `${file} cannot be written`,
-      fix: 'Name a file in a folder that exists and that you may write to.',
+      fix: 'Specify a file in a folder that exists and is writable.',
       cause,
     })
   }
 }
 
-const USAGE: ReadonlySet<Code> = new Set([
+const USAGE_CODES: ReadonlySet<Code> = new Set([
   'HF_USAGE',
   'HF_SYSTEM_NOT_FOUND',
   'HF_DECLARATION_INVALID',
 ])
 
-/** The user's code is bad, which is an answer. */
-const BAD: ReadonlySet<Code> = new Set(['HF_SIM_STALLED'])
+/** Errors that are a finding about the user's code, and not a failure of the command. */
+const FINDING_CODES: ReadonlySet<Code> = new Set(['HF_SIM_STALLED'])
 
 /**
- * Prints why a command failed, and sets the exit code: 2 for a wrong call, 3 for the environment; 1 if
- * the failure is what was looked for.
+ * Prints why a command failed and sets the exit code: 1 for a finding, 2 for incorrect usage, and 3
+ * for a problem in the environment.
  */
 export function reportFailure(error: unknown, asJson: boolean): void {
   process.exitCode = exitCodeOf(error)
-  if (asJson) printJson(failureOf(error))
-  else print(describe(error), process.stderr)
+  if (asJson) printJson(errorToJson(error))
+  else print(formatFailure(error), process.stderr)
 }
 
 function exitCodeOf(error: unknown): number {
   if (!isHoldfastError(error)) return 3
-  if (BAD.has(error.code)) return 1
-  return USAGE.has(error.code) ? 2 : 3
+  if (FINDING_CODES.has(error.code)) return 1
+  return USAGE_CODES.has(error.code) ? 2 : 3
 }
 
-/** Why a command failed, for programs. */
-export function failureOf(error: unknown): object {
+/** Converts an error to the object that `--json` prints. */
+export function errorToJson(error: unknown): object {
   if (!isHoldfastError(error)) return { error: { code: undefined, message: String(error) } }
-  const { code, message, effect, fix, particulars } = error
-  return { error: { code, message, effect, fix, particulars } }
+  const { code, message, effect, fix, data } = error
+  return { error: { code, message, effect, fix, data } }
 }
 
-function describe(error: unknown): string {
+function formatFailure(error: unknown): string {
   const mark = paint('red', '✗', process.stderr)
   if (isHoldfastError(error)) {
     const cause = error.cause instanceof Error ? [`  cause  ${firstLine(error.cause.message)}`] : []

@@ -1,43 +1,49 @@
 /**
- * The site of a service: everything that its arrows need from the process they run in.
+ * The service context: everything that a service's edges need from the process that they run in.
  *
- * The host builds one per service, for real or in the simulation; nothing in `edge` reaches past it.
+ * The host builds one context per service, in production and in the simulator. The RPC and
+ * messaging code accesses the process only through it.
  */
 import type { Service, System } from '../model/index.ts'
-import type { Observe } from '../telemetry/index.ts'
+import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
 
-/** Where a service runs, and with what. */
-export interface Site {
+/** Holds the declarations and runtime dependencies of one running service. */
+export interface ServiceContext {
   readonly service: Service
   readonly system: System
   readonly world: World
   readonly database: Database
   /**
-   * The origin (`http://host:port`) of a service of the system, or those of its instances.
+   * Returns the origin (`http://host:port`) of a service in the system, or the origins of its
+   * instances.
    *
-   * @throws HF_CALL_NOT_SENT if unknown.
+   * @throws HF_CALL_NOT_SENT if the service has no known address.
    */
   readonly resolve: (target: string) => string | readonly string[]
-  /** Hears of a callee that could not be reached: perhaps it has moved. @defaultValue nobody listens */
+  /**
+   * Called when a dependency cannot be reached, because its address may have changed. @defaultValue
+   * none
+   */
   readonly unreachable?: (target: string) => void
-  /** For foreign services. @defaultValue none */
+  /** The credentials for external services. @defaultValue none */
   readonly credentials?: Credentials | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
-  readonly observe: Observe
+  readonly onTelemetry: TelemetryListener
   /**
-   * Tells this process's relay that the outbox has new rows, on these edges if they are known. Cheap; a lost
-   * wake costs one poll interval.
+   * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The
+   * call is cheap. A lost notification delays delivery by at most one poll interval.
    */
   readonly wake: (edges?: readonly string[]) => void
 }
 
-/** How a service treats public requests. See `docs/public-port.md`. */
+/** Configures how a service handles public requests. See `docs/public-port.md`. */
 export interface PublicOptions {
   /**
-   * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are believed, such as `'10.0.0.0/8'`.
+   * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are trusted, such as
+   * `'10.0.0.0/8'`.
    *
    * @defaultValue none: the client is the peer of the connection
    */
@@ -46,5 +52,8 @@ export interface PublicOptions {
   readonly timeoutMs?: number
 }
 
-/** Headers for each of some foreign services. They are secret, and part of nothing that is printed or drawn. */
+/**
+ * Maps external services to the secret headers to send to them. The headers never appear in logs,
+ * output or diagrams.
+ */
 export type Credentials = ReadonlyMap<string, Readonly<Record<string, string>>>

@@ -1,4 +1,4 @@
 /**
  * Leases with fencing tokens, stored in the database of a service.
  */
-export { databaseLeases, type Lease, type LeaseStore, vacate } from './lease.ts'
+export { createLeaseStore, type Lease, type LeaseStore, expireAllLeases } from './lease.ts'

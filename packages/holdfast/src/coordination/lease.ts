@@ -1,97 +1,116 @@
 /**
- * Leases: who may act alone, for how long, and with which number to prove it.
+ * Leases with fencing tokens, which give one process at a time the exclusive right to do some work.
  *
- * Intuition: the row of a lease is a chair with a clock above it. Whoever sits down draws a number
- * that is higher than every number before it; whoever stays must wind the clock. The clock hangs at
- * the database, so that the clocks of the processes do not matter; the holder only measures, on its
- * own monotonic clock, how long it may still believe that it sits.
+ * A lease is a row with an expiry time and a fencing token. Each acquisition increases the token,
+ * and the holder must renew the lease before it expires. Expiry uses the database's clock, so clock
+ * skew between processes does not matter. The holder uses its own monotonic clock only to decide
+ * when it must stop.
  *
  * Invariants:
  *   L1. Only the database's clock decides that a lease has expired.
- *   L2. A holder stops believing before the database does: its deadline counts from before the request
- *       was sent, and is shorter than the lease by a margin.
- *   L3. The token of a name only grows. A renewal keeps it, everything else raises it: a lease that
- *       expired gets a new token even if its old holder takes it again.
- *   L4. Rows are never deleted, or the next token would start again from below.
- *   L5. A token carries the timeline of the write-ahead log in its high bits: after a fail-over that
- *       lost the last grants, the new primary cannot grant a number that the old one gave away.
- *       Where the WAL functions are unavailable, a new token is the previous one plus 1. L3 still holds,
+ *   L2. A holder stops before the database expires its lease: the local deadline is measured from
+ *       before the request was sent, and is shorter than the lease by a safety margin.
+ *   L3. The token for a name never decreases. A renewal keeps it and every other acquisition
+ *       increases it, even when the previous holder reacquires its own expired lease.
+ *   L4. Rows are never deleted, because the token would then restart from a lower value.
+ *   L5. The high bits of a token hold the WAL timeline. After a failover that lost the latest
+ *       grants, the new primary therefore cannot reissue a token that the old primary issued. Where
+ *       the WAL functions are unavailable, a new token is the previous one plus 1. L3 still holds,
  *       in any mix of holders with and without the functions, but L5 does not.
- *   L6. A renewal touches no key column, so that it never waits for a transaction that holds the row
- *       `for key share`, as a fence does; a takeover changes `(name, token)`, which is unique, and waits.
+ *   L6. A renewal updates no key column, so it never waits for a transaction that holds the row
+ *       `for key share`, as a fencing check does. A takeover changes the unique key `(name,
+ *       token)`, so it does wait.
  *
- * What was given back expired at '-infinity'. So whoever takes a lease can tell whether its last holder has died.
+ * A released lease expires at '-infinity', which lets the next holder distinguish a release from a
+ * crash.
  *
- * The statement reads before it takes: `on conflict` would lock the rows of living holders, too, even
- * where its condition is false, and every process that stands by would hinder every renewal.
+ * The acquire statement reads before it inserts, because `on conflict` locks a row even when its
+ * condition is false. Every standby process would otherwise lock the active leases and delay their
+ * renewal.
  *
- * Rejected: advisory locks of the session, which die with a pooled connection and prove nothing to
- * the store; expiry by the clock of a process.
+ * Rejected alternatives: session-level advisory locks, which are lost with a pooled connection and
+ * provide no fencing token, and expiry based on a process's clock.
  */
 import { Deadline } from '../time/index.ts'
 import { assert, isHoldfastError } from '../errors/index.ts'
 import type { Database } from '../db/index.ts'
 import type { Clock } from '../world/index.ts'
 
-/** The right to act alone under a name, until its deadline. */
+/** Grants the exclusive right to the named work until `deadline`. */
 export interface Lease {
   readonly name: string
-  /** Higher than every token of the name before it; travels with whatever is done under the lease. */
+  /**
+   * The fencing token, which is higher than all earlier tokens for this name. It accompanies all
+   * work done under the lease.
+   */
   readonly token: bigint
-  /** When to stop by itself, if no renewal succeeds before. */
+  /** The time at which the holder must stop unless it has renewed the lease. */
   readonly deadline: Deadline
-  /** True if it has just been taken from a holder who never gave it back: he may have died of what he did. */
+  /**
+   * True if the lease was just taken over from a holder that never released it. The work may have
+   * crashed that holder.
+   */
   readonly isInherited: boolean
 }
 
-/** Grants leases to one holder, which is one start of one process. */
+/** Acquires and releases leases for one holder, which is a single run of a process. */
 export interface LeaseStore {
   /**
-   * Renews what the holder has and takes what nobody has. Gives every lease that is held now: a name
-   * that is missing belongs to somebody else.
+   * Renews the named leases that this holder has and acquires those that are free. Returns the
+   * leases that it now holds. A name that is missing from the result belongs to another holder.
    */
   acquire(names: readonly string[]): Promise<readonly Lease[]>
-  /** Gives leases back, so that the next holder need not wait. What was lost meanwhile is left alone. */
+  /**
+   * Releases leases so that the next holder does not have to wait for them to expire. Ignores
+   * leases that were already lost.
+   */
   release(leases: readonly Lease[]): Promise<void>
 }
 
-/** What a lease store is made of. */
+/** Configures a lease store. */
 export interface LeaseStoreOptions {
   readonly database: Database
   readonly clock: Clock
-  /** Random for each start of a process: a restart must not inherit what it forgot. */
+  /**
+   * A random ID for each run of a process, so that a restarted process does not keep leases whose
+   * state it has lost.
+   */
   readonly holder: string
-  /** How long a lease lives without renewal, in ms. Renew at least three times as often. */
+  /** How long a lease lasts without renewal, in ms. Renew it at least three times per period. */
   readonly ttlMs: number
 }
 
-/** The share of the ttl by which a holder stops early: covers clocks that do not run equally fast. */
-const MARGIN_SHARE = 0.1
+/** The fraction of the TTL by which a holder stops early, to allow for clock drift. */
+const SAFETY_MARGIN_RATIO = 0.1
 
-/** Names that one statement may ask for. */
+/** Maximum number of leases that one statement may request. */
 const NAMES_MAX = 10_000
 
-/** How long the WAL functions are left alone after they failed. Each failure is a line in the server's log. */
+/**
+ * How long to avoid the WAL functions after they fail, because each failure adds a line to the
+ * server's log.
+ */
 const WAL_RETRY_MS = 600_000
 
-interface Granted {
+interface LeaseRow {
   readonly name: string
   readonly token: string
   readonly isInherited: boolean
 }
 
-/** Leases in a service's own database. */
-export function databaseLeases(options: LeaseStoreOptions): LeaseStore {
+/** Creates a lease store in the service's database. */
+export function createLeaseStore(options: LeaseStoreOptions): LeaseStore {
   const { database, clock, holder, ttlMs } = options
   let walRetry = Deadline.in(clock, 0)
-  const grant = async (params: readonly unknown[]): Promise<readonly Granted[]> => {
-    const run = async (text: string): Promise<readonly Granted[]> =>
-      (await database.query<Granted>(text, params, { timeoutMs: ttlMs })).rows
+  const grant = async (params: readonly unknown[]): Promise<readonly LeaseRow[]> => {
+    const run = async (text: string): Promise<readonly LeaseRow[]> =>
+      (await database.query<LeaseRow>(text, params, { timeoutMs: ttlMs })).rows
     if (!walRetry.hasPassed()) return run(ACQUIRE_WITHOUT_WAL)
     try {
       return await run(ACQUIRE)
     } catch (error) {
-      // Hosts refuse the functions with different SQLSTATEs. If the statement works without them, they were the cause.
+      // Hosting providers reject the functions with different SQLSTATEs. If the statement works
+      // without them, they were the cause.
       if (!isHoldfastError(error, 'HF_DB_STATEMENT_FAILED')) throw error
       const granted = await run(ACQUIRE_WITHOUT_WAL)
       walRetry = Deadline.in(clock, WAL_RETRY_MS)
@@ -100,9 +119,9 @@ export function databaseLeases(options: LeaseStoreOptions): LeaseStore {
   }
   return {
     async acquire(names) {
-      assert(names.length <= NAMES_MAX, `at most ${NAMES_MAX} leases are asked for at once`)
+      assert(names.length <= NAMES_MAX, `at most ${NAMES_MAX} leases are requested at once`)
       if (names.length === 0) return []
-      const deadline = Deadline.in(clock, ttlMs * (1 - MARGIN_SHARE))
+      const deadline = Deadline.in(clock, ttlMs * (1 - SAFETY_MARGIN_RATIO))
       const rows = await grant([names.toSorted(), holder, ttlMs])
       return rows.map((row) => ({ ...row, token: BigInt(row.token), deadline }))
     },
@@ -115,19 +134,20 @@ export function databaseLeases(options: LeaseStoreOptions): LeaseStore {
 }
 
 /**
- * Expires every lease of a database that nobody else can have open, and counts them. Call it once,
- * at start: all holders are earlier processes, which are dead, and waiting for them is idle.
+ * Expires all leases in an exclusive database and returns their number. Call it once at startup.
+ * All existing holders are earlier processes that have exited, so there is no need to wait for
+ * their leases to expire.
  */
-export async function vacate(database: Database): Promise<number> {
-  assert(database.exclusive, 'only an exclusive database has no other living holder')
+export async function expireAllLeases(database: Database): Promise<number> {
+  assert(database.exclusive, 'all leases are expired at once only in an exclusive database')
   const { rowCount } = await database.query(
     `update hf.lease set expires_at = 'epoch' where expires_at >= clock_timestamp()`,
   )
   return rowCount
 }
 
-// Rows are locked in the order of their names, so that two processes cannot lock each other out.
-const acquiring = (tokenBase: string): string => `
+// Rows are locked in name order so that two processes cannot deadlock.
+const buildAcquireSql = (tokenBase: string): string => `
   with timeline as (select ${tokenBase} as base),
   mine as (
     select name from hf.lease
@@ -158,11 +178,11 @@ const acquiring = (tokenBase: string): string => `
   select name, token::text, false as "isInherited" from renewed
   union all select name, token::text, is_inherited from taken join vacant using (name)`
 
-const ACQUIRE = acquiring(
+const ACQUIRE = buildAcquireSql(
   `coalesce(('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::bigint << 32, 0)`,
 )
 
-const ACQUIRE_WITHOUT_WAL = acquiring('0::bigint')
+const ACQUIRE_WITHOUT_WAL = buildAcquireSql('0::bigint')
 
 const RELEASE = `
   update hf.lease set expires_at = '-infinity'

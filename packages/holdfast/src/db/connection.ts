@@ -1,62 +1,80 @@
 /**
- * The port that a database adapter implements: connections that run one statement at a time.
+ * The connection and pool interfaces that a database adapter implements.
  *
- * Everything above it (transactions, deadlines, error codes, migrations) is written once, in this
- * folder, and runs unchanged on PGlite, on PostgreSQL and in the simulation.
+ * Transactions, deadlines, error codes and migrations are implemented once in this folder on top of
+ * these interfaces, and run unchanged on PGlite, on PostgreSQL and in the simulator.
  *
- * Invariants every adapter keeps (test/conformance/database):
- *   N1. JavaScript values are those of `pg`: bigint and numeric as strings, timestamps as `Date`,
- *       json parsed, bytea as bytes.
- *   N2. A rejected statement carries the SQLSTATE in `code`, where there is one.
- *   N3. After `release({ broken: true })` the connection is never handed out again, and its open
- *       transaction is rolled back by the server.
- *   N4. What is sent together is executed in its order, as if each statement were sent alone.
+ * Invariants for every adapter (test/conformance/database):
+ *   N1. Values are converted as in `pg`: bigint and numeric to strings, timestamps to `Date`, json
+ *       to parsed values, and bytea to bytes.
+ *   N2. A failed statement's error has the SQLSTATE in `code`, if there is one.
+ *   N3. After `release({ broken: true })`, the connection is never reused and the server rolls back
+ *       its open transaction.
+ *   N4. Pipelined statements run in order, as if each were sent separately.
  */
-import type { Rows, RowShape, SqlExecutor } from '../model/index.ts'
+import type { Rows, RowMode, SqlExecutor } from '../model/index.ts'
 
-/** One statement. Without `params` it is a script: it may be several, and its rows are not read. */
+/**
+ * Describes one SQL statement. Without `params` it is a script, which may contain several
+ * statements and returns no rows.
+ */
 export interface Statement {
   readonly text: string
   readonly params?: readonly unknown[]
-  /** @defaultValue 'named' */
-  readonly shape?: RowShape | undefined
+  /** @defaultValue 'object' */
+  readonly shape?: RowMode | undefined
   /**
-   * True if one plan will do for ever. @defaultValue false, but for an insert that reads no table: what reads
-   * could be caught in the plan of a table that was small once
+   * True if the query plan can be cached indefinitely. A statement that reads a table could
+   * otherwise keep a plan that was chosen while the table was small.
+   *
+   * @defaultValue false, except for an insert that reads no table
    */
   readonly isPlannedOnce?: boolean
-  /** True if it only sets how those behind it run: it is left out where each is sent alone. */
+  /**
+   * True if the statement only changes a setting for the statements after it. It is skipped without
+   * pipelining.
+   */
   readonly isSetting?: boolean
 }
 
-/** One session of the database, in exclusive use until it is released. */
+/** Represents a database connection that the caller uses exclusively until it is released. */
 export interface Connection extends SqlExecutor {
-  /** Runs several statements without parameters. */
+  /** Runs a multi-statement script without parameters. */
   script(text: string): Promise<void>
   /**
-   * Sends several statements in one round trip, and gives the rows of each. Rejects with the first
-   * failure; it may not keep those behind it from being sent. Absent where a trip costs nothing.
+   * Sends several statements in one round trip and returns the rows of each. Rejects with the first
+   * error, although later statements may already have been sent. Adapters without a round-trip cost
+   * omit this method.
    */
-  together?<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]>
-  /** Gives the connection back, once. */
-  release(fate: { readonly broken: boolean }): void
+  runPipelined?<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]>
+  /** Returns the connection to the pool. Call it exactly once. */
+  release(options: { readonly broken: boolean }): void
 }
 
-/** A bounded set of connections to one database. */
-export interface Connections {
-  /** True if no other process can have the database open: then no lease of another holder can live. */
+/** Manages a bounded set of connections to one database. */
+export interface ConnectionPool {
+  /**
+   * True if no other process can open the database, which means that no other process can hold a
+   * lease.
+   */
   readonly exclusive: boolean
   /**
-   * Waits at most `waitMsMax` for a connection.
+   * Waits up to `waitMsMax` for a connection.
    *
-   * @throws HF_DB_UNREACHABLE (effect none) naming the server, without the password.
+   * @throws HF_DB_UNREACHABLE (effect none). The message names the server but not the password.
    */
   acquire(waitMsMax: number): Promise<Connection>
   /**
-   * Calls `heard` for each NOTIFY on the channel, over a connection of its own, until the function that
-   * it gives is called. A notice may be lost. Absent where no other process can send one.
+   * Calls `onNotification` for each NOTIFY on the channel, using a dedicated connection, and
+   * returns a function that stops listening. Notifications may be lost. Omitted if no other process
+   * can send notifications.
    */
-  hear?(channel: string, heard: () => void): () => void
-  /** Ends all connections. Later calls of `acquire` throw HF_DB_UNREACHABLE. */
+  listen?(channel: string, onNotification: () => void): () => void
+  /** Closes all connections. Later calls to `acquire` throw HF_DB_UNREACHABLE. */
   close(): Promise<void>
+}
+
+/** Runs statements. Both connections and transactions implement it. */
+export interface Executor {
+  query<Row>(text: string, params?: readonly unknown[]): Promise<Rows<Row>>
 }

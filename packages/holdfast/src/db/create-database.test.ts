@@ -1,19 +1,20 @@
 /**
- * Transactions over a scripted connection and a clock that the test moves: what happens when the
- * database is late, silent or gone. What real engines do stands in test/conformance/database.
+ * Tests transactions against a slow, unresponsive or disconnected database, using a scripted
+ * connection and a manual clock. The behavior of real databases is tested in
+ * test/conformance/database.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { isHoldfastError } from '../errors/index.ts'
 import type { Rows } from '../model/index.ts'
-import type { Connection, Connections } from './connection.ts'
+import type { Connection, ConnectionPool } from './connection.ts'
 import { openDatabase } from './create-database.ts'
 
 const failsWith = (code: string, effect?: 'none' | 'unknown') => (error: unknown) =>
   isHoldfastError(error) && error.code === code && (effect ?? error.effect) === error.effect
 
-/** Time that stands still until the test moves it. */
+/** A clock and timers that advance only when the test advances them. */
 class ManualTime {
   nowMs = 0
   readonly #timers = new Set<{ readonly atMs: number; readonly run: () => void }>()
@@ -32,7 +33,7 @@ class ManualTime {
     return this.#timers.size
   }
 
-  /** Moves the time, and lets everything happen that is due by then. */
+  /** Advances the clock and runs every timer that becomes due. */
   async advance(ms: number): Promise<void> {
     this.nowMs += ms
     for (;;) {
@@ -45,118 +46,118 @@ class ManualTime {
   }
 }
 
-/** What a statement meets: an answer, an error, or silence until the test breaks it. */
-type Reply = 'answer' | Error | Promise<unknown>
+/** The outcome of a statement: success, an error, or a promise that the test settles. */
+type ScriptedOutcome = 'ok' | Error | Promise<unknown>
 
-/** A connection that answers as told and remembers what it was asked. */
-class ScriptedConnections implements Connections {
+/** A pool whose connections follow a script and record the statements that they receive. */
+class ScriptedPool implements ConnectionPool {
   readonly exclusive = true
-  readonly asked: string[] = []
-  readonly fates: boolean[] = []
-  reply: (text: string) => Reply = () => 'answer'
+  readonly statements: string[] = []
+  readonly brokenOnRelease: boolean[] = []
+  reply: (text: string) => ScriptedOutcome = () => 'ok'
 
   async acquire(): Promise<Connection> {
     return {
       query: async <Row>(text: string): Promise<Rows<Row>> => {
-        await this.#answer(text)
+        await this.#execute(text)
         return { rows: [], rowCount: 0 }
       },
-      script: (text) => this.#answer(text),
-      release: ({ broken }) => void this.fates.push(broken),
+      script: (text) => this.#execute(text),
+      release: ({ broken }) => void this.brokenOnRelease.push(broken),
     }
   }
 
   async close(): Promise<void> {}
 
-  async #answer(text: string): Promise<void> {
-    this.asked.push(text.split(/[;\s]/)[0] ?? '')
+  async #execute(text: string): Promise<void> {
+    this.statements.push(text.split(/[;\s]/)[0] ?? '')
     const reply = this.reply(text)
     if (reply instanceof Error) throw reply
-    if (reply !== 'answer') await reply
+    if (reply !== 'ok') await reply
   }
 }
 
-function scripted(reply: (text: string) => Reply) {
-  const [connections, time] = [new ScriptedConnections(), new ManualTime()]
+function createScriptedDatabase(reply: (text: string) => ScriptedOutcome) {
+  const [connections, time] = [new ScriptedPool(), new ManualTime()]
   connections.reply = reply
   return { connections, time, database: openDatabase(connections, time) }
 }
 
-const sqlError = (code: string): Error => Object.assign(new Error('the words'), { code })
-const bounds = { timeoutMs: 1_000 }
+const sqlError = (code: string): Error => Object.assign(new Error('driver message'), { code })
+const options = { timeoutMs: 1_000 }
 
-test('D1: a database that never answers releases its caller at the deadline', async () => {
-  const silence = Promise.withResolvers()
-  const { connections, time, database } = scripted((text) =>
-    text === 'slow' ? silence.promise : 'answer',
+test('D1: the caller times out at the deadline if the database never responds', async () => {
+  const stalled = Promise.withResolvers()
+  const { connections, time, database } = createScriptedDatabase((text) =>
+    text === 'slow' ? stalled.promise : 'ok',
   )
-  const late = assert.rejects(
-    database.transaction(bounds, (tx) => tx.query('slow')),
+  const timedOut = assert.rejects(
+    database.transaction(options, (tx) => tx.query('slow')),
     failsWith('HF_DB_TIMEOUT', 'none'),
   )
   await setImmediate()
 
   await time.advance(1_000)
 
-  await late
+  await timedOut
   assert.deepEqual(
-    connections.fates,
+    connections.brokenOnRelease,
     [],
-    'D3: the connection is kept back while the statement runs',
+    'D3: the connection is not released while the statement runs',
   )
-  silence.resolve(undefined)
+  stalled.resolve(undefined)
   await setImmediate()
-  assert.deepEqual(connections.asked, ['begin', 'slow', 'rollback'])
+  assert.deepEqual(connections.statements, ['begin', 'slow', 'rollback'])
   assert.deepEqual(
-    connections.fates,
+    connections.brokenOnRelease,
     [false],
-    'D3: it is given back once the transaction is undone',
+    'D3: the connection is released after the rollback',
   )
   assert.equal(time.pending, 0)
 })
 
-test('D3: a connection whose statement never ends is given up', async () => {
-  const { connections, time, database } = scripted((text) =>
-    text === 'slow' ? new Promise(() => {}) : 'answer',
+test('D3: a connection whose statement never finishes is discarded', async () => {
+  const { connections, time, database } = createScriptedDatabase((text) =>
+    text === 'slow' ? new Promise(() => {}) : 'ok',
   )
-  const late = assert.rejects(
-    database.transaction(bounds, (tx) => tx.query('slow')),
+  const timedOut = assert.rejects(
+    database.transaction(options, (tx) => tx.query('slow')),
     failsWith('HF_DB_TIMEOUT'),
   )
   await setImmediate()
   await time.advance(1_000)
-  await late
+  await timedOut
 
   await time.advance(5_000)
 
-  assert.deepEqual(connections.fates, [true])
-  assert.deepEqual(connections.asked, ['begin', 'slow'])
+  assert.deepEqual(connections.brokenOnRelease, [true])
+  assert.deepEqual(connections.statements, ['begin', 'slow'])
 })
 
-test('D2: a statement that waits for its turn at the deadline is never sent', async () => {
-  const silence = Promise.withResolvers()
-  const { connections, time, database } = scripted((text) =>
-    text === 'slow' ? silence.promise : 'answer',
+test('D2: a statement that is still queued at the deadline is never sent', async () => {
+  const stalled = Promise.withResolvers()
+  const { connections, time, database } = createScriptedDatabase((text) =>
+    text === 'slow' ? stalled.promise : 'ok',
   )
-  const late = assert.rejects(
-    database.transaction(bounds, (tx) => Promise.all([tx.query('slow'), tx.query('next')])),
+  const timedOut = assert.rejects(
+    database.transaction(options, (tx) => Promise.all([tx.query('slow'), tx.query('next')])),
     failsWith('HF_DB_TIMEOUT'),
   )
   await setImmediate()
 
   await time.advance(1_000)
-  await late
-  silence.resolve(undefined)
+  await timedOut
+  stalled.resolve(undefined)
   await setImmediate()
 
-  assert.deepEqual(connections.asked, ['begin', 'slow', 'rollback'])
+  assert.deepEqual(connections.statements, ['begin', 'slow', 'rollback'])
 })
 
-test('the bounds travel with BEGIN, in one round trip', async () => {
+test('the timeouts are sent with BEGIN in one round trip', async () => {
   const texts: string[] = []
-  const { database } = scripted((text) => {
+  const { database } = createScriptedDatabase((text) => {
     texts.push(text)
-    return 'answer'
+    return 'ok'
   })
 
   await database.transaction({ timeoutMs: 700, readOnly: true }, (tx) => tx.query('work'))
@@ -169,126 +170,126 @@ test('the bounds travel with BEGIN, in one round trip', async () => {
   ])
 })
 
-test('A3: a connection lost before COMMIT has no effect and is not given back as usable', async () => {
-  const { connections, database } = scripted((text) =>
-    text === 'work' ? sqlError('08006') : 'answer',
+test('A3: a connection lost before COMMIT has effect none and is discarded', async () => {
+  const { connections, database } = createScriptedDatabase((text) =>
+    text === 'work' ? sqlError('08006') : 'ok',
   )
   connections.reply = (text) =>
-    text === 'work' || text === 'rollback' ? sqlError('08006') : 'answer'
+    text === 'work' || text === 'rollback' ? sqlError('08006') : 'ok'
 
   await assert.rejects(
-    database.transaction(bounds, (tx) => tx.query('work')),
+    database.transaction(options, (tx) => tx.query('work')),
     failsWith('HF_DB_UNREACHABLE', 'none'),
   )
 
-  assert.deepEqual(connections.fates, [true])
+  assert.deepEqual(connections.brokenOnRelease, [true])
 })
 
 for (const code of ['08006', '57P01', 'ECONNRESET', '']) {
-  test(`A3: COMMIT that ends with '${code}' leaves the effect unknown`, async () => {
-    const { database } = scripted((text) => (text === 'commit' ? sqlError(code) : 'answer'))
+  test(`A3: a COMMIT that fails with '${code}' has effect unknown`, async () => {
+    const { database } = createScriptedDatabase((text) => (text === 'commit' ? sqlError(code) : 'ok'))
 
     await assert.rejects(
-      database.transaction(bounds, (tx) => tx.query('work')),
+      database.transaction(options, (tx) => tx.query('work')),
       failsWith('HF_DB_COMMIT_UNKNOWN', 'unknown'),
     )
   })
 }
 
-test('A3: COMMIT that the server refuses by name has no effect', async () => {
-  const { database } = scripted((text) => (text === 'commit' ? sqlError('23505') : 'answer'))
+test('A3: a COMMIT that the server rejects with a SQLSTATE has effect none', async () => {
+  const { database } = createScriptedDatabase((text) => (text === 'commit' ? sqlError('23505') : 'ok'))
 
   await assert.rejects(
-    database.transaction(bounds, (tx) => tx.query('work')),
+    database.transaction(options, (tx) => tx.query('work')),
     failsWith('HF_DB_STATEMENT_FAILED', 'none'),
   )
 })
 
-test('A3: what a server says of a commit before it dies is not believed', async () => {
-  // As after a PANIC: it wrote the commit down, could not go on, and will find it when it comes back.
-  const { database } = scripted((text) =>
+test('A3: a commit error has effect unknown if the server crashes afterwards', async () => {
+  // After a PANIC, the commit record may already be in the WAL, and crash recovery then applies it.
+  const { database } = createScriptedDatabase((text) =>
     text === 'commit' || text === 'alone'
       ? sqlError('53100')
       : text === 'rollback'
         ? sqlError('08006')
-        : 'answer',
+        : 'ok',
   )
 
   await assert.rejects(
-    database.transaction(bounds, (tx) => tx.query('work')),
+    database.transaction(options, (tx) => tx.query('work')),
     failsWith('HF_DB_COMMIT_UNKNOWN', 'unknown'),
   )
   await assert.rejects(database.query('alone'), failsWith('HF_DB_FULL', 'unknown'))
 })
 
-test('A3: COMMIT that is not answered by the deadline leaves the effect unknown', async () => {
-  const { time, database } = scripted((text) =>
-    text === 'commit' ? new Promise(() => {}) : 'answer',
+test('A3: a COMMIT with no response by the deadline has effect unknown', async () => {
+  const { time, database } = createScriptedDatabase((text) =>
+    text === 'commit' ? new Promise(() => {}) : 'ok',
   )
-  const late = assert.rejects(
-    database.transaction(bounds, (tx) => tx.query('work')),
+  const timedOut = assert.rejects(
+    database.transaction(options, (tx) => tx.query('work')),
     failsWith('HF_DB_COMMIT_UNKNOWN', 'unknown'),
   )
   await setImmediate()
 
   await time.advance(1_000)
 
-  await late
+  await timedOut
 })
 
 test('COMMIT is not sent after the deadline', async () => {
-  const { connections, time, database } = scripted(() => 'answer')
+  const { connections, time, database } = createScriptedDatabase(() => 'ok')
 
   await assert.rejects(
-    database.transaction(bounds, async (tx) => {
+    database.transaction(options, async (tx) => {
       await tx.query('work')
       time.nowMs += 1_000
     }),
     failsWith('HF_DB_TIMEOUT', 'none'),
   )
 
-  assert.deepEqual(connections.asked, ['begin', 'work', 'rollback'])
+  assert.deepEqual(connections.statements, ['begin', 'work', 'rollback'])
 })
 
-test('B5: a conflict at COMMIT is repeated after a wait, inside the deadline', async () => {
+test('B5: a conflict at COMMIT is retried after a backoff, within the deadline', async () => {
   let commits = 0
-  const { connections, time, database } = scripted((text) => {
-    if (text !== 'commit') return 'answer'
+  const { connections, time, database } = createScriptedDatabase((text) => {
+    if (text !== 'commit') return 'ok'
     commits += 1
-    return commits === 1 ? sqlError('40001') : 'answer'
+    return commits === 1 ? sqlError('40001') : 'ok'
   })
-  const done = database.transaction(bounds, async (tx) => {
+  const done = database.transaction(options, async (tx) => {
     tx.beforeCommit({ text: 'work', params: [] })
     return 'value'
   })
   await setImmediate()
   assert.equal(commits, 1)
 
-  // Half of the first bound of 10 ms: the test's randomness always says 0.5.
+  // The first backoff is at most 10 ms, and the test's random source always returns 0.5.
   await time.advance(5)
 
   assert.equal(await done, 'value')
-  const once = ['begin', 'work', 'commit']
-  assert.deepEqual(connections.asked, [...once, 'rollback', ...once])
+  const oneAttempt = ['begin', 'work', 'commit']
+  assert.deepEqual(connections.statements, [...oneAttempt, 'rollback', ...oneAttempt])
 })
 
-test('A1: without a statement there is no transaction, and no round trip', async () => {
-  const { connections, database } = scripted(() => 'answer')
+test('A1: a transaction without statements sends nothing to the database', async () => {
+  const { connections, database } = createScriptedDatabase(() => 'ok')
 
-  await database.transaction(bounds, (tx) =>
+  await database.transaction(options, (tx) =>
     tx.savepoint(async () => ({ keep: true, value: undefined })),
   )
 
-  assert.deepEqual(connections.asked, [])
-  assert.deepEqual(connections.fates, [false])
+  assert.deepEqual(connections.statements, [])
+  assert.deepEqual(connections.brokenOnRelease, [false])
 })
 
-test('a savepoint is sent with its first statement, and closed with what follows it', async () => {
-  const { connections, database } = scripted(() => 'answer')
+test('a savepoint is created with its first statement and released with the statement after it', async () => {
+  const { connections, database } = createScriptedDatabase(() => 'ok')
   const written = { keep: true, value: undefined }
-  const sent = (): string[] => connections.asked.splice(0)
+  const sent = (): string[] => connections.statements.splice(0)
 
-  await database.transaction(bounds, async (tx) => {
+  await database.transaction(options, async (tx) => {
     await tx.savepoint(async () => {
       assert.deepEqual(sent(), [])
       await tx.query('inside')
@@ -306,10 +307,10 @@ test('a savepoint is sent with its first statement, and closed with what follows
   assert.deepEqual(sent(), ['commit'])
 })
 
-test('what runs before COMMIT is sent with it, and not at all if its savepoint is undone', async () => {
-  const { connections, database } = scripted(() => 'answer')
+test('a beforeCommit statement is sent with COMMIT, unless its savepoint is rolled back', async () => {
+  const { connections, database } = createScriptedDatabase(() => 'ok')
 
-  await database.transaction(bounds, async (tx) => {
+  await database.transaction(options, async (tx) => {
     await tx.query('work')
     tx.beforeCommit({ text: 'last', params: [] })
     await tx.savepoint(async () => {
@@ -318,21 +319,21 @@ test('what runs before COMMIT is sent with it, and not at all if its savepoint i
     })
   })
 
-  assert.deepEqual(connections.asked, ['begin', 'work', 'last', 'commit'])
+  assert.deepEqual(connections.statements, ['begin', 'work', 'last', 'commit'])
 })
 
-test('A3: what fails before COMMIT is the failure of the transaction, and has no effect', async () => {
-  const { database } = scripted((text) => (text === 'last' ? sqlError('23505') : 'answer'))
+test('A3: a failed beforeCommit statement fails the transaction with effect none', async () => {
+  const { database } = createScriptedDatabase((text) => (text === 'last' ? sqlError('23505') : 'ok'))
 
   await assert.rejects(
-    database.transaction(bounds, async (tx) => tx.beforeCommit({ text: 'last', params: [] })),
+    database.transaction(options, async (tx) => tx.beforeCommit({ text: 'last', params: [] })),
     failsWith('HF_DB_STATEMENT_FAILED', 'none'),
   )
 })
 
-test('B5: a conflict is not repeated if the wait would pass the deadline', async () => {
+test('B5: a conflict is not retried if the backoff would exceed the deadline', async () => {
   let runs = 0
-  const { database } = scripted((text) => (text === 'work' ? sqlError('40P01') : 'answer'))
+  const { database } = createScriptedDatabase((text) => (text === 'work' ? sqlError('40P01') : 'ok'))
 
   const failing = database.transaction({ timeoutMs: 4 }, async (tx) => {
     runs += 1
@@ -343,40 +344,40 @@ test('B5: a conflict is not repeated if the wait would pass the deadline', async
   assert.equal(runs, 1)
 })
 
-test('B5: a conflict that a savepoint has undone is no reason to repeat the transaction', async () => {
+test('B5: a conflict that was rolled back to a savepoint does not cause a retry', async () => {
   let runs = 0
-  const { database } = scripted((text) => (text === 'work' ? sqlError('40P01') : 'answer'))
+  const { database } = createScriptedDatabase((text) => (text === 'work' ? sqlError('40P01') : 'ok'))
 
-  const failing = database.transaction(bounds, async (tx) => {
+  const failing = database.transaction(options, async (tx) => {
     runs += 1
     await tx.savepoint(async () => {
       await tx.query('work').catch(() => undefined)
       return { keep: false, value: undefined }
     })
-    throw new RangeError('for another reason')
+    throw new RangeError('unrelated error')
   })
 
   await assert.rejects(failing, RangeError)
   assert.equal(runs, 1)
 })
 
-test('no time left: nothing is begun', async () => {
-  const { connections, database } = scripted(() => 'answer')
+test('no transaction begins after the deadline has expired', async () => {
+  const { connections, database } = createScriptedDatabase(() => 'ok')
 
   await assert.rejects(
     database.transaction({ timeoutMs: 0 }, async () => {}),
-    failsWith('HF_DEADLINE_EXHAUSTED', 'none'),
+    failsWith('HF_DEADLINE_EXPIRED', 'none'),
   )
 
-  assert.deepEqual(connections.asked, [])
+  assert.deepEqual(connections.statements, [])
 })
 
-test('B6: work that outlives its transaction may use the database again', async () => {
-  const { database } = scripted(() => 'answer')
+test('B6: a task that outlives its transaction can use the database again', async () => {
+  const { database } = createScriptedDatabase(() => 'ok')
   const started = Promise.withResolvers<void>()
   let later: Promise<unknown> = Promise.resolve()
 
-  await database.transaction(bounds, async () => {
+  await database.transaction(options, async () => {
     later = started.promise.then(() => database.query('select 1'))
   })
   started.resolve()
@@ -384,10 +385,10 @@ test('B6: work that outlives its transaction may use the database again', async 
   await later
 })
 
-test('a loop that forgot its `await` meets a bound', async () => {
-  const { database } = scripted((text) => (text === 'slow' ? setImmediate() : 'answer'))
+test('a loop without `await` reaches the limit on queued statements', async () => {
+  const { database } = createScriptedDatabase((text) => (text === 'slow' ? setImmediate() : 'ok'))
 
-  const flooding = database.transaction(bounds, async (tx) => {
+  const flooding = database.transaction(options, async (tx) => {
     await Promise.all(Array.from({ length: 1_002 }, () => tx.query('slow')))
   })
 

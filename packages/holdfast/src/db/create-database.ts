@@ -1,49 +1,54 @@
 /**
- * The database of a service, over whatever connections it is given: PGlite, PostgreSQL, the simulation.
+ * Implements `Database` on top of a connection pool: PGlite, PostgreSQL or the simulator's.
  *
- * Intuition: a conflict (a serialization failure or a deadlock) is nobody's fault and has no effect, so
- * the whole transaction is run again, here, where the deadline is known; the caller never sees it. All
- * other failures are passed on: whether they may be repeated is the edge's business.
+ * A conflict (a serialization failure or a deadlock) is transient and has no effect, so the whole
+ * transaction is retried here, where the deadline is known. All other errors are passed to the
+ * caller, because the edge's policy decides whether to retry them.
  *
- * Invariants: B1 to B4 of database.ts, and
- *   B5. `work` runs at most `TRIES_MAX` times; its effect is committed at most once.
- *   B6. Inside `work`, every database itself refuses (`transaction-context.ts`).
+ * Invariants: B1 to B4 in `database.ts`, and
+ *   B5. `work` runs at most `ATTEMPTS_MAX` times and commits at most once.
+ *   B6. Inside `work`, using any `Database` directly throws (`transaction-context.ts`).
  */
 import { Deadline } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Rows } from '../model/index.ts'
 import { type World, sleep } from '../world/index.ts'
-import { attempt, type Attempted, attemptAll } from './transaction.ts'
-import type { Connections, Statement } from './connection.ts'
+import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
+import type { ConnectionPool, Statement } from './connection.ts'
 import type { Database, Transaction, TransactionOptions } from './database.ts'
-import { Session } from './pooled-connection.ts'
+import { PooledConnection } from './pooled-connection.ts'
 import { databaseError } from './sqlstate.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
-/** Runs of one transaction in all; five conflicts in a row are contention, not chance. */
-const TRIES_MAX = 5
+/** Maximum attempts per transaction. Five consecutive conflicts indicate sustained contention. */
+const ATTEMPTS_MAX = 5
 
-/** The first wait between tries is at most this, in ms, and doubles; about one short transaction. */
+/**
+ * Upper bound of the first backoff in ms, about the length of a short transaction. It doubles on
+ * each retry.
+ */
 const BACKOFF_MS_BASE = 10
 
 const QUERY_TIMEOUT_MS_DEFAULT = 5_000
 
 const NO_ROWS = { rows: [], rowCount: 0 }
 
-/** Opens the database. It owns `connections` from here on: `close` ends them. */
+/**
+ * Creates a `Database` that takes ownership of `connections`. Closing the database closes the pool.
+ */
 export function openDatabase(
-  connections: Connections,
+  connections: ConnectionPool,
   world: Pick<World, 'clock' | 'timers' | 'random'>,
 ): Database {
-  return new OpenDatabase(connections, world)
+  return new PooledDatabase(connections, world)
 }
 
-class OpenDatabase implements Database {
+class PooledDatabase implements Database {
   readonly exclusive: boolean
-  readonly #connections: Connections
+  readonly #connections: ConnectionPool
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
 
-  constructor(connections: Connections, world: Pick<World, 'clock' | 'timers' | 'random'>) {
+  constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>) {
     this.exclusive = connections.exclusive
     this.#connections = connections
     this.#world = world
@@ -55,7 +60,7 @@ class OpenDatabase implements Database {
     options?: { readonly timeoutMs?: number },
   ): Promise<Rows<Row>> {
     const [rows] = await this.queryAll([{ text, params: params ?? [] }], options)
-    // Whoever wrote the statement knows its rows.
+    // The caller wrote the statement and specifies its row type.
     return (rows ?? NO_ROWS) as Rows<Row>
   }
 
@@ -64,52 +69,55 @@ class OpenDatabase implements Database {
     options?: { readonly timeoutMs?: number },
   ): Promise<readonly Rows<unknown>[]> {
     const timeoutMs = options?.timeoutMs ?? QUERY_TIMEOUT_MS_DEFAULT
-    return this.#repeated(timeoutMs, (session) => attemptAll(session, statements))
+    return this.#withRetries(timeoutMs, (pooled) => attemptStatements(pooled, statements))
   }
 
   async transaction<T>(
     options: TransactionOptions,
     work: (tx: Transaction) => Promise<T>,
   ): Promise<T> {
-    return this.#repeated(options.timeoutMs, async (session, deadline) =>
-      attempt(session, deadline, options, (tx) => insideTransaction(() => work(tx))),
+    return this.#withRetries(options.timeoutMs, async (pooled, deadline) =>
+      attemptTransaction(pooled, deadline, options, (tx) => insideTransaction(() => work(tx))),
     )
   }
 
-  /** Attempts until it is committed, or fails with something that another try would not change. */
-  async #repeated<T>(
+  /**
+   * Retries until the transaction commits, fails with a non-retryable error, or runs out of
+   * attempts or time.
+   */
+  async #withRetries<T>(
     timeoutMs: number,
-    attempted: (session: Session, deadline: Deadline) => Promise<Attempted<T>>,
+    runAttempt: (pooled: PooledConnection, deadline: Deadline) => Promise<AttemptResult<T>>,
   ): Promise<T> {
-    assertOutsideTransaction('the database itself')
+    assertOutsideTransaction('the database')
     const deadline = Deadline.in(this.#world.clock, timeoutMs)
-    for (let tries = 1; ; tries += 1) {
-      const result = await attempted(await this.#borrow(deadline), deadline)
-      if (result.ended === 'committed') return result.value
-      const waitMs = this.#world.random.float() * BACKOFF_MS_BASE * 2 ** (tries - 1)
-      const mayRepeat = result.mayRepeat && tries < TRIES_MAX && waitMs < deadline.remainingMs()
-      if (!mayRepeat) throw result.error
+    for (let attempts = 1; ; attempts += 1) {
+      const result = await runAttempt(await this.#acquire(deadline), deadline)
+      if (result.outcome === 'committed') return result.value
+      const waitMs = this.#world.random.float() * BACKOFF_MS_BASE * 2 ** (attempts - 1)
+      const shouldRetry = result.isRetryable && attempts < ATTEMPTS_MAX && waitMs < deadline.remainingMs()
+      if (!shouldRetry) throw result.error
       await sleep(this.#world.timers, waitMs)
     }
   }
 
-  hear(channel: string, heard: () => void): (() => void) | undefined {
-    return this.#connections.hear?.(channel, heard)
+  listen(channel: string, onNotification: () => void): (() => void) | undefined {
+    return this.#connections.listen?.(channel, onNotification)
   }
 
   async close(): Promise<void> {
     await this.#connections.close()
   }
 
-  async #borrow(deadline: Deadline): Promise<Session> {
+  async #acquire(deadline: Deadline): Promise<PooledConnection> {
     if (deadline.hasPassed()) {
-      throw new HoldfastError('HF_DEADLINE_EXHAUSTED', {
-        detail: 'the deadline had passed before a transaction could begin',
+      throw new HoldfastError('HF_DEADLINE_EXPIRED', {
+        detail: 'the deadline expired before the transaction could begin',
       })
     }
     try {
       const connection = await this.#connections.acquire(deadline.remainingMs())
-      return new Session(connection, deadline, this.#world.timers)
+      return new PooledConnection(connection, deadline, this.#world.timers)
     } catch (error) {
       throw databaseError(error)
     }

@@ -1,65 +1,75 @@
 /**
- * A service's own database: single statements, and transactions with a deadline.
+ * The interface to a service's database: single statements and transactions with deadlines.
  *
  * Invariants:
- *   B1. No statement and no lock wait outlives the deadline that its caller gave.
- *   B2. A transaction is committed, rolled back, or reported as HF_DB_COMMIT_UNKNOWN. Never silent.
- *   B3. A transaction's executor refuses to run once the transaction has ended.
- *   B4. Every error is a HoldfastError with the SQLSTATE's meaning (sqlstate.ts).
+ *   B1. No statement or lock wait outlasts the caller's deadline.
+ *   B2. Every transaction is committed, rolled back, or reported as HF_DB_COMMIT_UNKNOWN.
+ *   B3. A transaction's executor rejects statements after the transaction has ended.
+ *   B4. Every database error is a `HoldfastError` whose code is derived from the SQLSTATE
+ *       (`sqlstate.ts`).
  */
 import type { Rows, SqlExecutor, TransactionIsolation } from '../model/index.ts'
 import type { Statement } from './connection.ts'
 
-/** A transaction in progress. */
+/** Runs statements in an open transaction. */
 export interface Transaction extends SqlExecutor {
-  /** Runs several statements in one round trip, in their order, and gives the rows of each. */
+  /** Runs several statements in order in one round trip, and returns the rows of each. */
   queryAll(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]>
-  /** Runs several statements without parameters, for migrations. */
+  /** Runs a multi-statement script without parameters, such as a migration. */
   script(text: string): Promise<void>
   /**
-   * Runs a statement after all others, in one round trip with COMMIT. Its failure is the transaction's.
+   * Queues a statement to run last, in the same round trip as COMMIT. If it fails, the transaction
+   * fails.
    */
   beforeCommit(statement: Statement): void
-  /** Runs `work` and undoes what it wrote if `keep` is false or it throws; the transaction lives on. */
+  /**
+   * Runs `work` in a savepoint, which is rolled back if `work` throws or returns `keep: false`. The
+   * transaction stays open.
+   */
   savepoint<T>(work: () => Promise<{ readonly keep: boolean; readonly value: T }>): Promise<T>
 }
 
-/** The bounds of a transaction. */
+/** Sets the timeouts, access mode and isolation level of a transaction. */
 export interface TransactionOptions {
-  /** What is left of the caller's deadline, in ms: bounds connecting, statements, locks and commit. */
+  /**
+   * The time until the caller's deadline, in ms. It covers connecting, statements, lock waits and
+   * the commit.
+   */
   readonly timeoutMs: number
-  /** Longest wait for one lock, in ms. @defaultValue the smaller of 5 s and `timeoutMs` */
+  /** The maximum wait for one lock, in ms. @defaultValue the smaller of 5 s and `timeoutMs` */
   readonly lockTimeoutMs?: number
-  /** Refuses writes (SQLSTATE 25006). @defaultValue false */
+  /** If true, writes fail with SQLSTATE 25006. @defaultValue false */
   readonly readOnly?: boolean
   /** @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
 }
 
-/** A database that one service owns. */
+/** Provides access to the database that one service owns. */
 export interface Database {
   readonly exclusive: boolean
-  /** One statement in its own transaction. `timeoutMs` defaults to 5 s. */
+  /** Runs one statement in its own transaction. `timeoutMs` defaults to 5 s. */
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
     options?: { readonly timeoutMs?: number },
   ): Promise<Rows<Row>>
   /**
-   * Several statements in one round trip and one transaction, in their order; gives the rows of each. Where
-   * a connection cannot send several at once, each is committed by itself: for what may be done in part.
-   * `timeoutMs` defaults to 5 s.
+   * Runs several statements in order, in one round trip and one transaction, and returns the rows
+   * of each. If the connection does not support pipelining, each statement commits separately, so
+   * use this only when partial completion is acceptable. `timeoutMs` defaults to 5 s.
    */
   queryAll(
     statements: readonly Statement[],
     options?: { readonly timeoutMs?: number },
   ): Promise<readonly Rows<unknown>[]>
   /**
-   * Runs `work` in one transaction; commits if it returns, rolls back if it throws. What ended in a
-   * conflict is run again, from the start, while the time lasts.
+   * Runs `work` in a transaction, which commits if `work` returns and rolls back if it throws.
+   * After a conflict, `work` is retried from the start if the deadline allows.
    */
   transaction<T>(options: TransactionOptions, work: (tx: Transaction) => Promise<T>): Promise<T>
-  /** As in `Connections`; `undefined` where no other process can send a notice. */
-  hear?(channel: string, heard: () => void): (() => void) | undefined
+  /**
+   * See `ConnectionPool.listen`. Returns `undefined` if no other process can send notifications.
+   */
+  listen?(channel: string, onNotification: () => void): (() => void) | undefined
   close(): Promise<void>
 }

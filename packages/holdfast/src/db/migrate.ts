@@ -1,84 +1,93 @@
 /**
- * Brings a database to the state that the migration files describe.
+ * Applies pending migrations to a database.
  *
- * Intuition: each step takes one lock, looks again at what is applied, and applies the next file in the
- * same transaction that writes down that it did. So any number of processes may start at once: they
- * take turns, and whoever comes second finds the work done.
+ * Each step takes an advisory lock, rereads the applied migrations, and then applies and records
+ * the next file in one transaction. Any number of processes can therefore start at once: the lock
+ * serializes them, and each skips the files that another has applied.
  *
  * Invariants:
- *   M1. A file is applied at most once, and its row exists if and only if it was.
- *   M2. An applied file never changes, never disappears from before another, and nothing is slipped in before it.
- *   M3. A failed file leaves nothing behind, unless it ended the transaction itself; then it says so.
- *   M4. What a file sets, as the dumps of `pg_dump` do, is set neither for the next file nor for whoever gets
- *       the session: it is as it was when it was opened.
- *   M5. What stands above the newest file was applied by a newer release, and keeps no older one from starting: while
- *       releases change, and after one was taken back, both run on the same tables.
+ *   M1. A file is applied at most once, and its row exists if and only if it was applied.
+ *   M2. An applied file cannot be changed or removed while a later file exists, and no new file can
+ *       be inserted before it.
+ *   M3. A failed file leaves no changes, unless it ended the transaction itself, which the error
+ *       then reports.
+ *   M4. Session settings that a file changes, as `pg_dump` output does, are reset. They affect
+ *       neither the next file nor the next user of the connection.
+ *   M5. Applied migrations numbered above the newest file belong to a newer release and do not
+ *       prevent an older one from starting. Both releases use the same tables during a rolling
+ *       deploy and after a rollback.
  */
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
-import { type Migration, checksumOf, fileNameOf, inOrder, invalid } from './migration.ts'
-import { FRAMEWORK_MIGRATIONS, MIGRATION_TABLE } from './schema.ts'
+import { type Migration, checksumOf, fileNameOf, sortMigrations, invalidMigrationsError } from './migration.ts'
+import { FRAMEWORK_MIGRATIONS, MIGRATION_TABLE, PRERELEASE_MIGRATION_NAME } from './schema.ts'
 
-/** Whose tables: Holdfast's own, or the service's. */
+/** Says whether a migration belongs to Holdfast's tables or to the service's. */
 export type MigrationScope = 'hf' | 'service'
 
-/** One migration of one scope, by its file. */
+/** Identifies a migration by its scope and file name. */
 export interface MigrationStep {
   readonly scope: MigrationScope
   readonly fileName: string
 }
 
-/** What `migrate` did, and what it found. */
-export interface Migrated {
-  /** What it applied, in order. */
+/** Describes the result of `migrate`. */
+export interface MigrateResult {
+  /** The migrations that this call applied, in order. */
   readonly applied: readonly MigrationStep[]
-  /** What a newer release had applied, whose files are not here. */
+  /** The migrations that a newer release applied, for which this release has no files. */
   readonly newer: readonly MigrationStep[]
 }
 
-/** What was applied to a database, and what `migrate` would apply next, in order. */
+/** Lists the applied migrations and those that `migrate` would apply next, in order. */
 export interface MigrationStatus {
   readonly applied: readonly MigrationStep[]
   readonly pending: readonly MigrationStep[]
 }
 
-/** The bounds of migrating. */
+/** Configures `migrate`. */
 export interface MigrateOptions {
-  /** The longest that one file may take, waiting for other processes included. @defaultValue 300,000 */
+  /**
+   * The timeout for one file in ms, including the wait for other processes. @defaultValue 300,000
+   */
   readonly timeoutMs?: number
 }
 
 const TIMEOUT_MS_DEFAULT = 300_000
 
-/** Longest wait of a file for a table's lock: meanwhile everybody else queues behind it. */
+/**
+ * Maximum time that a migration waits for a table lock. Other queries on the table queue behind it
+ * while it waits.
+ */
 const TABLE_LOCK_MS_MAX = 5_000
 
-/** Key of the advisory lock: the bytes of 'hold' and 'fast'. */
+/** The advisory lock key is the bytes of 'hold' and 'fast'. */
 const LOCK = 'select pg_advisory_xact_lock(1752132708, 1717662580)'
 
 /**
- * Asked before the table is made: its comments would be written at every start, even where they say the
- * same, and whoever writes to the catalogue makes all sessions plan their statements anew.
+ * Checked before the table is created. Otherwise every start would rewrite the table's comments,
+ * and a write to the system catalog makes all sessions replan their statements.
  */
 const TABLE_EXISTS = `select to_regclass('hf.migration') is not null as exists`
 
 /**
- * Applies what is missing, the framework's own tables first.
+ * Applies the pending migrations, starting with Holdfast's own.
  *
- * @throws HF_MIGRATION_INVALID if the files contradict each other or what was applied before.
- * @throws HF_MIGRATION_CHANGED if an applied file has another text now.
- * @throws HF_MIGRATION_FAILED naming file, line and SQLSTATE; what came before it stays applied.
+ * @throws HF_MIGRATION_INVALID if the files conflict with each other or with the applied
+ *   migrations.
+ * @throws HF_MIGRATION_CHANGED if the contents of an applied file have changed.
+ * @throws HF_MIGRATION_FAILED with the file, line and SQLSTATE. Earlier migrations stay applied.
  */
 export async function migrate(
   database: Database,
   migrations: readonly Migration[],
   { timeoutMs = TIMEOUT_MS_DEFAULT }: MigrateOptions = {},
-): Promise<Migrated> {
+): Promise<MigrateResult> {
   const applied: MigrationStep[] = []
   const newer: MigrationStep[] = []
-  for (const [scope, wanted] of scopes(migrations)) {
+  for (const [scope, available] of groupByScope(migrations)) {
     for (;;) {
-      const step = await locked(database, timeoutMs, (tx) => applyNext(tx, scope, wanted))
+      const step = await withMigrationLock(database, timeoutMs, (tx) => applyNext(tx, scope, available))
       if ('newer' in step) {
         newer.push(...step.newer)
         break
@@ -90,33 +99,33 @@ export async function migrate(
 }
 
 /**
- * What is applied and what is pending. Changes nothing, not even in an empty database.
+ * Returns the applied and pending migrations. It writes nothing, even to an empty database.
  *
- * @throws as `migrate`, but HF_MIGRATION_FAILED.
+ * @throws the same errors as `migrate`, except HF_MIGRATION_FAILED.
  */
 export async function migrationStatus(
   database: Database,
   migrations: readonly Migration[],
 ): Promise<MigrationStatus> {
   const timeoutMs = 10_000
-  const read = await database.transaction({ timeoutMs, readOnly: true }, async (tx) => {
+  const statuses = await database.transaction({ timeoutMs, readOnly: true }, async (tx) => {
     const { rows } = await tx.query<{ is: boolean }>(
       "select to_regclass('hf.migration') is not null as is",
     )
-    const known = rows[0]?.is === true
-    const all = scopes(migrations).map(async ([scope, wanted]) => {
-      const records = known ? await recordsOf(tx, scope) : []
-      return { scope, records, pending: pendingOf(records, wanted) }
+    const hasTable = rows[0]?.is === true
+    const all = groupByScope(migrations).map(async ([scope, available]) => {
+      const records = hasTable ? await readApplied(tx, scope) : []
+      return { scope, records, pending: findPending(records, available) }
     })
     return Promise.all(all)
   })
   return {
-    applied: read.flatMap(({ scope, records }) => records.map((each) => stepOf(scope, each))),
-    pending: read.flatMap(({ scope, pending }) => pending.map((each) => stepOf(scope, each))),
+    applied: statuses.flatMap(({ scope, records }) => records.map((each) => toStep(scope, each))),
+    pending: statuses.flatMap(({ scope, pending }) => pending.map((each) => toStep(scope, each))),
   }
 }
 
-function stepOf(scope: MigrationScope, each: Pick<Migration, 'number' | 'name'>): MigrationStep {
+function toStep(scope: MigrationScope, each: Pick<Migration, 'number' | 'name'>): MigrationStep {
   return { scope, fileName: fileNameOf(each) }
 }
 
@@ -127,18 +136,18 @@ interface MigrationRecord {
   readonly checksum: string
 }
 
-function scopes(migrations: readonly Migration[]): [MigrationScope, Migration[]][] {
+function groupByScope(migrations: readonly Migration[]): [MigrationScope, Migration[]][] {
   return [
-    ['hf', inOrder(FRAMEWORK_MIGRATIONS)],
-    ['service', inOrder(migrations)],
+    ['hf', sortMigrations(FRAMEWORK_MIGRATIONS)],
+    ['service', sortMigrations(migrations)],
   ]
 }
 
-/** `reset all` leaves out who the session is. */
+/** `reset all` does not reset the session user or the role. */
 const RESET = 'reset session authorization; reset role; reset all'
 
-/** Runs `work` while no other process migrates this database. */
-async function locked<T>(
+/** Runs `work` in a transaction that holds the migration lock. */
+async function withMigrationLock<T>(
   database: Database,
   timeoutMs: number,
   work: (tx: Transaction) => Promise<T>,
@@ -153,57 +162,64 @@ async function locked<T>(
   })
 }
 
-/** Gives what it applied or, if nothing was left to apply, what is newer than all that is wanted. */
+/**
+ * Applies and returns the next pending migration. If there is none, returns those that a newer
+ * release applied.
+ */
 async function applyNext(
   tx: Transaction,
   scope: MigrationScope,
-  wanted: readonly Migration[],
-): Promise<MigrationStep | Pick<Migrated, 'newer'>> {
-  const records = await recordsOf(tx, scope)
-  const next = pendingOf(records, wanted)[0]
+  available: readonly Migration[],
+): Promise<MigrationStep | Pick<MigrateResult, 'newer'>> {
+  const records = await readApplied(tx, scope)
+  const next = findPending(records, available)[0]
   if (next === undefined) {
-    const newer = records.filter((each) => isNewer(each, wanted))
-    return { newer: newer.map((each) => stepOf(scope, each)) }
+    const newer = records.filter((each) => isNewer(each, available))
+    return { newer: newer.map((each) => toStep(scope, each)) }
   }
   await apply(tx, next)
   await tx.query(
     'insert into hf.migration (scope, number, name, checksum) values ($1, $2, $3, $4)',
     [scope, next.number, next.name, checksumOf(next)],
   )
-  return stepOf(scope, next)
+  return toStep(scope, next)
 }
 
-async function recordsOf(tx: Transaction, scope: MigrationScope): Promise<MigrationRecord[]> {
+async function readApplied(tx: Transaction, scope: MigrationScope): Promise<MigrationRecord[]> {
   const { rows } = await tx.query<MigrationRecord>(
     'select number, name, checksum from hf.migration where scope = $1 order by number',
     [scope],
   )
+  if (scope === 'hf' && rows[0]?.name === PRERELEASE_MIGRATION_NAME) throw prereleaseSchemaError()
   return rows
 }
 
-/** True of what a newer release applied. `wanted` is in order. */
-function isNewer({ number }: MigrationRecord, wanted: readonly Migration[]): boolean {
-  return number > (wanted.at(-1)?.number ?? 0)
+/** Returns true if a newer release applied the migration. `available` must be sorted. */
+function isNewer({ number }: MigrationRecord, available: readonly Migration[]): boolean {
+  return number > (available.at(-1)?.number ?? 0)
 }
 
-/** What is still to be applied, in order. Pure: the whole decision is here. */
-function pendingOf(
+/**
+ * Validates the files against the applied migrations and returns the pending ones, in order.
+ * Performs no I/O.
+ */
+function findPending(
   records: readonly MigrationRecord[],
-  wanted: readonly Migration[],
+  available: readonly Migration[],
 ): readonly Migration[] {
   const newest = records.at(-1)?.number ?? 0
   for (const record of records) {
-    if (isNewer(record, wanted)) break
-    const file = wanted.find(({ number }) => number === record.number)
+    if (isNewer(record, available)) break
+    const file = available.find(({ number }) => number === record.number)
     if (file === undefined) {
-      throw invalid(`${fileNameOf(record)} was applied to this database, but the file is missing`)
+      throw invalidMigrationsError(`${fileNameOf(record)} was applied to this database, but the file is missing`)
     }
-    if (checksumOf(file) !== record.checksum) throw changed(file, record)
+    if (checksumOf(file) !== record.checksum) throw checksumMismatchError(file, record)
   }
-  const pending = wanted.filter(({ number }) => !records.some((each) => each.number === number))
-  const late = pending.find(({ number }) => number < newest)
-  if (late !== undefined) {
-    throw invalid(`${fileNameOf(late)} comes too late: number ${newest} is already applied`)
+  const pending = available.filter(({ number }) => !records.some((each) => each.number === number))
+  const outOfOrder = pending.find(({ number }) => number < newest)
+  if (outOfOrder !== undefined) {
+    throw invalidMigrationsError(`${fileNameOf(outOfOrder)} is out of order: migration ${newest} is already applied`)
   }
   return pending
 }
@@ -215,35 +231,46 @@ async function apply(tx: Transaction, migration: Migration): Promise<void> {
   try {
     await tx.script(migration.sql)
   } catch (error) {
-    throw isHoldfastError(error, 'HF_DB_UNREACHABLE') ? error : failed(migration, error)
+    throw isHoldfastError(error, 'HF_DB_UNREACHABLE') ? error : migrationFailedError(migration, error)
   }
   const after = await tx.query<{ id: string }>(transactionId)
-  if (before.rows[0]?.id !== after.rows[0]?.id) throw endedItself(migration)
+  if (before.rows[0]?.id !== after.rows[0]?.id) throw transactionEndedError(migration)
   await tx.script(RESET)
 }
 
-function changed(file: Migration, record: MigrationRecord): HoldfastError {
-  const [was, is] = [record.checksum, checksumOf(file)].map((checksum) => checksum.slice(0, 12))
+function prereleaseSchemaError(): HoldfastError {
   return new HoldfastError('HF_MIGRATION_CHANGED', {
-    detail: `${fileNameOf(file)} was applied with checksum ${was}… and has ${is}… now`,
+    detail:
+      'The tables in schema hf were created by a pre-release version of Holdfast and cannot be upgraded.',
+    fix: 'For a development database, delete the .holdfast directory and start again. On a PostgreSQL server, drop and recreate the database. Both delete all of its data.',
   })
 }
 
-function failed(migration: Migration, error: unknown): HoldfastError {
+function checksumMismatchError(file: Migration, record: MigrationRecord): HoldfastError {
+  const [appliedChecksum, currentChecksum] = [record.checksum, checksumOf(file)].map((checksum) => checksum.slice(0, 12))
+  return new HoldfastError('HF_MIGRATION_CHANGED', {
+    detail: `${fileNameOf(file)} was applied with checksum ${appliedChecksum}…, but its checksum is now ${currentChecksum}…`,
+  })
+}
+
+function migrationFailedError(migration: Migration, error: unknown): HoldfastError {
   const cause = isHoldfastError(error) ? error.cause : error
-  const { message, code, position } = wordsOf(cause)
+  const { message, code, position } = parseServerError(cause)
   const line = position === undefined ? '' : `, line ${lineAt(migration.sql, position)}`
   const sqlState = code === undefined ? '' : ` (SQLSTATE ${code})`
-  const words = message ?? (error instanceof Error ? error.message : String(error))
+  const description = message ?? (error instanceof Error ? error.message : String(error))
   return new HoldfastError('HF_MIGRATION_FAILED', {
-    detail: `${fileNameOf(migration)}${line}: ${words}${sqlState}`,
-    particulars: { file: fileNameOf(migration), sqlState: code ?? null },
+    detail: `${fileNameOf(migration)}${line}: ${description}${sqlState}`,
+    data: { file: fileNameOf(migration), sqlState: code ?? null },
     cause: error,
   })
 }
 
-/** A file has no parameters, so the server's own words give away nothing that the file does not. */
-function wordsOf(cause: unknown): { message?: string; code?: string; position?: number } {
+/**
+ * A migration has no parameters, so the server's message reveals nothing that is not already in the
+ * file.
+ */
+function parseServerError(cause: unknown): { message?: string; code?: string; position?: number } {
   if (!(cause instanceof Error)) return {}
   const code: unknown = Reflect.get(cause, 'code')
   const position = Number(Reflect.get(cause, 'position'))
@@ -254,7 +281,10 @@ function wordsOf(cause: unknown): { message?: string; code?: string; position?: 
   }
 }
 
-/** PostgreSQL counts characters from 1, JavaScript would count UTF-16 units. */
+/**
+ * Converts an error position to a line number. PostgreSQL counts characters from 1, not UTF-16 code
+ * units.
+ */
 function lineAt(text: string, position: number): number {
   return (
     Array.from(text)
@@ -263,10 +293,10 @@ function lineAt(text: string, position: number): number {
   )
 }
 
-function endedItself(migration: Migration): HoldfastError {
+function transactionEndedError(migration: Migration): HoldfastError {
   return new HoldfastError('HF_MIGRATION_FAILED', {
     detail: `${fileNameOf(migration)} ends its transaction with COMMIT or ROLLBACK`,
     effect: 'unknown',
-    fix: 'Take BEGIN, COMMIT and ROLLBACK out of the file, and undo by hand what it had committed.',
+    fix: 'Remove BEGIN, COMMIT and ROLLBACK from the file, and manually revert any changes that it committed.',
   })
 }

@@ -3,10 +3,10 @@ import { test } from 'node:test'
 import { isHoldfastError } from '../errors/index.ts'
 import { checksumOf, parseMigrations } from './migration.ts'
 
-const refusal = (pattern: RegExp) => (error: unknown) =>
+const isInvalidError = (pattern: RegExp) => (error: unknown) =>
   isHoldfastError(error, 'HF_MIGRATION_INVALID') && pattern.test(error.message)
 
-test('files become migrations in the order of their numbers, whatever else lies in the folder', () => {
+test('migrations are sorted by number, and other files are skipped', () => {
   const migrations = parseMigrations([
     { fileName: '0010_ten.sql', text: 'select 10' },
     { fileName: 'README.md', text: 'words' },
@@ -19,29 +19,29 @@ test('files become migrations in the order of their numbers, whatever else lies 
   ])
 })
 
-test('every file with a wrong name is named', () => {
+test('the error lists every file with an invalid name', () => {
   const files = ['1_a.sql', '0001 b.sql', '0002_fine.sql'].map((fileName) => ({
     fileName,
     text: '',
   }))
 
-  assert.throws(() => parseMigrations(files), refusal(/1_a\.sql, 0001 b\.sql/))
+  assert.throws(() => parseMigrations(files), isInvalidError(/1_a\.sql, 0001 b\.sql/))
 })
 
-test('a number used twice is refused with both files', () => {
+test('a duplicate number is rejected, and the error names both files', () => {
   const files = ['0001_a.sql', '0001_b.sql'].map((fileName) => ({ fileName, text: '' }))
 
-  assert.throws(() => parseMigrations(files), refusal(/0001_a\.sql and 0001_b\.sql/))
+  assert.throws(() => parseMigrations(files), isInvalidError(/0001_a\.sql and 0001_b\.sql/))
 })
 
-test('number 0 is refused', () => {
+test('number 0 is rejected', () => {
   assert.throws(
     () => parseMigrations([{ fileName: '0000_a.sql', text: '' }]),
-    refusal(/between 1 and/),
+    isInvalidError(/between 1 and/),
   )
 })
 
-test('the checksum does not see how a checkout ends its lines', () => {
+test('the checksum does not depend on line endings', () => {
   const [unix, windows, other] = ['a;\nb;\n', 'a;\r\nb;\r\n', 'a;\nc;\n'].map((sql) =>
     checksumOf({ number: 1, name: 'a', sql }),
   )

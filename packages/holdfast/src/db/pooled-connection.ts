@@ -1,15 +1,16 @@
 /**
- * A connection on loan until a deadline: one statement after another, and nobody waits for longer.
+ * A checked-out connection that runs statements sequentially and enforces a deadline.
  *
- * Intuition: PostgreSQL cancels a statement by itself, PGlite never does, and a network that swallows
- * packets answers nobody. So the caller is released by our own clock, and the connection is kept back
- * until the statement that still runs on it has ended and its transaction is undone.
+ * PostgreSQL cancels an overdue statement, but PGlite does not, and a network that drops packets
+ * delivers no response at all. The caller therefore times out on the local clock. The connection
+ * stays checked out until its running statement has finished and its transaction has been rolled
+ * back.
  *
  * Invariants:
- *   D1. `run` settles at the deadline at the latest, whatever the database does.
- *   D2. A statement that has not been sent at the deadline is never sent.
- *   D3. The connection is given back exactly once, and as usable only while nothing runs on it and no
- *       transaction is open.
+ *   D1. `run` settles no later than the deadline, regardless of what the database does.
+ *   D2. A statement that has not been sent by the deadline is never sent.
+ *   D3. The connection is released exactly once. It is released as reusable only if no statement is
+ *       running and no transaction is open.
  */
 import type { Deadline } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
@@ -17,24 +18,28 @@ import type { Rows } from '../model/index.ts'
 import type { Timers } from '../world/index.ts'
 import type { Connection, Statement } from './connection.ts'
 
-/** Statements that may wait for the one that runs. More is a loop that forgot its `await`. */
-const STATEMENTS_WAITING_MAX = 1_000
+/**
+ * Maximum number of queued statements. Exceeding it usually means that a loop is missing an
+ * `await`.
+ */
+const QUEUED_STATEMENTS_MAX = 1_000
 
 /**
- * How long an overdue statement may go on before its connection is given up: above what a server needs
- * to notice its own `statement_timeout`, below what a caller of the next request would accept.
+ * How long a statement may run past the deadline before its connection is discarded. This is long
+ * enough for the server to apply `statement_timeout`, and short enough for requests that are
+ * waiting for a connection.
  */
 const OVERDUE_MS_MAX = 5_000
 
-/** A connection between `acquire` and `release`. */
-export class Session {
+/** Wraps a connection from `acquire` until `release`. */
+export class PooledConnection {
   readonly #connection: Connection
   readonly #deadline: Deadline
   readonly #timers: Timers
-  #last: Promise<unknown> = Promise.resolve()
-  #waiting = 0
+  #queueTail: Promise<unknown> = Promise.resolve()
+  #queuedCount = 0
   #expired: Promise<never> | undefined
-  #cancel = (): void => {}
+  #cancelTimer = (): void => {}
 
   constructor(connection: Connection, deadline: Deadline, timers: Timers) {
     this.#connection = connection
@@ -42,126 +47,133 @@ export class Session {
     this.#timers = timers
   }
 
-  /** Sends after everything sent before has been answered. @throws HF_DB_TIMEOUT at the deadline */
+  /**
+   * Calls `send` after all earlier statements have finished. @throws HF_DB_TIMEOUT at the deadline
+   */
   async run<T>(send: (connection: Connection) => Promise<T>): Promise<T> {
-    if (this.#waiting >= STATEMENTS_WAITING_MAX) throw tooManyWaiting()
-    this.#waiting += 1
-    const answer = this.#last.then(() => {
-      this.#waiting -= 1
-      if (this.#deadline.hasPassed()) throw overdue()
+    if (this.#queuedCount >= QUEUED_STATEMENTS_MAX) throw queueFullError()
+    this.#queuedCount += 1
+    const result = this.#queueTail.then(() => {
+      this.#queuedCount -= 1
+      if (this.#deadline.hasPassed()) throw timeoutError()
       return send(this.#connection)
     })
-    this.#last = settled(answer)
-    return this.untilDeadline(answer)
+    this.#queueTail = waitUntilSettled(result)
+    return this.untilDeadline(result)
   }
 
-  /** Sends several statements at once, and gives the rows of each. Rejects with the first failure. */
+  /**
+   * Sends several statements, pipelined if possible, and returns the rows of each. Rejects with the
+   * first error.
+   */
   async runAll<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
     return this.run((connection) =>
-      connection.together === undefined
-        ? oneByOne<Row>(connection, statements)
-        : connection.together<Row>(statements),
+      connection.runPipelined === undefined
+        ? runSequentially<Row>(connection, statements)
+        : connection.runPipelined<Row>(statements),
     )
   }
 
-  /** Resolves when every statement that was begun has been answered. */
-  async quiet(): Promise<void> {
-    await this.untilDeadline(this.#last)
+  /** Resolves when all submitted statements have finished. */
+  async waitUntilIdle(): Promise<void> {
+    await this.untilDeadline(this.#queueTail)
   }
 
-  /** The promise's own end, or HF_DB_TIMEOUT at the deadline. */
+  /** Settles like `promise`, or rejects with HF_DB_TIMEOUT at the deadline. */
   async untilDeadline<T>(promise: Promise<T>): Promise<T> {
     return Promise.race([promise, this.#expiry()])
   }
 
-  /** Gives the connection back; nothing runs on it and no transaction is open. */
-  giveBack(): void {
-    this.#cancel()
+  /**
+   * Returns the connection to the pool. No statement may be running and no transaction may be open.
+   */
+  release(): void {
+    this.#cancelTimer()
     this.#connection.release({ broken: false })
   }
 
   /**
-   * Undoes the open transaction and gives the connection back. Resolves at the deadline at the latest;
-   * what is left to do then is done in the background, within two times `OVERDUE_MS_MAX`. False if the
-   * server has not said that it is undone.
+   * Rolls back the open transaction and releases the connection. Resolves no later than the
+   * deadline, and finishes any remaining cleanup in the background within twice `OVERDUE_MS_MAX`.
+   * Returns false if the server has not confirmed the rollback.
    */
-  async undo({ thenClose }: { readonly thenClose: boolean }): Promise<boolean> {
+  async rollback({ discard }: { readonly discard: boolean }): Promise<boolean> {
     try {
-      return await this.untilDeadline(this.#undone(thenClose))
+      return await this.untilDeadline(this.#rollbackAndRelease(discard))
     } catch {
       return false
     } finally {
-      this.#cancel()
+      this.#cancelTimer()
     }
   }
 
-  /** Rejects at the deadline: one timer for all statements of the session. */
+  /** Returns a promise that rejects at the deadline. All statements share its timer. */
   #expiry(): Promise<never> {
     if (this.#expired !== undefined) return this.#expired
     const { promise, reject } = Promise.withResolvers<never>()
-    this.#cancel = this.#timers.after(this.#deadline.remainingMs(), () => reject(overdue()))
-    // Whoever waits hears of it; that nobody does is no failure.
+    this.#cancelTimer = this.#timers.after(this.#deadline.remainingMs(), () => reject(timeoutError()))
+    // Prevents an unhandled rejection if no statement is waiting at the deadline.
     promise.catch(() => {})
     this.#expired = promise
     return promise
   }
 
-  async #undone(thenClose: boolean): Promise<boolean> {
+  async #rollbackAndRelease(discard: boolean): Promise<boolean> {
     try {
-      await within(this.#timers, OVERDUE_MS_MAX, this.#last)
-      await within(this.#timers, OVERDUE_MS_MAX, this.#connection.script('rollback'))
-      this.#connection.release({ broken: thenClose })
+      await withTimeout(this.#timers, OVERDUE_MS_MAX, this.#queueTail)
+      await withTimeout(this.#timers, OVERDUE_MS_MAX, this.#connection.script('rollback'))
+      this.#connection.release({ broken: discard })
       return true
     } catch {
-      // Neither ended nor undone: only closing the connection undoes it for certain.
+      // The transaction may still be open, and only closing the connection guarantees a rollback.
       this.#connection.release({ broken: true })
       return false
     }
   }
 }
 
-/** For a connection that cannot send several at once. Nothing is sent after a failure. */
-async function oneByOne<Row>(
+/** Runs statements on a connection that does not support pipelining. Stops at the first error. */
+async function runSequentially<Row>(
   connection: Connection,
   statements: readonly Statement[],
 ): Promise<readonly Rows<Row>[]> {
-  const all: Rows<Row>[] = []
+  const results: Rows<Row>[] = []
   for (const { text, params, shape, isSetting = false } of statements) {
-    if (isSetting) all.push(NO_ROWS)
+    if (isSetting) results.push(NO_ROWS)
     // oxlint-disable-next-line no-await-in-loop -- a connection runs one statement at a time.
-    else if (params === undefined) all.push(await connection.script(text).then(() => NO_ROWS))
+    else if (params === undefined) results.push(await connection.script(text).then(() => NO_ROWS))
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    else all.push(await connection.query<Row>(text, params, shape))
+    else results.push(await connection.query<Row>(text, params, shape))
   }
-  return all
+  return results
 }
 
-const NOTHING = (): void => {}
+const noop = (): void => {}
 
 const NO_ROWS = { rows: [], rowCount: 0 }
 
-/** The failure of whoever waited until the deadline. */
-export function overdue(): HoldfastError {
+/** Creates the error for a statement that did not finish by the deadline. */
+export function timeoutError(): HoldfastError {
   return new HoldfastError('HF_DB_TIMEOUT', {
-    detail: 'the deadline passed before the database answered; the transaction is rolled back',
+    detail: 'the deadline expired before the database responded; the transaction is rolled back',
   })
 }
 
-function tooManyWaiting(): HoldfastError {
+function queueFullError(): HoldfastError {
   return new HoldfastError('HF_DB_STATEMENT_FAILED', {
-    detail: `more than ${STATEMENTS_WAITING_MAX} statements of one transaction wait for their turn`,
-    fix: 'Await each statement, or write many rows with one.',
+    detail: `more than ${QUEUED_STATEMENTS_MAX} statements are queued in one transaction`,
+    fix: 'Await each statement, or write multiple rows with a single statement.',
   })
 }
 
-function within<T>(timers: Timers, limitMs: number, promise: Promise<T>): Promise<T> {
+function withTimeout<T>(timers: Timers, limitMs: number, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const cancel = timers.after(limitMs, () => reject(overdue()))
+    const cancel = timers.after(limitMs, () => reject(timeoutError()))
     promise.then(resolve, reject).finally(cancel)
   })
 }
 
-/** Resolves when the promise has ended, one way or the other: for whoever needs its end, not its value. */
-export async function settled(promise: Promise<unknown>): Promise<void> {
-  await promise.then(NOTHING, NOTHING)
+/** Resolves when `promise` settles, ignoring its value or error. */
+export async function waitUntilSettled(promise: Promise<unknown>): Promise<void> {
+  await promise.then(noop, noop)
 }

@@ -1,30 +1,33 @@
 /**
- * How often a caller asked, counted for all instances of a service: one row for each, moved by one statement.
+ * Per-caller rate limits that all instances of a service share through the database.
  *
- * Intuition: the row says when the caller's bucket is full again. A request puts that moment off by the time
- * that one request is worth; if it would then be further away than the burst is worth, the request is too much
- * and the row stays as it is. Who comes at the same moment waits at the row, for as long as it takes to write it.
+ * Each caller has one row, which stores the time at which its token bucket is full again. A request
+ * moves that time forward by one request interval, in a single statement. If the result would be
+ * further ahead than the burst allows, the request is rejected. Concurrent requests wait on the row
+ * lock only for the duration of that write.
  *
  * Invariants:
- *   R1. In any window a caller has at most burst + perSecond · window, whatever the number of instances.
- *   R2. Time is the database's: the clocks of the instances do not matter.
- *   R3. A refused request moves nothing.
+ *   R1. In any window, a caller gets at most burst + perSecond · window requests, regardless of the
+ *       number of instances.
+ *   R2. Only the database's clock is used, so clock skew between instances does not matter.
+ *   R3. A rejected request does not change the row.
  *
- * The table is not logged: a crash of the server forgives what was counted, and nobody waits for a disk.
+ * The table is unlogged, so requests do not wait for a disk write and a database crash resets the
+ * counts.
  *
- * Source: the generic cell rate algorithm, as in `policy/rate-limit.ts`. Rejected: a counter for each second,
- * which lets twice the rate through around its turn.
+ * Based on the generic cell rate algorithm (GCRA), like the in-process `RateLimiter`. A counter per
+ * second was rejected because it allows twice the rate around a window boundary.
  */
 import type { Database } from './database.ts'
 
-/** Who asks, and how often he may. */
-export interface QuotaQuestion {
+/** Identifies a caller and its rate limit. */
+export interface QuotaRequest {
   readonly caller: string
   readonly perSecond: number
   readonly burst: number
 }
 
-const TAKE = `
+const TAKE_QUOTA_SQL = `
   with taken as (
     insert into hf.quota as kept (caller, full_at) values ($1, now() + $2 * interval '1 second')
     on conflict (caller) do update
@@ -34,27 +37,32 @@ const TAKE = `
   select exists (select from taken) as "isTaken",
     (select extract(epoch from full_at - now())::float8 from hf.quota where caller = $1) as "fullInS"`
 
-/** Asks for one request: 0 if it is granted, else the ms until one would be. */
+/**
+ * Takes one request from the caller's quota. Returns 0 if it is allowed, otherwise the time in ms
+ * until one would be.
+ */
 export async function takeQuota(
   database: Database,
-  { caller, perSecond, burst }: QuotaQuestion,
+  { caller, perSecond, burst }: QuotaRequest,
   timeoutMs: number,
 ): Promise<number> {
-  const eachS = 1 / perSecond
-  const roomS = (burst - 1) * eachS
-  const params = [caller, eachS, roomS]
+  const intervalS = 1 / perSecond
+  const burstToleranceS = (burst - 1) * intervalS
+  const params = [caller, intervalS, burstToleranceS]
   const { rows } = await database.query<{ isTaken: boolean; fullInS: number | null }>(
-    TAKE,
+    TAKE_QUOTA_SQL,
     params,
     { timeoutMs },
   )
   const [row] = rows
   if (row === undefined || row.isTaken) return 0
-  // The row may have been written after this statement began, so that it does not see it.
-  return Math.max(1, 1_000 * ((row.fullInS ?? roomS + eachS) - roomS))
+  // The select does not see a row that was inserted after this statement began.
+  return Math.max(1, 1_000 * ((row.fullInS ?? burstToleranceS + intervalS) - burstToleranceS))
 }
 
-/** Forgets callers whose bucket is full: they are as good as new. */
-export async function forgetQuotas(database: Database): Promise<void> {
+/**
+ * Deletes the rows of callers whose bucket is full. A missing row is equivalent to a full bucket.
+ */
+export async function purgeQuotas(database: Database): Promise<void> {
   await database.query('delete from hf.quota where full_at < now()')
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HoldfastError } from '../errors/index.ts'
-import { databaseError, isAnswered, isConnectionLost } from './sqlstate.ts'
+import { databaseError, isServerError, isConnectionLost } from './sqlstate.ts'
 
-const driverError = (code: string, more: object = {}): Error =>
-  Object.assign(new Error('words with secret hunter2'), { code, ...more })
+const driverError = (code: string, fields: object = {}): Error =>
+  Object.assign(new Error('driver message with secret hunter2'), { code, ...fields })
 
 for (const [code, expected] of [
   ['57014', 'HF_DB_TIMEOUT'],
@@ -24,7 +24,7 @@ for (const [code, expected] of [
   ['XX000', 'HF_DB_STATEMENT_FAILED'],
   ['', 'HF_DB_STATEMENT_FAILED'],
 ] as const) {
-  test(`Q2: '${code}' means ${expected}, without effect and without the driver's words`, () => {
+  test(`Q2: '${code}' maps to ${expected}, with effect none and without the driver's message`, () => {
     const failure = databaseError(driverError(code))
 
     assert.equal(failure.code, expected)
@@ -33,7 +33,7 @@ for (const [code, expected] of [
   })
 }
 
-test('Q1: a violated constraint is named, the value that violated it is not', () => {
+test('Q1: a constraint violation reports the constraint but not the offending value', () => {
   const error = Object.assign(
     new Error('duplicate key value violates unique constraint "orders_pkey"'),
     {
@@ -48,24 +48,24 @@ test('Q1: a violated constraint is named, the value that violated it is not', ()
 
   assert.match(failure.message, /orders_pkey/)
   assert.ok(!JSON.stringify(failure).includes('hunter2'))
-  assert.deepEqual(failure.particulars, {
+  assert.deepEqual(failure.data, {
     sqlState: '23505',
     constraint: 'orders_pkey',
     table: 'orders',
   })
 })
 
-test('a failure that already has a name keeps it', () => {
-  const named = new HoldfastError('HF_DB_FULL', { detail: 'full' })
+test('a HoldfastError is returned unchanged', () => {
+  const original = new HoldfastError('HF_DB_FULL', { detail: 'full' })
 
-  assert.equal(databaseError(named), named)
+  assert.equal(databaseError(original), original)
 })
 
-test('lost and answered exclude each other', () => {
+test('an error is never both a lost connection and a server error', () => {
   for (const code of ['08006', '57P01', 'ECONNRESET', '23505', '40001', '', 'ENOENT']) {
     const error = driverError(code)
-    assert.ok(!(isConnectionLost(error) && isAnswered(error)), code)
+    assert.ok(!(isConnectionLost(error) && isServerError(error)), code)
   }
-  assert.ok(isAnswered(driverError('23505')))
+  assert.ok(isServerError(driverError('23505')))
   assert.ok(isConnectionLost(driverError('57P01')))
 })

@@ -1,130 +1,139 @@
 /**
- * What a database error means, read from its code and never from its words.
+ * Maps database errors to Holdfast error codes, based on the error's code and never on its message.
  *
- * Intuition: `pg`, PGlite and the operating system all put a short code into `error.code`: five
- * characters of SQLSTATE, or an errno such as ECONNREFUSED. The same code means the same everywhere.
+ * `pg`, PGlite and the operating system all set `error.code` to either a five-character SQLSTATE or
+ * an errno name such as ECONNREFUSED. These codes mean the same for every driver.
  *
  * Invariants:
- *   Q1. A message holds no parameter value and no password: PostgreSQL's own words are repeated only
- *       for the classes whose words name columns, tables and constraints. The whole error is `cause`.
- *   Q2. Every error becomes exactly one code of the catalogue.
+ *   Q1. A message never contains a parameter value or a password. PostgreSQL's message is included
+ *       only for SQLSTATE classes whose messages name columns, tables and constraints. The original
+ *       error is in `cause`.
+ *   Q2. Every error maps to exactly one code in the catalog.
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
 import { type Code, HoldfastError, isHoldfastError } from '../errors/index.ts'
 
-/** What a driver's error may carry beside its message. */
+/** The fields that are read from a driver's error. */
 interface DriverError {
   readonly code: string
   readonly message: string
   readonly constraint: string | undefined
   readonly table: string | undefined
   readonly column: string | undefined
-  /** The function of the server that reports it. */
+  /** The server function that reported the error. */
   readonly routine: string | undefined
 }
 
-const MEANINGS: Readonly<Record<string, readonly [Code, string]>> = {
-  '57014': ['HF_DB_TIMEOUT', 'the server cancelled the statement'],
-  '25P03': ['HF_DB_TIMEOUT', 'the transaction sat idle past its deadline and the server ended it'],
-  '25P04': ['HF_DB_TIMEOUT', 'the server ended the transaction at its time limit'],
+const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
+  '57014': ['HF_DB_TIMEOUT', 'the server canceled the statement'],
+  '25P03': ['HF_DB_TIMEOUT', 'the server terminated a transaction that was idle past its deadline'],
+  '25P04': ['HF_DB_TIMEOUT', 'the server terminated the transaction at its timeout'],
   '55P03': [
     'HF_DB_LOCK_TIMEOUT',
     'another transaction held the lock for longer than `lockTimeoutMs`',
   ],
   '40001': ['HF_DB_CONFLICT', 'a concurrent transaction changed the same rows'],
-  '40P01': ['HF_DB_CONFLICT', 'a deadlock with another transaction'],
+  '40P01': ['HF_DB_CONFLICT', 'the transaction deadlocked with another transaction'],
   '25006': ['HF_DB_READ_ONLY', 'the transaction is read-only, or the server is a standby'],
-  '53100': ['HF_DB_FULL', 'the disk of the database is full'],
-  ENOSPC: ['HF_DB_FULL', 'the disk of the database is full'],
-  EDQUOT: ['HF_DB_FULL', 'the disk quota of the database is used up'],
-  '28P01': ['HF_DB_UNREACHABLE', 'the server refuses the password of the user'],
-  '28000': ['HF_DB_UNREACHABLE', 'the server refuses the user'],
-  '3D000': ['HF_DB_UNREACHABLE', 'the server has no database of this name'],
-  '53300': ['HF_DB_UNREACHABLE', 'the server has no free connection'],
-  '57P01': ['HF_DB_UNREACHABLE', 'an administrator ended the connection'],
+  '53100': ['HF_DB_FULL', 'the database disk is full'],
+  ENOSPC: ['HF_DB_FULL', 'the database disk is full'],
+  EDQUOT: ['HF_DB_FULL', 'the database disk quota is exceeded'],
+  '28P01': ['HF_DB_UNREACHABLE', 'the server rejected the password'],
+  '28000': ['HF_DB_UNREACHABLE', 'the server rejected the user'],
+  '3D000': ['HF_DB_UNREACHABLE', 'the database does not exist'],
+  '53300': ['HF_DB_UNREACHABLE', 'the server has too many connections'],
+  '57P01': ['HF_DB_UNREACHABLE', 'an administrator terminated the connection'],
   '57P02': ['HF_DB_UNREACHABLE', 'the server crashed'],
-  '57P03': ['HF_DB_UNREACHABLE', 'the server is starting or stopping'],
+  '57P03': ['HF_DB_UNREACHABLE', 'the server is starting up or shutting down'],
   '57P04': ['HF_DB_UNREACHABLE', 'the database was dropped'],
-  '57P05': ['HF_DB_UNREACHABLE', 'the server ended the idle connection'],
-  ECONNREFUSED: ['HF_DB_UNREACHABLE', 'nobody listens at the address'],
+  '57P05': ['HF_DB_UNREACHABLE', 'the server closed the idle connection'],
+  ECONNREFUSED: ['HF_DB_UNREACHABLE', 'the connection was refused'],
   ENOTFOUND: ['HF_DB_UNREACHABLE', 'the host name is unknown'],
-  EAI_AGAIN: ['HF_DB_UNREACHABLE', 'the host name cannot be resolved now'],
+  EAI_AGAIN: ['HF_DB_UNREACHABLE', 'the host name temporarily cannot be resolved'],
 }
 
-/** Codes of a connection that can never be used again. */
-const LOST =
+/** Matches the codes after which a connection is unusable. */
+const CONNECTION_LOST_CODES =
   /^(08...|57P0[1-5]|25P0[34]|ECONN.*|EPIPE|ETIMEDOUT|ENOTFOUND|EAI_AGAIN|E.*UNREACH|ENETDOWN|ENOENT)$/
 
-/** Classes whose words name schema objects only; class 22, for one, quotes the offending value. */
-const WORDS_WITHOUT_VALUES = /^(0A|23|25|2B|3F|42|55)/
+/**
+ * Matches the SQLSTATE classes whose messages name only schema objects. Others, such as class 22,
+ * quote the offending value.
+ */
+const SAFE_MESSAGE_CLASSES = /^(0A|23|25|2B|3F|42|55)/
 
-/** The error as one of the catalogue; a HoldfastError stays what it is. */
+/** Converts a driver error to a `HoldfastError`. A `HoldfastError` is returned unchanged. */
 export function databaseError(error: unknown): HoldfastError {
   if (isHoldfastError(error)) return error
-  const driver = driverError(error)
-  const [code, meaning] = meaningOf(driver)
+  const driver = parseDriverError(error)
+  const [code, description] = classifyDriverError(driver)
   const sqlState = driver.code === '' ? '' : ` (${driver.code})`
   return new HoldfastError(code, {
-    detail: `${meaning}${sqlState}`,
-    particulars: particularsOf(driver),
+    detail: `${description}${sqlState}`,
+    data: buildErrorData(driver),
     cause: error,
   })
 }
 
-/** Errors around errors that are looked through. */
-const CAUSES_MAX = 8
+/** Maximum depth to which a `cause` chain is followed. */
+const CAUSE_DEPTH_MAX = 8
 
 /**
- * The database's failure behind what was thrown, which a library may have wrapped into an error of its own, as
- * Drizzle does; `undefined` if there is none. Its `cause` is what was thrown, so that nothing is lost.
+ * Finds the database error in a thrown value's `cause` chain, because libraries such as Drizzle
+ * wrap it in their own errors. Returns `undefined` if there is none. If the error was wrapped, the
+ * result's `cause` is the thrown value.
  */
-export function failureBehind(thrown: unknown): HoldfastError | undefined {
+export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
   let error = thrown
-  for (let causes = 0; causes < CAUSES_MAX && error instanceof Error; causes += 1) {
+  for (let depth = 0; depth < CAUSE_DEPTH_MAX && error instanceof Error; depth += 1) {
     if (isHoldfastError(error)) break
     error = error.cause
   }
   if (!isHoldfastError(error) || !error.code.startsWith('HF_DB_')) return undefined
   if (error === thrown) return error
-  const { code, detail, effect, particulars } = error
-  return new HoldfastError(code, { detail, effect, particulars, cause: thrown })
+  const { code, detail, effect, data } = error
+  return new HoldfastError(code, { detail, effect, data, cause: thrown })
 }
 
-/** True if the error says that the connection is gone: nothing more can be asked over it. */
+/** Returns true if the error means that the connection is lost and cannot run more statements. */
 export function isConnectionLost(error: unknown): boolean {
-  const { code } = driverError(error)
-  return LOST.test(code)
-}
-
-/** True if the server itself answered with this error, so that it knows what became of the statement. */
-export function isAnswered(error: unknown): boolean {
-  return /^[0-9A-Z]{5}$/.test(driverError(error).code) && !isConnectionLost(error)
+  const { code, routine } = parseDriverError(error)
+  // A wrong number of parameters is reported as a protocol violation (08P01), but the connection stays usable.
+  return CONNECTION_LOST_CODES.test(code) && routine !== 'exec_bind_message'
 }
 
 /**
- * True if the server no longer runs a statement as it was prepared: its table has other columns since, or
- * its name was forgotten. Nothing was executed, and it can be prepared anew.
+ * Returns true if the server reported the error on a live connection, so the statement's outcome is
+ * known.
  */
-export function isOutdated(error: unknown): boolean {
-  const { code, routine } = driverError(error)
-  // The code alone, feature_not_supported, says less.
+export function isServerError(error: unknown): boolean {
+  return /^[0-9A-Z]{5}$/.test(parseDriverError(error).code) && !isConnectionLost(error)
+}
+
+/**
+ * Returns true if a prepared statement is stale, because its table's columns have changed or the
+ * server no longer knows its name. The statement was not executed and can be prepared again.
+ */
+export function isStalePreparedStatement(error: unknown): boolean {
+  const { code, routine } = parseDriverError(error)
+  // 0A000 (feature_not_supported) has other causes, so the routine must also match.
   return code === '26000' || (code === '0A000' && routine === 'RevalidateCachedQuery')
 }
 
-function meaningOf(driver: DriverError): readonly [Code, string] {
-  if (isOutdated(driver))
-    return ['HF_DB_CONFLICT', 'the server no longer runs it as it was prepared']
-  const known = MEANINGS[driver.code]
+function classifyDriverError(driver: DriverError): readonly [Code, string] {
+  if (isStalePreparedStatement(driver))
+    return ['HF_DB_CONFLICT', 'the prepared statement is no longer valid']
+  const known = KNOWN_ERRORS[driver.code]
   if (known !== undefined) return known
-  if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection broke']
-  if (WORDS_WITHOUT_VALUES.test(driver.code)) return ['HF_DB_STATEMENT_FAILED', driver.message]
+  if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection was lost']
+  if (SAFE_MESSAGE_CLASSES.test(driver.code) || driver.code === '08P01') return ['HF_DB_STATEMENT_FAILED', driver.message]
   if (driver.code === '')
-    return ['HF_DB_STATEMENT_FAILED', 'the driver could not send it; see the cause']
-  return ['HF_DB_STATEMENT_FAILED', 'the server refused it; its words are in the cause']
+    return ['HF_DB_STATEMENT_FAILED', 'the driver could not send the statement; see the cause']
+  return ['HF_DB_STATEMENT_FAILED', 'the server rejected the statement; see the cause for its message']
 }
 
-function particularsOf({ code, constraint, table, column }: DriverError): unknown {
+function buildErrorData({ code, constraint, table, column }: DriverError): unknown {
   return {
     sqlState: /^[0-9A-Z]{5}$/.test(code) ? code : null,
     ...(constraint === undefined ? {} : { constraint }),
@@ -133,7 +142,7 @@ function particularsOf({ code, constraint, table, column }: DriverError): unknow
   }
 }
 
-function driverError(error: unknown): DriverError {
+function parseDriverError(error: unknown): DriverError {
   const field = (name: string): string | undefined => {
     const value: unknown = error instanceof Object ? Reflect.get(error, name) : undefined
     return typeof value === 'string' ? value : undefined

@@ -3,18 +3,18 @@ import { test } from 'node:test'
 import { isHoldfastError } from '../errors/index.ts'
 import { assertOutsideTransaction, insideTransaction } from './transaction-context.ts'
 
-const isRefused = (error: unknown): boolean =>
+const isOutsideTransactionError = (error: unknown): boolean =>
   isHoldfastError(error, 'HF_DB_OUTSIDE_TRANSACTION') &&
   error.detail.startsWith('the pool was used')
 
-test('W1: what a transaction started is refused until it has ended, and free afterwards', async () => {
+test('W1: a task started in a transaction cannot use the pool until the transaction ends', async () => {
   const ended = Promise.withResolvers<void>()
   let late: Promise<void> | undefined
 
   await insideTransaction(async () => {
-    assert.throws(() => assertOutsideTransaction('the pool'), isRefused)
+    assert.throws(() => assertOutsideTransaction('the pool'), isOutsideTransactionError)
     await Promise.resolve()
-    assert.throws(() => assertOutsideTransaction('the pool'), isRefused)
+    assert.throws(() => assertOutsideTransaction('the pool'), isOutsideTransactionError)
     late = ended.promise.then(() => assertOutsideTransaction('the pool'))
   })
   ended.resolve()
@@ -23,7 +23,7 @@ test('W1: what a transaction started is refused until it has ended, and free aft
   assertOutsideTransaction('the pool')
 })
 
-test('W1: a transaction that fails has ended, too', async () => {
+test('W1: a failed transaction counts as ended', async () => {
   let late: (() => void) | undefined
 
   const failing = insideTransaction(async () => {
@@ -35,10 +35,10 @@ test('W1: a transaction that fails has ended, too', async () => {
   late?.()
 })
 
-test('W1: a transaction within one keeps what stands around it marked once it has ended', async () => {
+test('W1: the outer transaction is still detected after a nested one ends', async () => {
   await insideTransaction(async () => {
     await insideTransaction(async () => {})
 
-    assert.throws(() => assertOutsideTransaction('the pool'), isRefused)
+    assert.throws(() => assertOutsideTransaction('the pool'), isOutsideTransactionError)
   })
 })

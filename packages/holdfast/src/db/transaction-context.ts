@@ -1,40 +1,44 @@
 /**
- * Knows whether the code that runs is inside a transaction that Holdfast opened.
+ * Tracks whether the current code is running inside a transaction that Holdfast opened.
  *
- * Intuition: inside one, every other way to a database is a mistake. On the only connection of PGlite
- * it waits for ever, on PostgreSQL it commits what the transaction may yet undo.
+ * Inside such a transaction, using any other connection is a bug. With PGlite's single connection
+ * it deadlocks, and with PostgreSQL it commits changes even if the transaction later rolls back.
  *
- * Invariant W1: what `work` starts is inside until `work` has ended, and not for longer.
+ * Invariant W1: tasks started by `work` count as inside the transaction exactly until `work`
+ * finishes.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError } from '../errors/index.ts'
 
-const within = new AsyncLocalStorage<{ isOpen: boolean }>()
+const storage = new AsyncLocalStorage<{ isOpen: boolean }>()
 
-/** Runs `work`, and marks everything that it starts as inside. */
+/** Runs `work` and marks it, and every task that it starts, as inside a transaction. */
 export async function insideTransaction<T>(work: () => Promise<T>): Promise<T> {
   const scope = { isOpen: true }
   try {
-    return await within.run(scope, work)
+    return await storage.run(scope, work)
   } finally {
     scope.isOpen = false
   }
 }
 
-/** An object that identifies the open transaction around the caller; `undefined` if there is none. */
+/**
+ * Returns an object that identifies the enclosing open transaction, or `undefined` if there is
+ * none.
+ */
 export function currentTransaction(): object | undefined {
-  const scope = within.getStore()
+  const scope = storage.getStore()
   return scope?.isOpen === true ? scope : undefined
 }
 
 /**
- * Refuses `what` inside a transaction.
+ * Throws if it is called inside a transaction. `resource` names what the caller tried to use.
  *
  * @throws HF_DB_OUTSIDE_TRANSACTION (effect none).
  */
-export function assertOutsideTransaction(what: string): void {
-  if (within.getStore()?.isOpen !== true) return
+export function assertOutsideTransaction(resource: string): void {
+  if (storage.getStore()?.isOpen !== true) return
   throw new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
-    detail: `${what} was used inside a transaction of Holdfast, where only its \`tx\` may be`,
+    detail: `${resource} was used inside a Holdfast transaction, where only its \`tx\` is allowed`,
   })
 }

@@ -1,107 +1,115 @@
 /**
- * One attempt at a transaction: begin, work, commit; or begin, work, undo.
+ * Runs one attempt of a transaction: BEGIN, the caller's statements, and then COMMIT or ROLLBACK.
  *
  * Invariants:
- *   A1. The executor that `work` gets runs nothing before BEGIN and nothing after `work` has ended.
- *       BEGIN is sent with the first statement, in one round trip; without one, there is no transaction.
- *   A2. COMMIT is not sent for a transaction that PostgreSQL has already given up: it would answer
- *       ROLLBACK and call that a success.
- *   A3. A failure before COMMIT was sent has no effect. A failure of COMMIT has none either if the
- *       server itself said so and went on, and is unknown otherwise: one that panics says why, dies, and may
- *       find the commit in its log when it comes back.
- *   A4. COMMIT is not sent where a statement failed before it reached the server, which knows of no failure
- *       and would commit the rest.
+ *   A1. The executor passed to `work` runs nothing before BEGIN or after `work` has finished. BEGIN
+ *       is sent in the same round trip as the first statement, so without a statement there is no
+ *       transaction.
+ *   A2. COMMIT is not sent for a transaction that PostgreSQL has aborted, because the server would
+ *       roll back without reporting an error.
+ *   A3. A failure before COMMIT is sent has no effect. A failed COMMIT has no effect if the server
+ *       reported the error and stayed up. Otherwise the effect is unknown: a server that panics
+ *       reports an error and exits, but may replay the commit from its WAL during recovery.
+ *   A4. COMMIT is not sent if a statement failed before it reached the server. The server is
+ *       unaware of that failure and would commit the other statements.
  */
 import type { Deadline } from '../time/index.ts'
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
-import type { Rows, RowShape } from '../model/index.ts'
+import type { Rows, RowMode } from '../model/index.ts'
 import type { Statement } from './connection.ts'
 import type { Transaction, TransactionOptions } from './database.ts'
-import { type Session, overdue, settled } from './pooled-connection.ts'
-import { databaseError, isAnswered } from './sqlstate.ts'
+import { type PooledConnection, timeoutError, waitUntilSettled } from './pooled-connection.ts'
+import { databaseError, isServerError } from './sqlstate.ts'
 
-/** How an attempt ended. `mayRepeat`: nothing happened, and the reason may be gone the next time. */
-export type Attempted<T> =
-  | { readonly ended: 'committed'; readonly value: T }
-  | { readonly ended: 'failed'; readonly error: unknown; readonly mayRepeat: boolean }
+/**
+ * Describes the outcome of an attempt. `isRetryable` means that it had no effect and the cause may
+ * be transient.
+ */
+export type AttemptResult<T> =
+  | { readonly outcome: 'committed'; readonly value: T }
+  | { readonly outcome: 'failed'; readonly error: unknown; readonly isRetryable: boolean }
 
-/** Runs `work` in one transaction over `session`, and gives the session's connection back. */
-export async function attempt<T>(
-  session: Session,
+/** Runs `work` in one transaction and then releases the connection. */
+export async function attemptTransaction<T>(
+  pooled: PooledConnection,
   deadline: Deadline,
   options: TransactionOptions,
   work: (tx: Transaction) => Promise<T>,
-): Promise<Attempted<T>> {
-  const tx = new OpenTransaction(session, () => beginning(deadline, options))
+): Promise<AttemptResult<T>> {
+  const tx = new OpenTransaction(pooled, () => buildBeginScript(deadline, options))
   try {
-    const value = await session.untilDeadline(work(tx))
+    const value = await pooled.untilDeadline(work(tx))
     tx.end()
     await tx.commit(deadline)
-    session.giveBack()
-    return { ended: 'committed', value }
+    pooled.release()
+    return { outcome: 'committed', value }
   } catch (error) {
     tx.end()
-    const failed = tx.failure ?? error
-    if (!tx.isBegun) {
-      session.giveBack()
-      return { ended: 'failed', error, mayRepeat: false }
+    const failure = tx.failure ?? error
+    if (!tx.hasBegun) {
+      pooled.release()
+      return { outcome: 'failed', error, isRetryable: false }
     }
-    // A server that refuses writes was demoted: its connections must not serve the next write.
-    const isUndone = await session.undo({
-      thenClose: isCode(failed, 'HF_DB_READ_ONLY') && options.readOnly !== true,
+    // A server that rejects writes has been demoted to a standby, so the connection must not be
+    // reused.
+    const isRolledBack = await pooled.rollback({
+      discard: hasCode(failure, 'HF_DB_READ_ONLY') && options.readOnly !== true,
     })
-    if (tx.isRefused && !isUndone) {
-      return { ended: 'failed', error: commitUnknown(error), mayRepeat: false }
+    if (tx.isCommitRejected && !isRolledBack) {
+      return { outcome: 'failed', error: commitUnknownError(error), isRetryable: false }
     }
-    return { ended: 'failed', error, mayRepeat: isCode(failed, 'HF_DB_CONFLICT') }
+    return { outcome: 'failed', error, isRetryable: hasCode(failure, 'HF_DB_CONFLICT') }
   }
 }
 
 /**
- * Runs statements as a transaction of their own: one round trip instead of three. The server bounds it by the
- * `statement_timeout` of its connections, the session by the deadline. Where several cannot be sent at once,
- * each is a transaction.
+ * Runs statements in an implicit transaction, which takes one round trip instead of three. The
+ * server enforces the connection's `statement_timeout`, and `PooledConnection` enforces the
+ * deadline. Without pipelining, each statement is a separate transaction.
  */
-export async function attemptAll<Row>(
-  session: Session,
+export async function attemptStatements<Row>(
+  pooled: PooledConnection,
   statements: readonly Statement[],
-): Promise<Attempted<readonly Rows<Row>[]>> {
+): Promise<AttemptResult<readonly Rows<Row>[]>> {
   try {
-    for (const { text } of statements) assertNoControl(text)
-    const value = await session.runAll<Row>(statements)
-    session.giveBack()
-    return { ended: 'committed', value }
+    for (const { text } of statements) assertNotTransactionControl(text)
+    const value = await pooled.runAll<Row>(statements)
+    pooled.release()
+    return { outcome: 'committed', value }
   } catch (cause) {
-    const isReadOnly = isCode(databaseError(cause), 'HF_DB_READ_ONLY')
-    const isUndone = await session.undo({ thenClose: isReadOnly })
-    const error = oneFailed(cause, { isCertain: isUndone && isAnswered(cause) })
-    return { ended: 'failed', error, mayRepeat: isUndone && isCode(error, 'HF_DB_CONFLICT') }
+    const isReadOnly = hasCode(databaseError(cause), 'HF_DB_READ_ONLY')
+    const isRolledBack = await pooled.rollback({ discard: isReadOnly })
+    const error = autocommitError(cause, { isCertain: isRolledBack && isServerError(cause) })
+    return { outcome: 'failed', error, isRetryable: isRolledBack && hasCode(error, 'HF_DB_CONFLICT') }
   }
 }
 
-/** A statement that was sent alone commits by itself: without an answer nobody knows whether it did. */
-function oneFailed(cause: unknown, { isCertain }: { readonly isCertain: boolean }): HoldfastError {
+/**
+ * Builds the error for an autocommitted statement. Its effect is unknown unless the statement
+ * definitely failed.
+ */
+function autocommitError(cause: unknown, { isCertain }: { readonly isCertain: boolean }): HoldfastError {
   const error = databaseError(cause)
-  const isRefusedHere = isHoldfastError(cause) && cause.code !== 'HF_DB_TIMEOUT'
-  if (isCertain || isRefusedHere) return error
+  const isRejectedLocally = isHoldfastError(cause) && cause.code !== 'HF_DB_TIMEOUT'
+  if (isCertain || isRejectedLocally) return error
   return new HoldfastError(error.code, {
     detail: isHoldfastError(cause)
-      ? 'the deadline passed before the database answered; the statement may have been committed'
+      ? 'the deadline expired before the database responded; the statement may have been committed'
       : error.detail,
-    particulars: error.particulars,
+    data: error.data,
     effect: 'unknown',
     cause,
   })
 }
 
-/** Longest wait for one lock where nothing is said: a row is held for a transaction, not for longer. */
+/** The default lock timeout. A row lock is normally held only for one short transaction. */
 const LOCK_MS_DEFAULT = 5_000
 
-/** The server ends an abandoned transaction this much after our own clock would have. */
+/** The server terminates an abandoned transaction this long after the local deadline. */
 const IDLE_MARGIN_MS = 1_000
 
-/** One script, so that the bounds cost no round trip of their own. */
-function beginning(
+/** Builds one script for BEGIN and the timeouts, so that setting them needs no extra round trip. */
+function buildBeginScript(
   deadline: Deadline,
   {
     lockTimeoutMs = LOCK_MS_DEFAULT,
@@ -109,58 +117,79 @@ function beginning(
     isolation = 'read committed',
   }: TransactionOptions,
 ): string {
-  const leftMs = Math.min(
+  const remainingMs = Math.min(
     Math.max(Math.ceil(deadline.remainingMs()), 1),
     2 ** 31 - 1 - IDLE_MARGIN_MS,
   )
-  const lockMs = Math.max(Math.ceil(Math.min(lockTimeoutMs, leftMs)), 1)
+  const lockMs = Math.max(Math.ceil(Math.min(lockTimeoutMs, remainingMs)), 1)
   return [
     `begin isolation level ${isolation}${readOnly ? ' read only' : ''}`,
-    `set local statement_timeout = ${leftMs}`,
+    `set local statement_timeout = ${remainingMs}`,
     `set local lock_timeout = ${lockMs}`,
-    `set local idle_in_transaction_session_timeout = ${leftMs + IDLE_MARGIN_MS}`,
+    `set local idle_in_transaction_session_timeout = ${remainingMs + IDLE_MARGIN_MS}`,
   ].join('; ')
 }
 
-/** What would end or open a transaction behind our back. `rollback to` a savepoint is fine. */
-const CONTROL =
+/** Matches statements that begin or end a transaction. `rollback to` a savepoint is allowed. */
+const TRANSACTION_CONTROL =
   /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!\s+(work\s+|transaction\s+)?to\b)|prepare\s+transaction)\b/i
 
-/** Without parameters it would be a script, which is sent apart from what stands before it. */
+/**
+ * The empty `params` matters: a statement without it is a script, which is not pipelined with
+ * earlier statements.
+ */
 const COMMIT: Statement = { text: 'commit', params: [] }
+
+/** Matches statements that may change the current role. A false match only costs two cheap statements. */
+const MENTIONS_ROLE = /\brole\b/i
+
+/**
+ * Runs Holdfast's own statements under the connection's role. A handler that uses `SET LOCAL ROLE` for row-level
+ * security has no access to the `hf` schema. Its role is then restored, because deferred triggers run at commit.
+ */
+function withConnectionRole(statements: readonly Statement[]): readonly Statement[] {
+  if (statements.length === 0) return statements
+  const save = `select set_config('holdfast.role', current_setting('role'), true), set_config('role', null, true)`
+  const restore = `select set_config('role', current_setting('holdfast.role'), true)`
+  return [{ text: save, params: [] }, ...statements, { text: restore, params: [] }]
+}
 
 const NO_ROWS = { rows: [], rowCount: 0 }
 
 class OpenTransaction implements Transaction {
-  readonly #session: Session
-  readonly #beginning: () => string
-  readonly #last: Statement[] = []
-  /** What goes ahead of the next statement, in the same round trip. */
-  #ahead: string[] = []
-  #isBegun = false
+  readonly #pooled: PooledConnection
+  readonly #buildBeginScript: () => string
+  readonly #beforeCommit: Statement[] = []
+  /** Savepoint commands to send before the next statement, in the same round trip. */
+  #pendingCommands: string[] = []
+  #hasBegun = false
   #isOpen = true
-  #isRefused = false
+  #isCommitRejected = false
   #savepoints = 0
+  #mayHaveSetRole = false
   #failure: HoldfastError | undefined
-  /** The first failure that was not the server's answer. Only a savepoint of ours undoes it (A4). */
-  #unanswered: HoldfastError | undefined
+  /**
+   * The first error that did not come from the server. Only a rollback in `savepoint` clears it
+   * (A4).
+   */
+  #clientError: HoldfastError | undefined
 
-  constructor(session: Session, begin: () => string) {
-    this.#session = session
-    this.#beginning = begin
+  constructor(pooled: PooledConnection, begin: () => string) {
+    this.#pooled = pooled
+    this.#buildBeginScript = begin
   }
 
-  /** True once anything was sent. */
-  get isBegun(): boolean {
-    return this.#isBegun
+  /** True once a statement has been sent. */
+  get hasBegun(): boolean {
+    return this.#hasBegun
   }
 
-  /** True if the server answered COMMIT with a failure. */
-  get isRefused(): boolean {
-    return this.#isRefused
+  /** True if the server responded to COMMIT with an error. */
+  get isCommitRejected(): boolean {
+    return this.#isCommitRejected
   }
 
-  /** The statement's failure that PostgreSQL gave the transaction up for, if there is one. */
+  /** The statement error that aborted the transaction, if any. */
   get failure(): HoldfastError | undefined {
     return this.#failure
   }
@@ -169,20 +198,22 @@ class OpenTransaction implements Transaction {
     this.#isOpen = false
   }
 
-  // Not `async`: that would be another promise, and nobody would have heard it fail.
+  // Not `async`, because that would return a second promise, whose rejection would be unhandled.
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
-    shape?: RowShape,
+    shape?: RowMode,
   ): Promise<Rows<Row>> {
-    const answer = this.#query<Row>({ text, params: params ?? [], shape })
-    // `commit` tells of a statement that failed and was not awaited; it must not end the process, too.
-    if (this.#isOpen) answer.catch(() => undefined)
-    return answer
+    const result = this.#query<Row>({ text, params: params ?? [], shape })
+    // `commit` reports a failed statement that was not awaited, so it must not also cause an
+    // unhandled rejection.
+    if (this.#isOpen) result.catch(() => undefined)
+    return result
   }
 
   async #query<Row>(statement: Statement): Promise<Rows<Row>> {
     this.#assertUsable(statement.text)
+    this.#mayHaveSetRole ||= MENTIONS_ROLE.test(statement.text) || statement.params?.includes('role') === true
     const [rows = NO_ROWS] = await this.#send<Row>([statement])
     return rows
   }
@@ -199,7 +230,7 @@ class OpenTransaction implements Transaction {
 
   beforeCommit(statement: Statement): void {
     this.#assertUsable(statement.text)
-    this.#last.push(statement)
+    this.#beforeCommit.push(statement)
   }
 
   async savepoint<T>(
@@ -207,126 +238,133 @@ class OpenTransaction implements Transaction {
   ): Promise<T> {
     this.#savepoints += 1
     const name = `hf_${this.#savepoints}`
-    const [failure, unanswered, waiting] = [this.#failure, this.#unanswered, this.#last.length]
-    this.#ahead.push(`savepoint ${name}`)
-    const undo = async (): Promise<void> => {
-      this.#last.length = waiting
-      if (this.#withdraw(name)) return
-      this.#ahead = []
+    const [failure, clientError, beforeCommitCount] = [this.#failure, this.#clientError, this.#beforeCommit.length]
+    this.#pendingCommands.push(`savepoint ${name}`)
+    const rollback = async (): Promise<void> => {
+      this.#beforeCommit.length = beforeCommitCount
+      if (this.#cancelUnusedSavepoint(name)) return
+      this.#pendingCommands = []
       await this.script(`rollback to savepoint ${name}; release savepoint ${name}`)
       this.#failure = failure
-      this.#unanswered = unanswered
+      this.#clientError = clientError
     }
     try {
       const { keep, value } = await work()
-      await (keep ? this.#keep(name) : undo())
+      await (keep ? this.#releaseSavepoint(name) : rollback())
       return value
     } catch (error) {
-      // If even this fails, the failure stays remembered and COMMIT will not be sent.
-      await settled(undo())
+      // If the rollback also fails, the error stays recorded and COMMIT is not sent.
+      await waitUntilSettled(rollback())
       throw error
     }
   }
 
-  /** @throws the failure of a statement that `work` had passed over, or HF_DB_COMMIT_UNKNOWN */
+  /** @throws the error of a failed statement that `work` ignored, or HF_DB_COMMIT_UNKNOWN */
   async commit(deadline: Deadline): Promise<void> {
-    // A statement that `work` did not await belongs to the transaction, and may have failed.
-    await this.#session.quiet()
-    if (this.#failure !== undefined) await this.#assertAlive(this.#unanswered ?? this.#failure)
-    if (deadline.hasPassed()) throw overdue()
-    if (!this.#isBegun && this.#last.length === 0) return
-    // What stands ahead of a COMMIT only closes savepoints, which it does by itself.
-    const ahead = this.#isBegun ? [] : [{ text: this.#beginning() }]
-    this.#isBegun = true
+    // A statement that `work` did not await is part of the transaction and may have failed.
+    await this.#pooled.waitUntilIdle()
+    if (this.#failure !== undefined) await this.#assertNotAborted(this.#clientError ?? this.#failure)
+    if (deadline.hasPassed()) throw timeoutError()
+    if (!this.#hasBegun && this.#beforeCommit.length === 0) return
+    // Any pending commands only release savepoints, which COMMIT does anyway.
+    const prefix = this.#hasBegun ? [] : [{ text: this.#buildBeginScript() }]
+    this.#hasBegun = true
     try {
-      await this.#session.runAll([...ahead, ...this.#last, COMMIT])
+      const last = this.#mayHaveSetRole ? withConnectionRole(this.#beforeCommit) : this.#beforeCommit
+      await this.#pooled.runAll([...prefix, ...last, COMMIT])
     } catch (error) {
-      this.#isRefused = isAnswered(error)
-      throw isAnswered(error) ? this.#failed(error) : commitUnknown(error)
+      this.#isCommitRejected = isServerError(error)
+      throw isServerError(error) ? this.#recordFailure(error) : commitUnknownError(error)
     }
   }
 
-  async #keep(name: string): Promise<void> {
-    if (this.#withdraw(name)) return
-    await this.#session.quiet()
+  async #releaseSavepoint(name: string): Promise<void> {
+    if (this.#cancelUnusedSavepoint(name)) return
+    await this.#pooled.waitUntilIdle()
     const release = `release savepoint ${name}`
     if (this.#failure === undefined) {
-      this.#ahead.push(release)
+      this.#pendingCommands.push(release)
       return
     }
     try {
       await this.script(release)
     } catch (error) {
-      // The first failure is the reason; the refused release only shows that nobody passed it on.
+      // Report the original error. The release failed only because `work` ignored that error.
       throw this.#failure ?? error
     }
   }
 
-  /** Takes back a savepoint that was never sent, because nothing was done in it. */
-  #withdraw(name: string): boolean {
-    const place = this.#ahead.indexOf(`savepoint ${name}`)
-    if (place >= 0) this.#ahead.length = place
-    return place >= 0
+  /**
+   * Cancels a savepoint that was never sent because no statement ran in it. Returns false if it was
+   * sent.
+   */
+  #cancelUnusedSavepoint(name: string): boolean {
+    const index = this.#pendingCommands.indexOf(`savepoint ${name}`)
+    if (index >= 0) this.#pendingCommands.length = index
+    return index >= 0
   }
 
-  /** A user's own savepoint may have revived the transaction: only the server knows. */
-  async #assertAlive(failure: HoldfastError): Promise<void> {
+  /**
+   * Checks with the server, because the handler may have recovered by rolling back to its own
+   * savepoint.
+   */
+  async #assertNotAborted(failure: HoldfastError): Promise<void> {
     try {
-      if (failure === this.#unanswered) throw failure
-      await this.#session.run((connection) => connection.script('select 1'))
+      if (failure === this.#clientError) throw failure
+      await this.#pooled.run((connection) => connection.script('select 1'))
       this.#failure = undefined
     } catch {
       throw new HoldfastError(failure.code, {
-        detail: `${failure.detail}; the work went on, but the transaction could not be committed`,
-        particulars: failure.particulars,
+        detail: `${failure.detail}; the error was ignored, but the transaction could not be committed`,
+        data: failure.data,
         cause: failure,
       })
     }
   }
 
   async #send<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
-    const ahead = [...(this.#isBegun ? [] : [this.#beginning()]), ...this.#ahead]
-    this.#isBegun = true
-    this.#ahead = []
+    const prefix = [...(this.#hasBegun ? [] : [this.#buildBeginScript()]), ...this.#pendingCommands]
+    this.#hasBegun = true
+    this.#pendingCommands = []
     try {
-      if (ahead.length === 0) return await this.#session.runAll<Row>(statements)
-      const first = { text: ahead.join('; ') }
-      const [, ...all] = await this.#session.runAll<Row>([first, ...statements])
-      return all
+      if (prefix.length === 0) return await this.#pooled.runAll<Row>(statements)
+      const first = { text: prefix.join('; ') }
+      const [, ...results] = await this.#pooled.runAll<Row>([first, ...statements])
+      return results
     } catch (error) {
-      throw this.#failed(error)
+      throw this.#recordFailure(error)
     }
   }
 
-  #failed(error: unknown): HoldfastError {
+  #recordFailure(error: unknown): HoldfastError {
     const failure = databaseError(error)
     this.#failure ??= failure
-    if (!isAnswered(error)) this.#unanswered ??= failure
+    if (!isServerError(error)) this.#clientError ??= failure
     return failure
   }
 
   #assertUsable(text: string): void {
-    if (!this.#isOpen) throw outside('the transaction has ended, its executor runs nothing more')
-    assertNoControl(text)
+    if (!this.#isOpen) throw outsideTransactionError('the transaction has ended and cannot run more statements')
+    assertNotTransactionControl(text)
   }
 }
 
-function assertNoControl(text: string): void {
-  if (!CONTROL.test(text)) return
-  throw outside(`'${text.trim().slice(0, 20)}' would end or begin the transaction behind its owner`)
+function assertNotTransactionControl(text: string): void {
+  if (!TRANSACTION_CONTROL.test(text)) return
+  throw outsideTransactionError(`'${text.trim().slice(0, 20)}' is not allowed because Holdfast begins and ends the transaction`)
 }
 
-function outside(detail: string): HoldfastError {
+function outsideTransactionError(detail: string): HoldfastError {
   return new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', { detail })
 }
 
-function commitUnknown(cause: unknown): HoldfastError {
+function commitUnknownError(cause: unknown): HoldfastError {
   return new HoldfastError('HF_DB_COMMIT_UNKNOWN', {
-    detail: 'COMMIT was sent and the server did not say what became of it',
+    detail: 'COMMIT was sent, but the server did not confirm the result',
     cause,
   })
 }
 
-function isCode(error: unknown, code: string): boolean {
+function hasCode(error: unknown, code: string): boolean {
   return error instanceof HoldfastError && error.code === code
 }

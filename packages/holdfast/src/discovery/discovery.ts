@@ -1,133 +1,139 @@
 /**
- * Where services are: asks directories in the background, so that a call never waits for one.
+ * Service discovery: refreshes each service's endpoints in the background, so that a call never
+ * waits for a lookup.
  *
- * Intuition: a call needs an address now, and what was true a moment ago is nearly always true. So the
- * lookups run on their own, one at a time for each name, and a call takes what is known. Only the first
- * answer is waited for, when a process starts.
+ * A call needs an address immediately, and a recent result is almost always still correct. Calls
+ * therefore use the cached endpoints. The process waits only for the first lookup, at startup.
  *
  * Invariants:
- *   W1. `resolve` never waits, and gives the same list until the list has changed.
- *   W2. At most one lookup for each name is under way; each has a time limit.
- *   W3. After `stop` no timer is left, that of a lookup under way included, and no lookup begins.
+ *   W1. `resolve` never waits, and returns the same array until the endpoints change.
+ *   W2. At most one lookup per name is in flight, and every lookup has a timeout.
+ *   W3. After `stop`, no lookup starts and no timer remains, including the timeout of a lookup in
+ *       flight.
  *
- * Source: the machine that decides is `Resolution` in `policy`.
+ * `EndpointCache` decides when to refresh. This module performs the I/O.
  */
 import { HoldfastError } from '../errors/index.ts'
-import { Resolution } from '../policy/index.ts'
+import { EndpointCache } from '../policy/index.ts'
 import { withDeadline, type World } from '../world/index.ts'
 
-/** What a directory said. */
-export interface Located {
-  /** `http://host:port` of each instance. */
+/** Holds the result of a lookup. */
+export interface LookupResult {
+  /** The `http://host:port` of each instance. */
   readonly origins: readonly string[]
-  /** How long it stands by that, in ms. @defaultValue until it is asked again */
+  /** How long the result is valid, in ms. @defaultValue until the next lookup */
   readonly ttlMs?: number
 }
 
-/** Asks a directory where one name is. What it throws counts as no answer. */
-export type Lookup = (signal: AbortSignal) => Promise<Located>
+/** Looks up the endpoints of one service. An exception counts as a failed lookup. */
+export type Lookup = (signal: AbortSignal) => Promise<LookupResult>
 
-/** Longest wait for a directory, in ms. */
+/** The timeout for one lookup, in ms. */
 const LOOKUP_MS_MAX = 3_000
 
-interface Place {
+interface Target {
   readonly lookup: Lookup
-  readonly resolution: Resolution
+  readonly cache: EndpointCache
   cancelTimer: () => void
 }
 
-/** Knows where the names of a system are. */
-export class Topology {
+/** Caches and refreshes the endpoints of a system's services. */
+export class ServiceDiscovery {
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
-  readonly #places: ReadonlyMap<string, Place>
-  readonly #end = new AbortController()
+  readonly #targets: ReadonlyMap<string, Target>
+  readonly #shutdown = new AbortController()
 
   constructor(
     world: Pick<World, 'clock' | 'timers' | 'random'>,
     lookups: ReadonlyMap<string, Lookup>,
   ) {
     this.#world = world
-    const place = (lookup: Lookup): Place => ({
+    const target = (lookup: Lookup): Target => ({
       lookup,
-      resolution: new Resolution(),
+      cache: new EndpointCache(),
       cancelTimer: () => undefined,
     })
-    this.#places = new Map([...lookups].map(([name, lookup]) => [name, place(lookup)]))
+    this.#targets = new Map([...lookups].map(([name, lookup]) => [name, target(lookup)]))
   }
 
-  /** Asks for every name once. Ends when each has an answer, or its lookup has failed. */
+  /** Looks up every name once. Resolves when each lookup has succeeded or failed. */
   async start(): Promise<void> {
-    await Promise.all([...this.#places.values()].map(async (place) => this.#ask(place)))
+    await Promise.all([...this.#targets.values()].map(async (target) => this.#refresh(target)))
   }
 
-  /** True if a directory is asked for this name. */
-  knows(name: string): boolean {
-    return this.#places.has(name)
+  /** Returns true if a lookup is configured for this name. */
+  has(name: string): boolean {
+    return this.#targets.has(name)
   }
 
   /**
-   * The origins of the instances of `name`.
+   * Returns the origins of the instances of `name`.
    *
-   * @throws HF_CALL_NOT_SENT if no directory named any yet, or none for an hour.
+   * @throws HF_CALL_NOT_SENT if no lookup has returned an endpoint yet, or none has for an hour.
    */
   resolve(name: string): readonly string[] {
-    const found = this.#places.get(name)?.resolution.addresses(this.#world.clock.monotonicMs())
+    const found = this.#targets.get(name)?.cache.addresses(this.#world.clock.monotonicMs())
     if (found !== undefined && found.length > 0) return found
     throw new HoldfastError('HF_CALL_NOT_SENT', {
-      detail: `no directory says where '${name}' is`,
-      fix: 'See that its name is registered, and that the directory can be reached from here.',
+      detail: `service discovery found no endpoints for '${name}'`,
+      fix: 'Check that the service name is registered and that this process can reach the resolver.',
     })
   }
 
-  /** A call could not reach an instance of `name`: asks soon, at most once a second. */
-  unreachable(name: string): void {
-    const place = this.#places.get(name)
-    if (place === undefined || this.#end.signal.aborted) return
-    place.resolution.unreachable()
-    this.#schedule(place)
+  /**
+   * Reports that an instance of `name` was unreachable. This triggers an early lookup, at most once
+   * per second.
+   */
+  reportUnreachable(name: string): void {
+    const target = this.#targets.get(name)
+    if (target === undefined || this.#shutdown.signal.aborted) return
+    target.cache.recordUnreachable()
+    this.#schedule(target)
   }
 
-  /** Asks nobody any more, and waits for no answer. */
+  /** Stops refreshing and aborts the lookups in flight. */
   stop(): void {
-    this.#end.abort()
-    for (const place of this.#places.values()) place.cancelTimer()
+    this.#shutdown.abort()
+    for (const target of this.#targets.values()) target.cancelTimer()
   }
 
-  #schedule(place: Place): void {
-    place.cancelTimer()
-    if (this.#end.signal.aborted) return
+  #schedule(target: Target): void {
+    target.cancelTimer()
+    if (this.#shutdown.signal.aborted) return
     const { clock, timers } = this.#world
-    const delayMs = Math.max(0, place.resolution.dueMs() - clock.monotonicMs())
-    place.cancelTimer = timers.after(delayMs, () => {
+    const delayMs = Math.max(0, target.cache.dueMs() - clock.monotonicMs())
+    target.cancelTimer = timers.after(delayMs, () => {
       const nowMs = clock.monotonicMs()
-      if (place.resolution.isDue(nowMs)) void this.#ask(place)
-      // A machine may ring a fraction of a millisecond early.
-      else if (nowMs < place.resolution.dueMs()) this.#schedule(place)
+      if (target.cache.isDue(nowMs)) void this.#refresh(target)
+      // A timer can fire a fraction of a millisecond early.
+      else if (nowMs < target.cache.dueMs()) this.#schedule(target)
     })
   }
 
-  /** Never rejects: a directory that is down is not a reason to stop. */
-  async #ask(place: Place): Promise<void> {
+  /** Never rejects, because a resolver outage must not stop the process. */
+  async #refresh(target: Target): Promise<void> {
     const { clock, timers, random } = this.#world
-    const draw = (): number => random.float()
-    const late = (): Error => new Error(`the directory did not answer within ${LOOKUP_MS_MAX} ms`)
-    const timed = withDeadline(timers, LOOKUP_MS_MAX, late, this.#end.signal)
-    place.resolution.asked(clock.monotonicMs())
+    const nextRandom = (): number => random.float()
+    const timeoutError = (): Error => new Error(`the lookup timed out after ${LOOKUP_MS_MAX} ms`)
+    const timeout = withDeadline(timers, LOOKUP_MS_MAX, timeoutError, this.#shutdown.signal)
+    target.cache.beginLookup(clock.monotonicMs())
     try {
-      const { origins, ttlMs } = await endingBy(timed.signal, place.lookup(timed.signal))
-      const said = { addresses: origins, ...(ttlMs === undefined ? {} : { ttlMs }) }
-      place.resolution.answered(said, clock.monotonicMs(), draw)
+      const { origins, ttlMs } = await raceWithSignal(timeout.signal, target.lookup(timeout.signal))
+      const result = { addresses: origins, ...(ttlMs === undefined ? {} : { ttlMs }) }
+      target.cache.recordResult(result, clock.monotonicMs(), nextRandom)
     } catch {
-      place.resolution.failed(clock.monotonicMs(), draw)
+      target.cache.recordFailure(clock.monotonicMs(), nextRandom)
     } finally {
-      timed.release()
-      this.#schedule(place)
+      timeout.release()
+      this.#schedule(target)
     }
   }
 }
 
-/** What `work` gives, or the signal's reason if that comes first: some lookups cannot be called off. */
-async function endingBy<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+/**
+ * Settles like `work`, or rejects as soon as the signal aborts. Some lookups cannot be canceled.
+ */
+async function raceWithSignal<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   const { promise, reject } = Promise.withResolvers<never>()
   const onAbort = (): void => reject(signal.reason)
   signal.addEventListener('abort', onAbort, { once: true })

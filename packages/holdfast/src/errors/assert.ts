@@ -1,19 +1,20 @@
 /**
- * Bugs. A broken invariant is neither a refusal nor a failure: nobody can handle it, so it crashes.
+ * Assertions for internal invariants. A violation is a bug that callers cannot handle, so it is not
+ * a `HoldfastError`.
  *
- * The message states the invariant that was expected to hold, not the action that was attempted.
+ * The message states the invariant that should have held, not the action that was attempted.
  */
 
-/** Stops the process's present work if `condition` is false. For broken invariants only, never for input. */
+/** Throws if `condition` is false. Use it only for invariants, never to validate input. */
 export function assert(condition: unknown, invariant: string): asserts condition {
-  if (!condition) throw new InvariantBroken(invariant)
+  if (!condition) throw new InvariantError(invariant)
 }
 
 /** Marks the branch that an exhaustive `switch` cannot reach. */
 export function unreachable(value: never): never {
-  throw new InvariantBroken(`no such case: ${JSON.stringify(value)}`)
+  throw new InvariantError(`unexpected case: ${JSON.stringify(value)}`)
 }
 
-class InvariantBroken extends Error {
-  override readonly name: string = 'InvariantBroken'
+class InvariantError extends Error {
+  override readonly name: string = 'InvariantError'
 }

@@ -1,46 +1,49 @@
 /**
- * The codes, and what is said about each of them.
+ * The error codes and the type of their catalog entries.
  *
- * Promise: a code never changes its meaning. What they say stands in `catalog.ts`.
+ * The meaning of a code never changes. The entries themselves are in `catalog.ts`.
  */
 
-/** Whether the other side may have acted: 'none' is a promise that it did not. */
+/** Says whether a failed operation may have taken effect. `'none'` guarantees that it did not. */
 export type Effect = 'none' | 'unknown'
 
-/** One row of the catalogue. `status` is what a caller over HTTP sees. */
-export interface Entry {
+/** Describes one error code. `status` is the HTTP status that a caller receives. */
+export interface CatalogEntry {
   readonly effect: Effect
   readonly status: number
   readonly title: string
   readonly fix: string
 }
 
-/** The codes, grouped by who notices: caller, callee, database, event edge, host. */
+/**
+ * Lists all error codes, grouped by where they are detected: client, server, database, messaging
+ * and host.
+ */
 export type Code =
   | 'HF_CALL_NOT_SENT'
-  | 'HF_CALL_LOST'
+  | 'HF_CONNECTION_LOST'
   | 'HF_CALL_TIMEOUT'
   | 'HF_CALL_REJECTED'
   | 'HF_CALL_FAILED'
-  | 'HF_CALL_DENIED'
+  | 'HF_CALL_CLIENT_ERROR'
   | 'HF_CALL_REDIRECTED'
   | 'HF_CALL_UNDECLARED'
   | 'HF_CIRCUIT_OPEN'
   | 'HF_BULKHEAD_FULL'
-  | 'HF_EDGE_PAUSED'
-  | 'HF_ANSWER_INVALID'
-  | 'HF_NEIGHBOUR_DOWN'
-  | 'HF_DEADLINE_EXHAUSTED'
+  | 'HF_EDGE_THROTTLED'
+  | 'HF_RESPONSE_INVALID'
+  | 'HF_DEPENDENCY_UNAVAILABLE'
+  | 'HF_DEADLINE_EXPIRED'
   | 'HF_INPUT_INVALID'
   | 'HF_REQUEST_MALFORMED'
   | 'HF_BODY_TOO_LARGE'
   | 'HF_OPERATION_UNKNOWN'
   | 'HF_METHOD_NOT_ALLOWED'
-  | 'HF_KEY_MISSING'
-  | 'HF_KEY_INVALID'
-  | 'HF_KEY_REUSED'
-  | 'HF_KEY_BUSY'
-  | 'HF_KEY_CANCELLED'
+  | 'HF_IDEMPOTENCY_KEY_MISSING'
+  | 'HF_IDEMPOTENCY_KEY_INVALID'
+  | 'HF_IDEMPOTENCY_KEY_MISMATCH'
+  | 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'
+  | 'HF_IDEMPOTENCY_KEY_CANCELLED'
   | 'HF_HANDLER_FAILED'
   | 'HF_DRAINING'
   | 'HF_OVERLOADED'
@@ -51,7 +54,7 @@ export type Code =
   | 'HF_DB_CONFLICT'
   | 'HF_DB_READ_ONLY'
   | 'HF_DB_FULL'
-  | 'HF_DB_SNAPSHOT_HELD'
+  | 'HF_DB_LONG_TRANSACTION'
   | 'HF_DB_COMMIT_UNKNOWN'
   | 'HF_DB_STATEMENT_FAILED'
   | 'HF_DB_OUTSIDE_TRANSACTION'
@@ -60,15 +63,15 @@ export type Code =
   | 'HF_MIGRATION_FAILED'
   | 'HF_MIGRATION_INVALID'
   | 'HF_EVENT_INVALID'
-  | 'HF_EVENT_UNKNOWN'
+  | 'HF_EVENT_NO_SUBSCRIPTION'
   | 'HF_EVENT_UNDELIVERED'
-  | 'HF_EVENT_TOO_NEW'
+  | 'HF_EVENT_VERSION_UNSUPPORTED'
   | 'HF_EVENT_EXPIRED'
-  | 'HF_EVENT_UNCONFIRMED'
-  | 'HF_EVENT_STRANDED'
+  | 'HF_EVENT_UNACKNOWLEDGED'
+  | 'HF_EVENT_ORPHANED'
   | 'HF_BROKER_UNAVAILABLE'
   | 'HF_BROKER_FULL'
-  | 'HF_BROKER_UNFIT'
+  | 'HF_BROKER_MISCONFIGURED'
   | 'HF_OUTBOX_FULL'
   | 'HF_CLOCK_SKEW'
   | 'HF_DECLARATION_INVALID'

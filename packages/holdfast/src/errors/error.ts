@@ -1,18 +1,21 @@
 /**
- * A failure of the world, with its code and its effect.
+ * `HoldfastError`, the error type for environmental failures. Each error has a code and an effect.
  *
  * Invariants:
- *   E1. `effect` is 'none' only if the other side certainly did not act. In doubt it is 'unknown'.
- *   E2. `message` names what happened and `fix` the way out; neither holds a secret or a stack.
+ *   E1. `effect` is 'none' only if the operation definitely had no effect. Otherwise it is
+ *       'unknown'.
+ *   E2. `message` says what happened and `fix` says how to fix it. Neither contains a secret or a
+ *       stack trace.
  */
-import { catalogue } from './catalog.ts'
+import { catalog } from './catalog.ts'
 import type { Code, Effect } from './code.ts'
 
 /**
- * What a callee advises about another attempt. `never`: whoever could retry with use has done so
- * already. `elsewhere`: another instance may have room. `later`: none has, now.
+ * Tells the caller whether to retry. `never` means that a retry will not help, usually because a
+ * downstream service has already retried. `elsewhere` means that another instance may have
+ * capacity. `later` means that no instance has capacity now.
  */
-export type RetryAdvice = 'never' | 'elsewhere' | 'later'
+export type RetryHint = 'never' | 'elsewhere' | 'later'
 
 /** The response of an external service that caused an error. Holdfast neither logs nor forwards it. */
 export interface ExternalResponse {
@@ -25,26 +28,35 @@ export interface ExternalResponse {
   readonly isTruncated: boolean
 }
 
-/** What the thrower knows beyond the code. `detail` is a sentence with the number and the limit. */
-export interface Facts {
+/**
+ * Describes one occurrence of an error. `detail` says what happened, with the relevant value and
+ * limit.
+ */
+export interface HoldfastErrorOptions {
   readonly detail: string
-  /** `orders>payments.authorize`, where an edge is involved. */
+  /** The edge involved, if any, such as `orders>payments.authorize`. */
   readonly edge?: string
-  /** Overrides the catalogue's way out with a more precise one. */
+  /** Overrides the catalog's fix with a more specific one. */
   readonly fix?: string
-  /** Overrides the catalogue's effect where the thrower knows better. */
+  /** Overrides the catalog's default effect. */
   readonly effect?: Effect
-  /** Earliest useful retry in ms from now; sent as `Retry-After`. */
+  /** The minimum delay before a retry, in ms. It is sent as `Retry-After`. */
   readonly retryAfterMs?: number
-  /** Travels up as `holdfast-retry`, so that the attempts of several hops do not multiply. */
-  readonly advice?: RetryAdvice | undefined
-  /** Machine-readable particulars, such as the issues of a validation. Must be JSON, must be public. */
-  readonly particulars?: unknown
+  /** Sent to callers as `holdfast-retry`, so that retries do not multiply across hops. */
+  readonly retryHint?: RetryHint | undefined
+  /**
+   * Machine-readable details, such as validation issues. They must be JSON and safe to send to
+   * clients.
+   */
+  readonly data?: unknown
   readonly response?: ExternalResponse | undefined
   readonly cause?: unknown
 }
 
-/** A failure that comes from the world. `code` is stable, `effect` decides what may be tried again. */
+/**
+ * Represents an environmental failure. `code` is stable, and `effect` determines whether a retry is
+ * safe.
+ */
 export class HoldfastError extends Error {
   override readonly name: string = 'HoldfastError'
   readonly code: Code
@@ -53,28 +65,28 @@ export class HoldfastError extends Error {
   readonly fix: string
   readonly edge: string | undefined
   readonly retryAfterMs: number | undefined
-  readonly advice: RetryAdvice | undefined
-  readonly particulars: unknown
+  readonly retryHint: RetryHint | undefined
+  readonly data: unknown
   /** Set if the error was caused by a response from an external service. */
   readonly response: ExternalResponse | undefined
 
-  constructor(code: Code, facts: Facts) {
-    const entry = catalogue[code]
-    const where = facts.edge === undefined ? '' : `${facts.edge}: `
-    super(`${where}${entry.title}: ${facts.detail}`, { cause: facts.cause })
+  constructor(code: Code, options: HoldfastErrorOptions) {
+    const entry = catalog[code]
+    const prefix = options.edge === undefined ? '' : `${options.edge}: `
+    super(`${prefix}${entry.title}: ${options.detail}`, { cause: options.cause })
     this.code = code
-    this.effect = facts.effect ?? entry.effect
-    this.detail = facts.detail
-    this.fix = facts.fix ?? entry.fix
-    this.edge = facts.edge
-    this.retryAfterMs = facts.retryAfterMs
-    this.advice = facts.advice
-    this.particulars = facts.particulars
-    this.response = facts.response
+    this.effect = options.effect ?? entry.effect
+    this.detail = options.detail
+    this.fix = options.fix ?? entry.fix
+    this.edge = options.edge
+    this.retryAfterMs = options.retryAfterMs
+    this.retryHint = options.retryHint
+    this.data = options.data
+    this.response = options.response
   }
 }
 
-/** True for a failure that Holdfast named; with `code`, only for that one. */
+/** Returns true if `value` is a `HoldfastError` and, if `code` is given, has that code. */
 export function isHoldfastError(value: unknown, code?: Code): value is HoldfastError {
   return value instanceof HoldfastError && (code === undefined || value.code === code)
 }

@@ -2,13 +2,13 @@
  * Error codes, `HoldfastError` and assertions. Every other folder may import this one.
  */
 export { assert, unreachable } from './assert.ts'
-export { catalogue } from './catalog.ts'
+export { catalog } from './catalog.ts'
 export type { Code, Effect } from './code.ts'
 export {
   type ExternalResponse,
-  type Facts,
+  type HoldfastErrorOptions,
   HoldfastError,
   isHoldfastError,
-  type RetryAdvice,
+  type RetryHint,
 } from './error.ts'
 export { escapeLines, escapeText } from './escape.ts'

@@ -1,21 +1,22 @@
 /**
- * The outbox and the inbox in a transaction that somebody else opened: for services that do not run in
- * a host, or not yet.
+ * Outbox and inbox operations for caller-managed transactions, used by code that does not run in a
+ * Holdfast host.
  *
- * Intuition: all that the two need is to run a statement in the transaction that has the effect. Who
- * began it, and who commits it, is the user's own business.
+ * Both only need to run statements in the transaction that makes the business change. The caller
+ * begins and commits that transaction.
  *
  * Invariants:
- *   T1. The rows of an event exist if and only if the user's transaction commits.
- *   T2. What runs under a key has its effect once per key while the key is kept; a later run gets what
- *       the first gave. At the isolation level READ COMMITTED.
- *   T3. Nothing is begun, committed or rolled back here.
- *   T4. The bound of a backlog is kept as for a handler's events (`backlog.ts`), measured in the user's
- *       transaction, about once a second. What is emitted counts until the next measurement, also if the
- *       user does not commit it.
- *   T5. A key that was given up before its work came has no effect, and one whose work was done keeps it.
+ *   T1. An event's outbox rows exist if and only if the caller's transaction commits.
+ *   T2. At the READ COMMITTED isolation level, work takes effect once per idempotency key while the
+ *       key is retained. A later run returns the result of the first.
+ *   T3. This module never begins, commits or rolls back a transaction.
+ *   T4. Backlog limits apply as they do to a handler's events (`backlog.ts`). The backlog is
+ *       measured in the caller's transaction about once per second. An emitted event counts until
+ *       the next measurement, even if the caller does not commit.
+ *   T5. If a key is canceled before its work runs, the work never runs. Canceling a key does not
+ *       affect completed work.
  *
- * Emit last: the lock of an event's key is held from there to the commit.
+ * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
 import { HoldfastError } from '../errors/index.ts'
 import {
@@ -27,12 +28,15 @@ import {
   type System,
   unchecked,
 } from '../model/index.ts'
-import { claim, forestall, keepReply, prior } from './inbox.ts'
+import { claim, insertTombstone, storeResponse, findRecord } from './inbox.ts'
 import type { World } from '../world/index.ts'
 import { capture } from '../serialization/index.ts'
-import { Gauge, emitter, flush } from '../outbox/index.ts'
+import { BacklogGauge, createEmitter, writeEvents } from '../outbox/index.ts'
 
-/** `outbox.placed(executor, order)`: one function for each event that the contract declares. */
+/**
+ * Has one function for each event that the contract declares, such as `outbox.placed(executor,
+ * order)`.
+ */
 export type Outbox<C extends Contract> = {
   readonly [K in keyof Emit<C>]: (
     executor: SqlExecutor,
@@ -40,17 +44,21 @@ export type Outbox<C extends Contract> = {
   ) => Promise<Emitted>
 }
 
-/** What became of an event that was emitted. */
+/** Describes the result of emitting an event. */
 export interface Emitted {
-  /** The edges whose subscriber misses it: their backlog is full, and the contract says `shed`. */
+  /**
+   * The edges on which the event was dropped because the backlog is full and the contract sets
+   * `overflow: 'drop'`.
+   */
   readonly shed: readonly string[]
 }
 
 /**
- * The outbox of the service that keeps `contract`, whose events go to their subscribers in `system`.
+ * Creates the outbox of the service that implements `contract`. Its events go to their subscribers
+ * in `system`.
  *
- * The service's host, over the same database, carries them; it finds them within a second. Make it once for
- * each database: it remembers how much waits there.
+ * The service's host must use the same database. It picks up new events within a second and
+ * delivers them. Create one outbox per database, because the outbox caches the size of the backlog.
  *
  * @throws HF_DECLARATION_INVALID if the service is not in the system.
  */
@@ -62,86 +70,90 @@ export function outboxOf<C extends Contract>(
   const service = system.services.find((each) => each.name === name)
   if (service === undefined) {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `system '${system.name}' has no service '${name}', so nobody would carry its events`,
+      detail: `system '${system.name}' has no service '${name}', so its events would never be delivered`,
     })
   }
-  // Stands for the user's database, which only the gauge must tell from others.
+  // A placeholder for the caller's database. The backlog gauge uses only its identity.
   const database = {}
-  // Whether the user commits is not known here, so nothing is stated and nobody is woken.
-  const site = { service, system, world, database, observe: () => {}, wake: () => {} }
+  // It is unknown whether the caller commits, so no telemetry is reported and the relay is not
+  // woken.
+  const serviceContext = { service, system, world, database, onTelemetry: () => {}, wake: () => {} }
   const edges = system.eventEdges.filter(({ source }) => source === name)
-  const gauge = new Gauge({ database, clock: world.clock }, edges, contract)
+  const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
   const emit =
     (event: string) =>
     async (executor: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
-      const emitted = emitter(contract)
+      const emitted = createEmitter(contract)
       emitted.emit[event]?.(payload, options)
-      const emissions = await emitted.collect()
-      await gauge.readIn(executor)
-      const flushed = await flush(site, executor, emissions)
-      flushed.committed()
-      return { shed: flushed.shed }
+      const pendingEvents = await emitted.collect()
+      await gauge.measureInTransaction(executor)
+      const flushed = await writeEvents(serviceContext, executor, pendingEvents)
+      flushed.afterCommit()
+      return { shed: flushed.dropped }
     }
   const events = Object.keys(operations).filter((each) => operations[each]?.kind === 'event')
-  // Object.fromEntries forgets which key has which event; the line above kept it.
+  // Object.fromEntries loses the type of each key. The keys are exactly the contract's events.
   return Object.fromEntries(events.map((each) => [each, emit(each)])) as unknown as Outbox<C>
 }
 
-/** What came of work under a key. */
+/** Describes the result of `runOnce`. */
 export interface OnceResult<T> {
   readonly value: T
-  /** True if an earlier transaction had done it, and `value` is what that one gave. */
+  /** True if an earlier transaction did the work, in which case `value` is its stored result. */
   readonly isReplayed: boolean
 }
 
-/** Of the keys of `once`. */
+/** The inbox scope of the keys that `runOnce` stores. */
 const SCOPE = 'once'
 
 const ANY_JSON = unchecked()
 
 /**
- * Does `work` once per key, in the transaction of `executor`. The key is kept for a year. A concurrent run
- * with the same key waits until this transaction has ended.
+ * Runs `work` once per idempotency key, in the transaction of `executor`. The key is retained for
+ * one year. A concurrent run with the same key waits until this transaction ends.
  *
- * `value` must be JSON: it is kept beside the key. If `work` throws, roll the transaction back.
+ * The result must be JSON, because it is stored with the key. If `work` throws, roll back the
+ * transaction.
  *
- * @throws HF_KEY_CANCELLED (effect none) if the key was given up.
- * @throws HF_HANDLER_FAILED (effect none) if a replay could not return the same value, such as a `Date`.
+ * @throws HF_IDEMPOTENCY_KEY_CANCELLED (effect none) if the key was canceled.
+ * @throws HF_HANDLER_FAILED (effect none) if a replay could not return the same value, such as a
+ *   `Date`.
  */
-export async function onceIn<T>(
+export async function runOnce<T>(
   executor: SqlExecutor,
   key: string,
   work: () => Promise<T>,
 ): Promise<OnceResult<T>> {
-  const wanted = { scope: SCOPE, id: key }
-  if (await claim(executor, wanted)) {
+  const keyClaim = { scope: SCOPE, id: key }
+  if (await claim(executor, keyClaim)) {
     const value = await work()
     const stored = capture(ANY_JSON, value, 'output')
     if (stored.issues !== undefined) {
       throw new HoldfastError('HF_HANDLER_FAILED', {
-        detail: `the result of \`once\` cannot be stored for a replay: ${describeIssues(stored.issues)}`,
+        detail: `the result of \`runOnce\` cannot be stored for a replay: ${describeIssues(stored.issues)}`,
         fix: 'Return plain JSON data, and roll the transaction back.',
         cause: stored.cause,
       })
     }
-    const reply = JSON.stringify({ value: stored.json })
-    await keepReply(executor, wanted, { status: 200, reply })
+    const body = JSON.stringify({ value: stored.json })
+    await storeResponse(executor, keyClaim, { status: 200, body })
     return { value, isReplayed: false }
   }
-  const found = await prior(executor, wanted)
-  if (found?.state !== 'done' || found.reply === undefined) {
-    throw new HoldfastError('HF_KEY_CANCELLED', { detail: `the key '${key}' was given up` })
+  const record = await findRecord(executor, keyClaim)
+  if (record?.state !== 'done' || record.body === undefined) {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', { detail: `the key '${key}' was canceled` })
   }
-  const kept: unknown = JSON.parse(found.reply)
-  // The same key is the same work: what it gave then has the type that it gives now.
-  return { value: Reflect.get(Object(kept), 'value') as T, isReplayed: true }
+  const parsed: unknown = JSON.parse(record.body)
+  // The same key identifies the same work, so the stored result has type T.
+  return { value: Reflect.get(Object(parsed), 'value') as T, isReplayed: true }
 }
 
 /**
- * Gives a key up before its work has come, in the transaction of `executor`: a late `once` with it then throws
- * HF_KEY_CANCELLED and does nothing. False if the work was done already; then nothing is changed.
+ * Cancels an idempotency key before its work runs, in the transaction of `executor`. A later
+ * `runOnce` with the key throws HF_IDEMPOTENCY_KEY_CANCELLED without running the work. Returns
+ * false and changes nothing if the work has already completed.
  */
-export async function cancelIn(executor: SqlExecutor, key: string): Promise<boolean> {
-  const wanted = { scope: SCOPE, id: key }
-  return (await forestall(executor, wanted)) || (await prior(executor, wanted))?.state === 'void'
+export async function cancelKey(executor: SqlExecutor, key: string): Promise<boolean> {
+  const keyClaim = { scope: SCOPE, id: key }
+  return (await insertTombstone(executor, keyClaim)) || (await findRecord(executor, keyClaim))?.state === 'cancelled'
 }

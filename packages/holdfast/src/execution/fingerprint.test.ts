@@ -1,33 +1,33 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fingerprint, isOneInput } from './fingerprint.ts'
+import { fingerprint, isSameInput } from './fingerprint.ts'
 
 const order = { id: '7', cents: 5 }
 
-test('F1: what was sent alike is one input, whatever a later schema makes of it', () => {
+test('F1: identical raw inputs match, even if a newer schema parses them differently', () => {
   const before = fingerprint(order, order)
   const after = fingerprint(order, { ...order, currency: 'EUR' })
   const later = fingerprint(order, { ...order, currency: 'EUR', at: 2 })
 
-  assert.ok(isOneInput(before, after) && isOneInput(after, before) && isOneInput(after, later))
+  assert.ok(isSameInput(before, after) && isSameInput(after, before) && isSameInput(after, later))
 })
 
-test('F1: what is read alike is one input, however it was written', () => {
-  const read = { id: 7 }
+test('F1: different raw inputs match if they parse to the same value', () => {
+  const parsed = { id: 7 }
   const [text, number, late] = [
-    fingerprint({ id: '7' }, read),
-    fingerprint({ id: 7 }, read),
-    fingerprint({ id: ' 7', sentAt: 1 }, read),
+    fingerprint({ id: '7' }, parsed),
+    fingerprint({ id: 7 }, parsed),
+    fingerprint({ id: ' 7', sentAt: 1 }, parsed),
   ]
 
-  assert.ok(isOneInput(text, number) && isOneInput(number, late) && isOneInput(late, text))
+  assert.ok(isSameInput(text, number) && isSameInput(number, late) && isSameInput(late, text))
 })
 
-test('F2: another input is another, also where a schema hides both in a class', () => {
+test('F2: different inputs do not match, even if the schema parses both into class instances', () => {
   const hidden = new Map([['id', 7]])
 
-  assert.equal(isOneInput(fingerprint(1, hidden), fingerprint(2, hidden)), false)
-  assert.equal(isOneInput(fingerprint(1, { a: 1 }), fingerprint(2, { a: 2 })), false)
-  assert.equal(isOneInput(fingerprint(1, 1), undefined), false)
-  assert.equal(isOneInput(undefined, undefined), true)
+  assert.equal(isSameInput(fingerprint(1, hidden), fingerprint(2, hidden)), false)
+  assert.equal(isSameInput(fingerprint(1, { a: 1 }), fingerprint(2, { a: 2 })), false)
+  assert.equal(isSameInput(fingerprint(1, 1), undefined), false)
+  assert.equal(isSameInput(undefined, undefined), true)
 })

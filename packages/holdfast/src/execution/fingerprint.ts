@@ -1,35 +1,40 @@
 /**
- * What tells one input from another under the same key: how it was sent, and how its schema read it.
+ * Input fingerprints, which detect an idempotency key that is reused with a different input.
  *
- * Intuition: who asks again asks the same, and neither half alone can see it. After a deploy that adds a default, or
- * where a clock gives one, the schema reads another value in the same words. And where one caller writes `7` and
- * another `"7"`, or adds the time at which he sends it, the words differ and the value does not.
+ * A fingerprint covers both the raw input and the parsed input, because neither alone recognizes
+ * every retry. The same raw input can parse differently after a deploy adds a default, or when a
+ * default comes from the clock. Different raw inputs can parse to the same value, such as `7` and
+ * `"7"`, or inputs with a send time that the schema strips.
  *
  * Invariants:
- *   F1. Inputs are the same if they were sent alike, or read alike.
- *   F2. What a schema hides from JSON, in a `Map` or a class, is told apart by how it was sent alone.
+ *   F1. Two inputs match if their raw forms are equal or their parsed forms are equal.
+ *   F2. If the parsed form cannot be represented as JSON, such as a `Map` or a class instance, only
+ *       the raw form is compared.
  */
 import { createHash } from 'node:crypto'
-import { canonicalJson, isToldByJson } from '../serialization/index.ts'
+import { canonicalJson, isRepresentableAsJson } from '../serialization/index.ts'
 
-/** Of a SHA-256. */
+/** The length of a SHA-256 digest. */
 const DIGEST_BYTES = 32
 
-/** The fingerprint of an input: one digest, or a second one where the schema read something else than was sent. */
-export function fingerprint(sent: unknown, read: unknown): Uint8Array {
-  const asSent = canonicalJson(sent)
-  const asRead = isToldByJson(read) ? canonicalJson(read) : asSent
-  return asRead === asSent ? digestOf(asSent) : Buffer.concat([asSent, asRead].map(digestOf))
+/**
+ * Returns the digest of the raw input, followed by the digest of the parsed input if the two
+ * differ.
+ */
+export function fingerprint(raw: unknown, parsed: unknown): Uint8Array {
+  const rawJson = canonicalJson(raw)
+  const parsedJson = isRepresentableAsJson(parsed) ? canonicalJson(parsed) : rawJson
+  return parsedJson === rawJson ? sha256(rawJson) : Buffer.concat([rawJson, parsedJson].map(sha256))
 }
 
-/** True if two fingerprints, or their absence, are of one input. */
-export function isOneInput(one: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
+/** Returns true if two fingerprints identify the same input, or if both are absent. */
+export function isSameInput(one: Uint8Array | undefined, other: Uint8Array | undefined): boolean {
   if (one === undefined || other === undefined) return one === other
   const isSame = (from: number, to?: number): boolean =>
     Buffer.compare(one.subarray(from, to), other.subarray(from, to)) === 0
   return isSame(0, DIGEST_BYTES) || isSame(-DIGEST_BYTES)
 }
 
-function digestOf(text: string): Buffer {
+function sha256(text: string): Buffer {
   return createHash('sha256').update(text).digest()
 }

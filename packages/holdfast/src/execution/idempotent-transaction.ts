@@ -18,72 +18,83 @@ import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { SqlExecutor } from '../model/index.ts'
 import {
   type Claim,
-  type Prior,
+  type InboxRecord,
   claim,
   claimAll,
-  keptReply,
+  storeResponseStatement,
   lockClaims,
-  prior,
-  priorWithin,
+  findRecord,
+  findRecordWithTimeout,
 } from './inbox.ts'
 import type { Transaction, TransactionOptions } from '../db/index.ts'
-import { isOneInput } from './fingerprint.ts'
-import { type Emission, prepare } from '../outbox/index.ts'
-import type { Site } from '../context/index.ts'
+import { isSameInput } from './fingerprint.ts'
+import { type PendingEvent, prepareOutboxWrite } from '../outbox/index.ts'
+import type { ServiceContext } from '../context/index.ts'
 
-/** What a handler's run left to be committed. */
-export interface Effect {
+/** Holds the result of a handler invocation, ready to be committed. */
+export interface HandlerResult {
   readonly status: number
-  /** The body of the answer, exactly as it will be sent; `undefined` if nobody will read it again. */
-  readonly reply: string | undefined
-  readonly emissions: readonly Emission[]
-  /** True if the handler said no: then nothing it wrote or emitted is kept, only the reply. */
+  /**
+   * The response body exactly as it will be sent, or `undefined` if it does not need to be stored.
+   */
+  readonly body: string | undefined
+  readonly events: readonly PendingEvent[]
+  /**
+   * True if the handler returned a business error. Its writes and events are discarded, and only
+   * the response is stored.
+   */
   readonly isRefused: boolean
 }
 
-/** What came of it: the reply, and whether it was there before. */
-export interface Answer {
+/** Holds a command's response, which is either new or replayed from the inbox. */
+export interface CommandResponse {
   readonly status: number
-  readonly reply: string
+  readonly body: string
   readonly isReplayed: boolean
 }
 
-/** The share of the time that may pass waiting for one lock: the rest is there to say that it did. */
-const LOCK_SHARE = 0.8
+/**
+ * The fraction of the timeout that one lock wait may use. The rest leaves time to report the lock
+ * timeout.
+ */
+const LOCK_TIMEOUT_RATIO = 0.8
 
-/** The longest wait for one lock, in ms: longer, and a session is better used by somebody else. */
+/**
+ * The maximum wait for one lock, in ms. A longer wait would tie up a connection that other requests
+ * need.
+ */
 const LOCK_MS_MAX = 5_000
 
-/** What a handler is run with. */
-export interface Terms {
-  /** `undefined`: not claimed, runs every time. */
+/** Configures one execution of a command handler. */
+export interface ExecuteOptions {
+  /** If `undefined`, the command is not deduplicated and runs every time. */
   readonly claim: Claim | undefined
   readonly timeoutMs: number
 }
 
 /** Runs a command's handler in one transaction, once per claim. */
-export async function once(
-  site: Site,
-  { claim: wanted, timeoutMs }: Terms,
-  handler: (tx: SqlExecutor) => Promise<Effect>,
-): Promise<Answer> {
-  const done = await site.database.transaction(boundsOf(site, timeoutMs), async (tx) => {
-    if (wanted !== undefined && !(await claiming(() => claim(tx, wanted), wanted.id))) {
-      return { answer: await replay(tx, wanted), flushed: undefined }
+export async function executeCommand(
+  serviceContext: ServiceContext,
+  { claim: keyClaim, timeoutMs }: ExecuteOptions,
+  handler: (tx: SqlExecutor) => Promise<HandlerResult>,
+): Promise<CommandResponse> {
+  const committed = await serviceContext.database.transaction(buildTransactionOptions(serviceContext, timeoutMs), async (tx) => {
+    if (keyClaim !== undefined && !(await runClaim(() => claim(tx, keyClaim), keyClaim.id))) {
+      return { response: await replay(tx, keyClaim), flushed: undefined }
     }
-    const effect = await undoneIfRefused(tx, handler)
-    const flushed = effect.isRefused ? undefined : prepare(site, effect.emissions)
+    const result = await runInSavepoint(tx, handler)
+    const flushed = result.isRefused ? undefined : prepareOutboxWrite(serviceContext, result.events)
     if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
-    const { status, reply } = effect
-    if (wanted !== undefined && reply !== undefined)
-      tx.beforeCommit(keptReply(wanted, { status, reply }))
-    return { answer: { status, reply: reply ?? '', isReplayed: false }, flushed }
+    const { status, body } = result
+    if (keyClaim !== undefined && body !== undefined)
+      tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
+    return { response: { status, body: body ?? '', isReplayed: false }, flushed }
   })
-  done.flushed?.committed()
-  return done.answer
+  committed.flushed?.afterCommit()
+  return committed.response
 }
 
-/** The events of one handler invocation: one ID, or several for a batch subscription. */
+/** Identifies the events of one handler invocation: one ID, or several for a batch subscription. */
 export interface EventClaims {
   readonly scope: string
   readonly ids: readonly string[]
@@ -94,88 +105,94 @@ export interface EventClaims {
  * Runs an event handler in one transaction. The handler gets the IDs that were not consumed before, and is
  * not called if there are none. Returns those IDs.
  */
-export async function onceForEvents(
-  site: Site,
+export async function executeEventHandler(
+  serviceContext: ServiceContext,
   { scope, ids, timeoutMs }: EventClaims,
-  handler: (tx: SqlExecutor, newIds: ReadonlySet<string>) => Promise<readonly Emission[]>,
+  handler: (tx: SqlExecutor, newIds: ReadonlySet<string>) => Promise<readonly PendingEvent[]>,
 ): Promise<ReadonlySet<string>> {
-  const { newIds, outgoing } = await site.database.transaction(
-    boundsOf(site, timeoutMs),
+  const { newIds, outgoing } = await serviceContext.database.transaction(
+    buildTransactionOptions(serviceContext, timeoutMs),
     async (tx) => {
-      const claimed = await claiming(() => claimAll(tx, scope, ids), scope)
+      const claimed = await runClaim(() => claimAll(tx, scope, ids), scope)
       if (claimed.size === 0) {
         tx.beforeCommit(lockClaims(scope, ids))
         return { newIds: claimed, outgoing: undefined }
       }
-      const prepared = prepare(site, await handler(tx, claimed))
+      const prepared = prepareOutboxWrite(serviceContext, await handler(tx, claimed))
       if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
       return { newIds: claimed, outgoing: prepared }
     },
   )
-  outgoing?.committed()
+  outgoing?.afterCommit()
   return newIds
 }
 
-function boundsOf(
-  { service }: Site,
+function buildTransactionOptions(
+  { service }: ServiceContext,
   timeoutMs: number,
 ): TransactionOptions & { readonly lockTimeoutMs: number } {
   const { isolation = 'read committed' } = service.db
-  return { timeoutMs, isolation, lockTimeoutMs: Math.min(LOCK_MS_MAX, timeoutMs * LOCK_SHARE) }
+  return { timeoutMs, isolation, lockTimeoutMs: Math.min(LOCK_MS_MAX, timeoutMs * LOCK_TIMEOUT_RATIO) }
 }
 
-/** Claims, and says so if another request holds the claim. A lock that the handler waits for is its own. */
-async function claiming<T>(claims: () => Promise<T>, id: string): Promise<T> {
+/**
+ * Reports a lock timeout during the claim as a duplicate in progress. Lock timeouts in the handler
+ * are not converted.
+ */
+async function runClaim<T>(insertClaim: () => Promise<T>, id: string): Promise<T> {
   try {
-    return await claims()
+    return await insertClaim()
   } catch (error) {
-    throw isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT') ? busy(id, error) : error
+    throw isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT') ? inProgressError(id, error) : error
   }
 }
 
-/** The reply of an earlier run, if there is one: lets the caller skip what comes before the transaction. */
-export async function repliedBefore(
-  site: Site,
-  wanted: Claim,
+/**
+ * Returns the stored response of an earlier run, if any, so that the caller can skip the prepare
+ * step.
+ */
+export async function findStoredResponse(
+  serviceContext: ServiceContext,
+  keyClaim: Claim,
   timeoutMs: number,
-): Promise<Answer | undefined> {
-  const found = await priorWithin(site.database, wanted, boundsOf(site, timeoutMs))
-  return found === undefined ? undefined : answerOf(found, wanted)
+): Promise<CommandResponse | undefined> {
+  const record = await findRecordWithTimeout(serviceContext.database, keyClaim, buildTransactionOptions(serviceContext, timeoutMs))
+  return record === undefined ? undefined : toStoredResponse(record, keyClaim)
 }
 
-async function replay(tx: Transaction, wanted: Claim): Promise<Answer> {
-  const found = await prior(tx, wanted)
-  // The winner's row was there when we lost, and rows are only removed when they are long expired.
-  if (found === undefined) throw busy(wanted.id, undefined)
-  return answerOf(found, wanted)
+async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse> {
+  const record = await findRecord(tx, keyClaim)
+  // The row existed when the claim failed, and rows are deleted only long after they expire.
+  if (record === undefined) throw inProgressError(keyClaim.id, undefined)
+  return toStoredResponse(record, keyClaim)
 }
 
-function answerOf(found: Prior, wanted: Claim): Answer {
-  if (!isOneInput(found.fingerprint, wanted.fingerprint)) {
-    throw new HoldfastError('HF_KEY_REUSED', {
-      detail: `the key '${wanted.id}' belongs to a request with another input`,
+function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandResponse {
+  if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
+      detail: `the key '${keyClaim.id}' was first used with a different input`,
     })
   }
-  if (found.state !== 'done') {
-    throw new HoldfastError('HF_KEY_CANCELLED', {
-      detail: `the key '${wanted.id}' is ${found.state}`,
+  if (record.state !== 'done') {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
+      detail: `the key '${keyClaim.id}' is ${record.state}`,
     })
   }
-  return { status: found.status ?? 200, reply: found.reply ?? '', isReplayed: true }
+  return { status: record.status ?? 200, body: record.body ?? '', isReplayed: true }
 }
 
-async function undoneIfRefused(
+async function runInSavepoint(
   tx: Transaction,
-  handler: (tx: Transaction) => Promise<Effect>,
-): Promise<Effect> {
+  handler: (tx: Transaction) => Promise<HandlerResult>,
+): Promise<HandlerResult> {
   return tx.savepoint(async () => {
-    const effect = await handler(tx)
-    return { keep: !effect.isRefused, value: effect }
+    const result = await handler(tx)
+    return { keep: !result.isRefused, value: result }
   })
 }
 
-function busy(id: string, cause: unknown): HoldfastError {
-  return new HoldfastError('HF_KEY_BUSY', {
+function inProgressError(id: string, cause: unknown): HoldfastError {
+  return new HoldfastError('HF_IDEMPOTENCY_KEY_IN_PROGRESS', {
     detail: `another request with the key '${id}' has not finished yet`,
     retryAfterMs: 1_000,
     cause,

@@ -2,19 +2,20 @@
  * Runs a handler in one transaction, at most once per idempotency key or event ID. Calls and events share it.
  */
 export {
-  cancelIn,
+  cancelKey,
   type Emitted,
-  onceIn,
+  runOnce,
   type OnceResult,
   type Outbox,
   outboxOf,
 } from './external-transaction.ts'
 export { fingerprint } from './fingerprint.ts'
 export {
-  type Answer,
-  type Effect,
-  once,
-  onceForEvents,
-  repliedBefore,
+  type CommandResponse,
+  type HandlerResult,
+  executeCommand,
+  executeEventHandler,
+  findStoredResponse,
 } from './idempotent-transaction.ts'
-export type { Claim, Executor } from './inbox.ts'
+export type { Claim } from './inbox.ts'
+export { copyForAttempt } from './copy-for-attempt.ts'

@@ -1,28 +1,28 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../errors/index.ts'
-import { contract, foreign, service, sql, system } from '../model/index.ts'
-import { readConfig, shout } from './config.ts'
+import { contract, external, service, sql, system } from '../model/index.ts'
+import { readConfig, toEnvName } from './config.ts'
 
 const orders = service(contract('orders', {}), sql({ migrations: new URL('file:///nowhere/') }), {
-  handle: {},
+  handlers: {},
 })
 const shop = system('shop', {
   services: [orders],
-  foreign: [foreign(contract('cardProvider', {}))],
+  external: [external(contract('cardProvider', {}))],
 })
 
-test('an empty environment is a working configuration on embedded databases', () => {
+test('an empty environment gives a valid configuration with embedded databases', () => {
   const config = readConfig({ DATABASE_URL: '' }, shop)
   assert.equal(config.port, 4_000)
   assert.equal(config.directory, '.holdfast')
   assert.equal(config.databaseUrl, undefined)
 })
 
-test('every variable that cannot be used is named at once', () => {
+test('all invalid variables are reported in one error', () => {
   const environment = {
     PORT: '99999',
-    HOLDFAST_SESSIONS: 'many',
+    HOLDFAST_DB_POOL_SIZE: 'many',
     HOLDFAST_URL_CARD_PROVIDER: 'example.org/x',
   }
   assert.throws(
@@ -33,43 +33,43 @@ test('every variable that cannot be used is named at once', () => {
   )
 })
 
-test('F1: a wrong DATABASE_URL is refused without showing its password', () => {
+test('F1: an invalid DATABASE_URL is rejected without showing its password', () => {
   assert.throws(
-    () => readConfig({ DATABASE_URL: 'mysql://me:geheim@db/shop' }, shop),
-    (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('geheim'),
+    () => readConfig({ DATABASE_URL: 'mysql://me:hunter2@db/shop' }, shop),
+    (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),
   )
 })
 
 const read = (text: string) =>
   readConfig({ HOLDFAST_CREDENTIALS_CARD_PROVIDER: text }, shop).credentials
 
-test('the credentials of a foreign service are one header, and are never shown', () => {
-  assert.deepEqual(read('Authorization: Bearer geheim').get('cardProvider'), {
-    authorization: 'Bearer geheim',
+test('the credentials of an external service are one header and never appear in errors', () => {
+  assert.deepEqual(read('Authorization: Bearer hunter2').get('cardProvider'), {
+    authorization: 'Bearer hunter2',
   })
-  for (const wrong of ['geheim', 'x-key: geheim\r\nx: y', 'idempotency-key: geheim'])
+  for (const invalid of ['hunter2', 'x-key: hunter2\r\nx: y', 'idempotency-key: hunter2'])
     assert.throws(
-      () => read(wrong),
+      () => read(invalid),
       (error) =>
         isHoldfastError(error, 'HF_CONFIG_INVALID') &&
         error.detail.includes('HOLDFAST_CREDENTIALS_CARD_PROVIDER') &&
-        !error.message.includes('geheim'),
+        !error.message.includes('hunter2'),
     )
 })
 
-test('a variable spells the name of a service in capitals', () => {
-  assert.equal(shout('cardProvider'), 'CARD_PROVIDER')
+test('a variable name contains the service name in upper snake case', () => {
+  assert.equal(toEnvName('cardProvider'), 'CARD_PROVIDER')
   const config = readConfig({ HOLDFAST_URL_CARD_PROVIDER: 'https://cards.example' }, shop)
-  assert.deepEqual(config.places.get('cardProvider'), {
+  assert.deepEqual(config.endpoints.get('cardProvider'), {
     kind: 'origins',
     origins: ['https://cards.example'],
   })
 })
 
-test('the name under which others reach this process stands in its origin as it was given', () => {
-  const asked = ['fd00::5', '[fd00::5]', 'payments.internal', '10.0.0.7']
+test('the advertised host is used in the origin, with brackets for IPv6', () => {
+  const hosts = ['fd00::5', '[fd00::5]', 'payments.internal', '10.0.0.7']
 
-  const origins = asked.map((HOLDFAST_ADVERTISE) => {
+  const origins = hosts.map((HOLDFAST_ADVERTISE) => {
     const url = new URL('http://[::]:4001')
     url.hostname = readConfig({ HOST: '::', HOLDFAST_ADVERTISE }, shop).advertise
     return url.origin
@@ -84,28 +84,28 @@ test('the name under which others reach this process stands in its origin as it 
 })
 
 for (const name of ['payments:8080', 'http://payments', 'payments/a', 'a b', 'fd00::5::1'])
-  test(`'${name}' is no name under which others could reach this process`, () => {
+  test(`'${name}' is rejected as the advertised host`, () => {
     assert.throws(
       () => readConfig({ HOLDFAST_ADVERTISE: name }, shop),
       (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && /ADVERTISE/.test(error.detail),
     )
   })
 
-test('NATS is found by its URL, and three servers keep three copies', () => {
+test('HOLDFAST_NATS_URL selects NATS, and three servers default to three replicas', () => {
   assert.equal(readConfig({}, shop).nats, undefined)
-  assert.deepEqual(natsIn({ HOLDFAST_NATS_URL: 'nats://n0' }), {
+  assert.deepEqual(readNats({ HOLDFAST_NATS_URL: 'nats://n0' }), {
     servers: ['nats://n0'],
     replicas: 1,
   })
-  assert.deepEqual(natsIn({ HOLDFAST_NATS_URL: 'nats://n0, nats://n1,tls://n2' }), {
+  assert.deepEqual(readNats({ HOLDFAST_NATS_URL: 'nats://n0, nats://n1,tls://n2' }), {
     servers: ['nats://n0', 'nats://n1', 'tls://n2'],
     replicas: 3,
   })
 })
 
-test('F1: a wrong HOLDFAST_NATS_URL is refused without showing its password', () => {
+test('F1: an invalid HOLDFAST_NATS_URL is rejected without showing its password', () => {
   const environment = {
-    HOLDFAST_NATS_URL: 'http://me:geheim@n0',
+    HOLDFAST_NATS_URL: 'http://me:hunter2@n0',
     HOLDFAST_NATS_REPLICAS: '2',
   }
 
@@ -114,30 +114,30 @@ test('F1: a wrong HOLDFAST_NATS_URL is refused without showing its password', ()
     (error) =>
       isHoldfastError(error, 'HF_CONFIG_INVALID') &&
       Object.keys(environment).every((name) => error.detail.includes(name)) &&
-      !error.message.includes('geheim'),
+      !error.message.includes('hunter2'),
   )
 })
 
-test('Redis is found by its URL, and a system has one broker', () => {
-  const HOLDFAST_REDIS_URL = 'redis://me:geheim@r0'
+test('HOLDFAST_REDIS_URL selects Redis and cannot be combined with NATS', () => {
+  const HOLDFAST_REDIS_URL = 'redis://me:hunter2@r0'
 
   assert.equal(readConfig({ HOLDFAST_REDIS_URL }, shop).redisUrl, HOLDFAST_REDIS_URL)
-  for (const wrong of [
-    { HOLDFAST_REDIS_URL: 'http://me:geheim@r0' },
+  for (const invalid of [
+    { HOLDFAST_REDIS_URL: 'http://me:hunter2@r0' },
     { HOLDFAST_REDIS_URL, HOLDFAST_NATS_URL: 'nats://n0' },
   ]) {
     assert.throws(
-      () => readConfig(wrong, shop),
-      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('geheim'),
+      () => readConfig(invalid, shop),
+      (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),
     )
   }
 })
 
-function natsIn(environment: Readonly<Record<string, string>>): unknown {
+function readNats(environment: Readonly<Record<string, string>>): unknown {
   return readConfig(environment, shop).nats
 }
 
-test('the internal ports stay on the loopback address unless they are given their own', () => {
+test('the internal ports bind to the loopback address unless HOLDFAST_INTERNAL_HOST is set', () => {
   const exposed = readConfig({ HOST: '0.0.0.0' }, shop)
   const split = readConfig({ HOST: '0.0.0.0', HOLDFAST_INTERNAL_HOST: '10.0.0.7' }, shop)
 
@@ -150,7 +150,7 @@ for (const [name, environment] of Object.entries({
   HOLDFAST_PUBLIC_TIMEOUT_MS: { HOLDFAST_PUBLIC_TIMEOUT_MS: '60001' },
   HOLDFAST_INTERNAL_HOST: { HOLDFAST_REGISTRY_URL: 'postgres://db/r', HOLDFAST_ADVERTISE: 'a' },
 }))
-  test(`a wrong or missing ${name} is reported by name`, () => {
+  test(`an invalid or missing ${name} is reported by name`, () => {
     assert.throws(
       () => readConfig(environment, shop),
       (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && error.detail.includes(name),

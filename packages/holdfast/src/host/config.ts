@@ -1,16 +1,17 @@
 /**
- * The configuration: environment variables, read once, with every fault named at once.
+ * Reads the configuration from environment variables, and reports all invalid ones in a single
+ * error.
  *
- * Each variable stands in `docs/reference/configuration.md`.
+ * The variables are documented in `docs/reference/configuration.md`.
  *
  * Invariants:
- *   F1. A message never holds the value of a variable that may hold a password.
+ *   F1. An error message never includes the value of a variable that may contain a password.
  */
 import type { PublicOptions } from '../context/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
-import { type Place, placeOf } from './endpoint-config.ts'
+import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
 
 /** A validated configuration. */
 export interface Config {
@@ -19,90 +20,92 @@ export interface Config {
   /** The bind address of the services' internal ports. */
   readonly internalHost: string
   readonly public: Required<PublicOptions>
-  /** 0 lets the system choose every port. */
+  /** The public port. With 0, the operating system chooses all ports. */
   readonly port: number
   readonly directory: string
-  readonly sessionsMax: number
-  /** Server for all services, or `undefined` for embedded databases. */
+  readonly poolSize: number
+  /** The database server for all services, or `undefined` to use embedded databases. */
   readonly databaseUrl: string | undefined
-  /** By service name. */
+  /** The database URLs of individual services, by service name. */
   readonly databaseUrls: ReadonlyMap<string, string>
-  /** Where services are that were placed, by name. */
-  readonly places: ReadonlyMap<string, Place>
-  /** The header by which each foreign service knows who calls, by its name. */
+  /** The endpoints that were set with `HOLDFAST_URL_<NAME>`, by service name. */
+  readonly endpoints: ReadonlyMap<string, EndpointConfig>
+  /** The authentication header for each external service, by service name. */
   readonly credentials: ReadonlyMap<string, Readonly<Record<string, string>>>
   /** The services that run in this process. */
   readonly services: readonly string[]
-  /** The database of the registry, or `undefined` if there is none. */
+  /** The URL of the registry's database, or `undefined` if there is no registry. */
   readonly registryUrl: string | undefined
-  /** The host name under which others reach this process, as it stands in an origin. */
+  /** The host name at which other processes reach this one, in the form used in a URL. */
   readonly advertise: string
-  /** Where NATS is, and how many of its servers keep each event; `undefined`: no broker. */
+  /** The NATS servers and the number of replicas of each event, if NATS is the broker. */
   readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
-  /** Where Redis is, if it is the broker. */
+  /** The Redis URL, if Redis is the broker. */
   readonly redisUrl: string | undefined
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Reads the configuration of a system.
+ * Reads and validates the configuration of a system.
  *
- * @throws HF_CONFIG_INVALID (effect none) naming every variable that cannot be used.
+ * @throws HF_CONFIG_INVALID (effect none) with a list of every invalid variable.
  */
 export function readConfig(environment: Environment, system: System): Config {
-  const faults: string[] = []
-  const names = [...system.services, ...system.foreign].map((each) => each.name)
+  const problems: string[] = []
+  const names = [...system.services, ...system.external].map((each) => each.name)
   const config: Config = {
     host: environment['HOST'] || '127.0.0.1',
-    internalHost: internalHost(environment, faults),
+    internalHost: readInternalHost(environment, problems),
     public: {
-      trustedProxies: trustedProxies(environment, faults),
-      timeoutMs: integer(
+      trustedProxies: readTrustedProxies(environment, problems),
+      timeoutMs: readInteger(
         environment,
         'HOLDFAST_PUBLIC_TIMEOUT_MS',
         { fallback: DEADLINE_MS_DEFAULT, min: 1, max: DEADLINE_MS_MAX },
-        faults,
+        problems,
       ),
     },
-    port: integer(
+    port: readInteger(
       environment,
       'PORT',
       { fallback: 4_000, min: 0, max: 65_535 - names.length },
-      faults,
+      problems,
     ),
     directory: environment['HOLDFAST_DIR'] || '.holdfast',
-    sessionsMax: integer(
+    poolSize: readInteger(
       environment,
-      'HOLDFAST_SESSIONS',
+      'HOLDFAST_DB_POOL_SIZE',
       { fallback: 10, min: 1, max: 100 },
-      faults,
+      problems,
     ),
-    databaseUrl: databaseUrl(environment, 'DATABASE_URL', faults),
-    databaseUrls: byName(names, (name) =>
-      databaseUrl(environment, `DATABASE_URL_${shout(name)}`, faults),
+    databaseUrl: readDatabaseUrl(environment, 'DATABASE_URL', problems),
+    databaseUrls: readByName(names, (name) =>
+      readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
     ),
-    places: byName(names, (name) => place(environment, `HOLDFAST_URL_${shout(name)}`, faults)),
-    credentials: byName(
-      system.foreign.map((each) => each.name),
-      (name) => credentials(environment, `HOLDFAST_CREDENTIALS_${shout(name)}`, faults),
+    endpoints: readByName(names, (name) => readEndpointConfig(environment, `HOLDFAST_URL_${toEnvName(name)}`, problems)),
+    credentials: readByName(
+      system.external.map((each) => each.name),
+      (name) => readCredentials(environment, `HOLDFAST_CREDENTIALS_${toEnvName(name)}`, problems),
     ),
-    services: services(environment, system, faults),
-    registryUrl: databaseUrl(environment, 'HOLDFAST_REGISTRY_URL', faults),
-    advertise: advertise(environment, faults),
-    nats: nats(environment, faults),
-    redisUrl: redisUrl(environment, faults),
+    services: readServices(environment, system, problems),
+    registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
+    advertise: readAdvertisedHost(environment, problems),
+    nats: readNats(environment, problems),
+    redisUrl: readRedisUrl(environment, problems),
   }
-  if (faults.length === 0) return config
-  throw new HoldfastError('HF_CONFIG_INVALID', { detail: faults.join('; '), particulars: faults })
+  if (problems.length === 0) return config
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
 }
 
-/** `cartItems` is `CART_ITEMS` in a variable. */
-export function shout(name: string): string {
+/**
+ * Converts a service name to its form in an environment variable: `cartItems` becomes `CART_ITEMS`.
+ */
+export function toEnvName(name: string): string {
   return name.replaceAll(/(?<=[a-z0-9])(?=[A-Z])/g, '_').toUpperCase()
 }
 
-function byName<T>(
+function readByName<T>(
   names: readonly string[],
   read: (name: string) => T | undefined,
 ): ReadonlyMap<string, T> {
@@ -115,92 +118,92 @@ function byName<T>(
 }
 
 /** Never derived from `HOST`: exposing the public port must not expose the internal ones. */
-function internalHost(environment: Environment, faults: string[]): string {
+function readInternalHost(environment: Environment, problems: string[]): string {
   const host = environment['HOLDFAST_INTERNAL_HOST']
   if (host) return host
   if (environment['HOLDFAST_REGISTRY_URL'] && environment['HOLDFAST_ADVERTISE']) {
-    faults.push(
+    problems.push(
       'HOLDFAST_ADVERTISE announces this process to others, but its internal ports listen on 127.0.0.1 by default: set HOLDFAST_INTERNAL_HOST to an address on your private network',
     )
   }
   return '127.0.0.1'
 }
 
-function trustedProxies(environment: Environment, faults: string[]): readonly string[] {
+function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {
   const text = environment['HOLDFAST_TRUSTED_PROXIES']
   if (text === undefined || text === '') return []
   const ranges = text.split(',').map((each) => each.trim())
   for (const range of ranges.filter((each) => parseAddressRange(each) === undefined)) {
-    faults.push(
+    problems.push(
       `HOLDFAST_TRUSTED_PROXIES must list IP addresses or CIDR ranges such as 10.0.0.0/8, not '${range.slice(0, 60)}'`,
     )
   }
   return ranges
 }
 
-/** An address of IPv6 stands in brackets in an origin, and is not taken there without them. */
-function advertise(environment: Environment, faults: string[]): string {
+/** Adds brackets to an IPv6 address, because a URL requires them. */
+function readAdvertisedHost(environment: Environment, problems: string[]): string {
   const name = environment['HOLDFAST_ADVERTISE'] ? 'HOLDFAST_ADVERTISE' : 'HOLDFAST_INTERNAL_HOST'
   const text = environment[name] || '127.0.0.1'
   const host = text.includes(':') && !text.startsWith('[') ? `[${text}]` : text
   const url = URL.parse(`http://${host}`)
   if (url?.href !== `http://${url?.hostname}/`)
-    faults.push(`${name} must be a host name or an address without a port, not '${text}'`)
+    problems.push(`${name} must be a host name or an address without a port, not '${text}'`)
   return host
 }
 
-function integer(
+function readInteger(
   environment: Environment,
   name: string,
   { fallback, min, max }: { readonly fallback: number; readonly min: number; readonly max: number },
-  faults: string[],
+  problems: string[],
 ): number {
   const text = environment[name]
   if (text === undefined || text === '') return fallback
   const value = /^\d{1,6}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
-  faults.push(`${name} must be a whole number from ${min} to ${max}, not '${text.slice(0, 20)}'`)
+  problems.push(`${name} must be an integer from ${min} to ${max}, not '${text.slice(0, 20)}'`)
   return fallback
 }
 
-function databaseUrl(environment: Environment, name: string, faults: string[]): string | undefined {
+function readDatabaseUrl(environment: Environment, name: string, problems: string[]): string | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url?.protocol === 'postgres:' || url?.protocol === 'postgresql:') return text
-  faults.push(
+  problems.push(
     `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
   )
   return undefined
 }
 
-function nats(environment: Environment, faults: string[]): Config['nats'] {
+function readNats(environment: Environment, problems: string[]): Config['nats'] {
   const text = environment['HOLDFAST_NATS_URL']
   if (text === undefined || text === '') return undefined
   const servers = text.split(',').map((each) => each.trim())
   if (!servers.every(isNatsUrl)) {
-    faults.push(
+    problems.push(
       'HOLDFAST_NATS_URL must look like nats://host:4222,nats://… (its value is not shown)',
     )
   }
   const fallback = servers.length >= 3 ? 3 : 1
   const limits = { fallback, min: 1, max: 5 }
-  const replicas = integer(environment, 'HOLDFAST_NATS_REPLICAS', limits, faults)
+  const replicas = readInteger(environment, 'HOLDFAST_NATS_REPLICAS', limits, problems)
   if (replicas % 2 === 0) {
-    faults.push(
-      `HOLDFAST_NATS_REPLICAS must be 1, 3 or 5: of ${replicas}, no more may fail than of ${replicas - 1}`,
+    problems.push(
+      `HOLDFAST_NATS_REPLICAS must be 1, 3 or 5, because ${replicas} replicas tolerate no more failures than ${replicas - 1}`,
     )
   }
   return { servers, replicas }
 }
 
-function redisUrl(environment: Environment, faults: string[]): string | undefined {
+function readRedisUrl(environment: Environment, problems: string[]): string | undefined {
   const text = environment['HOLDFAST_REDIS_URL']
   if (text === undefined || text === '') return undefined
   if (!URL.canParse(text) || !/^rediss?:$/.test(new URL(text).protocol))
-    faults.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
+    problems.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
   if (environment['HOLDFAST_NATS_URL'])
-    faults.push('HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set: a system has one broker')
+    problems.push('HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them')
   return text
 }
 
@@ -208,47 +211,50 @@ function isNatsUrl(text: string): boolean {
   return URL.canParse(text) && /^(nats|tls):$/.test(new URL(text).protocol)
 }
 
-/** Those that Holdfast sets itself say what the request is, and not who sends it. */
+/**
+ * Matches one header. Headers that Holdfast sets are excluded, because they describe the request
+ * and not its sender.
+ */
 const HEADER =
   /^(?!holdfast-|content-|host|connection|idempotency-key|trace)([\w-]+):\s*([\t\x20-\x7e]+)$/i
 
-function credentials(
+function readCredentials(
   environment: Environment,
   name: string,
-  faults: string[],
+  problems: string[],
 ): Readonly<Record<string, string>> | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
   const [, header, value] = HEADER.exec(text) ?? []
   if (header !== undefined && value !== undefined) return { [header.toLowerCase()]: value }
-  faults.push(
+  problems.push(
     `${name} must be one header, such as 'authorization: Bearer …' (its value is not shown)`,
   )
   return undefined
 }
 
-function place(environment: Environment, name: string, faults: string[]): Place | undefined {
+function readEndpointConfig(environment: Environment, name: string, problems: string[]): EndpointConfig | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
-  const found = placeOf(text)
+  const found = parseEndpointConfig(text)
   if (found === undefined)
-    faults.push(
-      `${name} must be an origin such as http://payments.internal:8080 without a path, several with commas, dns+http://host:port, srv+http://name, or 'registry'`,
+    problems.push(
+      `${name} must be an origin without a path (such as http://payments.internal:8080), a comma-separated list of origins, dns+http://host:port, srv+http://name, or 'registry'`,
     )
   else if (found.kind === 'registry' && !environment['HOLDFAST_REGISTRY_URL'])
-    faults.push(`${name} is 'registry', but HOLDFAST_REGISTRY_URL does not say where that is`)
+    problems.push(`${name} is 'registry', but HOLDFAST_REGISTRY_URL is not set`)
   return found
 }
 
-function services(environment: Environment, system: System, faults: string[]): readonly string[] {
+function readServices(environment: Environment, system: System, problems: string[]): readonly string[] {
   const all = system.services.map(({ name }) => name)
   const text = environment['HOLDFAST_SERVICES']
   if (text === undefined || text === '') return all
-  const wanted = text.split(',').map((name) => name.trim())
-  const unknown = wanted.filter((name) => !all.includes(name))
+  const requested = text.split(',').map((name) => name.trim())
+  const unknown = requested.filter((name) => !all.includes(name))
   if (unknown.length > 0)
-    faults.push(
-      `HOLDFAST_SERVICES names ${unknown.map((name) => `'${name}'`).join(', ')}; the system has ${all.join(', ')}`,
+    problems.push(
+      `HOLDFAST_SERVICES contains unknown services: ${unknown.map((name) => `'${name}'`).join(', ')}. Valid services: ${all.join(', ')}`,
     )
-  return all.filter((name) => wanted.includes(name))
+  return all.filter((name) => requested.includes(name))
 }

@@ -1,48 +1,50 @@
 /**
- * Where a service is, as the configuration says it: at known origins, or as a directory knows.
+ * Parses `HOLDFAST_URL_<NAME>`, which gives a service's origins or says how to discover them.
  *
- * | written | meaning |
+ * | value | endpoints |
  * |---|---|
- * | `http://a:8080` | there |
- * | `http://a:8080,http://b:8080` | at each of these |
- * | `dns+http://payments.internal:8080` | at each address (A, AAAA) of the name |
- * | `srv+http://_payments._tcp.internal` | where the SRV records of the name say |
- * | `registry` | where the instances in the registry announced themselves |
+ * | `http://a:8080` | this origin |
+ * | `http://a:8080,http://b:8080` | each of these origins |
+ * | `dns+http://payments.internal:8080` | each A and AAAA record of the name |
+ * | `srv+http://_payments._tcp.internal` | the targets of the name's SRV records |
+ * | `registry` | the instances that are listed in the registry |
  */
 
-/** Where a service is. */
-export type Place =
+/** How to find the endpoints of a service. */
+export type EndpointConfig =
   | { readonly kind: 'origins'; readonly origins: readonly string[] }
   | { readonly kind: 'dns'; readonly host: string; readonly port: number }
   | { readonly kind: 'srv'; readonly name: string }
   | { readonly kind: 'registry' }
 
-/** More instances of one service than a list in a variable should name. */
+/** The maximum number of origins in a list. Larger fleets should use service discovery. */
 const ORIGINS_MAX = 32
 
-/** Reads a place; `undefined` if it is none. */
-export function placeOf(text: string): Place | undefined {
+/** Parses an endpoint configuration. Returns `undefined` if the text is invalid. */
+export function parseEndpointConfig(text: string): EndpointConfig | undefined {
   if (text === 'registry') return { kind: 'registry' }
-  if (text.startsWith('dns+')) return dnsOf(urlOf(text.slice('dns+'.length)))
-  if (text.startsWith('srv+')) return srvOf(urlOf(text.slice('srv+'.length)))
-  const urls = text.split(',').map((each) => urlOf(each.trim()))
+  if (text.startsWith('dns+')) return toDnsConfig(parseOrigin(text.slice('dns+'.length)))
+  if (text.startsWith('srv+')) return toSrvConfig(parseOrigin(text.slice('srv+'.length)))
+  const urls = text.split(',').map((each) => parseOrigin(each.trim()))
   const origins = urls.flatMap((url) => (url === undefined ? [] : [url.origin]))
   if (origins.length < urls.length || origins.length > ORIGINS_MAX) return undefined
   return { kind: 'origins', origins }
 }
 
-/** Addresses have no names in certificates, so that what a directory finds is called without TLS. */
-function dnsOf(url: URL | undefined): Place | undefined {
+/**
+ * Only `http:` is accepted, because discovery returns IP addresses, which certificates do not name.
+ */
+function toDnsConfig(url: URL | undefined): EndpointConfig | undefined {
   if (url === undefined || url.protocol !== 'http:') return undefined
   return { kind: 'dns', host: url.hostname, port: Number(url.port || 80) }
 }
 
-function srvOf(url: URL | undefined): Place | undefined {
+function toSrvConfig(url: URL | undefined): EndpointConfig | undefined {
   if (url === undefined || url.protocol !== 'http:' || url.port !== '') return undefined
   return { kind: 'srv', name: url.hostname }
 }
 
-function urlOf(text: string): URL | undefined {
+function parseOrigin(text: string): URL | undefined {
   const url = URL.canParse(text) ? new URL(text) : undefined
   const isOrigin = url !== undefined && /^https?:$/.test(url.protocol) && url.pathname === '/'
   return isOrigin ? url : undefined

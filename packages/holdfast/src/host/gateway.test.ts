@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, query, type Schema, service, sql } from '../model/index.ts'
 import type { IncomingRequest, WireResponse } from '../world/index.ts'
-import { gateway } from './gateway.ts'
+import { createGateway } from './gateway.ts'
 import type { ServiceHost } from './host.ts'
 
 const any: Schema = {
@@ -16,44 +16,44 @@ const orders = service(
     cancel: command({ input: any, output: any }),
   }),
   store,
-  { handle: { show: () => 1, place: () => 1, cancel: () => 1 } },
+  { handlers: { show: () => 1, place: () => 1, cancel: () => 1 } },
 )
 const prices = service(
   contract('prices', {
     newest: query({ input: any, output: any, http: { route: 'GET /orders/newest' } }),
   }),
   store,
-  { handle: { newest: () => 1 } },
+  { handlers: { newest: () => 1 } },
 )
 
-/** A host that tells who was asked, and as by whom. */
-function hostOf(name: string): ServiceHost {
-  const by = (who: string) => async (): Promise<WireResponse> => ({
+/** A fake host that responds with its name and the handler that was used. */
+function createFakeHost(name: string): ServiceHost {
+  const createHandler = (port: string) => async (): Promise<WireResponse> => ({
     status: 200,
     headers: {},
-    body: Buffer.from(`${name} by a ${who}`),
+    body: Buffer.from(`${name} (${port})`),
   })
-  return { handle: by('neighbour'), handleStranger: by('stranger') } as unknown as ServiceHost
+  return { handle: createHandler('internal'), handlePublic: createHandler('public') } as unknown as ServiceHost
 }
 
-/** The answer; a status if nobody was asked. */
-async function asked(method: string, path: string): Promise<string> {
-  const hosts = new Map([orders, prices].map(({ name }) => [name, hostOf(name)]))
-  const handle = gateway({ name: 'shop', services: [orders, prices] }, hosts)
+/** Returns the response body, or the status if the request reached no service. */
+async function send(method: string, path: string): Promise<string> {
+  const hosts = new Map([orders, prices].map(({ name }) => [name, createFakeHost(name)]))
+  const handle = createGateway({ name: 'shop', services: [orders, prices] }, hosts)
   const request = { method, path, headers: {} } as unknown as IncomingRequest
   const { status, body } = await handle(request)
   return status === 200 ? Buffer.from(body).toString() : String(status)
 }
 
-test('G2: the service is asked as by a stranger, whatever the path means to its neighbours', async () => {
-  assert.equal(await asked('GET', '/orders/7'), 'orders by a stranger')
-  assert.equal(await asked('POST', '/orders/cancel'), 'orders by a stranger')
-  assert.equal(await asked('POST', '/prices/newest'), '404')
-  assert.equal(await asked('POST', '/holdfast/events'), '404')
+test('G2: the gateway uses the public handler, even if the path is also an internal route', async () => {
+  assert.equal(await send('GET', '/orders/7'), 'orders (public)')
+  assert.equal(await send('POST', '/orders/cancel'), 'orders (public)')
+  assert.equal(await send('POST', '/prices/newest'), '404')
+  assert.equal(await send('POST', '/holdfast/events'), '404')
 })
 
-test('of two services the one is asked that names the path letter by letter', async () => {
-  assert.equal(await asked('GET', '/orders/newest'), 'prices by a stranger')
-  assert.equal(await asked('POST', '/orders/newest'), 'orders by a stranger')
-  assert.equal(await asked('DELETE', '/orders/newest'), 'orders by a stranger')
+test('a literal path segment takes precedence over a parameter in another service', async () => {
+  assert.equal(await send('GET', '/orders/newest'), 'prices (public)')
+  assert.equal(await send('POST', '/orders/newest'), 'orders (public)')
+  assert.equal(await send('DELETE', '/orders/newest'), 'orders (public)')
 })

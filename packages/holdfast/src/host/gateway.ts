@@ -1,52 +1,57 @@
 /**
- * The public door of a system in one process: finds the service whose contract declares the route.
+ * The gateway handles the public port: it forwards each request to the service whose contract
+ * declares the route.
  *
  * Invariants:
- *   G1. It changes nothing about a request.
- *   G2. Operations without an `http` route are not public, and neither are events: the service is asked as by a
- *       stranger, for to neighbours the same path may mean something else.
+ *   G1. The gateway does not modify a request.
+ *   G2. Events, and operations without an `http` route, are not public. The gateway always uses a
+ *       service's public handler, because the same path can mean something else to internal
+ *       callers.
  */
-import { type Router, router } from '../rpc/index.ts'
+import { type Router, createRouter } from '../rpc/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { WireHandler, WireResponse } from '../world/index.ts'
 import type { ServiceHost } from './host.ts'
 
-/** The handler of the public port. */
-export function gateway(
+/** Creates the request handler of the public port. */
+export function createGateway(
   system: Pick<System, 'name' | 'services'>,
   hosts: ReadonlyMap<string, ServiceHost>,
 ): WireHandler {
   const routes = publicRoutes(system)
-  const doors = system.services.map((service) => ({ service, find: router(service, 'stranger') }))
+  const routers = system.services.map((service) => ({ service, find: createRouter(service, 'public') }))
   return async (request) => {
     const path = request.path.split('?', 1)[0] ?? '/'
     if (path === '/livez') return json(200, { alive: true })
     if (path === '/readyz') return readiness(system, hosts)
     if (path === '/') return json(200, { system: system.name, routes })
-    const found = serviceAt(doors, request.method, path)
-    if (found === undefined) return unknown(request.method, path, routes)
-    return hosts.get(found.name)?.handleStranger(request) ?? json(503, { starting: true })
+    const found = findService(routers, request.method, path)
+    if (found === undefined) return notFoundResponse(request.method, path, routes)
+    return hosts.get(found.name)?.handlePublic(request) ?? json(503, { starting: true })
   }
 }
 
-/** A service, and what of it the world may ask for. */
-interface Door {
+/** A service and the router for its public routes. */
+interface PublicRouter {
   readonly service: Service
   readonly find: Router
 }
 
-/** Who has an operation there, with the fewest parameters in its path; or else who knows the path. */
-function serviceAt(doors: readonly Door[], method: string, path: string): Service | undefined {
-  const found = doors.map(({ service, find }) => ({ service, route: find(method, path) }))
-  const [asked] = found
+/**
+ * Finds the service whose matching route has the fewest parameters. If no route matches, it finds a
+ * service that has the path with another method.
+ */
+function findService(routers: readonly PublicRouter[], method: string, path: string): Service | undefined {
+  const found = routers.map(({ service, find }) => ({ service, route: find(method, path) }))
+  const [best] = found
     .flatMap(({ service, route }) =>
-      route.kind === 'operation' ? [{ service, fields: Object.keys(route.params).length }] : [],
+      route.kind === 'operation' ? [{ service, parameterCount: Object.keys(route.params).length }] : [],
     )
-    .toSorted((one, other) => one.fields - other.fields)
-  return (asked ?? found.find(({ route }) => route.kind === 'other method'))?.service
+    .toSorted((one, other) => one.parameterCount - other.parameterCount)
+  return (best ?? found.find(({ route }) => route.kind === 'other method'))?.service
 }
 
-/** `POST /orders`, and all others that the world may use. */
+/** Lists all public routes, such as `POST /orders`. */
 function publicRoutes(system: Pick<System, 'services'>): readonly string[] {
   return system.services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).flatMap((operation) =>
@@ -68,10 +73,10 @@ async function readiness(
   return json(ready ? 200 : 503, { ready, services: Object.fromEntries(entries) })
 }
 
-const GIVE_A_ROUTE =
-  "No operation has a public route yet. Give it one in its contract: `http: { route: 'POST /orders' }`."
+const NO_ROUTES_FIX =
+  "No operation has a public route yet. Add one in the contract, for example `http: { route: 'POST /orders' }`."
 
-function unknown(method: string, path: string, routes: readonly string[]): WireResponse {
+function notFoundResponse(method: string, path: string, routes: readonly string[]): WireResponse {
   const problem = {
     type: 'urn:holdfast:error:HF_OPERATION_UNKNOWN',
     title: 'no such operation',
@@ -79,7 +84,7 @@ function unknown(method: string, path: string, routes: readonly string[]): WireR
     code: 'HF_OPERATION_UNKNOWN',
     effect: 'none',
     detail: `${method} ${path.slice(0, 200)} is not a public route`,
-    fix: routes.length === 0 ? GIVE_A_ROUTE : `Public routes: ${routes.join(', ')}.`,
+    fix: routes.length === 0 ? NO_ROUTES_FIX : `Public routes: ${routes.join(', ')}.`,
   }
   return { ...json(404, problem), headers: { 'content-type': 'application/problem+json' } }
 }

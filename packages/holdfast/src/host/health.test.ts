@@ -2,32 +2,32 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Database } from '../db/index.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
-import { health } from './health.ts'
+import { createHealth } from './health.ts'
 
-test('L1: however long the database is silent, it is asked once', async () => {
+test('L1: only one probe runs, however long the database takes to respond', async () => {
   const world = new ManualWorld()
   const { promise, resolve } = Promise.withResolvers<never>()
-  let asked = 0
-  const silent = {
+  let queries = 0
+  const unresponsive = {
     query: () => {
-      asked += 1
+      queries += 1
       return promise
     },
   }
-  // Of a database, health uses nothing else.
-  const vital = health(silent as unknown as Database, world, () => 'ready')
+  // The health checks use only `query`.
+  const checks = createHealth(unresponsive as unknown as Database, world, () => 'ready')
 
-  const first = vital.readiness()
+  const first = checks.readiness()
   await world.advance(1_500)
-  const second = vital.readiness()
-  assert.equal(asked, 1)
+  const second = checks.readiness()
+  assert.equal(queries, 1)
   resolve(undefined as never)
   await Promise.all([first, second])
   await world.advance(900)
-  await vital.readiness()
-  assert.equal(asked, 1, 'its answer is kept for a second')
+  await checks.readiness()
+  assert.equal(queries, 1, 'the result is cached for one second')
   await world.advance(200)
-  await vital.readiness()
+  await checks.readiness()
 
-  assert.equal(asked, 2)
+  assert.equal(queries, 2)
 })

@@ -1,74 +1,79 @@
 /**
- * Health: is the process alive, and can it do its work?
+ * The liveness and readiness checks of a service.
  *
- * `/livez` says that the event loop answers; it never asks the database, or an outage of the database
- * would restart every process that waits for it. `/readyz` writes a row, because a database that
- * fell back to read-only still answers `select 1` (F4 of the pitfalls); it says which half is down.
- * It also fails while the relay is stalled, because the service would accept commands whose events go nowhere.
- * A consumer or broker that is down is reported but does not make the producer unready.
+ * `/livez` shows that the event loop is responsive. It never queries the database, because a
+ * database outage would then restart every process that depends on it.
+ *
+ * `/readyz` writes a row, because a database that has become read-only still responds to `select 1`
+ * (failure mode F4). It reports reads and writes separately. It also fails while the relay is
+ * stalled, because the service would accept commands whose events are not delivered. A consumer or
+ * broker that is down is reported but does not make the producer unready.
  *
  * Invariants:
- *   L1. At most one probe runs at a time and its result is kept for a second, so that probing cannot
- *       become load.
+ *   L1. At most one probe runs at a time, and its result is cached for one second, so that health
+ *       checks cannot overload the database.
  */
 import type { RelayHealth } from '../messaging/index.ts'
 import { isHoldfastError } from '../errors/index.ts'
 import type { Database } from '../db/index.ts'
 import type { IncomingRequest, WireResponse, World } from '../world/index.ts'
 
-/** Where a host is in its life. */
+/** The lifecycle phase of a service host. */
 export type Phase = 'starting' | 'ready' | 'draining' | 'stopped'
 
-/** What `/readyz` answers. */
+/** The response body of `/readyz`. */
 export interface Readiness {
   readonly ready: boolean
   readonly phase: Phase
   readonly reads: 'up' | 'down'
   readonly writes: 'up' | 'down'
-  /** Code of the failure, where there is one. */
+  /** The error code, if the database probe failed. */
   readonly code?: string
   /** Present while the relay has problems. */
   readonly relay?: RelayHealth
 }
 
-/** The health of one service. */
+/** The health checks of one service. */
 export interface Health {
   readiness(): Promise<Readiness>
-  /** Answers `/livez`, `/readyz`, and everything before the service is ready; `undefined` otherwise. */
-  answer(request: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined>
+  /**
+   * Handles `/livez` and `/readyz`, and rejects all other requests while the service is starting or
+   * stopped. Otherwise it returns `undefined`.
+   */
+  handle(request: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined>
   /** Like `/readyz`, but ignores the relay: a service can consume events while it cannot send its own. */
   consumerReadiness(): Promise<WireResponse>
 }
 
 const PROBE_TIMEOUT_MS = 1_000
-const PROBE_KEPT_MS = 1_000
+const PROBE_CACHE_MS = 1_000
 
-/** A probe, and when it ended; `undefined` while it runs. */
+/** A database probe. `endedMs` is `undefined` while it is running. */
 interface Probe {
   endedMs: number | undefined
   readonly result: Promise<Omit<Readiness, 'phase'>>
 }
 
-/** The health of a service in `phase()`. */
-export function health(
+/** Creates the health checks of a service. `phase` returns its current lifecycle phase. */
+export function createHealth(
   database: Database,
   world: World,
   phase: () => Phase,
   relayHealth: () => RelayHealth | undefined = () => undefined,
 ): Health {
-  let kept: Probe | undefined
-  const probed = (): Probe => {
-    const fresh: Probe = { endedMs: undefined, result: probe(database) }
-    void fresh.result.finally(() => {
-      fresh.endedMs = world.clock.monotonicMs()
+  let cached: Probe | undefined
+  const startProbe = (): Probe => {
+    const started: Probe = { endedMs: undefined, result: probeDatabase(database) }
+    void started.result.finally(() => {
+      started.endedMs = world.clock.monotonicMs()
     })
-    return fresh
+    return started
   }
   const databaseReadiness = async (): Promise<Readiness> => {
     const now = world.clock.monotonicMs()
     if (phase() !== 'ready') return { ready: false, phase: phase(), reads: 'down', writes: 'down' }
-    if (kept === undefined || now - (kept.endedMs ?? now) > PROBE_KEPT_MS) kept = probed()
-    return { ...(await kept.result), phase: phase() }
+    if (cached === undefined || now - (cached.endedMs ?? now) > PROBE_CACHE_MS) cached = startProbe()
+    return { ...(await cached.result), phase: phase() }
   }
   const readiness = async (): Promise<Readiness> => {
     const result = await databaseReadiness()
@@ -76,22 +81,22 @@ export function health(
     if (relay === undefined) return result
     return { ...result, ready: result.ready && relay.status !== 'stalled', relay }
   }
-  const answer = async ({
+  const handle = async ({
     path,
   }: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined> => {
     if (path === '/livez') return json(200, { alive: true, phase: phase() })
-    if (path === '/readyz') return responseOf(await readiness())
-    return phase() === 'starting' || phase() === 'stopped' ? notReady(phase()) : undefined
+    if (path === '/readyz') return toResponse(await readiness())
+    return phase() === 'starting' || phase() === 'stopped' ? notReadyResponse(phase()) : undefined
   }
-  const consumerReadiness = async (): Promise<WireResponse> => responseOf(await databaseReadiness())
-  return { readiness, answer, consumerReadiness }
+  const consumerReadiness = async (): Promise<WireResponse> => toResponse(await databaseReadiness())
+  return { readiness, handle, consumerReadiness }
 }
 
-function responseOf(readiness: Readiness): WireResponse {
+function toResponse(readiness: Readiness): WireResponse {
   return json(readiness.ready ? 200 : 503, readiness)
 }
 
-async function probe(database: Database): Promise<Omit<Readiness, 'phase'>> {
+async function probeDatabase(database: Database): Promise<Omit<Readiness, 'phase'>> {
   try {
     await database.query(
       `insert into hf.lease (name, token, holder, expires_at) values ('beat', 0, '', clock_timestamp())
@@ -102,21 +107,21 @@ async function probe(database: Database): Promise<Omit<Readiness, 'phase'>> {
     return { ready: true, reads: 'up', writes: 'up' }
   } catch (error) {
     const code = isHoldfastError(error) ? error.code : 'HF_DB_UNREACHABLE'
-    return { ready: false, reads: await reads(database), writes: 'down', code }
+    return { ready: false, reads: await probeReads(database), writes: 'down', code }
   }
 }
 
-async function reads(database: Database): Promise<'up' | 'down'> {
+async function probeReads(database: Database): Promise<'up' | 'down'> {
   try {
     await database.query('select 1', [], { timeoutMs: PROBE_TIMEOUT_MS })
     return 'up'
   } catch {
-    // Which half is down is the whole answer here; the write's failure already named the cause.
+    // Only the status matters here. The failed write has already provided the error code.
     return 'down'
   }
 }
 
-function notReady(phase: Phase): WireResponse {
+function notReadyResponse(phase: Phase): WireResponse {
   const problem = {
     type: 'urn:holdfast:error:HF_DRAINING',
     title: phase === 'starting' ? 'the service is starting' : 'the service has stopped',
@@ -124,9 +129,9 @@ function notReady(phase: Phase): WireResponse {
     code: 'HF_DRAINING',
     effect: 'none',
   }
-  const answer = json(503, problem)
+  const response = json(503, problem)
   return {
-    ...answer,
+    ...response,
     headers: {
       'content-type': 'application/problem+json',
       'retry-after': '1',

@@ -5,29 +5,29 @@ import {
   command,
   contract,
   edge,
-  foreign,
+  external,
   service as serviceOf,
   sql,
   system,
 } from '../model/index.ts'
-import type { Connections } from '../db/index.ts'
+import type { ConnectionPool } from '../db/index.ts'
 import { pglite } from '../../../../test/support/databases.ts'
 import { ManualWorld } from '../../../../test/support/manual-world.ts'
 import { authorize, charge } from '../../../../test/support/payments-shop.ts'
 import { paymentsService, paymentsSystem } from '../../../../test/support/payments.ts'
 import { z } from 'zod'
-import { hostService } from './host.ts'
+import { createServiceHost } from './host.ts'
 
-test('H1: before the migrations are applied nobody is served, neighbour or stranger', async () => {
+test('H1: no internal or public request is served before the migrations are applied', async () => {
   const service = paymentsService()
-  const host = hostService({
+  const host = createServiceHost({
     service,
     system: paymentsSystem(service),
     world: new ManualWorld(),
-    connections: {} as Connections,
+    connections: {} as ConnectionPool,
     migrations: [],
     resolve: (target) => `http://${target}:1`,
-    observe: () => undefined,
+    onTelemetry: () => undefined,
   })
   const request = {
     method: 'POST',
@@ -37,81 +37,81 @@ test('H1: before the migrations are applied nobody is served, neighbour or stran
     signal: new AbortController().signal,
   }
 
-  const answers = await Promise.all([host.handle(request), host.handleStranger(request)])
+  const responses = await Promise.all([host.handle(request), host.handlePublic(request)])
 
   assert.deepEqual(
-    answers.map(({ status }) => status),
+    responses.map(({ status }) => status),
     [503, 503],
   )
 })
 
-test('whoever sends events learns by a GET whether the database takes their effects', async () => {
+test("a GET on the events path reports whether the consumer's database accepts writes", async () => {
   await using fresh = await pglite.fresh()
-  let isAway = false
-  const acquire: Connections['acquire'] = async (waitMsMax) => {
-    if (isAway) throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'away' })
+  let isUnreachable = false
+  const acquire: ConnectionPool['acquire'] = async (waitMsMax) => {
+    if (isUnreachable) throw new HoldfastError('HF_DB_UNREACHABLE', { detail: 'unreachable' })
     return fresh.acquire(waitMsMax)
   }
   const world = new ManualWorld()
   const service = paymentsService()
-  const host = hostService({
+  const host = createServiceHost({
     service,
     system: paymentsSystem(service),
     world,
     connections: { ...fresh, acquire },
     migrations: [],
     resolve: (target) => `http://${target}:1`,
-    observe: () => undefined,
+    onTelemetry: () => undefined,
   })
-  const ask = async (): Promise<number> => {
+  const probe = async (): Promise<number> => {
     const request = { method: 'GET', path: '/holdfast/events', headers: {} }
     const { signal } = new AbortController()
     return (await host.handle({ ...request, readBody: () => new Uint8Array(), signal })).status
   }
   await host.start()
 
-  const before = await ask()
-  isAway = true
+  const before = await probe()
+  isUnreachable = true
   await world.advance(1_001)
-  const during = await ask()
+  const during = await probe()
 
   assert.deepEqual([before, during], [200, 503])
 })
 
-test('who calls over HTTP is ready for it when it has started, and nobody else prepares for that', async () => {
+test('a service prepares the HTTP client at startup only if it makes calls over HTTP', async () => {
   const bank = contract('bank', { pay: command({ input: z.object({}) }) })
   const database = sql({ migrations: new URL('file:///nowhere/') })
-  const bankService = serviceOf(bank, database, { handle: { pay: () => {} } })
-  const prepared = async (transport: 'http' | 'mux', isForeign: boolean): Promise<number> => {
+  const bankService = serviceOf(bank, database, { handlers: { pay: () => {} } })
+  const countPrepareCalls = async (transport: 'http' | 'mux', isExternal: boolean): Promise<number> => {
     await using connections = await pglite.fresh()
     const shop = serviceOf(contract('shop', {}), database, {
       uses: [edge(bank, { deadline: '1s', transport })],
-      handle: {},
+      handlers: {},
     })
-    let times = 0
+    let count = 0
     const prepare = async (): Promise<void> => {
-      times += 1
+      count += 1
     }
     const world = new ManualWorld()
     Object.assign(world.network, { prepare })
-    const host = hostService({
+    const host = createServiceHost({
       service: shop,
       system: system('street', {
-        services: isForeign ? [shop] : [shop, bankService],
-        foreign: isForeign ? [foreign(bank)] : [],
+        services: isExternal ? [shop] : [shop, bankService],
+        external: isExternal ? [external(bank)] : [],
       }),
       world,
       connections,
       migrations: [],
       resolve: (target) => `http://${target}:1`,
-      observe: () => undefined,
+      onTelemetry: () => undefined,
     })
     await host.start()
-    return times
+    return count
   }
 
   assert.deepEqual(
-    [await prepared('mux', true), await prepared('http', false), await prepared('mux', false)],
+    [await countPrepareCalls('mux', true), await countPrepareCalls('http', false), await countPrepareCalls('mux', false)],
     [1, 1, 0],
   )
 })

@@ -1,159 +1,174 @@
 /**
- * Runs one declared service: its arrows, its relay, its health, its end.
+ * The service host runs one declared service: its server, relay, health checks and shutdown.
  *
- * The host knows neither Node nor the simulation: it is given a `World` and connections, so that what
- * is simulated is what runs.
+ * The host depends on neither Node nor the simulator. It receives a `World` and a connection pool,
+ * so the simulator runs the same code as production.
  *
  * Invariants:
- *   H1. Nothing is served before the migrations are applied and the declared subscriptions are active.
- *   H2. Drain is ordered: new work is refused, running work ends, the relay puts its leases back, and
- *       only then the broker is left and the database is closed. An answer that was promised is not cut off.
+ *   H1. Nothing is served before the migrations are applied and the declared subscriptions are
+ *       active.
+ *   H2. Draining happens in order: new work is rejected, in-flight work finishes, the relay
+ *       releases its leases, and only then are the broker connection and the database closed. The
+ *       response to an accepted request is never cut off.
  */
 import { activateSubscriptions } from '../outbox/index.ts'
-import { type BrokerOf, httpPush, relay } from '../messaging/index.ts'
+import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
-import type { PublicOptions, Site } from '../context/index.ts'
-import { server } from './service-server.ts'
-import { vacate } from '../coordination/index.ts'
+import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { createServiceServer } from './service-server.ts'
+import { expireAllLeases } from '../coordination/index.ts'
 import { edgeOperations, type Service, type System } from '../model/index.ts'
-import type { Observe } from '../telemetry/index.ts'
+import type { TelemetryListener } from '../telemetry/index.ts'
 import {
-  type Connections,
+  type ConnectionPool,
   migrate,
-  type Migrated,
+  type MigrateResult,
   type Migration,
   openDatabase,
 } from '../db/index.ts'
 import type { IncomingRequest, WireHandler, World } from '../world/index.ts'
-import { type Health, health, type Phase } from './health.ts'
+import { type Health, createHealth, type Phase } from './health.ts'
 
-/** Everything that a service needs to run. */
+/** The dependencies of a service host. */
 export interface HostOptions {
   readonly service: Service
   readonly system: System
   readonly world: World
-  readonly connections: Connections
-  /** The service's own migrations, read beforehand (`readMigrations`). */
+  readonly connections: ConnectionPool
+  /** The service's own migrations, as returned by `readMigrations`. */
   readonly migrations: readonly Migration[]
-  /** The origin of a service of the system. */
-  readonly resolve: Site['resolve']
-  /** Hears of callees that could not be reached. @defaultValue nobody listens */
-  readonly unreachable?: (target: string) => void
-  /** For foreign services. @defaultValue none */
-  readonly credentials?: Site['credentials']
-  /** How `handleStranger` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
+  /** Resolves the name of a service to its origins. */
+  readonly resolve: ServiceContext['resolve']
+  /** Called when an upstream cannot be reached. @defaultValue none */
+  readonly onUnreachable?: (target: string) => void
+  /** The credentials for external services. @defaultValue none */
+  readonly credentials?: ServiceContext['credentials']
+  /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
-  readonly observe: Observe
-  /** What carries its events. @defaultValue `httpPush` */
-  readonly broker?: BrokerOf | undefined
+  readonly onTelemetry: TelemetryListener
+  /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
+  readonly broker?: BrokerFactory | undefined
 }
 
-/** A service that can be started, asked and stopped. */
+/** Starts and stops one service and handles its requests. */
 export interface ServiceHost {
-  /** Answers calls, event deliveries, `/livez` and `/readyz`. Usable before `start`: then it is not ready. */
+  /**
+   * Handles calls, event deliveries, `/livez` and `/readyz`. Before `start` completes, it reports
+   * that the service is not ready.
+   */
   readonly handle: WireHandler
   /** Handles requests from untrusted clients: only declared routes, and no internal headers (`docs/public-port.md`). */
-  readonly handleStranger: WireHandler
+  readonly handlePublic: WireHandler
   readonly health: Health
-  /** Migrates the database and begins to relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
+  /** Migrates the database and starts the relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
   start(): Promise<void>
-  /** Refuses new work, finishes what runs within the longest accepted deadline, stops and closes. */
+  /**
+   * Rejects new work, waits for in-flight work up to the longest accepted deadline, and then shuts
+   * down.
+   */
   drain(): Promise<void>
-  /** What it holds now: all zeros once it has drained, or something was not given back. */
-  ledger(): HostLedger
+  /** Returns the resources in use. After draining, any count other than zero indicates a leak. */
+  stats(): HostStats
 }
 
-/** What a service holds: requests that it answers, and permits of its own calls, by callee. */
-export interface HostLedger {
+/**
+ * The resources that a service is using: its in-flight requests, and the permits of its outgoing
+ * calls by upstream.
+ */
+export interface HostStats {
   readonly inFlight: number
   readonly permits: readonly Permits[]
 }
 
-/** Makes the host of a service. Nothing happens before `start`. */
-export function hostService(options: HostOptions): ServiceHost {
-  const { service, system, world, connections, migrations, resolve, unreachable, observe } = options
-  const { broker: brokerOf = httpPush } = options
+/** Creates the host of a service. It does nothing until `start` is called. */
+export function createServiceHost(options: HostOptions): ServiceHost {
+  const { service, system, world, connections, migrations, resolve, onUnreachable, onTelemetry } = options
+  const { broker: createBroker = httpPush } = options
   const database = openDatabase(connections, world)
   let phase: Phase = 'starting'
-  const enter = (next: Phase, detail: string): void => {
+  const enterPhase = (next: Phase, detail: string): void => {
     phase = next
-    observe({ fact: 'lifecycle', service: service.name, phase, detail })
+    onTelemetry({ type: 'lifecycle', service: service.name, phase, detail })
   }
-  const site: Site = {
+  const serviceContext: ServiceContext = {
     service,
     system,
     world,
     database,
     resolve,
-    ...(unreachable === undefined ? {} : { unreachable }),
+    ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     public: options.public,
-    observe,
-    wake: (edges) => events.wake(edges),
+    onTelemetry,
+    wake: (edges) => eventRelay.wake(edges),
   }
-  const calls = server(site)
-  const broker = brokerOf(site)
-  const events = relay(site, broker)
-  const vital = health(
+  const rpcServer = createServiceServer(serviceContext)
+  const broker = createBroker(serviceContext)
+  const eventRelay = createRelay(serviceContext, broker)
+  const serviceHealth = createHealth(
     database,
     world,
     () => phase,
-    () => events.health(),
+    () => eventRelay.health(),
   )
   const drain = async (): Promise<void> => {
-    enter('draining', `requests in flight: ${calls.inFlight()}`)
-    // While the gate is open: what the broker handed over would be refused otherwise, and come again.
-    await broker.intake?.stop()
-    await calls.drain()
-    await events.stop()
-    await broker.intake?.close()
+    enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
+    // Stop consuming before the server drains. Otherwise messages already fetched from the broker
+    // would be rejected and redelivered.
+    await broker.receiver?.stop()
+    await rpcServer.drain()
+    await eventRelay.stop()
+    await broker.receiver?.close()
     await database.close()
-    enter('stopped', 'nothing in flight')
+    enterPhase('stopped', 'nothing in flight')
   }
-  let drained: Promise<void> | undefined
+  let drainPromise: Promise<void> | undefined
   return {
-    health: vital,
-    ledger: () => ({ inFlight: calls.inFlight(), permits: calls.permits() }),
+    health: serviceHealth,
+    stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
     handle: async (request) =>
-      (await (isAskedForSign(request) ? vital.consumerReadiness() : vital.answer(request))) ??
-      (await calls.handle(request)),
-    handleStranger: async (request) =>
-      (await vital.answer(request)) ?? (await calls.handleStranger(request)),
+      (await (isConsumerProbe(request) ? serviceHealth.consumerReadiness() : serviceHealth.handle(request))) ??
+      (await rpcServer.handle(request)),
+    handlePublic: async (request) =>
+      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
     async start() {
-      enter('starting', `migrations declared: ${migrations.length}`)
+      enterPhase('starting', `migrations declared: ${migrations.length}`)
       const migrated = await migrate(database, migrations)
-      // Nobody else can have this database open, so whoever held its leases is dead.
-      if (database.exclusive) await vacate(database)
-      await activateSubscriptions(site)
-      // The deadline of the first call is as short as any.
+      // No other process can have this database open, so any previous lease holder is dead.
+      if (database.exclusive) await expireAllLeases(database)
+      await activateSubscriptions(serviceContext)
+      // Prepare the HTTP client now, because the first call's deadline is no longer than any other.
       if (callsOverHttp(options)) await world.network.prepare?.()
-      await broker.intake?.start(calls.handle)
-      events.start()
-      enter('ready', wordsOf(migrated))
+      await broker.receiver?.start(rpcServer.handle)
+      eventRelay.start()
+      enterPhase('ready', describeMigrations(migrated))
     },
-    drain: () => (drained ??= drain()),
+    drain: () => (drainPromise ??= drain()),
   }
 }
 
-function wordsOf({ applied, newer }: Migrated): string {
-  const own = applied.filter(({ scope }) => scope === 'service')
-  const words = `migrations applied: ${own.map(({ fileName }) => fileName).join(', ') || 'none'}`
-  if (newer.length === 0) return words
-  const others = newer.map(({ scope, fileName }) => `${scope}/${fileName}`)
-  return `${words}; by a newer release: ${others.join(', ')}`
+function describeMigrations({ applied, newer }: MigrateResult): string {
+  const serviceMigrations = applied.filter(({ scope }) => scope === 'service')
+  const summary = `migrations applied: ${serviceMigrations.map(({ fileName }) => fileName).join(', ') || 'none'}`
+  if (newer.length === 0) return summary
+  const newerFiles = newer.map(({ scope, fileName }) => `${scope}/${fileName}`)
+  return `${summary}; by a newer release: ${newerFiles.join(', ')}`
 }
 
-/** Whoever sends events asks by a GET, at the same place, whether an event is to blame or the service is unwell. */
-function isAskedForSign({ method, path }: IncomingRequest): boolean {
+/**
+ * A relay sends a GET request to the events path to find out whether a failure was caused by an
+ * event or by an unhealthy consumer.
+ */
+function isConsumerProbe({ method, path }: IncomingRequest): boolean {
   return path === EVENTS_PATH && method === 'GET'
 }
 
 /** True unless every edge of the service uses the multiplexed transport. External services always use HTTP. */
 function callsOverHttp({ service, system }: HostOptions): boolean {
-  const strangers = new Set(system.foreign.map(({ name }) => name))
+  const externalNames = new Set(system.external.map(({ name }) => name))
   return service.uses.some(
     (edge) =>
-      strangers.has(edge['~edge'].target) ||
+      externalNames.has(edge['~edge'].target) ||
       edgeOperations(edge).some(({ policy }) => policy.edge.transport === 'http'),
   )
 }

@@ -1,5 +1,5 @@
 /**
- * Reads a service's migrations from its folder. Parsing and applying them is `state`'s.
+ * Reads a service's migrations from its folder. The `db` folder parses and applies them.
  */
 import { HoldfastError } from '../errors/index.ts'
 import type { Service } from '../model/index.ts'
@@ -7,10 +7,10 @@ import { type Migration, parseMigrations } from '../db/index.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-folder.ts'
 
 /**
- * The migrations of a service, in order.
+ * Returns the migrations of a service, in order.
  *
- * @throws HF_MIGRATION_INVALID (effect none) if the folder cannot be read, a name is wrong, or it has a
- *   migration that would not be applied, such as one in a subfolder.
+ * @throws HF_MIGRATION_INVALID (effect none) if the folder cannot be read, a file name is invalid,
+ *   or a migration would not be applied, such as one in a subfolder.
  */
 export async function readMigrations(service: Service): Promise<readonly Migration[]> {
   const folder = service.db.migrations

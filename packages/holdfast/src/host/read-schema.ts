@@ -8,14 +8,14 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Migration, MigrationFile } from '../db/index.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-folder.ts'
 
-/** `NAME.sql`, or `NAME/migration.sql` as Prisma writes it. */
-const APPLIED = /^[^/]+(?:\/migration)?\.sql$/i
+/** The files that are applied: `NAME.sql`, or `NAME/migration.sql` as Prisma writes it. */
+const MIGRATION_PATH = /^[^/]+(?:\/migration)?\.sql$/i
 
 /** Rollback scripts: `NAME.down.sql`, and the marked sections of dbmate, goose and node-pg-migrate. */
 const ROLLBACK_FILE = /(?:^|\.)down\.sql$/i
 const ROLLBACK_SECTION = /^--\s*(?:migrate:down|\+(?:goose|migrate) down|down migration)\b/im
 
-/** Longer than any number in a file name. */
+/** The width to which numbers are padded for sorting. It exceeds any number in a file name. */
 const DIGITS_MAX = 32
 
 /**
@@ -25,7 +25,7 @@ const DIGITS_MAX = 32
  *   script, or has a migration that would not be applied.
  */
 export async function readSchema(schema: URL): Promise<readonly Migration[]> {
-  const files = await filesOf(schema).catch((cause: unknown) => {
+  const files = await readSchemaFiles(schema).catch((cause: unknown) => {
     if (cause instanceof HoldfastError) throw cause
     const detail = `the schema cannot be read from ${schema.pathname}`
     throw new HoldfastError('HF_MIGRATION_INVALID', { detail, cause })
@@ -45,7 +45,7 @@ export async function readSchema(schema: URL): Promise<readonly Migration[]> {
       fix: 'Use a file or folder that contains only the forward migrations.',
     })
   }
-  // Each keeps its own name, so that an error names the file that caused it.
+  // Each migration keeps its file name, so that an error names the file that caused it.
   return files.map(({ fileName, text }, index) => ({
     number: index + 1,
     name: fileName.replace(/\.sql$/i, ''),
@@ -53,13 +53,13 @@ export async function readSchema(schema: URL): Promise<readonly Migration[]> {
   }))
 }
 
-async function filesOf(schema: URL): Promise<readonly MigrationFile[]> {
+async function readSchemaFiles(schema: URL): Promise<readonly MigrationFile[]> {
   if (!(await stat(schema)).isDirectory())
     return [{ fileName: basename(fileURLToPath(schema)), text: await readFile(schema, 'utf8') }]
   const paths = await listMigrationFiles(schema)
   rejectUnapplied(
     schema,
-    paths.filter((path) => !APPLIED.test(path)),
+    paths.filter((path) => !MIGRATION_PATH.test(path)),
     'Only NAME.sql and NAME/migration.sql are applied. Name the folder that contains them, or move the other files out of it.',
   )
   const ordered = paths.toSorted((one, other) => (sortKey(one) < sortKey(other) ? -1 : 1))

@@ -1,72 +1,74 @@
 /**
- * Runs services of a system in one process, all or some, each on its own port, behind one public port.
+ * Runs some or all services of a system in one process, each on its own port, behind one public
+ * port.
  *
- * Services talk to each other over the network even here, so that what works in development works
- * when each runs alone. The public port knows only the operations that declare an `http` route.
+ * Services call each other over the network even within one process, so that what works in
+ * development also works when they are deployed separately. The public port serves only operations
+ * that declare an `http` route.
  *
  * Invariants:
- *   Y1. Ports are taken before any database is opened: a taken port costs nothing.
- *   Y2. If one service cannot start, all that started are drained and the first error is thrown.
- *   Y3. Drain closes the front door first, then the services: what was accepted is finished.
+ *   Y1. Ports are bound before any database is opened, so a port conflict fails fast.
+ *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
+ *   Y3. Draining closes the public port first and then the services, so accepted requests finish.
  */
-import type { BrokerOf } from '../messaging/index.ts'
-import { type Lookup, Topology } from '../discovery/index.ts'
-import type { Site } from '../context/index.ts'
+import type { BrokerFactory } from '../messaging/index.ts'
+import { type Lookup, ServiceDiscovery } from '../discovery/index.ts'
+import type { ServiceContext } from '../context/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Service, System } from '../model/index.ts'
-import type { Observe } from '../telemetry/index.ts'
-import type { Connections } from '../db/index.ts'
+import type { TelemetryListener } from '../telemetry/index.ts'
+import type { ConnectionPool } from '../db/index.ts'
 import type { Listener, WireHandler, World } from '../world/index.ts'
-import { type Config, shout } from './config.ts'
-import { gateway } from './gateway.ts'
-import { hostService, type ServiceHost } from './host.ts'
+import { type Config, toEnvName } from './config.ts'
+import { createGateway } from './gateway.ts'
+import { createServiceHost, type ServiceHost } from './host.ts'
 import { readMigrations } from './migrations.ts'
-import type { Place } from './endpoint-config.ts'
+import type { EndpointConfig } from './endpoint-config.ts'
 
-/** What it takes to run a system. */
+/** The dependencies of `runSystem`. */
 export interface SystemOptions {
   readonly system: System
   readonly world: World
   readonly config: Config
-  readonly connect: (service: Service) => Promise<Connections>
-  readonly observe: Observe
-  /** What carries the events of each service. @defaultValue HTTP push */
-  readonly broker?: BrokerOf | undefined
-  /** Asks the directory that a place names. */
-  readonly lookup: (place: Directory, name: string) => Lookup
-  /** Says that an instance of a service is at this origin, until it is told to stop. */
-  readonly announce: (name: string, origin: string) => Promise<Announced>
+  readonly connect: (service: Service) => Promise<ConnectionPool>
+  readonly onTelemetry: TelemetryListener
+  /** Creates the broker that carries each service's events. @defaultValue HTTP push */
+  readonly broker?: BrokerFactory | undefined
+  /** Creates the service discovery lookup for the named service. */
+  readonly lookup: (endpointConfig: DiscoveryConfig, name: string) => Lookup
+  /** Registers an instance of a service at this origin, until the registration is stopped. */
+  readonly announce: (name: string, origin: string) => Promise<Registration>
 }
 
-/** A place that a directory knows. */
-export type Directory = Exclude<Place, { readonly kind: 'origins' }>
+/** An endpoint configuration that requires service discovery. */
+export type DiscoveryConfig = Exclude<EndpointConfig, { readonly kind: 'origins' }>
 
-/** An instance that others can find. */
-export interface Announced {
+/** The registration of an instance with service discovery. */
+export interface Registration {
   stop(): Promise<void>
 }
 
-/** A system that runs. */
+/** A running system. */
 export interface RunningSystem {
-  /** `http://host:port` of the public port. */
+  /** The origin of the public port, as `http://host:port`. */
   readonly origin: string
   readonly services: readonly { readonly name: string; readonly origin: string }[]
   drain(): Promise<void>
 }
 
 /**
- * Starts every service of the system.
+ * Starts the services that the configuration selects. If it throws, nothing is left running.
  *
- * @throws HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none): nothing is left running.
+ * @throws HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none)
  */
 export async function runSystem(options: SystemOptions): Promise<RunningSystem> {
   const { system, world, config } = options
-  const own = system.services.filter(({ name }) => config.services.includes(name))
+  const localServices = system.services.filter(({ name }) => config.services.includes(name))
   const hosts = new Map<string, ServiceHost>()
   const origins = new Map<string, string>()
   const listeners: Listener[] = []
-  const announced: Announced[] = []
-  const topology = new Topology(world, lookupsOf(options))
+  const registrations: Registration[] = []
+  const topology = new ServiceDiscovery(world, createLookups(options))
   const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
   const listen = async (offset: number, handler: WireHandler): Promise<string> => {
     const isPublic = offset === 0
@@ -77,23 +79,23 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     return listener.origin
   }
   const drain = async (): Promise<void> => {
-    await Promise.allSettled(announced.map(async (each) => each.stop()))
+    await Promise.allSettled(registrations.map(async (each) => each.stop()))
     topology.stop()
     await drainAll(hosts, listeners)
   }
   try {
-    const origin = await listen(0, gateway({ name: system.name, services: own }, hosts))
+    const origin = await listen(0, createGateway({ name: system.name, services: localServices }, hosts))
     for (const [index, { name }] of system.services.entries()) {
       if (!config.services.includes(name)) continue
-      // oxlint-disable-next-line no-await-in-loop -- ports are taken in order, so that the first clash is named.
-      origins.set(name, await listen(index + 1, notYet(hosts, name)))
+      // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
+      origins.set(name, await listen(index + 1, forwardToHost(hosts, name)))
     }
     await topology.start()
-    await startAll(options, { own, hosts, resolve: resolver(config, topology, origins), topology })
+    await startAll(options, { localServices, hosts, resolve: createResolver(config, topology, origins), topology })
     for (const [name, found] of origins)
-      // oxlint-disable-next-line no-await-in-loop -- a few, and each is quick.
-      announced.push(await options.announce(name, advertised(found, config)))
-    const services = own.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
+      // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
+      registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
+    const services = localServices.map(({ name }) => ({ name, origin: origins.get(name) ?? '' }))
     return { origin, services, drain }
   } catch (error) {
     await drain()
@@ -101,73 +103,79 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   }
 }
 
-/** The directories that are asked for services that do not run here and have no known origin. */
-function lookupsOf({ system, config, lookup }: SystemOptions): ReadonlyMap<string, Lookup> {
+/** Creates a lookup for each service whose endpoints come from service discovery. */
+function createLookups({ system, config, lookup }: SystemOptions): ReadonlyMap<string, Lookup> {
   const lookups = new Map<string, Lookup>()
-  for (const { name } of [...system.services, ...system.foreign]) {
-    const place = config.places.get(name) ?? registryFor(config, name)
-    if (place !== undefined && place.kind !== 'origins') lookups.set(name, lookup(place, name))
+  for (const { name } of [...system.services, ...system.external]) {
+    const endpointConfig = config.endpoints.get(name) ?? defaultEndpointConfig(config, name)
+    if (endpointConfig !== undefined && endpointConfig.kind !== 'origins') lookups.set(name, lookup(endpointConfig, name))
   }
   return lookups
 }
 
-function registryFor({ services, registryUrl }: Config, name: string): Place | undefined {
+function defaultEndpointConfig({ services, registryUrl }: Config, name: string): EndpointConfig | undefined {
   return registryUrl === undefined || services.includes(name) ? undefined : { kind: 'registry' }
 }
 
-/** Where a call goes: to where the service was placed, or else to this process, or to a directory. */
-function resolver(
+/**
+ * Creates the resolver for calls. It tries the configured origins, then service discovery, then the
+ * services in this process.
+ */
+function createResolver(
   config: Config,
-  topology: Topology,
-  here: ReadonlyMap<string, string>,
-): Site['resolve'] {
+  topology: ServiceDiscovery,
+  localOrigins: ReadonlyMap<string, string>,
+): ServiceContext['resolve'] {
   return (target) => {
-    const place = config.places.get(target)
-    if (place?.kind === 'origins')
-      return place.origins.length === 1 ? (place.origins[0] ?? '') : place.origins
-    if (topology.knows(target)) return topology.resolve(target)
-    const origin = here.get(target)
+    const endpointConfig = config.endpoints.get(target)
+    if (endpointConfig?.kind === 'origins')
+      return endpointConfig.origins.length === 1 ? (endpointConfig.origins[0] ?? '') : endpointConfig.origins
+    if (topology.has(target)) return topology.resolve(target)
+    const origin = localOrigins.get(target)
     if (origin !== undefined) return origin
     throw new HoldfastError('HF_CALL_NOT_SENT', {
-      detail: `nobody said where '${target}' is`,
-      fix: `Set HOLDFAST_URL_${shout(target)} to its origin.`,
+      detail: `no address is configured for '${target}'`,
+      fix: `Set HOLDFAST_URL_${toEnvName(target)} to its origin.`,
     })
   }
 }
 
-/** The origin as others reach it: a process that listens at every address has to say by which name. */
-function advertised(origin: string, { advertise }: Config): string {
+/**
+ * Returns the origin at which other processes reach this one. The bind address can be a wildcard,
+ * so the advertised host replaces it.
+ */
+function toAdvertisedOrigin(origin: string, { advertise }: Config): string {
   const url = new URL(origin)
   url.hostname = advertise
   return url.origin
 }
 
-interface Starting {
-  readonly own: readonly Service[]
+interface StartupState {
+  readonly localServices: readonly Service[]
   readonly hosts: Map<string, ServiceHost>
-  readonly resolve: Site['resolve']
-  readonly topology: Topology
+  readonly resolve: ServiceContext['resolve']
+  readonly topology: ServiceDiscovery
 }
 
 async function startAll(
-  { system, world, config, connect, observe, broker }: SystemOptions,
-  { own, hosts, resolve, topology }: Starting,
+  { system, world, config, connect, onTelemetry, broker }: SystemOptions,
+  { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
-  const unreachable = (target: string): void => topology.unreachable(target)
-  const starts = own.map(async (service) => {
+  const onUnreachable = (target: string): void => topology.reportUnreachable(target)
+  const starts = localServices.map(async (service) => {
     const migrations = await readMigrations(service)
     const connections = await connect(service)
-    const host = hostService({
+    const host = createServiceHost({
       service,
       system,
       world,
       connections,
       migrations,
       resolve,
-      unreachable,
+      onUnreachable,
       credentials: config.credentials,
       public: config.public,
-      observe,
+      onTelemetry,
       broker,
     })
     hosts.set(service.name, host)
@@ -177,7 +185,7 @@ async function startAll(
   if (failed !== undefined) throw failed.reason
 }
 
-function notYet(hosts: ReadonlyMap<string, ServiceHost>, name: string): WireHandler {
+function forwardToHost(hosts: ReadonlyMap<string, ServiceHost>, name: string): WireHandler {
   return async (request) => {
     const host = hosts.get(name)
     if (host !== undefined) return host.handle(request)
@@ -187,12 +195,13 @@ function notYet(hosts: ReadonlyMap<string, ServiceHost>, name: string): WireHand
 
 async function drainAll(
   hosts: ReadonlyMap<string, ServiceHost>,
-  [front, ...inner]: readonly Listener[],
+  [publicListener, ...internalListeners]: readonly Listener[],
 ): Promise<void> {
-  await Promise.allSettled([front?.close()])
+  await Promise.allSettled([publicListener?.close()])
   const drained = [...hosts.values()].map(async (host) => host.drain())
-  // Services that run together ask each other until all are done. Whoever is alone has callers elsewhere only, and
-  // these find another instance as soon as they find none here.
+  // Services in one process may call each other until all have drained, so their ports stay open. A
+  // single service has only remote callers, which move to another instance as soon as its port
+  // closes.
   if (hosts.size > 1) await Promise.allSettled(drained)
-  await Promise.allSettled([...drained, ...inner.map(async (listener) => listener.close())])
+  await Promise.allSettled([...drained, ...internalListeners.map(async (listener) => listener.close())])
 }

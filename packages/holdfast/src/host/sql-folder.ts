@@ -9,18 +9,22 @@ import { HoldfastError } from '../errors/index.ts'
 /** Bounds the search, which follows symbolic links. */
 const ENTRIES_MAX = 50_000
 
-/** Paths that an error message lists. */
+/** The maximum number of paths that an error message lists. */
 const LISTED_MAX = 5
 
 const SQL = /\.(?:p|pg)?sql$/i
 
-/** A migration written as code, as Knex and TypeORM have them: `0002_index.ts`, `0002_index/migration.js`. */
+/**
+ * Matches a migration written as code, as in Knex and TypeORM: `0002_index.ts`,
+ * `0002_index/migration.js`.
+ */
 const NUMBERED_CODE = /^\d.*\.[cm]?[jt]s$/
 
 /**
- * The files in and below `folder` that look like migrations, as sorted relative paths with `/`.
+ * Lists the files in and below `folder` that look like migrations, as sorted relative paths
+ * separated by `/`.
  *
- * Hidden folders are skipped, because a Kubernetes volume keeps a second copy of each file in one.
+ * Hidden folders are skipped, because a Kubernetes volume stores a second copy of each file in one.
  */
 export async function listMigrationFiles(folder: URL): Promise<readonly string[]> {
   const root = fileURLToPath(folder)
@@ -46,7 +50,10 @@ export async function readMigrationFile(folder: URL, path: string): Promise<stri
   return readFile(join(fileURLToPath(folder), path), 'utf8')
 }
 
-/** @throws HF_MIGRATION_INVALID (effect none) naming the paths, unless there are none. */
+/**
+ * Rejects files that would not be applied. @throws HF_MIGRATION_INVALID (effect none) unless
+ * `paths` is empty.
+ */
 export function rejectUnapplied(folder: URL, paths: readonly string[], fix: string): void {
   if (paths.length === 0) return
   const more = paths.length > LISTED_MAX ? ` and ${paths.length - LISTED_MAX} more` : ''

@@ -4,24 +4,24 @@
  * The `relay` reads the outbox and sends each event, in an `envelope`, through a `broker` to the `consumer`.
  * Events that keep failing become `dead-letters`.
  */
-export type { Broker, BrokerOf } from './broker/broker.ts'
+export type { Broker, BrokerFactory } from './broker/broker.ts'
 export { httpPush } from './broker/http-push.ts'
-export { queuedBroker } from './broker/queued-broker.ts'
-export type { Parcel, Queues, Taken } from './broker/queues.ts'
+export { createQueuedBroker } from './broker/queued-broker.ts'
+export type { BrokerMessage, Queues, ReceivedMessage } from './broker/queues.ts'
 export { receive } from './consumer/consumer.ts'
 export {
-  deadCauses,
-  deadDecisions,
-  type DeadFilter,
-  type DeadLetterWhole,
+  listDeadLetterCauses,
+  listDecisions,
+  type DeadLetterFilter,
+  type DeadLetterDetails,
   type Decision,
-  failingCauses,
+  listRetryCauses,
   type FailureCause,
-  listDead,
+  listDeadLetters,
   redrive,
-  showDead,
+  getDeadLetterDetails,
   skip,
 } from './dead-letters/dead-letters.ts'
-export { skipStranded, type Stranded, strandedIn } from './dead-letters/orphaned.ts'
+export { purgeOrphanedEvents, type OrphanedEvents, findOrphanedEvents } from './dead-letters/orphaned.ts'
 export type { RelayHealth } from './relay/progress.ts'
-export { relay } from './relay/relay.ts'
+export { createRelay } from './relay/relay.ts'

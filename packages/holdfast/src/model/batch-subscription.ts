@@ -1,13 +1,19 @@
 /**
- * Batch subscriptions: the explicit way to handle several events in one transaction (ADR 0029).
+ * A batch subscription handles several events in one transaction (ADR 0029).
  */
-import { HoldfastError } from '../errors/index.ts'
-import type { Contract, Event, Named } from './contract.ts'
-import type { Emit, ReceivedEvent, Subscription, SubscriptionOptions } from './service.ts'
+import type { Contract, Event, NamedOperation } from './contract.ts'
+import type { Emit } from './handler.ts'
+import { assertKnownOptions, invalidDeclaration } from './options.ts'
+import {
+  type ReceivedEvent,
+  resolveDelivery,
+  type Subscription,
+  type SubscriptionOptions,
+} from './subscription.ts'
 
-/** What the handler of a batch subscription gets. */
+/** The context of a batch subscription's handler. */
 export interface BatchContext<C extends Contract, E, Tx> {
-  /** The one transaction of the whole batch. */
+  /** The transaction that the whole batch shares. */
   readonly tx: Tx
   /** From 1 to `maxSize` events that were not consumed before. Events with the same key are in order. */
   readonly events: readonly ReceivedEvent<E>[]
@@ -15,7 +21,7 @@ export interface BatchContext<C extends Contract, E, Tx> {
 }
 
 /** Options of a batch subscription. */
-export interface BatchSubscriptionOptions extends Omit<SubscriptionOptions, 'mode'> {
+export interface BatchSubscriptionOptions extends Omit<SubscriptionOptions, 'contentMode'> {
   /** The most events in one batch: an integer from 1 to 100. @defaultValue 100 */
   readonly maxSize?: number
 }
@@ -34,34 +40,33 @@ export const BATCH_SIZE_MAX = 100
  *
  * @throws HF_DECLARATION_INVALID if `maxSize` is out of range, or if the handler is not a plain function.
  * @example
- * whenBatch(orders.placed, async ({ tx, events }) => {
+ * subscribeBatch(orders.placed, async ({ tx, events }) => {
  *   const ids = events.map(({ event }) => event.orderId)
  *   await tx.query('insert into shipments (order_id) select unnest($1::text[])', [ids])
  * })
  */
-export function whenBatch<E extends Named<Event>, C extends Contract, Tx>(
+export function subscribeBatch<E extends NamedOperation<Event>, C extends Contract, Tx>(
   event: E,
   handler: (context: BatchContext<C, E, Tx>) => Promise<void> | void,
   options: BatchSubscriptionOptions = {},
 ): Subscription<C, Tx> {
-  const { dead = 'halt', acknowledged = 'broker', maxSize = BATCH_SIZE_MAX, ...unknown } = options
-  const invalid = (problem: string): HoldfastError =>
-    new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `batch subscription to '${event.contract}.${event.name}': ${problem}`,
-    })
-  const [unknownOption] = Object.keys(unknown)
-  if (unknownOption !== undefined)
-    throw invalid(`unknown option '${unknownOption}'. Valid options: maxSize, dead, acknowledged`)
+  const where = `batch subscription to '${event.contract}.${event.name}'`
+  assertKnownOptions(where, options, ['maxSize', 'onDeadLetter', 'ack'])
+  const { maxSize = BATCH_SIZE_MAX } = options
   if (!Number.isInteger(maxSize) || maxSize < 1 || maxSize > BATCH_SIZE_MAX)
-    throw invalid(`maxSize must be an integer from 1 to ${BATCH_SIZE_MAX}, but is ${maxSize}`)
+    throw invalidDeclaration(
+      where,
+      `maxSize must be an integer from 1 to ${BATCH_SIZE_MAX}, but is ${maxSize}`,
+    )
   if (typeof handler !== 'function')
-    throw invalid('the handler must be a function. To call other services first, use when()')
+    throw invalidDeclaration(
+      where,
+      'the handler must be a function. To call other services first, use subscribe()',
+    )
   return {
     event,
-    handler: { ask: undefined, run: handler },
-    dead,
-    acknowledged,
-    mode: 'structured',
+    handler: { prepare: undefined, run: handler },
+    ...resolveDelivery(where, options),
     maxBatchSize: maxSize,
   }
 }

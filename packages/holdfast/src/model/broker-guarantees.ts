@@ -1,52 +1,55 @@
 /**
- * What a broker promises, as data: the map draws it on every event arrow, so that a weaker broker
- * visibly weakens the arrow.
+ * The delivery guarantees of a broker, as data. The map shows them on every event edge, so that the
+ * effect of a weaker broker is visible.
  *
- * A promise is a number or a closed word where something can be computed with it, and a sentence
- * where only a person can judge.
+ * A guarantee is a number or an enumerated value if code can use it, and free text if only a
+ * person can evaluate it.
  */
 import { deepFreeze } from './freeze.ts'
 
 /**
- * Who must have acknowledged an event before the outbox lets it go: the `broker` that keeps it, or, at
- * the other end, the consumer that committed its effect.
+ * The acknowledgement that lets the outbox delete an event: from the `broker` once it has stored
+ * the event, or `end-to-end`, from the consumer once it has committed the event's effect.
  */
 export type Acknowledgement = 'broker' | 'end-to-end'
 
 /**
- * How a CloudEvent stands in a request: as one value, or with its attributes in headers.
+ * How a CloudEvent is encoded in a request: as one JSON value (`structured`), or with its
+ * attributes in headers (`binary`).
  *
  * @see CloudEvents 1.0.2, HTTP protocol binding, section 3
  */
 export type ContentMode = 'structured' | 'binary'
 
-/** The promise table of one broker. */
-export interface BrokerPromises {
-  /** `HTTP push`, `NATS JetStream R3`. */
+/** The delivery guarantees of one broker. */
+export interface BrokerGuarantees {
+  /** The display name, such as `HTTP push` or `NATS JetStream R3`. */
   readonly name: string
-  /** Who acknowledges where the subscriber declares nothing. */
-  readonly acknowledged: Acknowledgement
-  /** What must happen before a message that was acknowledged is lost. */
+  /** The acknowledgement that applies if the subscriber does not choose one. */
+  readonly ack: Acknowledgement
+  /** The condition under which an acknowledged message can be lost. */
   readonly durability: string
-  /** In which order one edge's messages arrive. */
+  /** The order in which the messages of one edge arrive. */
   readonly order: 'per key' | 'none'
-  /** How long the broker itself recognizes a message that was sent twice, in ms; 0: never. */
+  /**
+   * The broker's own deduplication window, in milliseconds. 0 means that it does not deduplicate.
+   */
   readonly dedupeMs: number
-  /** The longest message with all its attributes, in bytes. */
+  /** The maximum size of a message, including its attributes, in bytes. */
   readonly messageBytesMax: number
-  /** What it does not promise, one clause each. */
-  readonly notPromised: readonly string[]
+  /** What the broker does not guarantee, one item per entry. */
+  readonly notGuaranteed: readonly string[]
 }
 
-/** The broker that is none: the relay posts each message to its consumer. */
-export const HTTP_PUSH: BrokerPromises = deepFreeze({
+/** The guarantees without a broker, when the relay posts each message directly to its consumer. */
+export const HTTP_PUSH: BrokerGuarantees = deepFreeze({
   name: 'HTTP push',
-  acknowledged: 'end-to-end',
+  ack: 'end-to-end',
   durability: "the emitter's database is lost",
   order: 'per key',
   dedupeMs: 0,
   messageBytesMax: 1_048_576,
-  notPromised: [
-    'That it keeps anything: while the consumer is away, its events wait in the outbox.',
+  notGuaranteed: [
+    'Storage outside the outbox. While the consumer is unavailable, its events wait in the outbox.',
   ],
 })

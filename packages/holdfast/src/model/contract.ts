@@ -1,36 +1,45 @@
 /**
- * A contract: what others may rely on. A plain frozen value that both owners import.
+ * A contract declares a service's commands, queries and events. It is a frozen value that both the
+ * service and its callers import.
  *
- * What the provider promises stands here: shapes, the key under which an effect happens once, the
- * business refusals, freshness. What a consumer wants (deadline, retries) stands in its edge.
+ * The contract holds the provider's guarantees: schemas, idempotency keys, business errors and
+ * freshness. A caller's requirements, such as deadlines and retries, are declared on its edge.
  *
  * Invariants:
- *   C1. A contract imports no server code and holds no function but `key` and `upcast`, which are pure.
- *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/; they appear in URLs,
- *       table rows and metrics.
+ *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`
+ *       and `upcast`, which are pure.
+ *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear in
+ *       URLs, table rows and metrics.
  */
 import { type Duration, durationMs } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
-import { type InputOf, type OutputOf, type Schema, nothing } from './schema.ts'
+import { assertKnownOptions, assertOneOf } from './options.ts'
+import { type InputOf, type OutputOf, type Schema, voidSchema } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
-/** The business refusals of a command, by name. */
+/**
+ * The business errors that an operation declares: the schema of each error's data, by error code.
+ */
 export type Refusals = Readonly<Record<string, Schema>>
 
-/** A contract in which nothing can be refused. */
-// oxlint-disable-next-line typescript/no-generated-empty-object-type -- no keys is what it says.
+/** The type of `refuses` for an operation that declares no business errors. */
+// oxlint-disable-next-line typescript/no-generated-empty-object-type -- it is meant to have no keys.
 type NoRefusals = Readonly<Record<never, Schema>>
 
 /**
- * Where an operation is reachable over plain HTTP, beside its default `POST /contract/operation`.
- * Fields that stand in a path or a query arrive as text: for a number write `z.coerce.number()`.
+ * The public HTTP route of an operation, in addition to its internal route `POST
+ * /contract/operation`. Path and query parameters arrive as strings, so declare a numeric one with
+ * `z.coerce.number()`.
  */
 export interface HttpRoute<ErrorName extends string = string> {
-  /** `'POST /orders'`, or with parameters that become fields of the input: `'GET /orders/:orderId'`. */
+  /**
+   * The method and path, such as `'POST /orders'`. Parameters, as in `'GET /orders/:orderId'`,
+   * become fields of the input.
+   */
   readonly route: `${'GET' | 'POST' | 'PUT' | 'DELETE'} /${string}`
-  /** Status of a `done` answer. @defaultValue 200 */
+  /** The HTTP status of a successful response. @defaultValue 200 */
   readonly status?: number
   /**
    * For an external service: the 2xx, 4xx or 5xx statuses of each business error, such as `{ declined: 402 }`.
@@ -42,10 +51,16 @@ export interface HttpRoute<ErrorName extends string = string> {
   readonly errorStatus?: ErrorStatus<ErrorName>
 }
 
-/** How a command gets its idempotency key: from its input, or from the caller's `Idempotency-Key`. */
-export type KeyRule<Input> = ((input: Input) => string) | 'from-caller'
+/**
+ * The source of a command's idempotency key: a function of the input, or the caller's
+ * `Idempotency-Key` header.
+ */
+export type IdempotencyKeySource<Input> = ((input: Input) => string) | 'from-caller'
 
-/** A change that happens in one transaction of its owner, once per key while the key is kept. */
+/**
+ * An operation that changes state in one transaction of its service. A command with an idempotency
+ * key takes effect once per key, while the key is retained.
+ */
 export interface Command<
   I extends Schema = Schema,
   O extends Schema = Schema,
@@ -57,16 +72,22 @@ export interface Command<
   readonly output: O
   readonly refuses: R
   readonly keyed: Keyed
-  readonly key: KeyRule<never> | undefined
-  /** How long a key is kept, in ms. Whoever comes with it later is the first again. */
-  readonly keptMs: number
+  readonly idempotencyKey: IdempotencyKeySource<never> | undefined
+  /**
+   * How long the idempotency key is retained, in milliseconds. After that, a request with the same
+   * key runs the command again.
+   */
+  readonly retentionMs: number
   readonly http: HttpRoute | undefined
 }
 
-/** How old the answer of a query may be. Only the owner's own database answers today. */
+/**
+ * How stale a query's response may be. Currently every query reads the service's own database, so
+ * responses are always up to date.
+ */
 export type Freshness = 'latest' | 'read-your-writes' | Duration
 
-/** A question that changes nothing, so that asking twice does no harm. */
+/** A read-only operation, which is safe to retry. */
 export interface Query<
   I extends Schema = Schema,
   O extends Schema = Schema,
@@ -80,58 +101,75 @@ export interface Query<
   readonly http: HttpRoute | undefined
 }
 
-/** A fact that happened, for whoever subscribes. */
+/** A record of something that happened, which is delivered to every subscriber. */
 export interface Event<P extends Schema = Schema> {
   readonly kind: 'event'
   readonly payload: P
-  /** Events with one key reach each subscriber in the order in which they were committed. */
-  readonly key: ((payload: never) => string) | undefined
-  /** Of the payload's shape; grows with each change that an older subscriber could not read. */
+  /** Returns the ordering key. Events with the same key reach each subscriber in commit order. */
+  readonly orderingKey: ((payload: never) => string) | undefined
+  /**
+   * The version of the payload schema. It increases with each change that an older subscriber
+   * cannot read.
+   */
   readonly version: number
   readonly upcast: Upcasters
   readonly backlog: ResolvedBacklog
 }
 
-/** How much of an event's edge may wait for a subscriber who is away, and what then. */
-export interface BacklogBound {
-  /** All events of the edge, dead ones too. @defaultValue 1,000,000 */
-  readonly events?: number
-  /** Of the oldest that could be delivered. @defaultValue no bound but that of `events` */
-  readonly age?: Duration
+/**
+ * Limits on the events that wait in the outbox for one subscriber, and what happens when a limit is
+ * reached.
+ */
+export interface BacklogOptions {
   /**
-   * `refuse` fails the transaction that emits, `shed` commits it and this subscriber misses the event.
-   *
-   * @defaultValue 'refuse'
+   * The maximum number of waiting events on the edge, including dead letters. @defaultValue
+   * 1,000,000
    */
-  readonly full?: 'refuse' | 'shed'
+  readonly maxEvents?: number
+  /** The maximum age of the oldest deliverable event. @defaultValue no limit */
+  readonly maxAge?: Duration
+  /**
+   * What happens to a new event when a limit is reached. `'reject'` fails the transaction that
+   * emits it. `'drop'` commits the transaction, and this subscriber never receives the event.
+   *
+   * @defaultValue 'reject'
+   */
+  readonly overflow?: 'reject' | 'drop'
 }
 
-/** The bound with its defaults. */
+/** Backlog limits with the defaults applied. */
 export interface ResolvedBacklog {
   readonly eventsMax: number
   readonly ageMsMax: number
-  readonly full: 'refuse' | 'shed'
+  readonly overflow: 'reject' | 'drop'
 }
 
-/** For each older version that can still be read: makes of its payload one of the next version. */
+/**
+ * For each older version that is still supported, a function that converts its payload to the next
+ * version.
+ */
 export type Upcasters = Readonly<Record<number, (payload: unknown) => unknown>>
 
-/** A command, query or event that knows its name and whose contract it belongs to. */
-export type Named<Op, Name extends string = string> = Op & {
+/** A command, query or event together with its name and the name of its contract. */
+export type NamedOperation<Op, Name extends string = string> = Op & {
   readonly contract: string
   readonly name: Name
 }
 
 /**
- * The operations of a contract, by name. No more is said of them here: the compiler would take the refusals and
- * the answer that a command inside `contract({ … })` does not name from this type, and let it refuse anything.
+ * The operations of a contract, by name. The type constrains only `kind`. With a fuller type, the
+ * compiler would infer an omitted `refuses` or `output` from it, and a command inside `contract({ …
+ * })` could return any business error.
  */
 export type Operations = Readonly<Record<string, Pick<Command | Query | Event, 'kind'>>>
 
-/** Any operation that knows its name and its contract. */
-export type Operation = Named<Command | Query | Event>
+/** Any command, query or event of a contract. */
+export type Operation = NamedOperation<Command | Query | Event>
 
-/** Any contract, seen from the framework: the operations stand under one key that cannot clash. */
+/**
+ * Any contract, as the framework sees it. The metadata is stored under a key that cannot conflict
+ * with an operation name.
+ */
 export interface Contract {
   readonly '~contract': {
     readonly name: string
@@ -139,50 +177,67 @@ export interface Contract {
   }
 }
 
-/** A contract as its users see it: the operations by name. */
+/** A contract with each of its operations as a typed property. */
 export type ContractOf<Ops extends Operations> = Contract & {
-  readonly [K in keyof Ops & string]: Named<Ops[K], K>
+  readonly [K in keyof Ops & string]: NamedOperation<Ops[K], K>
 }
 
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
-  /** What it takes: a schema of Zod, Valibot, ArkType, or any other that speaks Standard Schema. */
+  /** The schema of the input, from Zod, Valibot, ArkType or any other Standard Schema library. */
   readonly input: I
-  /** What it answers. @defaultValue no answer but "done" */
+  /** The schema of the output. @defaultValue no output */
   readonly output?: O
   /**
-   * The business noes by name, with the shape of what is said beside them: final, and never tried again.
+   * The business errors that the command can return: the schema of each error's data, by error
+   * code. A business error is final and is never retried.
    *
    * @defaultValue none
    */
   readonly refuses?: R
-  /** The public route; without one the operation is for other services. @defaultValue none */
+  /**
+   * The public HTTP route. Without one, only other services can call the command. @defaultValue
+   * none
+   */
   readonly http?: HttpRoute<keyof NoInfer<R> & string>
 }
 
-/** How a command knows that it was done before. */
-interface KeyOptions<I extends Schema> {
+/** The options that make a command idempotent. */
+interface IdempotencyOptions<I extends Schema> {
   /**
-   * What makes two requests one intent: the same key, the same effect, the same answer. Made of the input, or
-   * `'from-caller'`: the caller's `Idempotency-Key`.
+   * Identifies repeats of the same request. While the key is retained, requests with the same key
+   * take effect once and receive the same response. Pass a function of the input, or
+   * `'from-caller'` to use the caller's `Idempotency-Key` header.
    */
-  readonly key: KeyRule<OutputOf<I>>
+  readonly idempotencyKey: IdempotencyKeySource<OutputOf<I>>
   /**
-   * How long a key is kept, with the answer: longer than anybody tries again, dead letters included.
+   * How long the idempotency key and the stored response are retained. Choose a period longer than
+   * any retry, including the redrive of a dead letter.
    *
    * @defaultValue 366 days
    */
-  readonly keep?: Duration
+  readonly retention?: Duration
 }
 
-/** Longer than any retry, dead letter or dispute, in ms. */
-export const KEPT_MS_DEFAULT: number = 366 * 86_400_000
+/**
+ * The default retention of idempotency keys, in milliseconds. It outlasts any retry, redrive or
+ * dispute.
+ */
+export const RETENTION_MS_DEFAULT: number = 366 * 86_400_000
 
-/** Declares a command. Without `key` a lost answer cannot be repeated, and `retry` does not compile. */
+const HTTP_OPTIONS: readonly string[] = ['route', 'status', 'errorStatus']
+
+/**
+ * Declares a command: an operation that changes state in one transaction. Without an
+ * `idempotencyKey` a command is not safe to retry, so setting `maxAttempts` for it on an edge does
+ * not compile.
+ *
+ * @throws HF_DECLARATION_INVALID if an option is unknown.
+ */
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R> & KeyOptions<I>): Command<I, O, R, true>
+>(options: CommandOptions<I, O, R> & IdempotencyOptions<I>): Command<I, O, R, true>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
@@ -190,40 +245,60 @@ export function command<
 >(options: CommandOptions<I, O, R>): Command<I, O, R, false>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
-    readonly key?: KeyRule<never>
-    readonly keep?: Duration
+    readonly idempotencyKey?: IdempotencyKeySource<never>
+    readonly retention?: Duration
   },
 ): Command {
-  const { keep } = options
+  assertKnownOptions('command', options, [
+    'input',
+    'output',
+    'refuses',
+    'http',
+    'idempotencyKey',
+    'retention',
+  ])
+  assertKnownOptions('command: http', options.http ?? {}, HTTP_OPTIONS)
+  const { retention } = options
   return {
     kind: 'command',
     input: options.input,
-    output: options.output ?? nothing,
+    output: options.output ?? voidSchema,
     refuses: options.refuses ?? {},
-    keyed: options.key !== undefined,
-    key: options.key,
-    keptMs: keep === undefined ? KEPT_MS_DEFAULT : durationMs(keep),
+    keyed: options.idempotencyKey !== undefined,
+    idempotencyKey: options.idempotencyKey,
+    retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
     http: options.http,
   }
 }
 
-/** Declares a query. */
+/**
+ * Declares a query: a read-only operation that callers can safely retry, hedge and cache.
+ *
+ * @throws HF_DECLARATION_INVALID if an option is unknown.
+ */
 export function query<
   I extends Schema,
   O extends Schema,
   R extends Refusals = NoRefusals,
 >(options: {
-  /** What it takes: a schema. */
+  /** The schema of the input, from any Standard Schema library. */
   readonly input: I
-  /** What it answers: a schema. */
+  /** The schema of the output. */
   readonly output: O
-  /** The business noes by name, with the shape of what is said beside them. @defaultValue none */
+  /**
+   * The business errors that the query can return: the schema of each error's data, by error code.
+   * @defaultValue none
+   */
   readonly refuses?: R
-  /** How old the answer may be. @defaultValue 'latest' */
+  /** How stale the response may be. @defaultValue 'latest' */
   readonly freshness?: Freshness
-  /** The public route; without one the query is for other services. @defaultValue none */
+  /**
+   * The public HTTP route. Without one, only other services can call the query. @defaultValue none
+   */
   readonly http?: HttpRoute<keyof NoInfer<R> & string>
 }): Query<I, O, R> {
+  assertKnownOptions('query', options, ['input', 'output', 'refuses', 'freshness', 'http'])
+  assertKnownOptions('query: http', options.http ?? {}, HTTP_OPTIONS)
   return {
     kind: 'query',
     input: options.input,
@@ -235,135 +310,157 @@ export function query<
 }
 
 /**
- * Declares an event. With `key`, order is kept per key and subscriber; without, none is promised.
+ * Declares an event. Each subscriber receives events with the same `orderingKey` in commit order.
+ * Without an `orderingKey`, no order is guaranteed.
  *
- * @throws HF_DECLARATION_INVALID if the version is not 1 or more, or an upcaster does not lead to it.
+ * @throws HF_DECLARATION_INVALID if `version` is not an integer from 1 to 1,000, or if the
+ *   upcasters do not form an unbroken chain to it.
  * @example
  * const placed = event({ payload: Order, version: 2, upcast: { 1: (old) => withCurrency(old) } })
  */
 export function event<P extends Schema>(options: {
-  /** What it says: a schema. */
+  /** The schema of the payload. */
   readonly payload: P
-  /** Events with one key arrive in the order of their commits. @defaultValue none, and no order */
-  readonly key?: (payload: OutputOf<P>) => string
-  /** Grows with each change of the payload that an older subscriber could not read. @defaultValue 1 */
+  /**
+   * Returns the ordering key. Events with the same key are delivered in commit order. @defaultValue
+   * no ordering
+   */
+  readonly orderingKey?: (payload: OutputOf<P>) => string
+  /**
+   * The version of the payload schema. Increase it with each change that an older subscriber cannot
+   * read. @defaultValue 1
+   */
   readonly version?: number
-  /** For each older version: makes of it the next one. @defaultValue none: only this very version is understood */
+  /**
+   * For each older version, a function that converts its payload to the next version. @defaultValue
+   * none, so only the current version is accepted
+   */
   readonly upcast?: Upcasters
-  /** How much may wait for a subscriber who is away. @defaultValue 1,000,000 events; then emitting fails */
-  readonly backlog?: BacklogBound
+  /**
+   * Limits on the events that wait for an unavailable subscriber. @defaultValue 1,000,000 events,
+   * after which emitting fails
+   */
+  readonly backlog?: BacklogOptions
 }): Event<P> {
-  const { payload, key, version = 1, upcast = {}, backlog = {} } = options
-  const gap = gapOf(version, upcast)
-  if (gap !== undefined) throw new HoldfastError('HF_DECLARATION_INVALID', { detail: gap })
-  return { kind: 'event', payload, key, version, upcast, backlog: boundOf(backlog) }
+  assertKnownOptions('event', options, ['payload', 'orderingKey', 'version', 'upcast', 'backlog'])
+  const { payload, orderingKey, version = 1, upcast = {}, backlog = {} } = options
+  const problem = checkVersions(version, upcast)
+  if (problem !== undefined) throw new HoldfastError('HF_DECLARATION_INVALID', { detail: problem })
+  return { kind: 'event', payload, orderingKey, version, upcast, backlog: resolveBacklog(backlog) }
 }
 
-/** Events that may wait where nothing is declared: what a small disk holds, and hours of an outage. */
+/** The default backlog limit. It fits on a small disk and covers an outage of several hours. */
 const BACKLOG_EVENTS_DEFAULT = 1_000_000
 
-function boundOf({
-  events = BACKLOG_EVENTS_DEFAULT,
-  age,
-  full = 'refuse',
-}: BacklogBound): ResolvedBacklog {
-  if (!Number.isInteger(events) || events < 1) {
+function resolveBacklog(backlog: BacklogOptions): ResolvedBacklog {
+  assertKnownOptions('event: backlog', backlog, ['maxEvents', 'maxAge', 'overflow'])
+  const { maxEvents = BACKLOG_EVENTS_DEFAULT, maxAge, overflow = 'reject' } = backlog
+  assertOneOf('event', 'backlog.overflow', overflow, ['reject', 'drop'])
+  if (!Number.isInteger(maxEvents) || maxEvents < 1) {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `the backlog of an event is bounded by a whole number from 1, not ${events}`,
+      detail: `event: backlog.maxEvents must be a positive integer, but is ${maxEvents}`,
     })
   }
-  return { eventsMax: events, ageMsMax: age === undefined ? Infinity : durationMs(age), full }
+  return {
+    eventsMax: maxEvents,
+    ageMsMax: maxAge === undefined ? Infinity : durationMs(maxAge),
+    overflow,
+  }
 }
 
-/** What is wrong with the versions: from the oldest that is read to the present, each needs a step. */
-function gapOf(version: number, upcast: Upcasters): string | undefined {
+/**
+ * Describes what is wrong with an event's versions, if anything. Each version from the oldest
+ * supported one needs an upcaster to the next.
+ */
+function checkVersions(version: number, upcast: Upcasters): string | undefined {
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
-    return `the version of an event is a whole number from 1 to ${VERSION_MAX}, not ${version}`
+    return `the version of an event must be an integer from 1 to ${VERSION_MAX}, but is ${version}`
   }
-  const steps = Object.keys(upcast).map(Number)
-  const oldest = Math.min(version, ...steps)
+  const upcastVersions = Object.keys(upcast).map(Number)
+  const oldest = Math.min(version, ...upcastVersions)
   const missing = Array.from({ length: version - oldest }, (_, index) => oldest + index).find(
     (each) => !(each in upcast),
   )
-  if (missing !== undefined) return `an event of version ${version} has no upcaster for ${missing}`
-  const beyond = steps.find((each) => each >= version)
-  if (beyond === undefined) return undefined
-  return `an event of version ${version} has an upcaster for version ${beyond}`
+  if (missing !== undefined) return `an event of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
+  const tooNew = upcastVersions.find((each) => each >= version)
+  if (tooNew === undefined) return undefined
+  return `an event of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
 }
 
-/** More changes of one event's shape than anybody should make. */
+/** The highest event version. No real schema should change this often. */
 const VERSION_MAX = 1_000
 
-const NAME = /^[a-z][A-Za-z0-9]{0,62}$/
+const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
 
 /**
- * Declares a contract.
+ * Declares a contract: the named set of commands, queries and events that a service provides.
  *
- * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or `http.errorStatus` is invalid.
+ * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
+ *   `http.errorStatus` is invalid.
  * @example
  * const payments = contract('payments', {
- *   authorize: command({ input: Charge, output: Receipt, key: (charge) => charge.orderId }),
+ *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (charge) => charge.orderId }),
  * })
  */
 export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops> {
   for (const each of [name, ...Object.keys(operations)]) {
-    if (!NAME.test(each)) refuse(name, `the name '${each}' must match ${NAME.source}`)
+    if (!NAME_PATTERN.test(each)) throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
   }
-  // Whatever has such a kind was made by `command`, `query` or `event`.
+  // Only `command`, `query` and `event` create values with these kinds.
   const entries = Object.entries(operations) as [string, Command | Query | Event][]
   for (const [key, op] of entries) {
-    const fault =
+    const problem =
       op.kind === 'event' ? undefined : checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses)
-    if (fault !== undefined) refuse(name, `${key}: ${fault}`)
+    if (problem !== undefined) throwInvalidContract(name, `${key}: ${problem}`)
   }
   const routes = entries.flatMap(([, op]) => (op.kind === 'event' ? [] : (op.http?.route ?? [])))
-  const twice = routes.find((route, index) => routes.indexOf(route) !== index)
-  if (twice !== undefined) refuse(name, `the route '${twice}' is declared twice`)
+  const duplicate = routes.find((route, index) => routes.indexOf(route) !== index)
+  if (duplicate !== undefined) throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
     Object.entries(operations).map(([key, op]) => [key, { ...op, contract: name, name: key }]),
   )
-  // Object.fromEntries forgets which key has which operation; the loop above kept it.
+  // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...named,
     '~contract': { name, operations: named },
   }) as unknown as ContractOf<Ops>
 }
 
-function refuse(name: string, detail: string): never {
+function throwInvalidContract(name: string, detail: string): never {
   throw new HoldfastError('HF_DECLARATION_INVALID', { detail: `contract '${name}': ${detail}` })
 }
 
-/** What an operation takes, as the caller writes it. */
-export type InputTo<Op> = Op extends { readonly input: infer I extends Schema }
+/** The input type of an operation, as the caller passes it. */
+export type CallerInput<Op> = Op extends { readonly input: infer I extends Schema }
   ? Sendable<InputOf<I>>
   : never
-/** What an operation takes, as the handler reads it. */
-export type InputIn<Op> = Op extends { readonly input: infer I extends Schema }
+/** The input type of an operation, as the handler receives it after validation. */
+export type HandlerInput<Op> = Op extends { readonly input: infer I extends Schema }
   ? OutputOf<I>
   : never
-/** What an operation answers, as the handler writes it. */
-export type AnswerIn<Op> = Op extends { readonly output: infer O extends Schema }
+/** The output type of an operation, as the handler returns it. */
+export type HandlerOutput<Op> = Op extends { readonly output: infer O extends Schema }
   ? InputOf<O>
   : never
-/** What an operation answers, as the caller reads it. */
-export type AnswerOf<Op> = Op extends { readonly output: infer O extends Schema }
+/** The output type of an operation, as the caller receives it after validation. */
+export type CallerOutput<Op> = Op extends { readonly output: infer O extends Schema }
   ? OutputOf<O>
   : never
-/** The refusals of an operation as a union of `{ code, ...data }`. */
+/** The business errors of an operation, as a union of `{ code, data }`. */
 export type RefusalOf<Op> = Op extends { readonly refuses: infer R extends Refusals }
   ? {
       readonly [K in keyof R & string]: { readonly code: K; readonly data: OutputOf<R[K]> }
     }[keyof R & string]
   : never
-/** What an event carries, as the emitter writes it. */
-export type PayloadTo<E> = E extends { readonly payload: infer P extends Schema }
+/** The payload type of an event, as it is passed to `emit`. */
+export type EmitPayload<E> = E extends { readonly payload: infer P extends Schema }
   ? Sendable<InputOf<P>>
   : never
-/** What an event carries, as the subscriber reads it. */
-export type PayloadIn<E> = E extends { readonly payload: infer P extends Schema }
+/** The payload type of an event, as a subscriber receives it after validation. */
+export type ReceivedPayload<E> = E extends { readonly payload: infer P extends Schema }
   ? OutputOf<P>
   : never
-/** The operations of a contract that are commands, queries or events. */
+/** Selects the operations of a contract that have the given kind. */
 export type OfKind<C extends Contract, Kind extends string> = {
   [K in keyof C & string as C[K] extends { readonly kind: Kind } ? K : never]: C[K]
 }

@@ -1,103 +1,112 @@
 /**
- * An edge: the arrow from a consumer to a provider, as a value that owns its behaviour.
+ * An edge declares that one service calls another, and holds the policy for those calls.
  *
- * The consumer declares what it wants; the contract's types decide what is legal. What would repeat
- * an effect, or answer with something the contract does not know, does not compile, and the name of
- * the type in the error message is the rule that was broken.
+ * The caller chooses the policy, and the contract's types determine which options are allowed. An
+ * option that could repeat a side effect, or return a value that the contract does not allow, does
+ * not compile. The type named in the compiler error is the rule that was broken.
  *
  * Invariants:
- *   G1. There is no edge without a deadline.
- *   G2. Only a query or a keyed command is tried more than once.
- *   G3. What is accepted here is enforced: an option that this version cannot enforce is refused.
+ *   G1. Every edge has a deadline.
+ *   G2. Only queries and commands with an idempotency key are attempted more than once.
+ *   G3. Every accepted option is enforced. An option that this version cannot enforce is rejected.
  */
 import type { Duration } from '../time/index.ts'
 import type { Transport } from '../world/index.ts'
-import type { AnswerIn, Command, Contract, InputIn, OfKind, Query } from './contract.ts'
+import type { HandlerOutput, Command, Contract, HandlerInput, OfKind, Query } from './contract.ts'
+import type { Criticality } from './criticality.ts'
 import { deepFreeze } from './freeze.ts'
+import { assertKnownOptions } from './options.ts'
 import {
   type BreakerOption,
   type CacheOption,
   type Concurrency,
-  type Criticality,
-  edgePolicy,
+  resolveEdgePolicy,
   type OperationDeclaration,
-  operationPolicy,
-  refuse,
-  refuseUnknown,
+  resolveOperationPolicy,
+  throwInvalidEdge,
   type ResolvedPolicy,
 } from './policy.ts'
-import { placeOfCaller } from './source-location.ts'
+import { findCallerLocation } from './source-location.ts'
 import type { Preset, TimedPreset } from './preset.ts'
 
-/** `retry` would repeat the effect: give the command a `key` in its contract. */
+/**
+ * Retrying this command could repeat its effect. Add an `idempotencyKey` to the command in its
+ * contract.
+ */
 export interface RetryNeedsAKey {
   readonly '~rule': 'RetryNeedsAKey'
 }
-/** `hedge` sends twice on purpose: only a query may be asked twice at once. */
+/** `hedge` sends a request twice on purpose, so it is allowed only for queries. */
 export interface HedgeNeedsAQuery {
   readonly '~rule': 'HedgeNeedsAQuery'
 }
-/** `cache` would answer without acting: only a query has answers that can be kept. */
+/** `cache` responds without running the operation, so it is allowed only for queries. */
 export interface CacheNeedsAQuery {
   readonly '~rule': 'CacheNeedsAQuery'
 }
 
-/** Attempts in all, the first included; 1 means never again. */
+/** The total number of attempts, including the first. 1 disables retries. */
 export type Attempts = 1 | 2 | 3 | 4 | 5
 
-interface Common<Op> {
+interface CommonOperationOptions<Op> {
   /**
-   * Tightens the edge's deadline for this operation.
+   * A shorter deadline for this operation. It cannot extend the edge's deadline.
    *
    * @example
    * edge(payments, { deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
-   * // orders ==authorize==> payments 800 ms over 3 attempts (2 if each is waited for);
+   * // orders ==authorize==> payments deadline 800 ms, up to 3 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId
    */
   readonly deadline?: Duration
   /**
-   * A valid answer to give when the call ended `unsent` or `unknown`; marked as degraded.
+   * The output to return when the outcome is `failed` or `unknown`. It is marked as degraded.
    *
    * @example
    * edge(payments, { deadline: '3s', ops: { balance: { fallback: { cents: 0 } } } })
-   * // orders ==balance==> payments 3 s over 3 attempts (2 if each is waited for); asks only;
+   * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if each is waited for); asks only;
    * //   a declared value if it fails
    */
-  readonly fallback?: AnswerIn<Op>
+  readonly fallback?: HandlerOutput<Op>
   /**
-   * While most calls fail, the rest is refused at once; `false`: every call is sent.
-   * @defaultValue true: half of at least 20 results of the last ten seconds
+   * The circuit breaker, which fails calls immediately while too many recent calls have failed.
+   * `false` disables it.
+   *
+   * @defaultValue true: it opens when half of at least 20 calls in the last 10 seconds have failed
    * @example
-   * edge(payments, { deadline: '3s', ops: { authorize: { breaker: { failures: 0.3, open: '5s' } } } })
-   * // orders ==authorize==> payments 3 s over 3 attempts (2 if each is waited for);
+   * edge(payments, { deadline: '3s', ops: { authorize: { breaker: { failureRate: 0.3, openFor: '5s' } } } })
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId; refused for 5 s once 30 % of 20 failed
    */
-  readonly breaker?: boolean | BreakerOption<InputIn<Op>>
+  readonly breaker?: boolean | BreakerOption<HandlerInput<Op>>
 }
 
-/** What may be declared for one operation. */
-export type OperationPolicy<Op> = Common<Op> &
+/**
+ * The options for one operation of an edge. Which ones are allowed depends on the kind of
+ * operation.
+ */
+export type OperationPolicy<Op> = CommonOperationOptions<Op> &
   (Op extends { readonly kind: 'query' }
     ? {
-        /** Attempts in all, 1 to 5. @defaultValue 3 */
-        readonly retry?: Attempts
+        /** The total number of attempts, including the first, from 1 to 5. @defaultValue 3 */
+        readonly maxAttempts?: Attempts
         /**
-         * Asks a second endpoint after this time, or, if `true`, when the answer is later than 95 % of
-         * the recent ones. At most 5 % of the calls, and none while there is only one endpoint.
+         * Sends the request to a second endpoint if there is no response after this delay. `true` uses
+         * the 95th percentile of recent latency. At most 5% of calls are hedged, and none while there
+         * is only one endpoint.
          *
          * @example
          * edge(payments, { deadline: '3s', ops: { balance: { hedge: '80ms' } } })
-         * // orders ==balance==> payments 3 s over 3 attempts (2 if each is waited for); asks only;
+         * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if each is waited for); asks only;
          * //   asked twice after 80 ms
          */
         readonly hedge?: true | Duration
         /**
-         * Uses an answer again. Callers who ask the same at once are one question.
+         * Caches responses. Concurrent calls with the same input share one request.
          *
          * @defaultValue off
          * @example
-         * edge(payments, { deadline: '3s', ops: { balance: { cache: { fresh: '1s' } } } })
-         * // orders ==balance==> payments 3 s over 3 attempts (2 if each is waited for); asks only;
+         * edge(payments, { deadline: '3s', ops: { balance: { cache: { maxAge: '1s' } } } })
+         * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if each is waited for); asks only;
          * //   an answer is fresh for 1 s
          */
         readonly cache?: CacheOption
@@ -105,67 +114,75 @@ export type OperationPolicy<Op> = Common<Op> &
     : Op extends { readonly kind: 'command'; readonly keyed: infer Keyed }
       ? {
           /**
-           * Attempts in all, under one key.
+           * The total number of attempts, including the first, from 1 to 5. All attempts use the same
+           * idempotency key.
            *
-           * @defaultValue 3 with a key, 1 without
+           * @defaultValue 3 if the command has an idempotency key, otherwise 1
            * @example
-           * edge(payments, { deadline: '3s', ops: { authorize: { retry: 2 } } })
-           * // orders ==authorize==> payments 3 s over 2 attempts; may be UNKNOWN;
+           * edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 2 } } })
+           * // orders ==authorize==> payments deadline 3 s, up to 2 attempts; may be UNKNOWN;
            * //   repeated under the same orderId
            */
-          readonly retry?: Keyed extends true ? Attempts : RetryNeedsAKey
+          readonly maxAttempts?: Keyed extends true ? Attempts : RetryNeedsAKey
           readonly hedge?: HedgeNeedsAQuery
           readonly cache?: CacheNeedsAQuery
         }
       : never)
 
-/** The commands and queries of a contract: what can be called. */
+/** The operations of a contract that can be called: its commands and queries. */
 export type Callable<C extends Contract> = OfKind<C, 'command' | 'query'>
 
-/** What the consumer wants of each call over the edge, its deadline included (G1). */
-export type WithDeadline<C extends Contract> = EdgeWishes<C> &
-  // Last, because the compiler explains the last one: the word that is missing is `deadline`.
+/** The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1). */
+export type EdgeOptions<C extends Contract> = BaseEdgeOptions<C> &
+  // `deadline` comes last because the compiler reports the last member of a union as the missing
+  // one.
   ({ readonly preset: TimedPreset } | { readonly deadline: Duration })
 
-/** All that can be wanted. */
-export interface EdgeWishes<C extends Contract> {
+/** All the options of an edge, without the rule that requires a deadline. */
+export interface BaseEdgeOptions<C extends Contract> {
   /**
-   * The longest that a call may take, all attempts included; or what is left of the caller's, if less.
+   * The maximum duration of a call, including all attempts. If the request that makes the call has
+   * less time remaining, the shorter time applies.
    *
    * @example
    * edge(payments, { deadline: '3s' })
-   * // orders ==authorize==> payments 3 s over 3 attempts (2 if each is waited for);
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId
    */
   readonly deadline?: Duration
   /**
-   * What most edges of a kind want, as one word; what is declared beside it wins. `interactive`: 1 s,
-   * critical. `background`: 10 s, sheddable, 5 attempts where legal. `once`: one attempt.
+   * A named set of defaults. Options that you set explicitly override it.
+   *
+   * - `'interactive'`: a deadline of 1 second and criticality `'critical'`.
+   * - `'background'`: a deadline of 10 seconds, criticality `'sheddable'`, and 5 attempts for
+   *   operations that are safe to retry.
+   * - `'no-retry'`: one attempt. You must still set `deadline`.
    *
    * @defaultValue none
    * @example
    * edge(payments, { preset: 'background' })
-   * // orders ==authorize==> payments 10 s over 5 attempts (2 if each is waited for);
+   * // orders ==authorize==> payments deadline 10 s, up to 5 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId; claims at most 'sheddable'
    */
   readonly preset?: Preset
   /**
-   * Calls of this edge under way at once, in one process.
+   * The maximum number of calls in flight on this edge, per process. Further calls wait in a queue.
    *
-   * @defaultValue 64, and 192 that wait; 16 that wait where you set a limit
+   * @defaultValue 64 in flight and 192 queued. If you set this option, the queue defaults to 16.
    * @example
    * edge(payments, { deadline: '3s', concurrency: 8 })
-   * // orders ==authorize==> payments 3 s over 3 attempts (2 if each is waited for);
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId; 8 at once, 16 wait
    */
   readonly concurrency?: number | Concurrency
   /**
-   * The highest criticality that calls claim.
+   * The highest criticality that calls on this edge can have. An overloaded service rejects the
+   * least critical calls first.
    *
-   * @defaultValue what the caller's own caller claimed, or 'critical'
+   * @defaultValue the criticality of the request that makes the call, or 'critical'
    * @example
    * edge(payments, { deadline: '3s', criticality: 'sheddable' })
-   * // orders ==authorize==> payments 3 s over 3 attempts (2 if each is waited for);
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId; claims at most 'sheddable'
    */
   readonly criticality?: Criticality
@@ -177,42 +194,45 @@ export interface EdgeWishes<C extends Contract> {
    * @defaultValue 'http'
    * @example
    * edge(payments, { deadline: '3s', transport: 'mux' })
-   * // orders ==authorize==> payments 3 s over 3 attempts (2 if each is waited for);
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
    * //   may be UNKNOWN; repeated under the same orderId; over a multiplexed connection
    */
   readonly transport?: Transport
-  /** What single operations want otherwise, by their names. @defaultValue the same for all */
+  /** Options for individual operations, by operation name. @defaultValue none */
   readonly ops?: { readonly [K in keyof Callable<C>]?: OperationPolicy<Callable<C>[K]> }
 }
 
-/** One operation of an edge: the reference that `call` takes. */
+/** One operation of an edge, with its resolved policy. Pass it to `call`. */
 export interface EdgeOperation<Op = Command | Query> {
   readonly target: string
   readonly operation: Op & { readonly name: string }
   readonly policy: ResolvedPolicy
 }
 
-/** The edge: its operations by name, and itself under a key that cannot clash with them. */
+/**
+ * A declared edge. Each command and query is a property, and the metadata is stored under a key
+ * that cannot conflict with them.
+ */
 export type Edge<C extends Contract = Contract> = {
   readonly [K in keyof Callable<C>]: EdgeOperation<Callable<C>[K]>
 } & {
   readonly '~edge': {
     readonly target: string
     readonly contract: Contract
-    readonly at: string | undefined
+    readonly location: string | undefined
   }
 }
 
-/** The operations of an edge, each with its policy. */
-export function edgeOperations(declared: Edge): readonly EdgeOperation[] {
-  return Object.values<unknown>(declared).filter(isOperation)
+/** Returns the operations of an edge, each with its policy. */
+export function edgeOperations(declaredEdge: Edge): readonly EdgeOperation[] {
+  return Object.values<unknown>(declaredEdge).filter(isOperation)
 }
 
 function isOperation(value: unknown): value is EdgeOperation {
   return typeof value === 'object' && value !== null && 'policy' in value
 }
 
-/** What can be said at all; everything else is refused, so that nothing is believed in vain (G3). */
+/** The valid options. Any other option is rejected, so that none is silently ignored (G3). */
 const EDGE_OPTIONS: readonly string[] = [
   'deadline',
   'preset',
@@ -221,40 +241,41 @@ const EDGE_OPTIONS: readonly string[] = [
   'transport',
   'ops',
 ]
-const OPERATION_OPTIONS: readonly string[] = ['deadline', 'retry', 'fallback', 'breaker']
+const OPERATION_OPTIONS: readonly string[] = ['deadline', 'maxAttempts', 'fallback', 'breaker']
 const QUERY_OPTIONS: readonly string[] = [...OPERATION_OPTIONS, 'hedge', 'cache']
 
 /**
- * Declares an edge to the provider of `contract`.
+ * Declares an edge to the service that provides `contract`. List the edge in the calling service's
+ * `uses`, and pass its operations to `call`.
  *
- * @throws HF_DECLARATION_INVALID if a duration is not one, a number is out of bounds, an operation is
- *   not in the contract, or an option is unknown or illegal for its operation.
+ * @throws HF_DECLARATION_INVALID if a duration is malformed, a number is out of range, an operation
+ *   is not in the contract, or an option is unknown or not allowed for its operation.
  * @example
- * const pay = edge(payments, { deadline: '3s', ops: { authorize: { retry: 3 } } })
+ * const pay = edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 3 } } })
  */
-export function edge<C extends Contract>(contract: C, options: WithDeadline<C>): Edge<C> {
+export function edge<C extends Contract>(contract: C, options: EdgeOptions<C>): Edge<C> {
   const { name, operations } = contract['~contract']
-  // What the compiler let through for its operation is a subset of what can be declared.
+  // The options that the compiler allows for each operation are a subset of OperationDeclaration.
   const declared = (options.ops ?? {}) as Readonly<Record<string, OperationDeclaration>>
-  refuseUnknown(name, options, EDGE_OPTIONS)
+  assertKnownOptions(`edge to '${name}'`, options, EDGE_OPTIONS)
   for (const each of Object.keys(declared)) {
-    if (!(each in operations)) refuse(name, `the contract has no operation '${each}'`)
+    if (!(each in operations)) throwInvalidEdge(name, `the contract has no operation '${each}'`)
   }
-  const shared = edgePolicy(name, options)
+  const shared = resolveEdgePolicy(name, options)
   const callable = Object.keys(operations).flatMap((key) => {
     const operation = operations[key]
     if (operation === undefined || operation.kind === 'event') return []
-    const own = declared[key] ?? {}
-    refuseUnknown(
-      `${name}.${key}`,
-      own,
+    const operationOptions = declared[key] ?? {}
+    assertKnownOptions(
+      `edge to '${name}.${key}'`,
+      operationOptions,
       operation.kind === 'query' ? QUERY_OPTIONS : OPERATION_OPTIONS,
     )
-    return [[key, { target: name, operation, policy: operationPolicy(operation, shared, own) }]]
+    return [[key, { target: name, operation, policy: resolveOperationPolicy(operation, shared, operationOptions) }]]
   })
-  // Object.fromEntries forgets which key has which operation; the loop above kept it.
+  // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...Object.fromEntries(callable),
-    '~edge': { target: name, contract, at: placeOfCaller() },
+    '~edge': { target: name, contract, location: findCallerLocation() },
   }) as Edge<C>
 }

@@ -1,62 +1,78 @@
 /**
- * What a handler may say to its database: one statement at a time, in the transaction it was given.
+ * The interface through which a handler runs SQL statements in its transaction.
  *
- * The interface is structural on purpose: everything that can run SQL can be one, and the core
- * imports none of them. A service may lay its own query builder over it.
+ * The interface is structural, so that any SQL client can implement it without the core importing
+ * that client. A service can wrap it in its own query builder.
  */
+import { assertKnownOptions } from './options.ts'
 
-/** The rows of one statement. `rowCount` counts the rows touched, also where none is returned. */
+/**
+ * The result of one statement. `rowCount` is the number of affected rows, even if none are
+ * returned.
+ */
 export interface Rows<Row> {
   readonly rows: Row[]
   readonly rowCount: number
 }
 
 /**
- * How a row is handed over: by the names of its columns, or as `cells`, an array in their order with
- * moments as PostgreSQL writes them, for builders that place and parse values themselves.
+ * The format of result rows. `'object'` keys the values by column name. `'array'` lists them in
+ * column order and leaves timestamps in PostgreSQL's text format, for query builders that map and
+ * parse values themselves.
  */
-export type RowShape = 'named' | 'cells'
+export type RowMode = 'object' | 'array'
 
-/** Runs one parameterised statement. Parameters are `$1`, `$2`, …; JSON goes in as a string. */
+/**
+ * Runs one parameterized statement. The placeholders are `$1`, `$2` and so on. Pass JSON values as
+ * strings.
+ */
 export interface SqlExecutor {
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
-    shape?: RowShape,
+    rowMode?: RowMode,
   ): Promise<Rows<Row>>
 }
 
 /**
- * How far the transactions of one database are kept apart.
+ * The isolation level of a service's transactions.
  *
- * `read committed` lets another transaction commit between what a handler reads and what it writes: a
- * handler that decides by what it has read must lock it, or decide and write in one statement.
- * `serializable` behaves as if the handlers ran one after another. PostgreSQL ends one of two that
- * cannot be put in an order, and that one is repeated inside its owner.
+ * With `read committed`, another transaction can commit between a handler's read and its write. A
+ * handler that makes a decision from what it has read must lock those rows, or decide and write in
+ * one statement.
+ *
+ * With `serializable`, handlers behave as if they ran one at a time. If two transactions conflict,
+ * PostgreSQL aborts one of them and the service retries it.
  *
  * @see Ports & Grittner, Serializable Snapshot Isolation in PostgreSQL, VLDB 2012; ADR 0019
  */
 export type TransactionIsolation = 'read committed' | 'serializable'
 
-/** What a service may say of its database, whatever its handlers write SQL with. */
+/** The database options of a service, which are the same for every SQL client. */
 export interface DatabaseOptions {
-  /** Folder of `NNNN_name.sql` files. */
+  /** The folder that contains the `NNNN_name.sql` migration files. */
   readonly migrations: URL
-  /** Of every handler's transaction. @defaultValue 'read committed' */
+  /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
 }
 
-/** A service's own database: where its migrations are, and how its handlers like to write SQL. */
+/** The property names of `DatabaseOptions`. */
+export const DATABASE_OPTIONS: readonly string[] = ['migrations', 'isolation']
+
+/**
+ * A service's database: the location of its migrations and the SQL client that its handlers use.
+ */
 export interface DatabaseDeclaration<Tx = unknown> {
-  /** Folder of `NNNN_name.sql` files. */
+  /** The folder that contains the `NNNN_name.sql` migration files. */
   readonly migrations: URL
-  /** Of every handler's transaction. @defaultValue 'read committed' */
+  /** The isolation level of every handler's transaction. @defaultValue 'read committed' */
   readonly isolation?: TransactionIsolation
-  /** Lays the handler's query builder over a transaction. */
-  readonly over: (executor: SqlExecutor) => Tx
+  /** Wraps a transaction in the SQL client that handlers receive as `tx`. */
+  readonly wrapExecutor: (executor: SqlExecutor) => Tx
 }
 
-/** Plain SQL: handlers get the `SqlExecutor` itself. */
+/** Declares a database that handlers access with plain SQL. Their `tx` is a `SqlExecutor`. */
 export function sql(options: DatabaseOptions): DatabaseDeclaration<SqlExecutor> {
-  return { ...options, over: (executor) => executor }
+  assertKnownOptions('sql', options, DATABASE_OPTIONS)
+  return { ...options, wrapExecutor: (executor) => executor }
 }

@@ -1,8 +1,11 @@
 /**
- * Declarations are values: once made they do not change, so what is drawn is what runs.
+ * Freezes declarations, so that what the map shows is what runs.
  */
 
-/** Freezes plain objects and arrays all the way down; functions, classes and schemas are left alone. */
+/**
+ * Recursively freezes plain objects and arrays. Functions, class instances and schemas are not
+ * frozen.
+ */
 export function deepFreeze<T>(value: T): T {
   if (!isPlain(value) || Object.isFrozen(value)) return value
   for (const inner of Object.values(value)) deepFreeze(inner)

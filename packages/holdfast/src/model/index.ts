@@ -5,30 +5,34 @@ export {
   BATCH_SIZE_MAX,
   type BatchContext,
   type BatchSubscriptionOptions,
-  whenBatch,
+  subscribeBatch,
 } from './batch-subscription.ts'
 export {
   type Acknowledgement,
-  type BrokerPromises,
+  type BrokerGuarantees,
   type ContentMode,
   HTTP_PUSH,
 } from './broker-guarantees.ts'
 export {
-  type AnswerIn,
-  type AnswerOf,
+  type CallerInput,
+  type CallerOutput,
   command,
+  type Command,
   contract,
   type Contract,
+  type ContractOf,
   event,
   type Event,
-  type InputIn,
-  type InputTo,
-  KEPT_MS_DEFAULT,
-  type Named,
+  type HandlerInput,
+  type HandlerOutput,
+  type NamedOperation,
   type Operation,
   query,
+  type Query,
   type Refusals,
+  RETENTION_MS_DEFAULT,
 } from './contract.ts'
+export type { Criticality } from './criticality.ts'
 export {
   type Attempts,
   type Callable,
@@ -36,17 +40,34 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  type EdgeOptions,
 } from './edge.ts'
 export {
+  DATABASE_OPTIONS,
   type DatabaseDeclaration,
   type DatabaseOptions,
   type Rows,
-  type RowShape,
+  type RowMode,
   sql,
   type SqlExecutor,
   type TransactionIsolation,
 } from './executor.ts'
 export { deepFreeze } from './freeze.ts'
+export {
+  type BasePrepareContext,
+  type Call,
+  type CallOptions,
+  type CommandContext,
+  type Emit,
+  type EmitOptions,
+  type Handler,
+  type PrepareContext,
+  type QueryContext,
+  type Refusal,
+  type Refuse,
+  type ResultOf,
+  withPrepare,
+} from './handler.ts'
 export {
   BACKOFF_BASE_MS,
   BACKOFF_CAP_MS,
@@ -56,16 +77,16 @@ export {
   DEADLINE_MS_MAX,
   DELIVERIES_MAX,
   DELIVERY_MS_MAX,
-  FIRST_SHARE,
-  INSIDE_MAX,
+  FIRST_ATTEMPT_RATIO,
+  REQUESTS_IN_FLIGHT_MAX,
 } from './limits.ts'
+export { assertKnownOptions, describeUnknownOption } from './options.ts'
 export { type Outcome, Refused } from './outcome.ts'
 export type {
   BreakerOption,
   BreakerPolicy,
-  Chooser,
+  PolicySource,
   Concurrency,
-  Criticality,
   EdgePolicy,
   HedgePolicy,
   ResolvedPolicy,
@@ -75,27 +96,25 @@ export {
   describeIssues,
   type InputOf,
   type Issue,
-  nothing,
+  voidSchema,
   type Schema,
-  type Verdict,
+  type SchemaResult,
 } from './schema.ts'
+export { type Quota, service, type Service, type ServiceOptions } from './service.ts'
 export {
-  after,
-  type AskContext,
-  type Call,
-  type CallOptions,
-  type Emit,
-  type EmitOptions,
-  type Handler,
-  type Quota,
+  type EventContext,
+  type EventPrepareContext,
   type ReceivedEvent,
-  type Refusal,
-  type Refuse,
-  type ResultOf,
-  service,
-  type Service,
+  subscribe,
   type Subscription,
-  when,
-} from './service.ts'
-export { type EventEdge, foreign, type Foreign, system, type System, systemIn } from './system.ts'
+  type SubscriptionOptions,
+} from './subscription.ts'
+export {
+  type EventEdge,
+  external,
+  type ExternalService,
+  system,
+  type System,
+  findSystem,
+} from './system.ts'
 export { unchecked } from './unchecked.ts'

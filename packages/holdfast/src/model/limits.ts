@@ -9,13 +9,13 @@ export const DEADLINE_MS_DEFAULT = 5_000
 export const DEADLINE_MS_MAX = 60_000
 
 /** The most requests that one process has in flight. It bounds memory use, not throughput. */
-export const INSIDE_MAX = 256
+export const REQUESTS_IN_FLIGHT_MAX = 256
 
 /**
  * The fraction of a call's deadline that the first of several attempts gets. It leaves time for a retry,
  * and is more than half so that few slow but healthy requests time out and are sent twice.
  */
-export const FIRST_SHARE = 0.6
+export const FIRST_ATTEMPT_RATIO = 0.6
 
 /** The length of a circuit breaker's sliding window, in milliseconds. */
 export const BREAKER_WINDOW_MS = 10_000

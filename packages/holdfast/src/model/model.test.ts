@@ -1,5 +1,5 @@
 /**
- * What a declaration refuses, and that it is a value: frozen, and complete.
+ * Tests that declarations are validated, frozen and fully resolved.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,73 +7,74 @@ import { z } from 'zod'
 import { type Code, isHoldfastError } from '../errors/index.ts'
 import { command, contract, event, query } from './contract.ts'
 import { edge } from './edge.ts'
-import { type Service, service, when } from './service.ts'
+import { type Service, service } from './service.ts'
+import { subscribe } from './subscription.ts'
 import { sql } from './executor.ts'
 import { system } from './system.ts'
 
 const payments = contract('payments', {
-  charge: command({ input: z.object({ id: z.string() }), key: (input) => input.id }),
+  charge: command({ input: z.object({ id: z.string() }), idempotencyKey: (input) => input.id }),
   note: command({ input: z.object({ id: z.string() }) }),
   balance: query({ input: z.object({}), output: z.object({ cents: z.int() }) }),
-  charged: event({ payload: z.object({ id: z.string() }), key: (payload) => payload.id }),
+  charged: event({ payload: z.object({ id: z.string() }), orderingKey: (payload) => payload.id }),
 })
 const orders = contract('orders', { placed: event({ payload: z.object({ id: z.string() }) }) })
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
-const refusedWith = (code: Code, part: RegExp) => (error: unknown) =>
+const matchesError = (code: Code, part: RegExp) => (error: unknown) =>
   isHoldfastError(error, code) && part.test(error.message)
 
-test('a contract is frozen all the way down, and its schemas are left alone', () => {
+test('a contract is deeply frozen, except for its schemas', () => {
   assert.ok(Object.isFrozen(payments))
   assert.ok(Object.isFrozen(payments['~contract'].operations))
   assert.equal(Object.isFrozen(payments.charge.input), false)
 })
 
-test('an operation knows its name and its contract', () => {
+test('an operation has its own name and the name of its contract', () => {
   assert.equal(payments.charge.name, 'charge')
   assert.equal(payments.charge.contract, 'payments')
 })
 
-test('a name that cannot stand in a URL is refused', () => {
-  const invalid = refusedWith('HF_DECLARATION_INVALID', /must match/)
+test('a name that is not valid in a URL is rejected', () => {
+  const invalid = matchesError('HF_DECLARATION_INVALID', /must match/)
   assert.throws(() => contract('Pay ments', {}), invalid)
   assert.throws(() => contract('pay', { 'a/b': orders.placed }), invalid)
 })
 
-test('a route that is declared twice is refused', () => {
+test('a route that is declared twice is rejected', () => {
   const route = { route: 'POST /pay' } as const
-  const twice = {
+  const duplicates = {
     a: command({ input: z.object({}), http: route }),
     b: command({ input: z.object({}), http: route }),
   }
-  assert.throws(() => contract('pay', twice), refusedWith('HF_DECLARATION_INVALID', /POST \/pay/))
+  assert.throws(() => contract('pay', duplicates), matchesError('HF_DECLARATION_INVALID', /POST \/pay/))
 })
 
-const read = (route: `GET /${string}`): ReturnType<typeof query> =>
+const queryAt = (route: `GET /${string}`): ReturnType<typeof query> =>
   query({ input: z.object({}), output: z.object({}), http: { route } })
 
-const serving = (other: `GET /${string}`): Service =>
-  service(contract('shop', { a: read('GET /orders/:id'), b: read(other) }), db, {
-    handle: { a: () => ({}), b: () => ({}) },
+const declareService = (other: `GET /${string}`): Service =>
+  service(contract('shop', { a: queryAt('GET /orders/:id'), b: queryAt(other) }), db, {
+    handlers: { a: () => ({}), b: () => ({}) },
   })
 
-test('two routes that differ only in the names of parameters are one to whoever serves them', () => {
-  const one = refusedWith(
+test('a service rejects two routes that differ only in their parameter names', () => {
+  const isConflict = matchesError(
     'HF_DECLARATION_INVALID',
     /'GET \/orders\/:id' and 'GET \/orders\/:orderId'/,
   )
-  assert.throws(() => serving('GET /orders/:orderId'), one)
-  assert.doesNotThrow(() => serving('GET /orders/newest'))
+  assert.throws(() => declareService('GET /orders/:orderId'), isConflict)
+  assert.doesNotThrow(() => declareService('GET /orders/newest'))
 })
 
-test('G2: only a query or a keyed command is tried more than once by default', () => {
+test('G2: by default only queries and commands with an idempotency key are retried', () => {
   const pay = edge(payments, { deadline: '2s' })
   assert.equal(pay.charge.policy.attemptsMax, 3)
   assert.equal(pay.balance.policy.attemptsMax, 3)
   assert.equal(pay.note.policy.attemptsMax, 1)
 })
 
-test("an operation's deadline tightens the edge's and never loosens it", () => {
+test("an operation's deadline can shorten the edge's deadline but not extend it", () => {
   const pay = edge(payments, {
     deadline: '2s',
     ops: { charge: { deadline: '1s' }, balance: { deadline: '9s' } },
@@ -82,30 +83,30 @@ test("an operation's deadline tightens the edge's and never loosens it", () => {
   assert.equal(pay.balance.policy.deadlineMs, 2_000)
 })
 
-// A JavaScript user has no compiler that would have said so.
-const declared = (options: object): unknown => edge(payments, { deadline: '2s', ...options })
+// Bypasses the types, as plain JavaScript would.
+const declareEdge = (options: object): unknown => edge(payments, { deadline: '2s', ...options })
 
-test('G3: what cannot be enforced is refused by name, and not ignored', () => {
+test('G3: an option that cannot be enforced is rejected by name', () => {
   for (const [options, part] of [
     [{ ops: { charge: { hedge: '80ms' } } }, /charge.*'hedge'/],
-    [{ ops: { note: { cache: { fresh: '1s' } } } }, /note.*'cache'/],
+    [{ ops: { note: { cache: { maxAge: '1s' } } } }, /note.*'cache'/],
     [{ ops: { balance: { timeout: '1s' } } }, /balance.*'timeout'/],
     [{ retries: 3 }, /'retries'/],
-    [{ concurrency: { inflight: 8 } }, /'inflight'.*what can is inFlight/],
+    [{ concurrency: { inflight: 8 } }, /'inflight'.*Valid options: inFlight/],
     [{ ops: { note: { breaker: { threshold: 5 } } } }, /note.*'threshold'/],
-    [{ ops: { balance: { cache: { fresh: '1s', ttl: '1s' } } } }, /balance.*'ttl'/],
-    [{ ops: { balance: { retry: 9 } } }, /retry is 9, not a whole number from 1 to 5/],
-    [{ ops: { note: { retry: 2 } } }, /note.*retry is 2, which repeats the effect/],
-    [{ concurrency: 0 }, /concurrency is 0, not a whole number from 1 to 10000/],
+    [{ ops: { balance: { cache: { maxAge: '1s', ttl: '1s' } } } }, /balance.*'ttl'/],
+    [{ ops: { balance: { maxAttempts: 9 } } }, /maxAttempts must be an integer from 1 to 5, but is 9/],
+    [{ ops: { note: { maxAttempts: 2 } } }, /note.*maxAttempts is 2, but a retry could repeat the effect/],
+    [{ concurrency: 0 }, /concurrency must be an integer from 1 to 10000, but is 0/],
     [{ criticality: 'vital' }, /'vital'/],
     [{ transport: 'udp' }, /'udp' is not supported; use 'http' or 'mux'/],
-    [{ ops: { balance: { breaker: { failures: 50 } } } }, /breaker\.failures is 50/],
-    [{ ops: { balance: { cache: { fresh: '1s', entries: 0 } } } }, /cache\.entries is 0/],
+    [{ ops: { balance: { breaker: { failureRate: 50 } } } }, /breaker\.failureRate is 50/],
+    [{ ops: { balance: { cache: { maxAge: '1s', maxEntries: 0 } } } }, /cache\.maxEntries must be .* but is 0/],
   ] as const)
-    assert.throws(() => declared(options), refusedWith('HF_DECLARATION_INVALID', part))
+    assert.throws(() => declareEdge(options), matchesError('HF_DECLARATION_INVALID', part))
 })
 
-test('every number of an edge is resolved, and it is known which were declared and where', () => {
+test('an edge resolves every policy value and records where each was declared', () => {
   const { balance, note } = edge(payments, {
     deadline: '2s',
     concurrency: 8,
@@ -115,8 +116,8 @@ test('every number of an edge is resolved, and it is known which were declared a
       balance: {
         deadline: '1s',
         hedge: true,
-        breaker: { open: '2s' },
-        cache: { fresh: '1s', staleIfError: '1m' },
+        breaker: { openFor: '2s' },
+        cache: { maxAge: '1s', staleIfError: '1m' },
       },
       note: { breaker: false },
     },
@@ -126,12 +127,12 @@ test('every number of an edge is resolved, and it is known which were declared a
   assert.deepEqual(balance.policy.edge.bulkhead, { inFlightMax: 8, queueMax: 16, waitMsMax: 50 })
   assert.deepEqual(balance.policy.breaker, {
     callsMin: 20,
-    failureShare: 0.5,
-    badShare: 0.8,
+    failureRate: 0.5,
+    failureOrSlowRate: 0.8,
     openMs: 2_000,
     openMsMax: 2_000,
-    trialMsMax: 10_000,
-    per: undefined,
+    halfOpenMsMax: 10_000,
+    keyBy: undefined,
   })
   assert.equal(balance.policy.cache?.staleIfErrorMs, 60_000)
   assert.deepEqual(balance.policy.declared, {
@@ -141,25 +142,25 @@ test('every number of an edge is resolved, and it is known which were declared a
     'edge.bulkhead.inFlightMax': 'edge',
     'breaker.openMs': 'operation',
     'hedge.delayMs': 'operation',
-    'cache.freshMs': 'operation',
+    'cache.maxAgeMs': 'operation',
     'cache.staleIfErrorMs': 'operation',
   })
   assert.equal(note.policy.breaker, undefined)
   assert.equal(note.policy.declared['breaker'], 'operation')
 })
 
-test('a system names every fault at once', () => {
+test('a system reports all of its problems in one error', () => {
   const broken = service(orders, db, {
     uses: [edge(payments, { deadline: '1s' })],
-    handle: {},
-    when: [when(payments.charged, () => {}), when(payments.charged, () => {})],
+    handlers: {},
+    subscriptions: [subscribe(payments.charged, () => {}), subscribe(payments.charged, () => {})],
   })
   assert.throws(
     () => system('shop', { services: [broken, broken] }),
     (error) =>
       isHoldfastError(error, 'HF_DECLARATION_INVALID') &&
       [
-        "two services are called 'orders'",
+        "two services are named 'orders'",
         "calls 'payments'",
         "subscribes to 'payments'",
         'two handlers',
@@ -168,9 +169,12 @@ test('a system names every fault at once', () => {
 })
 
 test('a system derives one event edge for each pair of producer and consumer', () => {
-  const consumer = service(orders, db, { handle: {}, when: [when(payments.charged, () => {})] })
+  const consumer = service(orders, db, {
+    handlers: {},
+    subscriptions: [subscribe(payments.charged, () => {})],
+  })
   const producer = service(payments, db, {
-    handle: { charge: () => {}, note: () => {}, balance: () => ({ cents: 0 }) },
+    handlers: { charge: () => {}, note: () => {}, balance: () => ({ cents: 0 }) },
   })
   const { eventEdges } = system('shop', { services: [consumer, producer] })
   assert.deepEqual(eventEdges, [
@@ -179,18 +183,18 @@ test('a system derives one event edge for each pair of producer and consumer', (
       source: 'payments',
       target: 'orders',
       events: ['charged'],
-      skips: [],
-      acknowledged: 'broker',
-      mode: 'structured',
+      nonBlockingEvents: [],
+      ack: 'broker',
+      contentMode: 'structured',
     },
   ])
 })
 
-test('S2: a service whose handlers do not match its contract is refused', () => {
-  // A JavaScript user has no compiler that would have said so.
-  const handle = { charge: () => {}, note: () => {}, nonsense: () => {} } as never
+test('S2: a service whose handlers do not match its contract is rejected', () => {
+  // Bypasses the types, as plain JavaScript would.
+  const handlers = { charge: () => {}, note: () => {}, nonsense: () => {} } as never
   assert.throws(
-    () => service(payments, db, { handle }),
-    refusedWith('HF_DECLARATION_INVALID', /balance.*nonsense/),
+    () => service(payments, db, { handlers }),
+    matchesError('HF_DECLARATION_INVALID', /balance.*nonsense/),
   )
 })

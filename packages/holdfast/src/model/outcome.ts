@@ -1,20 +1,28 @@
 /**
- * The four ends of a call. Two are not enough: "it failed" hides whether it happened.
+ * The four outcomes of a call. Success and failure are not enough, because a caller needs to know
+ * whether a failed call took effect.
  */
 import { HoldfastError } from '../errors/index.ts'
-import type { AnswerOf, RefusalOf } from './contract.ts'
+import type { CallerOutput, RefusalOf } from './contract.ts'
 
 /**
- * `done`: it happened, here is the answer. `refused`: a declared business no; final.
- * `unsent`: it certainly did not happen. `unknown`: it may have happened.
+ * The outcome of a call.
+ *
+ * - `ok`: the call succeeded, and `value` is its output.
+ * - `refused`: the service returned a declared business error, which is final.
+ * - `failed`: the call definitely had no effect.
+ * - `unknown`: the call may or may not have taken effect.
  */
 export type Outcome<Op> =
-  | { readonly kind: 'done'; readonly value: AnswerOf<Op>; readonly degraded: boolean }
+  | { readonly kind: 'ok'; readonly value: CallerOutput<Op>; readonly degraded: boolean }
   | { readonly kind: 'refused'; readonly refusal: RefusalOf<Op> }
-  | { readonly kind: 'unsent'; readonly error: HoldfastError }
+  | { readonly kind: 'failed'; readonly error: HoldfastError }
   | { readonly kind: 'unknown'; readonly error: HoldfastError }
 
-/** A declared business no, thrown by `call` where the caller did not ask for the outcome. */
+/**
+ * The error that `call` throws when the service returns a declared business error. Use
+ * `call.outcome` to receive it as a typed value instead.
+ */
 export class Refused extends Error {
   override readonly name: string = 'Refused'
   readonly edge: string

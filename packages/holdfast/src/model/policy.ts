@@ -1,47 +1,52 @@
 /**
- * The resolved policy: every number by which an arrow is enforced, and who chose it.
+ * Resolves the options of an edge into a complete policy, and records where each value came from.
  *
- * Promise: the same frozen object is enforced by the call edge, drawn by the map and printed by
- * `holdfast explain`, so that none of the three can tell another story.
+ * The RPC client enforces, the map renders and `holdfast explain` prints the same frozen object, so
+ * the three cannot disagree.
  *
  * Invariants:
- *   P1. Every number is in the unit of its name and is what a machine of `policy` receives.
- *   P2. What is not in `declared` is the default.
- *   P3. All operations of one edge share one `edge` object: its identity is the identity of their
- *       budget, their bulkhead and their endpoints.
+ *   P1. Every number is in the unit that its name states, and is passed unchanged to a component in
+ *       `policy/`.
+ *   P2. A value that is not listed in `declared` is the default.
+ *   P3. All operations of an edge share one `edge` object. That object is the key for their retry
+ *       budget, bulkhead and endpoints.
  *
- * Source: the defaults are those of Linkerd, Finagle and Envoy where these agree; the headers of the
- * machines in `policy` say why each is as it is.
+ * The defaults follow Linkerd, Finagle and Envoy where those agree. The module headers in `policy/`
+ * give the reason for each.
  */
 import { type Duration, durationMs } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Transport } from '../world/index.ts'
 import type { Command, Query } from './contract.ts'
+import { CRITICALITIES, type Criticality } from './criticality.ts'
+import { assertKnownOptions } from './options.ts'
 import { type Preset, type PresetPolicy, presets } from './preset.ts'
 
-/** How much it matters that a call is served; under overload the least important is refused first. */
-export type Criticality = 'critical-plus' | 'critical' | 'sheddable-plus' | 'sheddable'
+/** Where a policy value that is not the default was declared. */
+export type PolicySource = 'preset' | 'edge' | 'operation'
 
-/** Who chose a number that is not the default. */
-export type Chooser = 'preset' | 'edge' | 'operation'
-
-/** What all operations of one edge share. */
+/** The part of the policy that all operations of an edge share. */
 export interface EdgePolicy {
-  /** The highest that a call over this edge may claim; `undefined`: what the caller's own caller claimed. */
+  /**
+   * The highest criticality of a call on this edge. If `undefined`, a call inherits it from the
+   * current request.
+   */
   readonly criticality: Criticality | undefined
-  /** What carries the calls to a service of ours; HTTP carries those to a foreign one. */
+  /**
+   * The transport for calls to Holdfast services. External services are always called over HTTP.
+   */
   readonly transport: Transport
   readonly budget: {
     readonly retriesMax: number
     readonly callsPerRetry: number
-    readonly trickleMs: number
+    readonly refillIntervalMs: number
   }
   readonly bulkhead: {
     readonly inFlightMax: number
     readonly queueMax: number
     readonly waitMsMax: number
   }
-  readonly pause: {
+  readonly retryAfter: {
     readonly holdMsMax: number
     readonly waitingMax: number
   }
@@ -55,44 +60,50 @@ export interface EdgePolicy {
     readonly successMin: number
     readonly ejectMs: number
     readonly ejectMsMax: number
-    readonly ejectedShareMax: number
-    readonly panicShare: number
+    readonly ejectedRatioMax: number
+    readonly panicThreshold: number
   }
 }
 
-/** When the circuit of one operation opens, and for how long. */
+/** The resolved circuit breaker settings of one operation. */
 export interface BreakerPolicy {
   readonly callsMin: number
-  readonly failureShare: number
-  readonly badShare: number
+  readonly failureRate: number
+  readonly failureOrSlowRate: number
   readonly openMs: number
   readonly openMsMax: number
-  readonly trialMsMax: number
-  /** The class of an input, each of which has a circuit of its own; `undefined`: all have one. */
-  readonly per: ((input: never) => string) | undefined
+  readonly halfOpenMsMax: number
+  /**
+   * Maps an input to a key. Each key has its own circuit breaker. If `undefined`, all calls share
+   * one.
+   */
+  readonly keyBy: ((input: never) => string) | undefined
 }
 
-/** When a query is asked a second time before the first answer is there. */
+/** The resolved settings for hedging: sending a query again before the first response arrives. */
 export interface HedgePolicy {
-  /** `undefined`: the time in which the share `quantile` of at least `samplesMin` recent answers came. */
+  /**
+   * The delay before hedging. If `undefined`, it is the `quantile` of recent latency, once there
+   * are `samplesMin` samples.
+   */
   readonly delayMs: number | undefined
   readonly quantile?: number
   readonly samplesMin?: number
-  readonly shareMax: number
+  readonly ratioMax: number
   readonly burst: number
 }
 
-/** How long an answer may be used again. */
+/** The resolved response cache settings of one query. */
 export interface CachePolicy {
-  readonly freshMs: number
+  readonly maxAgeMs: number
   readonly staleWhileRevalidateMs: number
   readonly staleIfErrorMs: number
   readonly entriesMax: number
-  /** Whose answer it is, beyond the input; `undefined`: everybody's. */
-  readonly per: (() => string) | undefined
+  /** Returns an additional part of the cache key. If `undefined`, only the input is used. */
+  readonly varyBy: (() => string) | undefined
 }
 
-/** The resolved behaviour of one operation over one edge. */
+/** The resolved policy of one operation on one edge. */
 export interface ResolvedPolicy {
   readonly deadlineMs: number
   readonly attemptsMax: number
@@ -101,52 +112,77 @@ export interface ResolvedPolicy {
   readonly hedge: HedgePolicy | undefined
   readonly cache: CachePolicy | undefined
   readonly edge: EdgePolicy
-  /** The path of each number that was declared, such as `'breaker.openMs'`, and where. */
-  readonly declared: Readonly<Record<string, Chooser>>
+  /** Where each non-default value was declared, by its path, such as `'breaker.openMs'`. */
+  readonly declared: Readonly<Record<string, PolicySource>>
 }
 
-/** How many calls of an edge are under way at once in one process, and how many wait for a moment. */
+/** Limits on the calls of one edge that are in flight or queued, per process. */
 export interface Concurrency {
-  /** @defaultValue 64 */
+  /** The maximum number of calls in flight, from 1 to 10,000. @defaultValue 64 */
   readonly inFlight?: number
-  /** @defaultValue 16 */
+  /** The maximum number of calls that wait for a free slot, from 0 to 10,000. @defaultValue 16 */
   readonly queue?: number
-  /** The longest wait; never more than a tenth of the time that is left. @defaultValue '50ms'; '250ms' where no limit is set */
-  readonly wait?: Duration
+  /**
+   * The maximum time in the queue. A call never waits for more than a tenth of its remaining
+   * deadline. @defaultValue '50ms', or '250ms' if the edge has no `concurrency` option
+   */
+  readonly queueTimeout?: Duration
 }
 
-/** When the circuit opens: after `calls` results of ten seconds, of which the share `failures` failed. */
+/**
+ * Circuit breaker options. The circuit opens when at least `minCalls` calls completed in the last
+ * 10 seconds and the fraction that failed reaches `failureRate`.
+ */
 export interface BreakerOption<Input = never> {
-  /** @defaultValue 20 */
-  readonly calls?: number
-  /** From above 0 to 1. @defaultValue 0.5 */
-  readonly failures?: number
-  /** How long all calls are refused before one is tried; give or take a fifth. @defaultValue '500ms' */
-  readonly open?: Duration
   /**
-   * A circuit for each class of inputs, such as the shard that they go to: while one is dead, the others
-   * are called. @defaultValue one circuit for all
+   * The minimum number of calls in the last 10 seconds before the circuit can open. @defaultValue
+   * 20
    */
-  readonly per?: (input: Input) => string
+  readonly minCalls?: number
+  /**
+   * The fraction of failed calls that opens the circuit: greater than 0 and at most 1.
+   * @defaultValue 0.5
+   */
+  readonly failureRate?: number
+  /**
+   * How long the circuit stays open before it allows a trial call, with 20% jitter. @defaultValue
+   * '500ms'
+   */
+  readonly openFor?: Duration
+  /**
+   * Maps an input to a key, such as its shard. Each key has its own circuit breaker, so one failing
+   * shard does not block calls to the others.
+   *
+   * @defaultValue one circuit breaker for all calls
+   */
+  readonly keyBy?: (input: Input) => string
 }
 
-/** How long an answer may be used again. */
+/** Response cache options for a query. */
 export interface CacheOption {
-  readonly fresh: Duration
-  /** Served at once while a new one is fetched, for so long after it was fresh. @defaultValue '10s' */
-  readonly staleWhileRevalidate?: Duration
-  /** Served instead of a failure, for so long after it was fresh. @defaultValue '5m' */
-  readonly staleIfError?: Duration
-  /** @defaultValue 1000 */
-  readonly entries?: number
+  /** How long a cached response is fresh, which means that it is returned without a request. */
+  readonly maxAge: Duration
   /**
-   * What an answer depends on beyond the input, such as the tenant for whom the current request is served.
-   * Asked where the call is made. @defaultValue nothing: who asks the same gets the same answer
+   * How long after `maxAge` a stale response is still returned while it is refreshed in the
+   * background. @defaultValue '10s'
    */
-  readonly per?: () => string
+  readonly staleWhileRevalidate?: Duration
+  /**
+   * How long after `maxAge` a stale response is returned in place of a failure. @defaultValue '5m'
+   */
+  readonly staleIfError?: Duration
+  /** The maximum number of cached responses, from 1 to 100,000. @defaultValue 1000 */
+  readonly maxEntries?: number
+  /**
+   * Returns anything other than the input that the response depends on, such as the current tenant.
+   * It runs in the context of the call, and its result becomes part of the cache key.
+   *
+   * @defaultValue none, so calls with the same input share a cached response
+   */
+  readonly varyBy?: () => string
 }
 
-/** What was written for the edge, as far as its operations share it. */
+/** The declared options that apply to all operations of an edge. */
 export interface EdgeDeclaration {
   readonly deadline?: Duration | undefined
   readonly preset?: Preset | undefined
@@ -155,73 +191,76 @@ export interface EdgeDeclaration {
   readonly transport?: Transport | undefined
 }
 
-/** What was written for one operation. The compiler let less through than this. */
+/** The declared options of one operation. The public type, `OperationPolicy`, is stricter. */
 export interface OperationDeclaration {
   readonly deadline?: Duration
-  readonly retry?: number
+  readonly maxAttempts?: number
   readonly fallback?: unknown
   readonly breaker?: boolean | BreakerOption
   readonly hedge?: true | Duration
   readonly cache?: CacheOption
 }
 
-/** Attempts of a query and of a keyed command where nothing is declared. */
+/** The default number of attempts for queries and for commands with an idempotency key. */
 const ATTEMPTS_DEFAULT = 3
 
-/** What `Attempts` says to the compiler. */
+/** The upper bound of the `Attempts` type, for the run-time check. */
 const ATTEMPTS_MAX = 5
 
-/** One process of one caller has no use for more, and no callee for so many from each. */
+/**
+ * The highest concurrency limit. One process cannot use more, and an upstream cannot serve that
+ * many for each caller.
+ */
 const IN_FLIGHT_MAX = 10_000
 
-const criticalities: readonly string[] = [
-  'critical-plus',
-  'critical',
-  'sheddable-plus',
-  'sheddable',
-] satisfies readonly Criticality[]
-
-/** What the operations of an edge begin with. */
+/** The edge-level policy from which each operation's policy is derived. */
 export interface SharedPolicy {
   readonly edge: EdgePolicy
   readonly deadlineMs: number
-  /** What a preset says of those that may be tried again. */
+  /** The preset's number of attempts for operations that are safe to retry. */
   readonly attempts: number | undefined
-  readonly declared: Readonly<Record<string, Chooser>>
+  readonly declared: Readonly<Record<string, PolicySource>>
 }
 
-/** What the operations of an edge share, and which of it was declared. */
-export function edgePolicy(target: string, declaration: EdgeDeclaration): SharedPolicy {
+/** Resolves the edge-level options and records which of them were declared. */
+export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration): SharedPolicy {
   const { concurrency, transport, preset } = declaration
   if (preset !== undefined && !Object.hasOwn(presets, preset))
-    refuse(target, `the preset '${preset}' is none of ${Object.keys(presets).join(', ')}`)
-  const begun: PresetPolicy = preset === undefined ? {} : presets[preset]
-  const { deadline = begun.deadline, criticality = begun.criticality } = declaration
-  if (deadline === undefined) refuse(target, 'it has no deadline, and no preset that says one')
-  const given = typeof concurrency === 'number' ? { inFlight: concurrency } : (concurrency ?? {})
-  refuseUnknown(target, given, ['inFlight', 'queue', 'wait'])
-  // Who sets a limit wants it to bite. Where nobody did, a burst of 256 callers shall get through.
-  const isUnlimited = concurrency === undefined
-  const { inFlight = 64, queue = isUnlimited ? 192 : 16, wait } = given
-  bounded(target, 'concurrency', inFlight, { min: 1, max: IN_FLIGHT_MAX })
-  bounded(target, 'concurrency.queue', queue, { min: 0, max: IN_FLIGHT_MAX })
-  if (criticality !== undefined && !criticalities.includes(criticality))
-    refuse(target, `the criticality '${criticality}' is none of ${criticalities.join(', ')}`)
+    throwInvalidEdge(target, `unknown preset '${preset}'. Valid values: ${Object.keys(presets).join(', ')}`)
+  const presetPolicy: PresetPolicy = preset === undefined ? {} : presets[preset]
+  const { deadline = presetPolicy.deadline, criticality = presetPolicy.criticality } = declaration
+  if (deadline === undefined) throwInvalidEdge(target, 'no deadline is set. Set `deadline`, or use a preset that includes one')
+  const options = typeof concurrency === 'number' ? { inFlight: concurrency } : (concurrency ?? {})
+  assertKnownOptions(`edge to '${target}': concurrency`, options, [
+    'inFlight',
+    'queue',
+    'queueTimeout',
+  ])
+  // An explicit limit should take effect promptly. Without one, a burst of 256 calls must get
+  // through.
+  const usesDefaultLimit = concurrency === undefined
+  const { inFlight = 64, queue = usesDefaultLimit ? 192 : 16, queueTimeout } = options
+  assertIntegerInRange(target, 'concurrency', inFlight, { min: 1, max: IN_FLIGHT_MAX })
+  assertIntegerInRange(target, 'concurrency.queue', queue, { min: 0, max: IN_FLIGHT_MAX })
+  if (criticality !== undefined && !CRITICALITIES.includes(criticality))
+    throwInvalidEdge(target, `unknown criticality '${criticality}'. Valid values: ${CRITICALITIES.join(', ')}`)
   if (transport !== undefined && transport !== 'mux' && transport !== 'http')
-    refuse(target, `the transport '${String(transport)}' is not supported; use 'http' or 'mux'`)
+    throwInvalidEdge(target, `the transport '${String(transport)}' is not supported; use 'http' or 'mux'`)
   const edge: EdgePolicy = {
     criticality,
     transport: transport ?? 'http',
-    budget: { retriesMax: 10, callsPerRetry: 10, trickleMs: 10_000 },
+    budget: { retriesMax: 10, callsPerRetry: 10, refillIntervalMs: 10_000 },
     bulkhead: {
       inFlightMax: inFlight,
       queueMax: queue,
-      waitMsMax: wait === undefined ? (isUnlimited ? 250 : 50) : durationMs(wait),
+      waitMsMax: queueTimeout === undefined ? (usesDefaultLimit ? 250 : 50) : durationMs(queueTimeout),
     },
-    // Whoever may wait for a slot may wait for the end of a pause, and gets one then.
-    pause: { holdMsMax: 300_000, waitingMax: queue },
+    // The hold queue is as long as the bulkhead queue, so each held call finds room when the hold
+    // ends.
+    retryAfter: { holdMsMax: 300_000, waitingMax: queue },
     endpoints: {
-      // A few callers of a large fleet shall not leave most of it idle; sessions have room for 256.
+      // Large enough that a few callers do not leave most of a large fleet idle. The mux transport
+      // allows 256.
       endpointsMax: 100,
       decayMs: 10_000,
       penaltyMs: 5_000,
@@ -231,153 +270,164 @@ export function edgePolicy(target: string, declaration: EdgeDeclaration): Shared
       successMin: 0.8,
       ejectMs: 1_000,
       ejectMsMax: 60_000,
-      ejectedShareMax: 0.5,
-      panicShare: 0.5,
+      ejectedRatioMax: 0.5,
+      panicThreshold: 0.5,
     },
   }
-  const concerning = {
+  const edgePaths = {
     'edge.criticality': declaration.criticality,
     'edge.transport': transport,
-    'edge.bulkhead.inFlightMax': given.inFlight,
-    'edge.bulkhead.queueMax': given.queue,
-    'edge.bulkhead.waitMsMax': wait,
-    'edge.pause.waitingMax': given.queue,
+    'edge.bulkhead.inFlightMax': options.inFlight,
+    'edge.bulkhead.queueMax': options.queue,
+    'edge.bulkhead.waitMsMax': queueTimeout,
+    'edge.retryAfter.waitingMax': options.queue,
   }
-  const byPreset = { deadlineMs: begun.deadline, 'edge.criticality': begun.criticality }
-  const paths = { deadlineMs: declaration.deadline, ...concerning }
-  const declared = { ...chosen(byPreset, 'preset'), ...chosen(paths, 'edge') }
-  return { edge, deadlineMs: durationMs(deadline), attempts: begun.attempts, declared }
+  const presetPaths = { deadlineMs: presetPolicy.deadline, 'edge.criticality': presetPolicy.criticality }
+  const paths = { deadlineMs: declaration.deadline, ...edgePaths }
+  const declared = { ...recordSource(presetPaths, 'preset'), ...recordSource(paths, 'edge') }
+  return { edge, deadlineMs: durationMs(deadline), attempts: presetPolicy.maxAttempts, declared }
 }
 
-/** The policy of one operation. @throws HF_DECLARATION_INVALID if it says what cannot be enforced. */
-export function operationPolicy(
+/**
+ * Resolves the policy of one operation. @throws HF_DECLARATION_INVALID if an option cannot be
+ * enforced.
+ */
+export function resolveOperationPolicy(
   operation: (Command | Query) & { readonly name: string },
   shared: SharedPolicy,
   declared: OperationDeclaration,
 ): ResolvedPolicy {
-  const isRepeatable = operation.kind === 'query' || operation.keyed
-  const { retry = 1 } = declared
-  // The compiler says both, but Node runs TypeScript without asking it.
-  bounded(operation.name, 'retry', retry, { min: 1, max: ATTEMPTS_MAX })
-  if (retry > 1 && !isRepeatable)
-    refuse(operation.name, `retry is ${retry}, which repeats the effect: the command has no key`)
-  const ownMs = declared.deadline === undefined ? Infinity : durationMs(declared.deadline)
-  const deadlineMs = Math.min(shared.deadlineMs, ownMs)
+  const isIdempotent = operation.kind === 'query' || operation.keyed
+  const { maxAttempts = 1 } = declared
+  // The types enforce both rules, but Node runs TypeScript without type-checking it.
+  assertIntegerInRange(operation.name, 'maxAttempts', maxAttempts, { min: 1, max: ATTEMPTS_MAX })
+  if (maxAttempts > 1 && !isIdempotent)
+    throwInvalidEdge(
+      operation.name,
+      `maxAttempts is ${maxAttempts}, but a retry could repeat the effect. Add an idempotencyKey to the command`,
+    )
+  const operationDeadlineMs = declared.deadline === undefined ? Infinity : durationMs(declared.deadline)
+  const deadlineMs = Math.min(shared.deadlineMs, operationDeadlineMs)
   return {
     deadlineMs,
-    attemptsMax: declared.retry ?? (isRepeatable ? (shared.attempts ?? ATTEMPTS_DEFAULT) : 1),
+    attemptsMax: declared.maxAttempts ?? (isIdempotent ? (shared.attempts ?? ATTEMPTS_DEFAULT) : 1),
     fallback: 'fallback' in declared ? { value: declared.fallback } : undefined,
-    breaker: breakerOf(operation.name, declared.breaker ?? true, deadlineMs),
-    hedge: hedgeOf(declared.hedge),
-    cache: cacheOf(operation.name, declared.cache),
+    breaker: resolveBreaker(operation.name, declared.breaker ?? true, deadlineMs),
+    hedge: resolveHedge(declared.hedge),
+    cache: resolveCache(operation.name, declared.cache),
     edge: shared.edge,
     declared: {
       ...shared.declared,
-      ...chosen({ attemptsMax: isRepeatable ? shared.attempts : undefined }, 'preset'),
-      ...(ownMs < shared.deadlineMs ? { deadlineMs: 'operation' as const } : {}),
-      ...chosen(pathsOf(declared), 'operation'),
+      ...recordSource({ attemptsMax: isIdempotent ? shared.attempts : undefined }, 'preset'),
+      ...(operationDeadlineMs < shared.deadlineMs ? { deadlineMs: 'operation' as const } : {}),
+      ...recordSource(indexByPolicyPath(declared), 'operation'),
     },
   }
 }
 
-function breakerOf(
+function resolveBreaker(
   name: string,
   declared: boolean | BreakerOption,
   deadlineMs: number,
 ): BreakerPolicy | undefined {
   if (declared === false) return undefined
-  const given: BreakerOption = declared === true ? {} : declared
-  refuseUnknown(name, given, ['calls', 'failures', 'open', 'per'])
-  const { calls = 20, failures = 0.5, open = '500ms', per } = given
-  bounded(name, 'breaker.calls', calls, { min: 1, max: 100_000 })
-  if (!(failures > 0 && failures <= 1))
-    refuse(name, `breaker.failures is ${failures}, not a share above 0 and up to 1`)
-  const openMs = durationMs(open)
+  const options: BreakerOption = declared === true ? {} : declared
+  assertKnownOptions(`edge to '${name}': breaker`, options, [
+    'minCalls',
+    'failureRate',
+    'openFor',
+    'keyBy',
+  ])
+  const { minCalls = 20, failureRate = 0.5, openFor = '500ms', keyBy } = options
+  assertIntegerInRange(name, 'breaker.minCalls', minCalls, { min: 1, max: 100_000 })
+  if (!(failureRate > 0 && failureRate <= 1))
+    throwInvalidEdge(name, `breaker.failureRate is ${failureRate}, but must be greater than 0 and at most 1`)
+  const openMs = durationMs(openFor)
   return {
-    callsMin: calls,
-    failureShare: failures,
-    // Slow successes open only a circuit in which next to nothing else is left.
-    badShare: Math.max(failures, 0.8),
+    callsMin: minCalls,
+    failureRate,
+    // Slow successful calls open the circuit only when almost every call is slow or fails.
+    failureOrSlowRate: Math.max(failureRate, 0.8),
     openMs,
-    // It does not grow: two trials a second are no load, and a circuit that had doubled its time kept the
-    // callers away for five seconds after a callee was back (paper N11).
+    // The open time does not grow. Two trial calls per second are a negligible load, and doubling
+    // the time blocked callers for five seconds after the upstream had recovered (paper N11).
     openMsMax: openMs,
-    // A trial that still runs has not failed.
-    trialMsMax: Math.max(10_000, deadlineMs),
-    per,
+    // A trial call that is still within its deadline has not failed.
+    halfOpenMsMax: Math.max(10_000, deadlineMs),
+    keyBy,
   }
 }
 
-function hedgeOf(declared: true | Duration | undefined): HedgePolicy | undefined {
+function resolveHedge(declared: true | Duration | undefined): HedgePolicy | undefined {
   if (declared === undefined) return undefined
   const delayMs = declared === true ? undefined : durationMs(declared)
-  const shares = { shareMax: 0.05, burst: 30 }
+  const limits = { ratioMax: 0.05, burst: 30 }
   return delayMs === undefined
-    ? { delayMs, quantile: 0.95, samplesMin: 100, ...shares }
-    : { delayMs, ...shares }
+    ? { delayMs, quantile: 0.95, samplesMin: 100, ...limits }
+    : { delayMs, ...limits }
 }
 
-function cacheOf(name: string, declared: CacheOption | undefined): CachePolicy | undefined {
+function resolveCache(name: string, declared: CacheOption | undefined): CachePolicy | undefined {
   if (declared === undefined) return undefined
-  refuseUnknown(name, declared, ['fresh', 'staleWhileRevalidate', 'staleIfError', 'entries', 'per'])
-  const { fresh, staleWhileRevalidate = '10s', staleIfError = '5m', entries = 1_000 } = declared
-  bounded(name, 'cache.entries', entries, { min: 1, max: 100_000 })
+  assertKnownOptions(`edge to '${name}': cache`, declared, [
+    'maxAge',
+    'staleWhileRevalidate',
+    'staleIfError',
+    'maxEntries',
+    'varyBy',
+  ])
+  const { maxAge, staleWhileRevalidate = '10s', staleIfError = '5m', maxEntries = 1_000 } = declared
+  assertIntegerInRange(name, 'cache.maxEntries', maxEntries, { min: 1, max: 100_000 })
   return {
-    freshMs: durationMs(fresh),
+    maxAgeMs: durationMs(maxAge),
     staleWhileRevalidateMs: durationMs(staleWhileRevalidate),
     staleIfErrorMs: durationMs(staleIfError),
-    entriesMax: entries,
-    per: declared.per,
+    entriesMax: maxEntries,
+    varyBy: declared.varyBy,
   }
 }
 
-/** The declared options by the path of the number that they became. */
-function pathsOf(declared: OperationDeclaration): Readonly<Record<string, unknown>> {
+/** Returns the declared options, keyed by the path of the policy value that each one sets. */
+function indexByPolicyPath(declared: OperationDeclaration): Readonly<Record<string, unknown>> {
   const { breaker, cache } = declared
-  const { calls, failures, open, per }: BreakerOption = typeof breaker === 'object' ? breaker : {}
+  const { minCalls, failureRate, openFor, keyBy }: BreakerOption =
+    typeof breaker === 'object' ? breaker : {}
   return {
-    attemptsMax: declared.retry,
+    attemptsMax: declared.maxAttempts,
     fallback: 'fallback' in declared ? true : undefined,
     breaker: breaker === false ? true : undefined,
-    'breaker.callsMin': calls,
-    'breaker.failureShare': failures,
-    'breaker.openMs': open,
-    'breaker.per': per,
+    'breaker.callsMin': minCalls,
+    'breaker.failureRate': failureRate,
+    'breaker.openMs': openFor,
+    'breaker.keyBy': keyBy,
     'hedge.delayMs': declared.hedge,
-    'cache.freshMs': cache?.fresh,
+    'cache.maxAgeMs': cache?.maxAge,
     'cache.staleWhileRevalidateMs': cache?.staleWhileRevalidate,
     'cache.staleIfErrorMs': cache?.staleIfError,
-    'cache.entriesMax': cache?.entries,
-    'cache.per': cache?.per,
+    'cache.entriesMax': cache?.maxEntries,
+    'cache.varyBy': cache?.varyBy,
   }
 }
 
-function chosen(
+function recordSource(
   paths: Readonly<Record<string, unknown>>,
-  by: Chooser,
-): Readonly<Record<string, Chooser>> {
+  source: PolicySource,
+): Readonly<Record<string, PolicySource>> {
   const declared = Object.keys(paths).filter((path) => paths[path] !== undefined)
-  return Object.fromEntries(declared.map((path) => [path, by]))
+  return Object.fromEntries(declared.map((path) => [path, source]))
 }
 
-function bounded(
+function assertIntegerInRange(
   where: string,
-  what: string,
+  option: string,
   value: number,
   { min, max }: { readonly min: number; readonly max: number },
 ): void {
   if (Number.isInteger(value) && value >= min && value <= max) return
-  refuse(where, `${what} is ${value}, not a whole number from ${min} to ${max}`)
+  throwInvalidEdge(where, `${option} must be an integer from ${min} to ${max}, but is ${value}`)
 }
 
-/** Refuses options that would be believed in vain. */
-export function refuseUnknown(where: string, options: object, known: readonly string[]): void {
-  const unknown = Object.keys(options).find((each) => !known.includes(each))
-  if (unknown !== undefined)
-    refuse(where, `'${unknown}' cannot be enforced here; what can is ${known.join(', ')}`)
-}
-
-/** Refuses a declaration. */
-export function refuse(where: string, detail: string): never {
+/** Throws `HF_DECLARATION_INVALID` for an invalid edge declaration. */
+export function throwInvalidEdge(where: string, detail: string): never {
   throw new HoldfastError('HF_DECLARATION_INVALID', { detail: `edge to '${where}': ${detail}` })
 }

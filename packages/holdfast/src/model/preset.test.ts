@@ -1,48 +1,49 @@
 /**
- * A preset is what stands in its table, as far as it is legal, and what is declared beside it wins.
+ * Tests that a preset applies its values where they are allowed, and that explicit options override
+ * it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { durationMs } from '../time/index.ts'
 import { edge } from './edge.ts'
 import { payments } from '../../../../test/support/payments.ts'
-import { placeOfCaller } from './source-location.ts'
+import { findCallerLocation } from './source-location.ts'
 import { type PresetPolicy, presets, type TimedPreset } from './preset.ts'
 
 const timed = ['interactive', 'background'] satisfies readonly TimedPreset[]
 
-/** What the types refuse, a program without types may still write. */
-function untyped(options: object): unknown {
+/** Declares an edge without type checking, as plain JavaScript would. */
+function declareUntyped(options: object): unknown {
   return edge(payments, options as never)
 }
 
 function stack(...frames: readonly string[]): string {
-  return ['Error: where am I?', ...frames].join('\n')
+  return ['Error: stack capture', ...frames].join('\n')
 }
 
 for (const preset of timed) {
-  test(`${preset}: every number of it is what an edge gets, and is said to come from it`, () => {
-    const says: PresetPolicy = presets[preset]
+  test(`${preset}: an edge gets the preset's values and records the preset as their source`, () => {
+    const expected: PresetPolicy = presets[preset]
     const { authorize, ping } = edge(payments, { preset })
 
-    assert.equal(authorize.policy.deadlineMs, durationMs(says.deadline ?? assert.fail()))
-    assert.equal(authorize.policy.edge.criticality, says.criticality)
-    assert.equal(authorize.policy.attemptsMax, says.attempts ?? 3)
-    assert.equal(ping.policy.attemptsMax, 1, 'a command without a key is sent once all the same')
+    assert.equal(authorize.policy.deadlineMs, durationMs(expected.deadline ?? assert.fail()))
+    assert.equal(authorize.policy.edge.criticality, expected.criticality)
+    assert.equal(authorize.policy.attemptsMax, expected.maxAttempts ?? 3)
+    assert.equal(ping.policy.attemptsMax, 1, 'a command without an idempotency key still has one attempt')
     assert.deepEqual(authorize.policy.declared, {
       deadlineMs: 'preset',
       'edge.criticality': 'preset',
-      ...(says.attempts === undefined ? {} : { attemptsMax: 'preset' }),
+      ...(expected.maxAttempts === undefined ? {} : { attemptsMax: 'preset' }),
     })
   })
 }
 
-test('what is declared beside a preset wins, and is said to', () => {
+test('explicit options override a preset and are recorded as the source', () => {
   const { authorize, balance } = edge(payments, {
     preset: 'background',
     deadline: '4s',
     criticality: 'critical',
-    ops: { balance: { retry: 2 } },
+    ops: { balance: { maxAttempts: 2 } },
   })
 
   assert.equal(authorize.policy.deadlineMs, 4_000)
@@ -55,27 +56,27 @@ test('what is declared beside a preset wins, and is said to', () => {
   })
 })
 
-test('once: one attempt, with a deadline that must still be said', () => {
-  const { authorize } = edge(payments, { preset: 'once', deadline: '1s' })
+test('no-retry: makes one attempt and still requires a deadline', () => {
+  const { authorize } = edge(payments, { preset: 'no-retry', deadline: '1s' })
 
   assert.equal(authorize.policy.attemptsMax, 1)
-  assert.throws(() => untyped({ preset: 'once' }), /no deadline, and no preset that says one/)
-  assert.throws(() => untyped({ preset: 'toString' }), /none of interactive, background, once/)
+  assert.throws(() => declareUntyped({ preset: 'no-retry' }), /no deadline is set/)
+  assert.throws(() => declareUntyped({ preset: 'toString' }), /Valid values: interactive, background, no-retry/)
 })
 
-test('a place is the first frame outside of Holdfast, however the engine writes it', () => {
-  const own = [
-    '    at placeOfCaller (file:///h/src/model/place.ts:9:3)',
+test("the caller's location is the first frame outside Holdfast, in any frame format", () => {
+  const holdfastFrames = [
+    '    at findCallerLocation (file:///h/src/model/source-location.ts:9:3)',
     '    at edge (file:///h/src/model/edge.ts:8:1)',
   ]
 
-  const places: readonly [string, string | undefined][] = [
-    [stack(...own, '    at file:///shop/arrows.ts:12:20'), 'file:///shop/arrows.ts:12'],
-    [stack(...own, '    at async load (file:///shop/a b.ts:7:1)'), 'file:///shop/a b.ts:7'],
-    [stack(...own, '    at Object.<anonymous> (/shop/old.cjs:3:9)'), '/shop/old.cjs:3'],
-    [stack(...own, '    at ModuleJob.run (node:internal/modules/esm/module_job:1:2)'), undefined],
+  const cases: readonly [string, string | undefined][] = [
+    [stack(...holdfastFrames, '    at file:///shop/edges.ts:12:20'), 'file:///shop/edges.ts:12'],
+    [stack(...holdfastFrames, '    at async load (file:///shop/a b.ts:7:1)'), 'file:///shop/a b.ts:7'],
+    [stack(...holdfastFrames, '    at Object.<anonymous> (/shop/old.cjs:3:9)'), '/shop/old.cjs:3'],
+    [stack(...holdfastFrames, '    at ModuleJob.run (node:internal/modules/esm/module_job:1:2)'), undefined],
     ['Error', undefined],
   ]
-  for (const [text, place] of places) assert.equal(placeOfCaller(text), place, text)
-  assert.equal(placeOfCaller([]), undefined, 'a program may prepare its stacks otherwise')
+  for (const [text, location] of cases) assert.equal(findCallerLocation(text), location, text)
+  assert.equal(findCallerLocation([]), undefined, 'a program can customize its stack traces')
 })

@@ -1,32 +1,32 @@
 /**
- * Presets: what most edges want, as one word. What is declared beside it wins.
+ * Presets: named sets of default options for common kinds of edge. Explicit options override them.
  */
 import type { Duration } from '../time/index.ts'
-import type { Criticality } from './policy.ts'
+import type { Criticality } from './criticality.ts'
 
-/** What a preset says; the rest is the default. */
+/** The values that a preset sets. All other options keep their defaults. */
 export interface PresetPolicy {
   readonly deadline?: Duration
   readonly criticality?: Criticality
-  /** Attempts in all, for what may be tried again: queries and keyed commands. */
-  readonly attempts?: number
+  /** The total number of attempts for queries and for commands with an idempotency key. */
+  readonly maxAttempts?: number
 }
 
 /** The name of a preset. */
-export type Preset = TimedPreset | 'once'
+export type Preset = TimedPreset | 'no-retry'
 
-/** Those that say how long a call may take, so that the edge need not. */
+/** The presets that include a deadline, so that the edge does not need its own. */
 export type TimedPreset = 'interactive' | 'background'
 
-/** Each preset by its name. */
+/** All presets, by name. */
 export const presets: Readonly<
   Record<TimedPreset, PresetPolicy & { readonly deadline: Duration }>
 > &
-  Readonly<Record<'once', PresetPolicy>> = {
-  /** Somebody looks at a screen and waits. */
+  Readonly<Record<'no-retry', PresetPolicy>> = {
+  /** For calls that a user is waiting for. */
   interactive: { deadline: '1s', criticality: 'critical' },
-  /** Nobody waits: it may take long, give way to others, and try often. */
-  background: { deadline: '10s', criticality: 'sheddable', attempts: 5 },
-  /** One attempt, and whoever called decides. */
-  once: { attempts: 1 },
+  /** For background work, which can take longer, is shed first and retries more often. */
+  background: { deadline: '10s', criticality: 'sheddable', maxAttempts: 5 },
+  /** Makes one attempt and leaves any retry to the caller. */
+  'no-retry': { maxAttempts: 1 },
 }

@@ -1,21 +1,21 @@
 /**
- * Routes: `'GET /orders/:orderId'` against a path. Segments are equal, or are parameters.
+ * Matches a request path against a route such as `'GET /orders/:orderId'`.
  */
 
 /**
- * The parameters of `path`, as they stand there, if it has the shape of the route; else `undefined`.
- * The method is not compared.
+ * Returns the parameters in `path`, still percent-encoded, or `undefined` if the path does not
+ * match the route. The method is not compared.
  */
 export function matchRoute(
   route: string,
   path: string,
 ): Readonly<Record<string, string>> | undefined {
-  const wanted = segments(route.slice(route.indexOf('/')))
-  const given = segments(path)
-  if (wanted.length !== given.length) return undefined
+  const routeSegments = splitPath(route.slice(route.indexOf('/')))
+  const pathSegments = splitPath(path)
+  if (routeSegments.length !== pathSegments.length) return undefined
   const parameters: Record<string, string> = {}
-  for (const [index, segment] of wanted.entries()) {
-    const value = given[index] ?? ''
+  for (const [index, segment] of routeSegments.entries()) {
+    const value = pathSegments[index] ?? ''
     if (!segment.startsWith(':')) {
       if (segment !== value) return undefined
     } else {
@@ -26,11 +26,13 @@ export function matchRoute(
   return parameters
 }
 
-/** What two routes share if each path of one is a path of the other: how parameters are called is nothing to a path. */
+/**
+ * Removes the parameter names from a route. Two routes with the same shape match the same paths.
+ */
 export function routeShape(route: string): string {
   return route.replaceAll(/\/:[^/]+/g, '/:')
 }
 
-function segments(path: string): string[] {
+function splitPath(path: string): string[] {
   return path.split('/').slice(1)
 }

@@ -1,41 +1,41 @@
 /**
- * Any schema library: the part of Standard Schema 1.1 that Holdfast needs.
+ * The subset of Standard Schema 1.1 that Holdfast uses to work with any schema library.
  *
- * The interface is copied because the specification asks for it: it is types only, so that zod,
- * valibot and arktype fit without being imported.
+ * The specification recommends copying the interface. It contains only types, so Zod, Valibot and
+ * ArkType work without being imported.
  *
  * @see https://standardschema.dev
  */
 import { escapeText } from '../errors/index.ts'
 
-/** One thing that is wrong with a value, and where. */
+/** One validation problem and its path in the value. */
 export interface Issue {
   readonly message: string
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** The verdict of a schema. */
-export type Verdict<Output> =
+/** The result of validation: the parsed value, or the issues that were found. */
+export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly Issue[] }
 
-/** A schema of any library that follows Standard Schema. */
+/** A schema from any library that implements Standard Schema. */
 export interface Schema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
-    readonly validate: (value: unknown) => Verdict<Output> | Promise<Verdict<Output>>
+    readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>
     readonly types?: { readonly input: Input; readonly output: Output } | undefined
   }
 }
 
-/** What a caller may send. */
+/** The type that a schema accepts. */
 export type InputOf<S extends Schema> = NonNullable<S['~standard']['types']>['input']
-/** What a handler receives. */
+/** The type that a schema produces. */
 export type OutputOf<S extends Schema> = NonNullable<S['~standard']['types']>['output']
 
-/** The schema of "nothing": accepts only the absence of a value. */
-export const nothing: Schema<void> = {
+/** A schema that accepts only `undefined` and `null`, for commands without an output. */
+export const voidSchema: Schema<void> = {
   '~standard': {
     version: 1,
     vendor: 'holdfast',
@@ -46,16 +46,16 @@ export const nothing: Schema<void> = {
   },
 }
 
-/** Issues as one line for people: `items.0.quantity: expected a number`. */
+/** Formats the first five issues as one line, such as `items.0.quantity: expected a number`. */
 export function describeIssues(issues: readonly Issue[]): string {
   return issues
     .slice(0, 5)
     .map(({ path, message }) =>
-      escapeText(path?.length ? `${path.map(segment).join('.')}: ${message}` : message),
+      escapeText(path?.length ? `${path.map(formatSegment).join('.')}: ${message}` : message),
     )
     .join('; ')
 }
 
-function segment(part: PropertyKey | { readonly key: PropertyKey }): string {
+function formatSegment(part: PropertyKey | { readonly key: PropertyKey }): string {
   return String(typeof part === 'object' ? part.key : part)
 }

@@ -1,6 +1,5 @@
 /**
- * The compile-time half of the serialization rule: types that JSON cannot hold do not compile where a value
- * is sent (docs/serialization.md).
+ * Types that reject, at compile time, values that JSON cannot represent (docs/serialization.md).
  */
 
 /** The named field is a Set, a Map, a bigint or bytes. Declare an array, a record or a string instead. */

@@ -1,20 +1,23 @@
 /**
- * Where in the user's code something was declared.
+ * Finds the location in the user's code at which something was declared.
  */
 
-/** `file:///shop/arrows.ts:12` of a stack; the parts are the file and the line. */
+/**
+ * Matches a stack frame and captures its file and line, such as `file:///shop/edges.ts` and `12`.
+ */
 const FRAME = /(?:\(|at (?:async )?)((?:file:\/\/)?(?:\/|[A-Za-z]:[\\/])[^()]*):(\d+):\d+\)?$/
 
 /**
- * File and line of the first frame that is not Holdfast's own, or `undefined` where the engine does not say.
- * The first frame of all is this function's, and everything beside its folder is Holdfast's.
+ * Returns the file and line of the first stack frame outside Holdfast, or `undefined` if the stack
+ * has none. The top frame is this function's own, so everything under its parent folder belongs to
+ * Holdfast.
  */
-export function placeOfCaller(stack: unknown = new Error('where am I?').stack): string | undefined {
+export function findCallerLocation(stack: unknown = new Error('stack capture').stack): string | undefined {
   if (typeof stack !== 'string') return undefined
-  const [own, ...frames] = stack.split('\n').flatMap((line) => {
+  const [ownFrame, ...frames] = stack.split('\n').flatMap((line) => {
     const [, file, number] = FRAME.exec(line) ?? []
-    return file === undefined ? [] : [{ file, place: `${file}:${number}` }]
+    return file === undefined ? [] : [{ file, location: `${file}:${number}` }]
   })
-  const home = own?.file.replace(/[^/\\]+[/\\][^/\\]+$/, '')
-  return frames.find(({ file }) => home !== undefined && !file.startsWith(home))?.place
+  const packageRoot = ownFrame?.file.replace(/[^/\\]+[/\\][^/\\]+$/, '')
+  return frames.find(({ file }) => packageRoot !== undefined && !file.startsWith(packageRoot))?.location
 }

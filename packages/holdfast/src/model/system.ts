@@ -1,55 +1,67 @@
 /**
- * A system: the services that belong together, and the foreign ones they call.
+ * A system is a set of services that work together, plus the external services that they call.
  *
- * It is the smallest value from which every arrow follows: calls from `uses`, events from the
- * subscriptions. Checked when it is declared, so that a missing neighbour is found at start and not
- * at the first order.
+ * Every edge is derived from it: call edges from `uses`, and event edges from subscriptions. It is
+ * validated when it is declared, so that a missing dependency is reported at startup and not on the
+ * first request.
  */
 import { HoldfastError } from '../errors/index.ts'
 import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
 import type { Contract } from './contract.ts'
 import { deepFreeze } from './freeze.ts'
+import { assertKnownOptions } from './options.ts'
 import type { Service } from './service.ts'
 
-/** A service that is not ours. In production `HOLDFAST_URL_<NAME>` says where it is. */
-export interface Foreign {
+/** A service outside the system. In production, `HOLDFAST_URL_<NAME>` gives its address. */
+export interface ExternalService {
   readonly name: string
   readonly contract: Contract
-  /** A program that stands in for it in development; it must listen on `PORT`. */
-  readonly standIn: URL | undefined
+  /** A program that replaces the service in development. It must listen on `PORT`. */
+  readonly stub: URL | undefined
 }
 
-/** Declares a foreign service by its contract. */
-export function foreign(contract: Contract, options: { readonly standIn?: URL } = {}): Foreign {
-  return { name: contract['~contract'].name, contract, standIn: options.standIn }
+/**
+ * Declares an external service, such as a third-party API, from its contract. `options.stub` names
+ * a program that replaces it in development.
+ */
+export function external(
+  contract: Contract,
+  options: { readonly stub?: URL } = {},
+): ExternalService {
+  const { name } = contract['~contract']
+  assertKnownOptions(`external service '${name}'`, options, ['stub'])
+  return { name, contract, stub: options.stub }
 }
 
-/** The arrow on which events travel: everything that `target` subscribes to at `source`. */
+/** The edge that carries all the events of `source` to which `target` subscribes. */
 export interface EventEdge {
-  /** `orders>inventory`. */
+  /** The name of the edge, such as `orders>inventory`. */
   readonly name: string
   readonly source: string
   readonly target: string
-  /** Names of the events of `source` that `target` subscribes to. */
+  /** The names of the events of `source` to which `target` subscribes. */
   readonly events: readonly string[]
-  /** Those whose dead letters do not hold up the later events of their key. */
-  readonly skips: readonly string[]
-  /** End to end if one of its events wants it: they share the order of their keys. */
-  readonly acknowledged: Acknowledgement
-  /** Binary if one of its events wants it. */
-  readonly mode: ContentMode
+  /** The events whose dead letters do not block later events with the same ordering key. */
+  readonly nonBlockingEvents: readonly string[]
+  /**
+   * `'end-to-end'` if any subscription requests it, because the events of an edge share their
+   * ordering.
+   */
+  readonly ack: Acknowledgement
+  /** `'binary'` if any subscription requests it. */
+  readonly contentMode: ContentMode
 }
 
 /** A declared system. */
 export interface System {
   readonly name: string
   readonly services: readonly Service[]
-  readonly foreign: readonly Foreign[]
+  readonly external: readonly ExternalService[]
   readonly eventEdges: readonly EventEdge[]
 }
 
-/** The system among the exports of a module. */
-export function systemIn(exports: Readonly<Record<string, unknown>>): System | undefined {
+/** Returns the first system among the exports of a module, or `undefined` if there is none. */
+export function findSystem(exports: Readonly<Record<string, unknown>>): System | undefined {
   return Object.values(exports).find(isSystem)
 }
 
@@ -58,68 +70,78 @@ function isSystem(value: unknown): value is System {
 }
 
 /**
- * Declares a system.
+ * Declares a system from its services and the external services that they call.
  *
- * @throws HF_DECLARATION_INVALID naming every fault: a name twice, an edge to nobody, a subscription
- *   to an event of nobody, two handlers for one event in one service.
+ * @throws HF_DECLARATION_INVALID if two services have the same name, an edge or subscription refers
+ *   to a service that is not in the system, or a service subscribes to an event twice. The message
+ *   lists every problem.
  */
 export function system(
   name: string,
-  options: { readonly services: readonly Service[]; readonly foreign?: readonly Foreign[] },
+  options: {
+    readonly services: readonly Service[]
+    readonly external?: readonly ExternalService[]
+  },
 ): System {
-  const { services, foreign: others = [] } = options
-  const faults = [
-    ...namesTwice([...services, ...others]),
-    ...services.flatMap((each) => faultsOf(each, services, others)),
+  assertKnownOptions(`system '${name}'`, options, ['services', 'external'])
+  const { services, external: externalServices = [] } = options
+  const problems = [
+    ...findDuplicateNames([...services, ...externalServices]),
+    ...services.flatMap((each) => findProblems(each, services, externalServices)),
   ]
-  if (faults.length > 0) {
+  if (problems.length > 0) {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `system '${name}': ${faults.join('; ')}`,
+      detail: `system '${name}': ${problems.join('; ')}`,
     })
   }
-  return deepFreeze({ name, services, foreign: others, eventEdges: services.flatMap(eventEdgesOf) })
+  return deepFreeze({
+    name,
+    services,
+    external: externalServices,
+    eventEdges: services.flatMap(buildEventEdges),
+  })
 }
 
-function namesTwice(all: readonly { readonly name: string }[]): string[] {
+function findDuplicateNames(all: readonly { readonly name: string }[]): string[] {
   const names = all.map((each) => each.name)
   return names
     .filter((each, index) => names.indexOf(each) !== index)
-    .map((each) => `two services are called '${each}'`)
+    .map((each) => `two services are named '${each}'`)
 }
 
-function faultsOf(
-  each: Service,
+function findProblems(
+  service: Service,
   services: readonly Service[],
-  others: readonly Foreign[],
+  externalServices: readonly ExternalService[],
 ): string[] {
-  const reachable = new Set([...services, ...others].map((one) => one.name))
-  const lost = each.uses
+  const reachable = new Set([...services, ...externalServices].map((one) => one.name))
+  const missingTargets = service.uses
     .filter((used) => !reachable.has(used['~edge'].target))
-    .map((used) => `'${each.name}' calls '${used['~edge'].target}', which is not in the system`)
-  const events = each.subscriptions.map((one) => `${one.event.contract}.${one.event.name}`)
-  const orphans = each.subscriptions
+    .map((used) => `'${service.name}' calls '${used['~edge'].target}', which is not in the system`)
+  const events = service.subscriptions.map((one) => `${one.event.contract}.${one.event.name}`)
+  const missingSources = service.subscriptions
     .filter((one) => !services.some((source) => source.name === one.event.contract))
     .map(
-      (one) => `'${each.name}' subscribes to '${one.event.contract}', which is not in the system`,
+      (one) => `'${service.name}' subscribes to '${one.event.contract}', which is not in the system`,
     )
-  const doubles = events
+  const duplicates = events
     .filter((one, index) => events.indexOf(one) !== index)
-    .map((one) => `'${each.name}' has two handlers for '${one}'`)
-  return [...lost, ...orphans, ...doubles]
+    .map((one) => `'${service.name}' has two handlers for '${one}'`)
+  return [...missingTargets, ...missingSources, ...duplicates]
 }
 
-function eventEdgesOf(target: Service): EventEdge[] {
+function buildEventEdges(target: Service): EventEdge[] {
   const sources = [...new Set(target.subscriptions.map((one) => one.event.contract))]
   return sources.map((source) => {
-    const ours = target.subscriptions.filter((one) => one.event.contract === source)
+    const subscriptions = target.subscriptions.filter((one) => one.event.contract === source)
     return {
       name: `${source}>${target.name}`,
       source,
       target: target.name,
-      events: ours.map((one) => one.event.name),
-      skips: ours.filter((one) => one.dead === 'skip').map((one) => one.event.name),
-      acknowledged: ours.some((one) => one.acknowledged === 'end-to-end') ? 'end-to-end' : 'broker',
-      mode: ours.some((one) => one.mode === 'binary') ? 'binary' : 'structured',
+      events: subscriptions.map((one) => one.event.name),
+      nonBlockingEvents: subscriptions.filter((one) => one.onDeadLetter === 'skip').map((one) => one.event.name),
+      ack: subscriptions.some((one) => one.ack === 'end-to-end') ? 'end-to-end' : 'broker',
+      contentMode: subscriptions.some((one) => one.contentMode === 'binary') ? 'binary' : 'structured',
     }
   })
 }

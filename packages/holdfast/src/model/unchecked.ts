@@ -1,11 +1,12 @@
 /**
- * A schema that believes you: for values that no schema describes, in a program that wants the policies
- * of an edge and has no contract yet.
+ * A schema that does no validation, for programs that want the policies of an edge but have no
+ * schemas yet.
  */
 import type { Schema } from './schema.ts'
 
 /**
- * Accepts every value as a `T`. Nothing is checked: what arrives may be anything.
+ * Returns a schema that accepts every value as a `T`. Nothing is validated, so the actual value can
+ * have any type.
  *
  * @example
  * const rate = query({ input: unchecked<string>(), output: unchecked<number>() })
@@ -15,7 +16,7 @@ export function unchecked<T>(): Schema<T> {
     '~standard': {
       version: 1,
       vendor: 'unchecked',
-      // The type is the word of whoever wrote it: that is what the name says.
+      // The caller asserts the type, which is the purpose of this schema.
       validate: (value) => ({ value: value as T }),
     },
   }

@@ -1,119 +1,141 @@
 /**
- * What a handler emitted, until its transaction flushes it to the outbox.
+ * Buffers the events that a handler emits until its transaction writes them to the outbox.
  */
 import { durationMs } from '../time/index.ts'
 import { assert, HoldfastError } from '../errors/index.ts'
 import {
   type Contract,
   describeIssues,
+  describeUnknownOption,
   type EmitOptions,
   type Event,
-  type Named,
+  type NamedOperation,
 } from '../model/index.ts'
 import { currentContext, type Trace } from '../telemetry/index.ts'
 import { unstorable, jsonOf, type Serialization, serialize } from '../serialization/index.ts'
 
-/** One validated event on its way to the outbox. */
-export interface Emission {
-  /** Name of the event in its contract. */
+/** A validated event that has not been written to the outbox yet. */
+export interface PendingEvent {
+  /** The name of the event in its contract. */
   readonly event: string
-  /** Ordering key; '' if the event declares none. */
+  /** The ordering key, or an empty string if the event declares none. */
   readonly key: string
   /** JSON data that was captured when the event was emitted. */
   readonly payload: unknown
-  /** When it is due; absent: at once. */
-  readonly due?: Due | undefined
-  /** Of the work that emitted it; where absent, that of whoever writes it down. */
+  /** When to deliver the event. If absent, it is delivered immediately. */
+  readonly due?: DeliveryTime | undefined
+  /**
+   * The trace of the operation that emitted the event. Defaults to the trace that is current when
+   * the row is written.
+   */
   readonly trace?: Trace | undefined
 }
 
-/** A delivery for later: so many ms after it is written down, or at a moment since 1970. */
-export type Due = { readonly afterMs: number } | { readonly atMs: number }
+/**
+ * The time of a delayed delivery: milliseconds after the row is written, or milliseconds since the
+ * Unix epoch.
+ */
+export type DeliveryTime = { readonly afterMs: number } | { readonly atMs: number }
 
-/** The `emit` of one handler run, and what it collected. */
+/** The `emit` object of one handler invocation, together with its buffer. */
 export interface Emitter {
   /**
-   * `emit.placed(order)`, one function for each event of the contract. It captures the payload at once.
+   * One function for each event of the contract, such as `emit.placed(order)`. The payload is
+   * captured immediately.
    *
-   * @throws HF_EVENT_INVALID (effect none) if the payload cannot be serialized or breaks a synchronous schema.
+   * @throws HF_EVENT_INVALID (effect none) if the payload cannot be serialized or fails a
+   *   synchronous schema.
    */
   readonly emit: Readonly<Record<string, (payload: unknown, options?: EmitOptions) => void>>
   /**
-   * Ends the run and gives what was emitted, in order, validated and keyed.
+   * Closes the emitter and returns the validated events with their ordering keys, in the order of
+   * emission.
    *
-   * @throws HF_EVENT_INVALID (effect none) if a payload breaks an asynchronous schema.
+   * @throws HF_EVENT_INVALID (effect none) if a payload fails an asynchronous schema.
    */
-  collect(): Promise<readonly Emission[]>
+  collect(): Promise<readonly PendingEvent[]>
 }
 
-/** Events that one transaction may emit. More is a batch job that wants its own table. */
-const EMISSIONS_MAX = 1_000
+/**
+ * The maximum number of events per transaction. Larger workloads are batch jobs that need their own
+ * table.
+ */
+const EVENTS_PER_TRANSACTION_MAX = 1_000
 
-/** An emitter for one run of one handler. After `collect`, `emit` is a bug and throws. */
-export function emitter(contract: Contract): Emitter {
+/**
+ * Creates the emitter for one handler invocation. Calling `emit` after `collect` is a bug and
+ * throws.
+ */
+export function createEmitter(contract: Contract): Emitter {
   const { name: service, operations } = contract['~contract']
-  const emitted: (() => Emission | Promise<Emission>)[] = []
+  const emitted: (() => PendingEvent | Promise<PendingEvent>)[] = []
   let isOpen = true
   const events = Object.values(operations).filter((each) => each.kind === 'event')
   const emit = Object.fromEntries(
     events.map((event) => [
       event.name,
       (payload: unknown, options?: EmitOptions): void => {
-        assert(isOpen, `${service}.${event.name} is emitted before its handler returns`)
-        if (emitted.length >= EMISSIONS_MAX) {
+        assert(isOpen, `${service}.${event.name} must be emitted before its handler returns`)
+        if (emitted.length >= EVENTS_PER_TRANSACTION_MAX) {
           throw new HoldfastError('HF_EVENT_INVALID', {
-            detail: `one transaction emitted more than ${EMISSIONS_MAX} events`,
+            detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
           })
         }
-        const due = options && dueOf(options)
+        const due = options && parseDeliveryTime(options)
         const result = serialize(event.payload, payload, 'event')
         if (result instanceof Promise) {
-          // Judged in `collect`, so that no rejection is left unhandled if the handler throws first.
-          emitted.push(async () => emissionOf(event, await result, due))
+          // The result is checked in `collect`, so that no rejection is left unhandled if the
+          // handler throws first.
+          emitted.push(async () => createPendingEvent(event, await result, due))
         } else {
-          const emission = emissionOf(event, result, due)
-          emitted.push(() => emission)
+          const pendingEvent = createPendingEvent(event, result, due)
+          emitted.push(() => pendingEvent)
         }
       },
     ]),
   )
-  const collect = async (): Promise<readonly Emission[]> => {
+  const collect = async (): Promise<readonly PendingEvent[]> => {
     isOpen = false
     const trace = currentContext()?.trace
-    return Promise.all(emitted.map(async (emission) => ({ ...(await emission()), trace })))
+    return Promise.all(emitted.map(async (pendingEvent) => ({ ...(await pendingEvent()), trace })))
   }
   return { emit, collect }
 }
 
-function dueOf(options: EmitOptions): Due {
-  if ('after' in options) return { afterMs: durationMs(options.after) }
+function parseDeliveryTime(options: EmitOptions): DeliveryTime {
+  const problem = describeUnknownOption(options, ['delay', 'at'])
+  if (problem !== undefined)
+    throw new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${problem}` })
+  if ('delay' in options) return { afterMs: durationMs(options.delay) }
   const atMs = options.at.getTime()
   if (Number.isFinite(atMs)) return { atMs }
-  throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid moment' })
+  throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid date' })
 }
 
 /**
  * An event with text that PostgreSQL cannot store. Such text usually comes from a client, so a command reports
  * it as a bad request rather than as a failure of its handler.
  */
-export class UnstorableEvent extends HoldfastError {}
+export class UnstorableEventError extends HoldfastError {}
 
-function emissionOf(event: Named<Event>, result: Serialization, due: Due | undefined): Emission {
+function createPendingEvent(event: NamedOperation<Event>, result: Serialization, due: DeliveryTime | undefined): PendingEvent {
   const name = `${event.contract}.${event.name}`
   if (result.issues !== undefined) {
-    const facts = { detail: `${name}: ${describeIssues(result.issues)}`, cause: result.cause }
-    if (result.isUnstorable === true) throw new UnstorableEvent('HF_EVENT_INVALID', facts)
-    throw new HoldfastError('HF_EVENT_INVALID', facts)
+    const errorOptions = { detail: `${name}: ${describeIssues(result.issues)}`, cause: result.cause }
+    if (result.isUnstorable === true) throw new UnstorableEventError('HF_EVENT_INVALID', errorOptions)
+    throw new HoldfastError('HF_EVENT_INVALID', errorOptions)
   }
-  // The key rule was declared for this schema's output, which this is. What it returns is checked.
-  const key: unknown = event.key === undefined ? '' : event.key(result.parsed as never)
+  // The cast is safe because `orderingKey` was declared for this schema's output. Its result is
+  // checked below.
+  const key: unknown =
+    event.orderingKey === undefined ? '' : event.orderingKey(result.parsed as never)
   if (typeof key !== 'string') {
-    const detail = `${name}: the ordering key has the type ${typeof key}. Return a string from \`key\``
+    const detail = `${name}: the ordering key has the type ${typeof key}. Return a string from \`orderingKey\``
     throw new HoldfastError('HF_EVENT_INVALID', { detail })
   }
   const problem = unstorable(key)
   if (problem !== undefined)
-    throw new UnstorableEvent('HF_EVENT_INVALID', {
+    throw new UnstorableEventError('HF_EVENT_INVALID', {
       detail: `${name}: the ordering key ${problem}`,
     })
   return { event: event.name, key, payload: jsonOf(result), due }

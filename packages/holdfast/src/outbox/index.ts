@@ -1,22 +1,23 @@
 /**
  * The transactional outbox: writes events with the transaction that emits them, and reads them for the relay.
  */
-export { countOn, Gauge } from './backlog.ts'
-export { type Emission, emitter, UnstorableEvent } from './emit-buffer.ts'
-export { SnapshotWatch } from './long-transaction-monitor.ts'
-export { LowWater } from './low-watermark.ts'
+export { adjustBacklog, BacklogGauge } from './backlog.ts'
+export { type PendingEvent, createEmitter, UnstorableEventError } from './emit-buffer.ts'
+export { LongTransactionMonitor } from './long-transaction-monitor.ts'
+export { LowWatermarks } from './low-watermark.ts'
 export { KEY_LENGTH_MAX, partitionOf, PARTITIONS } from './partition.ts'
-export { byIndex } from './planner-settings.ts'
+export { queryWithIndexScans } from './planner-settings.ts'
 export {
-  duePartitions,
-  exchange,
-  type Failure,
-  isNoneOf,
-  type Marks,
+  findDuePartitions,
+  deleteAndFetch,
+  type FailureUpdate,
+  type OutboxHeaders,
+  keyNotIn,
+  type WatermarkLookup,
   type Partition,
-  postpone,
-  type Queued,
-  remove,
+  recordFailures,
+  type OutboxRow,
+  deleteDelivered,
 } from './reader.ts'
 export {
   ABANDONED_MS,
@@ -30,6 +31,6 @@ export {
   type Route,
   tryActivate,
   undeclaredFix,
-  without,
+  subtractRoutes,
 } from './subscriptions.ts'
-export { flush, type Head, prepare, sizeOf } from './writer.ts'
+export { writeEvents, prepareOutboxWrite, buildSizeHeader } from './writer.ts'

@@ -1,66 +1,71 @@
 /**
- * Who keeps the server from clearing away what was delivered.
+ * Reports long-running transactions that prevent vacuum from removing delivered outbox rows.
  *
- * Intuition: a queue in a table lives on its dead rows being cleared away. One transaction that stays
- * open forbids that for the whole database, and the relay gets slower by the minute with nothing in its
- * own doings that would explain it. So it says whose fault it is.
+ * A queue in a table depends on vacuum. One open transaction blocks vacuum for the whole database,
+ * and the relay then slows down steadily for no visible reason. This monitor identifies the session
+ * that is responsible.
  *
  * Invariants:
- *   S1. One statement every LOOK_MS at most, and one report a minute.
+ *   S1. It runs at most one statement every CHECK_INTERVAL_MS and reports at most once a minute.
  */
 import { Deadline } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Database } from '../db/index.ts'
 import type { Clock } from '../world/index.ts'
 
-/** Between two looks, in ms. */
-const LOOK_MS = 10_000
+const CHECK_INTERVAL_MS = 10_000
 
-/** Between two reports, in ms. */
-const REPORT_MS = 60_000
+const REPORT_INTERVAL_MS = 60_000
 
-/** A transaction that is open for so long was forgotten, or is no neighbour for a queue, in ms. */
-const HELD_MS = 60_000
+/**
+ * A transaction that is open for longer than this has been leaked, or should not share a database
+ * with a queue.
+ */
+const TRANSACTION_AGE_MS_MAX = 60_000
 
-interface Holder {
+interface OpenTransaction {
   readonly pid: number
   readonly application: string
   readonly state: string
   readonly ageMs: number
 }
 
-/** Watches the transactions of one database. */
-export class SnapshotWatch {
+/** Monitors the transactions of one database. */
+export class LongTransactionMonitor {
   readonly #database: Database
   readonly #clock: Clock
-  #pause: Deadline
-  #silence: Deadline
+  #nextCheck: Deadline
+  #nextReport: Deadline
 
   constructor(database: Database, clock: Clock) {
     this.#database = database
     this.#clock = clock
-    this.#pause = Deadline.in(clock, LOOK_MS)
-    this.#silence = Deadline.in(clock, 0)
+    this.#nextCheck = Deadline.in(clock, CHECK_INTERVAL_MS)
+    this.#nextReport = Deadline.in(clock, 0)
   }
 
-  /** Looks, unless that was done a moment ago. @throws HF_DB_SNAPSHOT_HELD (effect none) */
-  async look(): Promise<void> {
-    if (this.#database.exclusive || !this.#pause.hasPassed()) return
-    this.#pause = Deadline.in(this.#clock, LOOK_MS)
-    const { rows } = await this.#database.query<Holder>(OLDEST, [HELD_MS])
-    const [holder] = rows
-    if (holder === undefined || !this.#silence.hasPassed()) return
-    this.#silence = Deadline.in(this.#clock, REPORT_MS)
-    const { pid, application, state, ageMs } = holder
-    throw new HoldfastError('HF_DB_SNAPSHOT_HELD', {
+  /**
+   * Checks for a long-running transaction if a check is due. @throws HF_DB_LONG_TRANSACTION (effect
+   * none)
+   */
+  async check(): Promise<void> {
+    if (this.#database.exclusive || !this.#nextCheck.hasPassed()) return
+    this.#nextCheck = Deadline.in(this.#clock, CHECK_INTERVAL_MS)
+    const { rows } = await this.#database.query<OpenTransaction>(SELECT_OLDEST_TRANSACTION, [TRANSACTION_AGE_MS_MAX])
+    const [transaction] = rows
+    if (transaction === undefined || !this.#nextReport.hasPassed()) return
+    this.#nextReport = Deadline.in(this.#clock, REPORT_INTERVAL_MS)
+    const { pid, application, state, ageMs } = transaction
+    throw new HoldfastError('HF_DB_LONG_TRANSACTION', {
       detail: `process ${pid} (${application}, ${state}) has had a transaction open for ${Math.round(ageMs / 1_000)} s`,
-      particulars: holder,
+      data: transaction,
     })
   }
 }
 
-// What another user runs is hidden from a role without pg_read_all_stats; then nobody is named.
-const OLDEST = `
+// A role without pg_read_all_stats cannot see the sessions of other roles, so those are not
+// reported.
+const SELECT_OLDEST_TRANSACTION = `
   select pid, coalesce(nullif(application_name, ''), 'no name') as application, state,
     (extract(epoch from clock_timestamp() - xact_start) * 1000)::float8 as "ageMs"
   from pg_stat_activity

@@ -1,185 +1,201 @@
 /**
- * The low-water mark of each partition: below it nothing is left, and nothing can come any more.
+ * Tracks a low watermark per outbox partition: a sequence number below which no rows remain and
+ * none can appear.
  *
- * Intuition: what was delivered stays in the index as a dead entry until the server may clear it away.
- * While a forgotten transaction forbids that, a reading from the front steps over everything that was
- * delivered since. A reading from the mark does not.
+ * Delivered rows stay in the index as dead entries until vacuum removes them. While a long-running
+ * transaction blocks vacuum, a scan from the start of the index has to skip all of those entries. A
+ * scan from the watermark does not.
  *
- * A place `seq` is drawn before its row is committed, so the highest place that was seen says nothing about
- * those below it. But whoever draws one holds a lock on the outbox from before that until its transaction
- * has ended. So: note how far the sequence has got, then who holds that lock. Once all of these have ended,
- * every row up to there is visible or will never be.
+ * A row's `seq` is allocated before the row commits, so seeing a high `seq` says nothing about
+ * lower ones. However, a writer locks the outbox table before it allocates a `seq` and holds the
+ * lock until its transaction ends. The algorithm therefore reads the sequence value and then the
+ * holders of that lock. Once all of them have ended, every row up to that value is either visible
+ * or rolled back.
  *
  * Invariants:
- *   W1. No row without a date (`due_at` null) stands below the mark of its partition, or will: the mark is
- *       at most the lowest such row, and at most how far the sequence had got when every writer that has
- *       ended since was still to be waited for. What is redriven has a date (`dead-letters.ts`).
- *   W2. The three looks are three statements in this order. In one, the rows would be those from before
- *       the writers had ended.
- *   W3. What nobody foresaw costs time and loses nothing: once in REVIEW_MS the lowest row is looked for
- *       from the front, and a sequence that went back, or a database that was lost, forgets all marks.
+ *   W1. No row with a null `due_at` is, or ever will be, below its partition's watermark. The
+ *       watermark is at most the lowest such row, and at most a sequence value whose writers have
+ *       all ended. Redriven rows have a `due_at` (`dead-letters.ts`).
+ *   W2. The sequence, the writers and the lowest rows are read by three separate statements, in
+ *       that order. A single statement would use a snapshot from before the writers ended.
+ *   W3. An unexpected state can delay messages but cannot lose them. The lowest row is searched for
+ *       from the start every FULL_SCAN_INTERVAL_MS, and all watermarks are reset if the sequence
+ *       goes backward or the database connection is lost.
  *
- * Rejected: the horizon of snapshots (`xmin`), which the forgotten transaction itself holds back, and in
- * which a transaction without an id, which may have drawn its place, does not stand.
+ * Rejected alternative: the `xmin` horizon. The long-running transaction itself holds it back, and
+ * it ignores a transaction that has allocated a `seq` but has no transaction ID yet.
  *
- * A database with one session has no forgotten transactions, and is left alone.
+ * A single-connection database cannot have a concurrent long-running transaction, so its watermarks
+ * never advance.
  */
 import { Deadline } from '../time/index.ts'
 import type { Database } from '../db/index.ts'
 import type { Clock } from '../world/index.ts'
-import { byIndex } from './planner-settings.ts'
+import { queryWithIndexScans } from './planner-settings.ts'
 import type { Partition } from './reader.ts'
 
-/** Between two rises, in ms: what is delivered meanwhile is stepped over, which takes about 1 ms. */
-const RISE_MS = 250
+/**
+ * The minimum interval between advances. Skipping the rows that are delivered in this time takes
+ * about 1 ms.
+ */
+const ADVANCE_INTERVAL_MS = 250
 
 /**
- * Deliveries that are worth a rise: to step over them takes 0.1 ms, and the three looks take more. So where
- * little happens, nothing is looked at.
+ * The number of deliveries that justifies an advance. Skipping this many rows takes 0.1 ms, which
+ * is less than the three statements of an advance, so a quiet outbox runs none of them.
  */
 const DELIVERED_MIN = 100
 
-/** Between two looks from the front, in ms, if they are fast. */
-const REVIEW_MS = 60_000
+/** The minimum interval between full scans. */
+const FULL_SCAN_INTERVAL_MS = 60_000
 
-/** How many times longer than a look from the front the pause after it is. */
-const PAUSES = 20
+/** The delay after a full scan is at least this multiple of its duration. */
+const DELAY_FACTOR = 20
 
-/** The longest look from the front, in ms: some ten million delivered messages that could not be cleared. */
-const LOWEST_MS_MAX = 60_000
+/**
+ * The timeout of a scan. It allows for tens of millions of delivered rows that have not been
+ * vacuumed.
+ */
+const SCAN_TIMEOUT_MS = 60_000
 
-/** How far the sequence had got, and the transactions that could still write below. */
-interface Reached {
+/** A sequence value and the transactions that could still commit rows below it. */
+interface Checkpoint {
   readonly seq: bigint
   readonly writers: ReadonlySet<string>
 }
 
-/** The marks of the partitions of one service. */
-export class LowWater {
+/** The low watermarks of one service's outbox partitions. */
+export class LowWatermarks {
   readonly #database: Database
   readonly #clock: Clock
-  #marks: ReadonlyMap<string, bigint> = new Map()
-  #reached: Reached | undefined
-  /** Since the marks rose. */
-  #delivered = 0
-  #pause: Deadline
-  #review: Deadline
+  #watermarks: ReadonlyMap<string, bigint> = new Map()
+  #checkpoint: Checkpoint | undefined
+  /** The number of messages delivered since the last advance. */
+  #deliveredCount = 0
+  #nextAdvance: Deadline
+  #nextFullScan: Deadline
 
   constructor(database: Database, clock: Clock) {
     this.#database = database
     this.#clock = clock
-    this.#pause = Deadline.in(clock, 0)
-    this.#review = Deadline.in(clock, REVIEW_MS)
+    this.#nextAdvance = Deadline.in(clock, 0)
+    this.#nextFullScan = Deadline.in(clock, FULL_SCAN_INTERVAL_MS)
   }
 
-  /** The lowest `seq` of a partition that need be looked at. */
-  of(partition: Partition): string {
-    return String(this.#marks.get(nameOf(partition)) ?? 0n)
+  /** Returns the lowest `seq` that a scan of the partition has to consider. */
+  get(partition: Partition): string {
+    return String(this.#watermarks.get(nameOf(partition)) ?? 0n)
   }
 
-  /** Hears of messages that were delivered, and will be stepped over. */
-  delivered(count: number): void {
-    this.#delivered += count
+  /** Records delivered messages, whose dead index entries later scans have to skip. */
+  recordDelivered(count: number): void {
+    this.#deliveredCount += count
   }
 
-  /** A reading took too long: a rise is due, whoever delivered what it stepped over. */
-  wantRise(): void {
-    this.#delivered = Math.max(this.#delivered, DELIVERED_MIN)
+  /**
+   * Makes an advance due after a read timed out, even if another process delivered the rows that
+   * slowed it down.
+   */
+  requestAdvance(): void {
+    this.#deliveredCount = Math.max(this.#deliveredCount, DELIVERED_MIN)
   }
 
-  /** True if enough was delivered since the marks rose, and a moment has passed. */
-  get isRiseDue(): boolean {
-    return this.#delivered >= DELIVERED_MIN && !this.#database.exclusive && this.#pause.hasPassed()
+  /** True if enough messages were delivered and enough time has passed since the last advance. */
+  get isAdvanceDue(): boolean {
+    return this.#deliveredCount >= DELIVERED_MIN && !this.#database.exclusive && this.#nextAdvance.hasPassed()
   }
 
-  /** True if it is time to look from the front, whether or not anything was delivered meanwhile. */
-  get isReviewDue(): boolean {
-    return this.#marks.size > 0 && this.#review.hasPassed()
+  /** True if a full scan is due, whether or not anything has been delivered. */
+  get isFullScanDue(): boolean {
+    return this.#watermarks.size > 0 && this.#nextFullScan.hasPassed()
   }
 
-  /** Reads from the front again. */
-  forget(): void {
-    this.#marks = new Map()
-    this.#reached = undefined
+  /** Discards all watermarks, so that scans start from the beginning again. */
+  reset(): void {
+    this.#watermarks = new Map()
+    this.#checkpoint = undefined
   }
 
-  /** Raises the marks of these partitions, unless that was done a moment ago. */
-  async rise(partitions: readonly Partition[]): Promise<void> {
-    if (this.#database.exclusive || !this.#pause.hasPassed()) return
-    this.#pause = Deadline.in(this.#clock, RISE_MS)
-    const now = { seq: await this.#sequence(), writers: await this.#writers() }
-    if (this.#reached !== undefined && now.seq < this.#reached.seq) this.forget()
-    const before = this.#reached
-    if (before !== undefined && mayWrite(before, now)) return
-    this.#reached = now
+  /** Advances the watermarks of these partitions, at most once every ADVANCE_INTERVAL_MS. */
+  async advance(partitions: readonly Partition[]): Promise<void> {
+    if (this.#database.exclusive || !this.#nextAdvance.hasPassed()) return
+    this.#nextAdvance = Deadline.in(this.#clock, ADVANCE_INTERVAL_MS)
+    const now = { seq: await this.#readSequence(), writers: await this.#readWriters() }
+    if (this.#checkpoint !== undefined && now.seq < this.#checkpoint.seq) this.reset()
+    const before = this.#checkpoint
+    if (before !== undefined && hasActiveWriters(before, now)) return
+    this.#checkpoint = now
     const settled = now.writers.size === 0 ? now : before
-    if (settled !== undefined) await this.#raise(partitions, settled.seq)
+    if (settled !== undefined) await this.#updateWatermarks(partitions, settled.seq)
   }
 
-  async #sequence(): Promise<bigint> {
+  async #readSequence(): Promise<bigint> {
     const { rows } = await this.#database.query<{ seq: string }>(
       'select last_value::text as seq from hf.seq',
     )
     return BigInt(rows[0]?.seq ?? 0)
   }
 
-  async #writers(): Promise<ReadonlySet<string>> {
-    const { rows } = await this.#database.query<{ writer: string }>(WRITERS)
+  async #readWriters(): Promise<ReadonlySet<string>> {
+    const { rows } = await this.#database.query<{ writer: string }>(SELECT_WRITERS)
     return new Set(rows.map(({ writer }) => writer))
   }
 
-  async #raise(partitions: readonly Partition[], settled: bigint): Promise<void> {
-    const reached = this.#reached
-    this.#delivered = 0
-    const isReview = this.#review.hasPassed()
-    // Before, so that one that takes too long is not tried again at once.
-    if (isReview) this.#review = Deadline.in(this.#clock, REVIEW_MS)
+  async #updateWatermarks(partitions: readonly Partition[], settled: bigint): Promise<void> {
+    const checkpoint = this.#checkpoint
+    this.#deliveredCount = 0
+    const isFullScan = this.#nextFullScan.hasPassed()
+    // This is set before the query so that a scan that times out is not retried immediately.
+    if (isFullScan) this.#nextFullScan = Deadline.in(this.#clock, FULL_SCAN_INTERVAL_MS)
     const startedMs = this.#clock.monotonicMs()
     const params = [
       partitions.map(({ edge }) => edge),
-      partitions.map(({ part }) => part),
-      partitions.map((each) => (isReview ? '0' : this.of(each))),
+      partitions.map(({ partition }) => partition),
+      partitions.map((each) => (isFullScan ? '0' : this.get(each))),
     ]
-    const lowest = { text: LOWEST, params, isPlannedOnce: true }
-    const [found] = await byIndex(this.#database, [lowest], { timeoutMs: LOWEST_MS_MAX })
-    // The statement decides what its rows are.
+    const lowest = { text: SELECT_LOWEST_SEQ, params, isPlannedOnce: true }
+    const [found] = await queryWithIndexScans(this.#database, [lowest], { timeoutMs: SCAN_TIMEOUT_MS })
+    // The query determines the row type.
     const rows = (found?.rows ?? []) as readonly (Partition & { readonly lowest: string | null })[]
-    const tookMs = this.#clock.monotonicMs() - startedMs
-    if (isReview) this.#review = Deadline.in(this.#clock, Math.max(REVIEW_MS, PAUSES * tookMs))
-    // They were forgotten meanwhile.
-    if (this.#reached !== reached) return
-    this.#marks = new Map(
-      rows.map((row) => [nameOf(row), lower(settled, BigInt(row.lowest ?? settled))]),
+    const durationMs = this.#clock.monotonicMs() - startedMs
+    if (isFullScan) this.#nextFullScan = Deadline.in(this.#clock, Math.max(FULL_SCAN_INTERVAL_MS, DELAY_FACTOR * durationMs))
+    // The watermarks were reset while the query ran.
+    if (this.#checkpoint !== checkpoint) return
+    this.#watermarks = new Map(
+      rows.map((row) => [nameOf(row), min(settled, BigInt(row.lowest ?? settled))]),
     )
   }
 }
 
-/** True if one of those who could write below `before.seq` has not ended. */
-function mayWrite(before: Reached, { writers }: Reached): boolean {
+/** Returns true if a transaction that could commit rows below `before.seq` may still be running. */
+function hasActiveWriters(before: Checkpoint, { writers }: Checkpoint): boolean {
   return writers.has(PREPARED) || [...before.writers].some((each) => writers.has(each))
 }
 
-function lower(left: bigint, right: bigint): bigint {
+function min(left: bigint, right: bigint): bigint {
   return left < right ? left : right
 }
 
-function nameOf({ edge, part }: Partition): string {
-  return `${edge}:${part}`
+function nameOf({ edge, partition }: Partition): string {
+  return `${edge}:${partition}`
 }
 
-/** Stands for all prepared transactions, whose earlier names nobody knows any more. */
+/**
+ * Represents all prepared transactions, because they can no longer be matched to their earlier
+ * virtual transaction IDs.
+ */
 const PREPARED = 'prepared'
 
-// An INSERT takes this lock before it draws its place, and keeps it until what it wrote is visible.
-const WRITERS = `
+// An INSERT takes this lock before it allocates a `seq` and holds it until its rows are visible.
+const SELECT_WRITERS = `
   select distinct case when pid is null then '${PREPARED}' else virtualtransaction end as writer
   from pg_locks
   where locktype = 'relation' and mode = 'RowExclusiveLock' and granted
     and relation = 'hf.outbox'::regclass
     and database = (select oid from pg_database where datname = current_database())`
 
-const LOWEST = `
-  select edge, part, (select seq from hf.outbox o
-    where o.edge = held.edge and o.part = held.part and o.due_at is null and o.seq >= held.mark
+const SELECT_LOWEST_SEQ = `
+  select edge, partition, (select seq from hf.outbox o
+    where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark
     order by seq limit 1)::text as lowest
-  from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, part, mark)`
+  from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)`

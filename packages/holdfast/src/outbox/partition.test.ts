@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { hash, PARTITIONS, partitionOf, slotOf } from './partition.ts'
+import { hash, PARTITIONS, partitionOf, lockSlotOf } from './partition.ts'
 
-test('the hash is FNV-1a, as its authors published it', () => {
+test('the hash matches the published FNV-1a test vectors', () => {
   assert.equal(hash(''), 0x811c9dc5)
   assert.equal(hash('a'), 0xe40c292c)
   assert.equal(hash('foobar'), 0xbf9cf968)
 })
 
-test('P1: a key keeps its partition and its slot, whatever the message', () => {
+test('P1: the partition and slot of a key do not depend on the message', () => {
   const partitions = ['1', '2', '3'].map((id) => partitionOf({ key: 'o1', id }))
 
   assert.equal(new Set(partitions).size, 1)
-  const { space, slot } = slotOf('orders>mail', 'o1')
+  const { space, slot } = lockSlotOf('orders>mail', 'o1')
   assert.ok(Number.isInteger(space) && Math.abs(space) <= 2 ** 31)
   assert.ok(slot >= 0 && slot < 1_024)
 })
@@ -31,5 +31,5 @@ test('P1: a key outside ASCII keeps the partition and slot that are stored for i
   const key = 'größe-€😀'
 
   assert.equal(partitionOf({ key, id: '1' }), 2)
-  assert.deepEqual(slotOf('orders>mail', key), { space: -1_710_536_411, slot: 642 })
+  assert.deepEqual(lockSlotOf('orders>mail', key), { space: -1_710_536_411, slot: 642 })
 })

@@ -1,41 +1,53 @@
 /**
- * Where a message stands: its partition, which one relay holds at a time, and its lock slot, which
- * one transaction holds at a time.
+ * Maps an ordering key to an outbox partition and an advisory lock slot. One relay at a time holds
+ * a partition, and one transaction at a time holds a slot.
  *
- * Both come from Holdfast's own hash. The one of PostgreSQL is not promised to stay the same, and a
- * key that changes its partition while messages wait would be sent by two relays.
+ * Both use Holdfast's own hash function, because PostgreSQL does not guarantee that its hash is
+ * stable. If a key changed partitions while it had pending messages, two relays would send them.
  *
  * Invariants:
- *   P1. One key of one producer has one partition and one slot, on every machine and in every version.
+ *   P1. A producer's key maps to the same partition and slot on every machine and in every version.
  *
- * Source: Fowler, Noll, Vo: FNV-1a, 32 bits, over UTF-8.
+ * Source: the 32-bit FNV-1a hash (Fowler, Noll and Vo), applied to UTF-8 bytes.
  */
 import { fnv1aBytes } from '../world/index.ts'
 
-/** Partitions of each edge. Fixed: another number would move keys while messages wait. */
+/**
+ * The number of partitions per edge. It is fixed, because changing it would move keys that have
+ * pending messages.
+ */
 export const PARTITIONS = 4
 
-/** Lock slots of each producer: bounds the lock table of the server, at the price of rare shared slots. */
+/**
+ * The number of lock slots per producer. It bounds the server's lock table, but unrelated keys
+ * occasionally share a slot.
+ */
 const SLOTS = 1_024
 
-/** The 32-bit FNV-1a hash of a text, in [0, 2^32). */
+/** Returns the 32-bit FNV-1a hash of a string, in [0, 2^32). */
 export function hash(text: string): number {
   return fnv1aBytes(new TextEncoder().encode(text))
 }
 
-/** The partition of a message. Messages without a key have no order, and are spread by their id. */
+/**
+ * Returns the partition of a message. Messages without a key are unordered and are distributed by
+ * ID.
+ */
 export function partitionOf({ key, id }: { readonly key: string; readonly id: string }): number {
   return hash(key === '' ? id : key) % PARTITIONS
 }
 
-/** The pair of 32-bit integers under which PostgreSQL locks a key. */
-export interface Slot {
+/** The pair of 32-bit integers that identifies the PostgreSQL advisory lock for a key. */
+export interface LockSlot {
   readonly space: number
   readonly slot: number
 }
 
-/** The lock slot of a key. It is the same on all edges, because a release may not know every edge. */
-export function slotOf(producer: string, key: string): Slot {
+/**
+ * Returns the lock slot of a key. It is the same on all edges, because a release may not know every
+ * edge.
+ */
+export function lockSlotOf(producer: string, key: string): LockSlot {
   // Advisory locks take signed integers.
   return { space: hash(producer) | 0, slot: hash(key) % SLOTS }
 }

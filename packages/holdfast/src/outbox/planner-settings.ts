@@ -1,32 +1,37 @@
 /**
- * What is asked of the outbox, by its index, whatever the server believes to know of it.
+ * Planner settings that make outbox queries use index scans, regardless of table statistics.
  *
- * Intuition: an outbox is empty nearly always, and full on the day on which it counts. The server plans by
- * what it counted last. So in the first minute of a backlog, and wherever a plan is kept, it would fetch and sort all
- * that waits to find the first of it: 10.8 s for five million events, where the index takes 0.3 ms.
+ * An outbox is almost always empty, so its statistics are wrong exactly when a backlog builds up.
+ * In the first minute of a backlog, or with a cached plan, PostgreSQL would read and sort every
+ * pending row to find the first one. That takes 10.8 s for five million events, compared with 0.3
+ * ms for an index scan.
  *
  * Invariants:
- *   I1. No statement of the relay reads more of a backlog than it gives back or counts.
+ *   I1. A relay statement reads no more of a backlog than it returns or counts.
  *
- * Only for transactions of the framework's own: in a user's, the settings would hold for what he asks next.
+ * Use these settings only in Holdfast's own transactions. In a caller-managed transaction they
+ * would also apply to the caller's later statements.
  */
 import type { Rows } from '../model/index.ts'
 import type { Database, Statement } from '../db/index.ts'
 
-/** Runs statements in one round trip; `timeoutMs` as for `Database.query`. */
-export async function byIndex(
+/**
+ * Runs statements with the outbox planner settings in one round trip. `timeoutMs` is the same as in
+ * `Database.query`.
+ */
+export async function queryWithIndexScans(
   database: Database,
   statements: readonly Statement[],
   options?: { readonly timeoutMs?: number },
 ): Promise<readonly Rows<unknown>[]> {
-  const [, ...answers] = await database.queryAll([SETTINGS, ...statements], options)
-  return answers
+  const [, ...results] = await database.queryAll([SETTINGS, ...statements], options)
+  return results
 }
 
 /**
- * Nor is such a plan worth compiling: of a million waiting rows the server expects to read a part, and compiles for
- * 60 ms what runs for 30. And nobody waits for the disk: what was taken out and comes back after a crash of the server
- * is sent again, and swallowed by the inbox.
+ * JIT is off because, with a million pending rows, PostgreSQL would spend 60 ms compiling a query
+ * that runs in 30 ms. Synchronous commit is off because losing a delete in a server crash is
+ * harmless: the message is sent again and the inbox deduplicates it.
  */
 const SETTINGS: Statement = {
   text: `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),

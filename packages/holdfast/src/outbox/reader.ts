@@ -1,182 +1,219 @@
 /**
- * The outbox as a queue: what is due in a partition, what was delivered, what must wait.
+ * Reads the outbox as a queue: fetches the rows that are due, deletes delivered rows and
+ * reschedules failed ones.
  *
- * Intuition: a row is in the queue until it is deleted, so nothing can be run past. A cursor over
- * `seq` would skip every row whose transaction drew its number early and committed late.
+ * A row stays in the queue until it is deleted, so it cannot be missed. A cursor over `seq` would
+ * skip any row whose transaction allocated its number early and committed late.
  *
- * A row with `due_at` null waits for its turn; with a moment, for that moment; with 'infinity', for an
- * operator: it is dead. With '-infinity' it was redriven: its moment has come, and it is found by that and
- * not by its place, which may be below the low-water mark.
+ * `due_at` holds the state of a row. Null means that it is ready, in `seq` order. A timestamp means
+ * that it is scheduled for that time. 'infinity' marks a dead letter, which waits for an operator.
+ * '-infinity' marks a redriven row, which is due now and is found by `due_at` because its `seq` may
+ * be below the low watermark.
  *
- * `error` is set exactly on the rows that failed, or were set aside because others of their kind did, and were
- * not redriven. `at` is when a row was written, or, once it has failed, when it was to be delivered first; a
- * decision about a dead letter sets it anew, also for what waited behind it for over a day.
+ * `last_error` is set if and only if a row has failed, or was deferred because its event type is
+ * failing, and has not been redriven since. `created_at` is when the row was written or, once it
+ * has failed, when it was first due. A decision about a dead letter resets `created_at`, both on
+ * that row and on rows that it blocked for more than a day.
  *
  * Invariants:
- *   Q1. Rows leave the queue by `remove` only.
- *   Q2. Of a key whose message failed or was redriven, no other message is given until that one was
- *       delivered: not while it waits, not when it is due in the same batch but beyond its limit, and
- *       not when it is dead, unless its subscriber declared that its dead letters are skipped.
- *   Q3. Messages without a key block nobody.
- *   Q4. Only the database's clock decides what is due.
- *   Q5. What came of a message is written to its own row, or to none. A standby that takes over may not know how far
- *       the sequence had got, and gives the `seq` of a message in the air to another one.
+ *   Q1. Delivered rows leave the queue only by being deleted (`deleteDelivered`).
+ *   Q2. After a message fails or is redriven, no other message with its key is returned until it
+ *       has been delivered. This holds while it waits for a retry, when it is due but beyond the
+ *       batch limit, and when it is a dead letter, unless the subscriber declared that dead letters
+ *       are skipped.
+ *   Q3. Messages without a key never block other messages.
+ *   Q4. Only the database clock decides what is due.
+ *   Q5. The outcome of a delivery is written to the message's own row or to none. After a failover,
+ *       the new primary may reuse the `seq` of an in-flight message for a different one.
  *
- * The keys that are held up are looked up in a hashed set (`isNoneOf`). For an anti-join the planner would sort
- * the whole backlog at each poll, and an array is searched from its front for each row.
+ * Blocked keys are looked up in a hashed set (`keyNotIn`). With an anti-join the planner would sort
+ * the whole backlog on every poll, and an array would be searched linearly for every row.
  */
 import type { Database, Statement } from '../db/index.ts'
-import { byIndex } from './planner-settings.ts'
-import type { Head } from './writer.ts'
+import { queryWithIndexScans } from './planner-settings.ts'
 
-/** One of the queues of an edge, in which order is kept per key. */
+/** One of an edge's queues. Messages with the same key stay in order within it. */
 export interface Partition {
   readonly edge: string
-  readonly part: number
+  readonly partition: number
 }
 
-/** Some of the queues of an edge. */
-export interface Partitions {
+/** Several partitions of one edge. */
+export interface PartitionGroup {
   readonly edge: string
-  readonly parts: readonly number[]
+  readonly partitions: readonly number[]
 }
 
-/** A row that is due. */
-export interface Queued {
-  readonly part: number
+/** The metadata that is stored with a payload, in the `headers` column. */
+export interface OutboxHeaders {
+  /** The event type, such as `orders.placed`. */
+  readonly event: string
+  readonly traceparent: string
+  /**
+   * The time of emission by the producer's wall clock, in ISO 8601. For a delayed event, it is the
+   * due time.
+   */
+  readonly time: string
+  /**
+   * An ISO 8601 time before which the event is known to have had no effect. An operator's decision
+   * sets it (`dead-letters.ts`).
+   */
+  readonly since?: string
+  /** The HLC timestamp of the emission, as text. Rows written by older versions have none. */
+  readonly hlc?: string
+  /** The schema version of the payload. @defaultValue 1 */
+  readonly version?: number
+  /**
+   * The size of a large payload as JSON, in bytes. Small payloads are measured when they are read.
+   */
+  readonly bytes?: number
+}
+
+/** An outbox row that is due for delivery. */
+export interface OutboxRow {
+  readonly partition: number
   readonly seq: string
   readonly id: string
   readonly key: string
-  readonly body: unknown
-  readonly head: Head
-  /** Size of the body, as JSON. */
+  readonly payload: unknown
+  readonly headers: OutboxHeaders
+  /** The size of the payload as JSON, in bytes. */
   readonly bytes: number
-  /** Tries that failed so far. */
+  /** The number of failed attempts so far. */
   readonly attempts: number
-  /** True also of what was set aside without being tried (`event-type-breaker.ts`). */
+  /** True if the row has failed or was deferred without an attempt (`event-type-breaker.ts`). */
   readonly hasFailed: boolean
-  /** Time since it was written, or was to be delivered first, in ms, when it was read. */
+  /** The milliseconds from when the row was written or first due until it was read. */
   readonly ageMs: number
 }
 
-/** A row that failed. `delayMs` undefined: it is dead, and waits for an operator. */
-export interface Failure extends Pick<Queued, 'part' | 'seq' | 'id'> {
+/** A failure to record on a row. If `delayMs` is undefined, the row becomes a dead letter. */
+export interface FailureUpdate extends Pick<OutboxRow, 'partition' | 'seq' | 'id'> {
   readonly error: string
-  /** Counted failures from here on. */
+  /** The new number of counted failures. */
   readonly attempts: number
   readonly delayMs: number | undefined
 }
 
-/** Where a partition's reading begins: no row without a date stands below, or will (`low-watermark.ts`). */
-export type Marks = (partition: Partition) => string
+/**
+ * Returns the `seq` at which the scan of a partition starts. No row with a null `due_at` can be
+ * below it (`low-watermark.ts`).
+ */
+export type WatermarkLookup = (queue: Partition) => string
 
-/** All of it. */
-export const fromTheFront: Marks = () => '0'
+/** Scans every partition from its start. */
+export const noWatermark: WatermarkLookup = () => '0'
 
-/** Those of the partitions that may have something to send. Cheap: asked at each poll. */
-export async function duePartitions(
+/**
+ * Returns the partitions that may have messages to send. The query is cheap enough to run on every
+ * poll.
+ */
+export async function findDuePartitions(
   database: Database,
-  among: readonly Partition[],
-  markOf: Marks = fromTheFront,
+  candidates: readonly Partition[],
+  watermarkOf: WatermarkLookup = noWatermark,
 ): Promise<readonly Partition[]> {
-  if (among.length === 0) return []
-  const params = [among.map((each) => each.edge), among.map((each) => each.part), among.map(markOf)]
-  const [due] = await byIndex(database, [{ text: DUE, params, isPlannedOnce: true }])
-  // The statement decides what its rows are.
+  if (candidates.length === 0) return []
+  const params = [candidates.map((each) => each.edge), candidates.map((each) => each.partition), candidates.map(watermarkOf)]
+  const [due] = await queryWithIndexScans(database, [{ text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true }])
+  // The query determines the row type.
   return (due?.rows ?? []) as readonly Partition[]
 }
 
-/** What to read. */
-export interface Reading {
-  /** Messages of each partition, at most. */
+/** The options of `deleteAndFetch`. */
+export interface FetchOptions {
+  /** The maximum number of messages per partition. */
   readonly limit: number
-  /** Events whose dead letters hold up nobody. */
+  /** The event types whose dead letters do not block their key. */
   readonly skips: readonly string[]
-  /** Events that are not read again after a failure. @defaultValue none */
-  readonly resting?: readonly string[]
-  /** What was delivered of the reading before, and is taken out. */
-  readonly delivered: readonly Queued[]
-  /** @defaultValue from the front */
-  readonly markOf?: Marks
+  /** The event types whose failed rows are not fetched. @defaultValue none */
+  readonly pausedTypes?: readonly string[]
+  /** The delivered rows of the previous batch, which are deleted. */
+  readonly delivered: readonly OutboxRow[]
+  /** Where the scan of each partition starts. @defaultValue `noWatermark` */
+  readonly watermarkOf?: WatermarkLookup
 }
 
-/** What was read. */
-export interface Batch {
-  readonly messages: readonly Queued[]
-  /** True if nothing else stood there: whoever delivers all of it need not look again. */
-  readonly isAll: boolean
+/** The result of one fetch. */
+export interface FetchResult {
+  readonly messages: readonly OutboxRow[]
+  /**
+   * True if no other rows were pending, so the caller need not fetch again after it delivers these.
+   */
+  readonly isComplete: boolean
 }
 
 /**
- * Takes delivered messages out and reads the next ones, in the order of `seq`, in one round trip, because
- * those are most of what a message costs. Where something has a date, it is asked once more.
+ * Deletes delivered rows and fetches the next ones in `seq` order. Both happen in one round trip,
+ * because round trips dominate the cost of a message. A second query is needed if any row has
+ * failed or a scheduled row is due.
  */
-export async function exchange(
+export async function deleteAndFetch(
   database: Database,
-  { edge, parts }: Partitions,
-  { limit, skips, resting = [], delivered, markOf = fromTheFront }: Reading,
-): Promise<Batch> {
-  const marks = parts.map((part) => markOf({ edge, part }))
-  const next = { text: NEXT, params: [edge, parts, marks, limit], isPlannedOnce: true }
-  const answers = await byIndex(database, [
-    ...(delivered.length === 0 ? [] : [removing(edge, delivered)]),
+  { edge, partitions }: PartitionGroup,
+  { limit, skips, pausedTypes = [], delivered, watermarkOf = noWatermark }: FetchOptions,
+): Promise<FetchResult> {
+  const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
+  const next = { text: FETCH_READY, params: [edge, partitions, watermarks, limit], isPlannedOnce: true }
+  const results = await queryWithIndexScans(database, [
+    ...(delivered.length === 0 ? [] : [buildDeleteStatement(edge, delivered)]),
     next,
   ])
-  // The statement decides what its rows are.
-  const rows = (answers.at(-1)?.rows ?? []) as readonly (Queued & OutboxState)[]
-  const { dated = false, isReplicated = false } = rows[0] ?? {}
-  let messages: readonly Queued[] = rows.filter(({ seq }) => seq !== null)
-  if (dated) {
-    const params = [edge, parts, limit, skips, marks, resting]
-    const statement = { text: READ, params, isPlannedOnce: true }
-    const [read] = await byIndex(database, [statement], { timeoutMs: READ_MS_MAX })
-    // As above.
-    messages = (read?.rows ?? []) as readonly Queued[]
+  // The query determines the row type.
+  const rows = (results.at(-1)?.rows ?? []) as readonly (OutboxRow & OutboxState)[]
+  const { needsFullQuery = false, isReplicated = false } = rows[0] ?? {}
+  let messages: readonly OutboxRow[] = rows.filter(({ seq }) => seq !== null)
+  if (needsFullQuery) {
+    const params = [edge, partitions, limit, skips, watermarks, pausedTypes]
+    const statement = { text: FETCH_DUE, params, isPlannedOnce: true }
+    const [read] = await queryWithIndexScans(database, [statement], { timeoutMs: FETCH_TIMEOUT_MS })
+    // The query determines the row type.
+    messages = (read?.rows ?? []) as readonly OutboxRow[]
   }
   if (isReplicated && messages.length > 0)
-    await database.query(AWAIT_STANDBY, [edge, parts, messages.map(({ seq }) => seq)])
-  const isAll = !dated && messages.length < limit && bytesOf(messages) < READ_BYTES_MAX
-  return { messages, isAll }
+    await database.query(AWAIT_STANDBY, [edge, partitions, messages.map(({ seq }) => seq)])
+  const isComplete = !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
+  return { messages, isComplete }
 }
 
-/** What `NEXT` reports on every row, even if no message is waiting. */
+/** The columns that `FETCH_READY` returns on every row, even if no message is pending. */
 interface OutboxState {
-  /** True if a delayed message is due or a message has failed, so that `READ` is needed. */
-  readonly dated: boolean
+  /** True if a delayed message is due or a message has failed, so that `FETCH_DUE` is needed. */
+  readonly needsFullQuery: boolean
   /** True if the server is configured for synchronous replication. */
   readonly isReplicated: boolean
 }
 
-function bytesOf(messages: readonly Queued[]): number {
+function totalBytes(messages: readonly OutboxRow[]): number {
   return messages.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-/** Takes delivered messages out. Idempotent, so it needs no fence. */
-export async function remove(
+/** Deletes delivered rows. It is idempotent, so it needs no fencing token. */
+export async function deleteDelivered(
   database: Database,
   edge: string,
-  delivered: readonly Queued[],
+  delivered: readonly OutboxRow[],
 ): Promise<void> {
   if (delivered.length === 0) return
-  await byIndex(database, [removing(edge, delivered)])
+  await queryWithIndexScans(database, [buildDeleteStatement(edge, delivered)])
 }
 
-function removing(edge: string, delivered: readonly Queued[]): Statement {
-  const parts = [...new Set(delivered.map(({ part }) => part))]
-  const params = [edge, parts, delivered.map(({ seq }) => seq), delivered.map(({ id }) => id)]
-  return { text: REMOVE, params, isPlannedOnce: true }
+function buildDeleteStatement(edge: string, delivered: readonly OutboxRow[]): Statement {
+  const partitions = [...new Set(delivered.map(({ partition }) => partition))]
+  const params = [edge, partitions, delivered.map(({ seq }) => seq), delivered.map(({ id }) => id)]
+  return { text: DELETE_DELIVERED, params, isPlannedOnce: true }
 }
 
-/** Lets failed messages wait, or declares them dead. */
-export async function postpone(
+/** Schedules failed messages for a retry or marks them as dead letters. */
+export async function recordFailures(
   database: Database,
   edge: string,
-  failures: readonly Failure[],
+  failures: readonly FailureUpdate[],
 ): Promise<void> {
   if (failures.length === 0) return
-  await database.query(POSTPONE, [
+  await database.query(RECORD_FAILURES, [
     edge,
-    failures.map((each) => each.part),
+    failures.map((each) => each.partition),
     failures.map((each) => each.seq),
     failures.map((each) => each.error),
     failures.map((each) => each.delayMs ?? null),
@@ -185,119 +222,133 @@ export async function postpone(
   ])
 }
 
-// Two conditions, each with an index of its own; joined by `or` they would have none. And "now" is a value that was
-// asked for before: as a function it could be another one for each row, so that all that waits for later would be read.
+// The subquery evaluates the time once. A direct call could return a different value for each row,
+// so PostgreSQL would have to read every row that is scheduled for later.
 const NOW = '(select clock_timestamp())'
 
-const DUE = `
-  select edge, part from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, part, mark)
+// The two conditions are separate subqueries so that each uses its own index. Joined by `or`, they would use neither.
+const SELECT_DUE_PARTITIONS = `
+  select edge, partition from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)
   where exists (select 1 from hf.outbox o
-      where o.edge = held.edge and o.part = held.part and o.due_at is null and o.seq >= held.mark)
+      where o.edge = held.edge and o.partition = held.partition and o.due_at is null and o.seq >= held.mark)
     or exists (select 1 from hf.outbox o
-      where o.edge = held.edge and o.part = held.part and o.due_at <= ${NOW})`
+      where o.edge = held.edge and o.partition = held.partition and o.due_at <= ${NOW})`
 
-// To measure a large one here would take longer than to send it; and it is done for all of which few are then given.
-const COLUMNS = `seq, id, key, body, coalesce((head ->> 'bytes')::int, octet_length(body::text)) as bytes, head, attempts, error is not null as "hasFailed",
+// The size of a large payload comes from its header. Measuring it here would take longer than
+// sending it, and would be done for all candidate rows although only a few are returned.
+const COLUMNS = `seq, id, key, payload, coalesce((headers ->> 'bytes')::int, octet_length(payload::text)) as bytes, headers, attempts, last_error is not null as "hasFailed",
   (extract(epoch from clock_timestamp() -
-    greatest(at, case when error is null then due_at end)) * 1000)::float8 as "ageMs"`
+    greatest(created_at, case when last_error is null then due_at end)) * 1000)::float8 as "ageMs"`
 
-/** The longest reading, in ms: behind many failures stand many keys. */
-const READ_MS_MAX = 30_000
+/** The timeout of `FETCH_DUE`, which may have to skip many blocked keys. */
+const FETCH_TIMEOUT_MS = 30_000
 
-/** Bytes of payloads that one reading gives of a partition, and the message that goes beyond. */
-const READ_BYTES_MAX = 2_097_152
+/**
+ * The payload bytes that one fetch returns per partition. The message that crosses the limit is
+ * included.
+ */
+const FETCH_BYTES_MAX = 2_097_152
 
-/** A partition, as SQL, and what is true of a dead letter in it that holds up nobody. */
-interface Place {
+/**
+ * SQL expressions for a partition, and a SQL condition that matches dead letters that do not block
+ * their key.
+ */
+interface PartitionSql {
   readonly edge: string
-  readonly part: string
+  readonly partition: string
   readonly isSkipped: string
 }
 
-/** What holds up its key in one partition, because it failed or was redriven, as SQL. */
-export const holdingUp = ({ edge, part, isSkipped }: Place): string => `
-  select key, due_at, error, head from hf.outbox
-  where edge = ${edge} and part = ${part} and error is not null and key <> ''
+/**
+ * Returns SQL that selects the rows of one partition that block their key because they failed or
+ * were redriven.
+ */
+export const selectBlockingRows = ({ edge, partition, isSkipped }: PartitionSql): string => `
+  select key, due_at, last_error, headers from hf.outbox
+  where edge = ${edge} and partition = ${partition} and last_error is not null and key <> ''
     and not (due_at = 'infinity' and ${isSkipped})
   union all
-  select key, due_at, error, head from hf.outbox
-  where edge = ${edge} and part = ${part} and due_at = '-infinity' and key <> ''`
+  select key, due_at, last_error, headers from hf.outbox
+  where edge = ${edge} and partition = ${partition} and due_at = '-infinity' and key <> ''`
 
 /**
- * True of a key that is none of those that `keys` selects, as SQL. The server hashes the answer of a subquery while it
- * expects it to be short, and otherwise searches all of it for each row. Of an unnested array it always expects that.
+ * Returns a SQL condition that is true if `key` is not among those that the query `keys` selects.
+ * PostgreSQL hashes a subquery's result only if it expects few rows, and otherwise scans the result
+ * for each row. It always expects few rows from an unnested array.
  */
-export const isNoneOf = (keys: string): string => `key not in (select unnest(array(${keys})))`
+export const keyNotIn = (keys: string): string => `key not in (select unnest(array(${keys})))`
 
-const IS_SKIPPED = `head ->> 'event' = any($4::text[])`
+const IS_SKIPPED = `headers ->> 'event' = any($4::text[])`
 
-/** Also true of what was set aside: it comes back when its kind does. */
-const IS_RESTING = `error is not null and head ->> 'event' = any($6::text[])`
+/** This also matches deferred rows, which are fetched again when their event type resumes. */
+const IS_PAUSED = `last_error is not null and headers ->> 'event' = any($6::text[])`
 
-/** What is due in one partition. */
-const DUE_IN_PART = `
+/** Selects the rows of one partition that are due. */
+const DUE_IN_PARTITION = `
   with failed as materialized (
-    select key, due_at > ${NOW} or ${IS_RESTING} as waits
-    from (${holdingUp({ edge: '$1', part: 'held.part', isSkipped: IS_SKIPPED })}) as holding)
+    select key, due_at > ${NOW} or ${IS_PAUSED} as waits
+    from (${selectBlockingRows({ edge: '$1', partition: 'held.partition', isSkipped: IS_SKIPPED })}) as holding)
   select *, sum(bytes) over (order by seq) - bytes as ahead from (
     (select ${COLUMNS} from hf.outbox
-      where edge = $1 and part = held.part and due_at is null and seq >= held.mark
-        and ${isNoneOf('select key from failed')}
+      where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark
+        and ${keyNotIn('select key from failed')}
       order by seq limit $3)
     union all
     (select ${COLUMNS} from hf.outbox
-      where edge = $1 and part = held.part and due_at <= ${NOW} and not (${IS_RESTING})
-        and ${isNoneOf('select key from failed where waits')}
-        and (error is not null or due_at = '-infinity' or ${isNoneOf('select key from failed')})
+      where edge = $1 and partition = held.partition and due_at <= ${NOW} and not (${IS_PAUSED})
+        and ${keyNotIn('select key from failed where waits')}
+        and (last_error is not null or due_at = '-infinity' or ${keyNotIn('select key from failed')})
       order by due_at, seq limit $3)) as either
   order by either.seq limit $3`
 
-const READ = `
-  select part, seq::text, id, key, body, bytes, head, attempts, "hasFailed", "ageMs"
-  from unnest($2::smallint[], $5::bigint[]) as held(part, mark)
-    cross join lateral (${DUE_IN_PART}) as due
-  where ahead < ${READ_BYTES_MAX}
+const FETCH_DUE = `
+  select partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
+  from unnest($2::smallint[], $5::bigint[]) as held(partition, mark)
+    cross join lateral (${DUE_IN_PARTITION}) as due
+  where ahead < ${FETCH_BYTES_MAX}
   order by due.seq`
 
-// What a date says is not asked where none has come and nothing has failed: the server is done in a tenth of the time.
-const NEXT = `
-  select dated, current_setting('synchronous_standby_names') <> '' as "isReplicated",
-    part, seq::text, id, key, body, bytes, head, attempts, "hasFailed", "ageMs"
+// The fast path, which ignores `due_at` when no scheduled row is due and no row has failed. It
+// takes a tenth of the time of `FETCH_DUE`.
+const FETCH_READY = `
+  select dated as "needsFullQuery", current_setting('synchronous_standby_names') <> '' as "isReplicated",
+    partition, seq::text, id, key, payload, bytes, headers, attempts, "hasFailed", "ageMs"
   from (select exists (select 1 from hf.outbox
-      where edge = $1 and part = any($2::smallint[]) and due_at <= ${NOW})
+      where edge = $1 and partition = any($2::smallint[]) and due_at <= ${NOW})
     or exists (select 1 from hf.outbox
-      where edge = $1 and part = any($2::smallint[]) and error is not null) as dated) as state
+      where edge = $1 and partition = any($2::smallint[]) and last_error is not null) as dated) as state
     left join lateral (
-      select part, due.*, sum(bytes) over (partition by part order by due.seq) - bytes as ahead
-      from unnest($2::smallint[], $3::bigint[]) as held(part, mark)
+      select partition, due.*, sum(bytes) over (partition by partition order by due.seq) - bytes as ahead
+      from unnest($2::smallint[], $3::bigint[]) as held(partition, mark)
         cross join lateral (select ${COLUMNS} from hf.outbox
-          where edge = $1 and part = held.part and due_at is null and seq >= held.mark
+          where edge = $1 and partition = held.partition and due_at is null and seq >= held.mark
           order by seq limit $4) as due
-      where not dated) as next on ahead < ${READ_BYTES_MAX}
+      where not dated) as next on ahead < ${FETCH_BYTES_MAX}
   order by next.seq`
 
 // A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`), and a failover would then erase
 // the cause of a delivered event. Locking any row makes this commit wait for everything that was written before it.
 const AWAIT_STANDBY = `
-  select 1 from hf.outbox where edge = $1 and part = any($2::smallint[]) and seq = any($3::bigint[])
+  select 1 from hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])
   limit 1 for key share`
 
-// The parts are there for the index, and `is true` for the speed: it keeps the ids a hashed set. Without it they would be
-// joined, and as an array they would be searched from the front for each row.
-const REMOVE = `
-  delete from hf.outbox where edge = $1 and part = any($2::smallint[]) and seq = any($3::bigint[])
+// The partition list lets the query use the index. `is true` makes PostgreSQL keep the IDs in a
+// hashed set. Without it they would be joined, and an array would be searched linearly for every
+// row.
+const DELETE_DELIVERED = `
+  delete from hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])
     and (id in (select unnest($4::text[]))) is true`
 
-const POSTPONE = `
+const RECORD_FAILURES = `
   update hf.outbox set
     attempts = failure.attempts,
-    error = failure.error,
-    at = greatest(at, case when outbox.error is null then due_at end),
+    last_error = failure.last_error,
+    created_at = greatest(created_at, case when outbox.last_error is null then due_at end),
     due_at = case when failure.delay_ms is null then 'infinity'
       else clock_timestamp() + failure.delay_ms * interval '1 millisecond' end
   from unnest($2::smallint[], $3::bigint[], $4::text[], $5::float8[], $6::int[], $7::text[])
-    as failure(part, seq, error, delay_ms, attempts, id)
-  where outbox.edge = $1 and outbox.part = failure.part and outbox.seq = failure.seq
+    as failure(partition, seq, last_error, delay_ms, attempts, id)
+  where outbox.edge = $1 and outbox.partition = failure.partition and outbox.seq = failure.seq
     and outbox.id = failure.id
-    -- Said again without the join, for the index.
-    and outbox.part = any($2::smallint[]) and outbox.seq = any($3::bigint[])`
+    -- Repeated outside the join so that the index is used.
+    and outbox.partition = any($2::smallint[]) and outbox.seq = any($3::bigint[])`

@@ -22,13 +22,13 @@ import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { System } from '../model/index.ts'
 import type { Database, Statement } from '../db/index.ts'
 import { sleep, type World } from '../world/index.ts'
-import type { Site } from '../context/index.ts'
+import type { ServiceContext } from '../context/index.ts'
 
-/** One event on one edge. */
+/** An event type and an edge that carries it. */
 export interface Route {
-  /** For example `orders>inventory`. */
+  /** The edge name, such as `orders>inventory`. */
   readonly edge: string
-  /** For example `orders.placed`. */
+  /** The event type, such as `orders.placed`. */
   readonly event: string
 }
 
@@ -41,18 +41,21 @@ export interface ActiveSubscription extends Route {
 /** The interval at which an instance confirms the subscriptions that it declares. */
 export const HEARTBEAT_MS = 10_000
 
-/** Three missed heartbeats. */
-export const ABANDONED_MS = 3 * HEARTBEAT_MS
+/** A subscription is abandoned after three missed heartbeats. */
+export const ABANDONED_MS: number = 3 * HEARTBEAT_MS
 
 /** Emitting transactions queue behind a change that waits for its lock, so each attempt is short. */
 const LOCK_WAIT_MS = 250
-const RETRY_PAUSE_MS = 750
+const RETRY_DELAY_MS = 750
 const CHANGE_TIMEOUT_MS = 60_000
 const ATTEMPT_TIMEOUT_MS = 10_000
 
 type Timing = Pick<World, 'clock' | 'timers'>
 
-/** The subscriptions that a system declares, optionally only those to the events of one service. */
+/**
+ * Returns the subscriptions that a system declares, optionally only those to the events of one
+ * service.
+ */
 export function declaredRoutes(system: Pick<System, 'eventEdges'>, producer?: string): Route[] {
   return system.eventEdges
     .filter(({ source }) => producer === undefined || source === producer)
@@ -61,19 +64,22 @@ export function declaredRoutes(system: Pick<System, 'eventEdges'>, producer?: st
     )
 }
 
-/** The elements of `routes` that are not in `others`. */
-export function without<T extends Route>(routes: readonly T[], others: readonly Route[]): T[] {
+/** Returns the elements of `routes` that are not in `others`. */
+export function subtractRoutes<T extends Route>(routes: readonly T[], others: readonly Route[]): T[] {
   const names = new Set(others.map(({ edge, event }) => `${edge} ${event}`))
   return routes.filter(({ edge, event }) => !names.has(`${edge} ${event}`))
 }
 
-/** The advice for an active subscription that this release does not declare. */
+/** Returns the suggested fix for an active subscription that this release does not declare. */
 export function undeclaredFix(edge: string): string {
-  return `Deploy a release that declares the subscription, or retire it with \`holdfast dead skip-edge '${edge}'\`.`
+  return `Deploy a release that declares the subscription, or retire it with \`holdfast dead-letters purge '${edge}'\`.`
 }
 
-/** True if the service declares any event, and may therefore have subscribers in some release. */
-export function isProducer({ service }: Pick<Site, 'service'>): boolean {
+/**
+ * Returns true if the service declares any event, and may therefore have subscribers in some
+ * release.
+ */
+export function isProducer({ service }: Pick<ServiceContext, 'service'>): boolean {
   return Object.values(service.contract['~contract'].operations).some(
     ({ kind }) => kind === 'event',
   )
@@ -85,19 +91,19 @@ export function isProducer({ service }: Pick<Site, 'service'>): boolean {
  *
  * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60 seconds.
  */
-export async function activateSubscriptions(site: Site): Promise<void> {
-  if (!isProducer(site)) return
-  const { database, service, system, world } = site
+export async function activateSubscriptions(serviceContext: ServiceContext): Promise<void> {
+  if (!isProducer(serviceContext)) return
+  const { database, service, system, world } = serviceContext
   const declared = declaredRoutes(system, service.name)
-  const { rows: active } = await database.query<Route>(IN_EFFECT, [service.name])
-  const missing = without(declared, active)
-  if (missing.length > 0) await change(database, world, statementFor(ACTIVATE, missing))
-  if (database.exclusive) await retireSubscriptions(database, world, without(active, declared))
+  const { rows: active } = await database.query<Route>(SELECT_ACTIVE, [service.name])
+  const missing = subtractRoutes(declared, active)
+  if (missing.length > 0) await changeWithRetries(database, world, buildStatement(ACTIVATE, missing))
+  if (database.exclusive) await retireSubscriptions(database, world, subtractRoutes(active, declared))
 }
 
 /** Makes one attempt to activate subscriptions, for callers that must not wait. @throws HF_DB_LOCK_TIMEOUT */
 export async function tryActivate(database: Database, routes: readonly Route[]): Promise<void> {
-  if (routes.length > 0) await attempt(database, statementFor(ACTIVATE, routes))
+  if (routes.length > 0) await tryChange(database, buildStatement(ACTIVATE, routes))
 }
 
 /**
@@ -110,7 +116,7 @@ export async function retireSubscriptions(
   timing: Timing,
   routes: readonly Route[],
 ): Promise<void> {
-  if (routes.length > 0) await change(database, timing, statementFor(RETIRE, routes))
+  if (routes.length > 0) await changeWithRetries(database, timing, buildStatement(RETIRE, routes))
 }
 
 /** Lists the active subscriptions as they were before the call, and records a heartbeat for `declared`. */
@@ -118,20 +124,20 @@ export async function readSubscriptions(
   database: Database,
   declared: readonly Route[] = [],
 ): Promise<readonly ActiveSubscription[]> {
-  const { text, params } = statementFor(HEARTBEAT, declared)
+  const { text, params } = buildStatement(HEARTBEAT, declared)
   return (await database.query<ActiveSubscription>(text, params)).rows
 }
 
-function statementFor(text: string, routes: readonly Route[]): Statement {
+function buildStatement(text: string, routes: readonly Route[]): Statement {
   return { text, params: [routes.map(({ edge }) => edge), routes.map(({ event }) => event)] }
 }
 
-async function attempt(database: Database, { text, params }: Statement): Promise<void> {
+async function tryChange(database: Database, { text, params }: Statement): Promise<void> {
   const bounds = { timeoutMs: ATTEMPT_TIMEOUT_MS, lockTimeoutMs: LOCK_WAIT_MS }
   await database.transaction(bounds, (tx) => tx.query(text, params))
 }
 
-async function change(
+async function changeWithRetries(
   database: Database,
   { clock, timers }: Timing,
   statement: Statement,
@@ -139,16 +145,16 @@ async function change(
   const deadline = Deadline.in(clock, CHANGE_TIMEOUT_MS)
   for (;;) {
     try {
-      return await attempt(database, statement)
+      return await tryChange(database, statement)
     } catch (cause) {
       if (!isHoldfastError(cause, 'HF_DB_LOCK_TIMEOUT')) throw cause
-      if (deadline.hasPassed()) throw blocked(cause)
+      if (deadline.hasPassed()) throw createLockTimeoutError(cause)
     }
-    await sleep(timers, RETRY_PAUSE_MS)
+    await sleep(timers, RETRY_DELAY_MS)
   }
 }
 
-function blocked(cause: HoldfastError): HoldfastError {
+function createLockTimeoutError(cause: HoldfastError): HoldfastError {
   return new HoldfastError('HF_DB_LOCK_TIMEOUT', {
     detail: `the active subscriptions could not be changed for ${CHANGE_TIMEOUT_MS / 1_000} s, because a transaction that has emitted an event is still open`,
     fix: 'Find the transaction that holds a lock on hf.active_subscription in pg_locks, end it, and try again.',
@@ -156,21 +162,22 @@ function blocked(cause: HoldfastError): HoldfastError {
   })
 }
 
-const GIVEN = 'select * from unnest($1::text[], $2::text[])'
+const INPUT_ROUTES = 'select * from unnest($1::text[], $2::text[])'
 
-// The view and not the table: if a restore bypassed the trigger, the next start repairs the view.
-const IN_EFFECT = `select edge, event from hf.active_subscription where split_part(event, '.', 1) = $1`
+// This reads the view rather than the table, so that the next start repairs the view if a restore
+// bypassed the trigger.
+const SELECT_ACTIVE = `select edge, event from hf.active_subscription where split_part(event, '.', 1) = $1`
 
-// Sorted, so that two instances that start together cannot deadlock.
-const ACTIVATE = `insert into hf.subscription (edge, event) ${GIVEN} order by 1, 2 on conflict do nothing`
+// The rows are sorted so that two instances that start together cannot deadlock.
+const ACTIVATE = `insert into hf.subscription (edge, event) ${INPUT_ROUTES} order by 1, 2 on conflict do nothing`
 
-const RETIRE = `delete from hf.subscription where (edge, event) in (${GIVEN})`
+const RETIRE = `delete from hf.subscription where (edge, event) in (${INPUT_ROUTES})`
 
-// A row that is locked is being confirmed by another instance.
+// Locked rows are skipped because another instance is already recording their heartbeat.
 const HEARTBEAT = `
   with confirmed as (
     update hf.subscription set declared_at = clock_timestamp() where (edge, event) in (
-      select edge, event from hf.subscription where (edge, event) in (${GIVEN})
+      select edge, event from hf.subscription where (edge, event) in (${INPUT_ROUTES})
       for no key update skip locked))
   select edge, event,
     declared_at < clock_timestamp() - interval '${ABANDONED_MS} milliseconds' as "isAbandoned"

@@ -1,252 +1,273 @@
 /**
- * The attempts of one call: retry and hedge as one state machine that one budget pays for.
+ * Attempt scheduler: one state machine that decides the retries and hedges of a call.
  *
- * Intuition: a retry is a second attempt after a failure, a hedge one before the answer. As two
- * layers they multiply, three times two; as one machine they share the limit, the deadline and the
- * budget. The caller tells what happened and does what the returned step says; nothing else decides.
+ * A retry is another attempt after a failure, and a hedge is another attempt before the response.
+ * As separate layers they would multiply (three retries times two hedges). In one state machine
+ * they share the attempt limit, the deadline and the retry budget. The caller reports events and
+ * performs the returned step.
  *
  * Invariants:
- *   A1. At most `attemptsMax` attempts are sent, retries and hedges counted together.
- *   A2. Without `hasSameEffect` nothing is sent after an attempt that may have acted.
- *   A3. With it, nothing is sent once two attempts that may have acted have failed.
- *   A4. Each attempt but the first is paid for by the budget, save one after the first `unsent`,
- *       which never touched the callee.
- *   A5. No attempt begins before a `Retry-After` is over, nor at or after the deadline.
- *   A6. After `settle` or `cancel` nothing is sent, whatever arrives later.
- *   A7. The call settles with an attempt's own failure, never with "budget empty": of several that
- *       failed, with the last one that may have acted.
- *   A8. "Do not retry" travels up: given if an answer carried it, or if this edge could have retried
- *       and had no attempts, no money or, after a retry, no time left.
+ *   A1. At most `attemptsMax` attempts are sent, counting both retries and hedges.
+ *   A2. Unless `isIdempotent` is set, nothing is sent after an attempt that may have had an effect.
+ *   A3. If it is set, nothing is sent after two attempts with an unknown effect have failed.
+ *   A4. Every attempt after the first is charged to the budget, except the retry of the first
+ *       `not-sent` attempt, which never reached the callee.
+ *   A5. No attempt starts before a `Retry-After` has elapsed, or at or after the deadline.
+ *   A6. Nothing is sent after `settle` or `cancel`, regardless of later events.
+ *   A7. A failed call reports the failure of one of its attempts, never "budget exhausted". If
+ *       several attempts failed, it reports the last one that may have had an effect.
+ *   A8. The do-not-retry hint propagates to callers. It is set if a response carried it, or if this
+ *       edge allows retries but ran out of attempts, of budget or (after a retry) of time.
  *
- * Paid before the wait and not after it: a wait that ends in "no money" only wastes the caller's time.
+ * The budget is charged before the backoff, so that a call does not wait only to find the budget
+ * empty.
  *
- * Source: gRPC proposal A6 (retry and hedging throttled by the same tokens; transparent retry); SRE
- * ch. 21 (retry next to the failure and say so upwards: at depth 3 the leaf sees 3 calls instead of
- * 27). Rejected: retry around hedge; retrying at the outermost hop only, which repeats the work of all
- * hops between. Success is the same, work at the inner hops is not.
+ * Source: gRPC proposal A6 (retries and hedges throttled by the same tokens; transparent retry) and
+ * the Google SRE book, chapter 21 (retry next to the failure and tell callers not to: at depth 3,
+ * the leaf sees 3 calls instead of 27).
+ *
+ * Rejected alternatives: a retry layer around a hedge layer; and retrying only at the outermost
+ * hop, which has the same success rate but repeats the work of every intermediate hop.
  */
 import { assert } from '../errors/index.ts'
-import { BACKOFF_BASE_MS, BACKOFF_CAP_MS, FIRST_SHARE } from '../model/index.ts'
-import { backoffMs, pacedMs } from './backoff.ts'
+import { BACKOFF_BASE_MS, BACKOFF_CAP_MS, FIRST_ATTEMPT_RATIO } from '../model/index.ts'
+import { backoffMs, jitterRetryAfterMs } from './backoff.ts'
 import type { RetryBudget } from './retry-budget.ts'
-import type { Draw } from './jitter.ts'
+import type { RandomSource } from './jitter.ts'
 import type { Hedge } from './hedge.ts'
-import { type OutcomeClass, type OutcomeMeaning, outcomeMeanings } from './outcome-class.ts'
+import { type OutcomeClass, type OutcomeTraits, OUTCOME_TRAITS } from './outcome-class.ts'
 
-/** What one call may do. Budget and hedge belong to the edge and outlive the call. */
+/**
+ * The limits on one call's attempts. The budget and the hedge belong to the edge and outlive the
+ * call.
+ */
 export interface AttemptsPolicy {
-  /** Attempts in all, the first included. */
+  /** The maximum number of attempts, including the first. */
   readonly attemptsMax: number
-  /** True for a query or a keyed command: twice has the same effect as once. */
-  readonly hasSameEffect: boolean
+  /** True for a query, or for a command with an idempotency key. */
+  readonly isIdempotent: boolean
   readonly budget: RetryBudget
-  /** Only for a query with at least two endpoints. */
+  /** Set only for a query with at least two endpoints. */
   readonly hedge?: Hedge
 }
 
-/** How one attempt ended. */
+/** The outcome of one attempt. */
 export interface AttemptOutcome {
-  /** Its number, as `send` gave it. */
+  /** The attempt number from the `send` step. */
   readonly attempt: number
   readonly class: OutcomeClass
-  /** What the callee asked for. */
+  /** The callee's `Retry-After` value. */
   readonly retryAfterMs?: number
-  /** The callee's advice (`holdfast-retry`). `never` is the stamp of an edge below. */
-  readonly advice?: 'never' | 'elsewhere' | 'later'
-  /** True if there is another endpoint to turn to. @defaultValue false */
-  readonly hasChoice?: boolean
+  /**
+   * The callee's `holdfast-retry` hint. `never` means that a downstream edge has already retried.
+   */
+  readonly retryHint?: 'never' | 'elsewhere' | 'later'
+  /** True if another endpoint is available. @defaultValue false */
+  readonly hasOtherEndpoint?: boolean
 }
 
-/** Why the call is over. */
+/** The reason why a call ended. */
 export type SettleReason =
-  /** The callee answered, well or ill, and asking again would not change it. */
+  /** The outcome is a success, or a failure that must not be retried. */
   | 'final'
   | 'attempts-exhausted'
   | 'budget-exhausted'
-  /** The next attempt would begin after the deadline. */
+  /** The next attempt would start after the deadline. */
   | 'too-late'
 
-/** What the caller must do now. */
-export type Step =
+/** The action that the caller must take next. */
+export type AttemptStep =
   | {
       readonly step: 'send'
-      /** 1 for the first. */
+      /** Attempts are numbered from 1. */
       readonly attempt: number
-      /** Deadline of this attempt, and what the callee is told. */
+      /** The timeout of this attempt, which is also sent to the callee. */
       readonly timeoutMs: number
       /** Prefer an endpoint that this call has not tried. */
-      readonly isElsewhere: boolean
-      /** Call `hedgeDue` after this time unless the attempt ended before; `undefined`: never. */
+      readonly prefersOtherEndpoint: boolean
+      /**
+       * Call `onHedgeTimer` after this delay unless the attempt has ended. `undefined` means no
+       * hedge.
+       */
       readonly hedgeAfterMs: number | undefined
     }
-  /** Call `waitOver` after this time. */
+  /** Call `onWaitElapsed` after this delay. */
   | { readonly step: 'wait'; readonly delayMs: number }
-  /** Another attempt is still under way, or the call is over. */
+  /** Another attempt is still in flight, or the call has ended. */
   | { readonly step: 'nothing' }
   | {
       readonly step: 'settle'
-      /** The attempt whose outcome is the call's. Abort the others. */
+      /** The attempt whose outcome becomes the result of the call. Abort all others. */
       readonly attempt: number
       readonly reason: SettleReason
-      /** Whether any attempt may have acted; irrelevant for an answer by contract. */
-      readonly mayHaveActed: boolean
-      /** Answer upwards with `holdfast-retry: never`. */
-      readonly isStamped: boolean
+      /**
+       * Whether any attempt may have had an effect. Irrelevant for a success or a declared refusal.
+       */
+      readonly mayHaveEffect: boolean
+      /** Whether to respond to this service's own caller with `holdfast-retry: never`. */
+      readonly suppressesRetries: boolean
     }
 
-const NOTHING: Step = { step: 'nothing' }
-/** Full jitter over a second where the callee has too much to do. */
+const NOTHING: AttemptStep = { step: 'nothing' }
+/** The full-jitter backoff range when the callee is overloaded. */
 const THROTTLED_MS = 1_000
-/** Attempts that may have acted, of one call. */
+/** The maximum number of attempts per call with an unknown effect. */
 const AMBIGUOUS_MAX = 2
 
-/** The numbers of this file, for whoever explains a call. */
-export const attemptNumbers: Readonly<Record<string, number>> = {
-  firstShare: FIRST_SHARE,
-  maybeActedMax: AMBIGUOUS_MAX,
-  pauseMs: BACKOFF_BASE_MS,
-  pauseMsMax: BACKOFF_CAP_MS,
-  pauseMsIfShed: THROTTLED_MS,
+/** The fixed parameters of retries, as shown by `holdfast explain`. */
+export const ATTEMPT_CONSTANTS: Readonly<Record<string, number>> = {
+  firstAttemptRatio: FIRST_ATTEMPT_RATIO,
+  unknownOutcomesMax: AMBIGUOUS_MAX,
+  backoffBaseMs: BACKOFF_BASE_MS,
+  backoffMsMax: BACKOFF_CAP_MS,
+  backoffMsIfShed: THROTTLED_MS,
 }
 
 /**
- * How long attempt number `attempt` may take of the `leftMs` that the call has.
+ * Returns the timeout of attempt number `attempt`, given the call's remaining time.
  *
- * A timeout may have acted, so only what may be repeated after one needs time for it.
+ * An attempt that timed out may have had an effect, so only idempotent calls reserve time for a
+ * retry.
  */
-export function attemptMs(
-  { attemptsMax, hasSameEffect }: AttemptsPolicy,
+export function attemptTimeoutMs(
+  { attemptsMax, isIdempotent }: AttemptsPolicy,
   attempt: number,
-  leftMs: number,
+  remainingMs: number,
 ): number {
-  const leavesTime = attempt === 1 && attemptsMax > 1 && hasSameEffect
-  return leavesTime ? leftMs * FIRST_SHARE : leftMs
+  const reservesTime = attempt === 1 && attemptsMax > 1 && isIdempotent
+  return reservesTime ? remainingMs * FIRST_ATTEMPT_RATIO : remainingMs
 }
 
 /**
- * The machine of one call.
+ * Schedules the attempts of one call.
  *
  * @example
- * const attempts = new Attempts({ attemptsMax: 3, hasSameEffect: true, budget }, nowMs + 1_000)
+ * const attempts = new AttemptScheduler({ attemptsMax: 3, isIdempotent: true, budget }, nowMs + 1_000)
  * let step = attempts.begin(nowMs)
- * // ... send; then: step = attempts.ended({ attempt: 1, class: 'unsent' }, nowMs, draw)
+ * // Send the request, then report its outcome.
+ * step = attempts.onAttemptEnd({ attempt: 1, class: 'not-sent' }, nowMs, random)
  */
-export class Attempts {
+export class AttemptScheduler {
   readonly #policy: AttemptsPolicy
   readonly #deadlineMs: number
   #phase: 'new' | 'sending' | 'waiting' | 'over' = 'new'
   #sent = 0
   #inFlight = 0
   #ambiguous = 0
-  #mayHaveActed = false
-  /** Until here some `Retry-After` holds. */
+  #mayHaveEffect = false
+  /** The time at which the latest `Retry-After` expires. */
   #notBeforeMs = Number.NEGATIVE_INFINITY
   #hasFreeRetry = true
-  #isStamped = false
-  /** The outcome to settle with, and how much it says. */
-  #told = 1
-  #toldWeight = -1
+  #suppressesRetries = false
+  /** The attempt to report if the call fails, and how informative its outcome is (A7). */
+  #reportedAttempt = 1
+  #reportedWeight = -1
 
-  /** `deadlineMs` is the moment on the monotonic clock at which the call ends. */
+  /** `deadlineMs` is the call's deadline on the monotonic clock. */
   constructor(policy: AttemptsPolicy, deadlineMs: number) {
-    assert(policy.attemptsMax >= 1, 'a call has at least one attempt')
+    assert(policy.attemptsMax >= 1, 'attemptsMax must be at least 1')
     this.#policy = policy
     this.#deadlineMs = deadlineMs
   }
 
-  /** Sends the first attempt. */
-  begin(nowMs: number): Step {
-    assert(this.#phase === 'new', 'a call begins once')
+  /** Returns the step that sends the first attempt. */
+  begin(nowMs: number): AttemptStep {
+    assert(this.#phase === 'new', 'begin() must be called only once')
     return this.#send(nowMs, this.#hedgeAfterMs(nowMs))
   }
 
-  /** An attempt ended. */
-  ended(outcome: AttemptOutcome, nowMs: number, draw: Draw): Step {
+  /** Records the outcome of an attempt and returns the next step. */
+  onAttemptEnd(outcome: AttemptOutcome, nowMs: number, random: RandomSource): AttemptStep {
     if (this.#phase === 'over') return NOTHING
-    assert(this.#inFlight > 0, 'an attempt ends once')
+    assert(this.#inFlight > 0, 'an attempt ended, but none was in flight')
     this.#inFlight -= 1
-    const meaning = outcomeMeanings[outcome.class]
-    this.#learn(outcome, meaning)
-    this.#obey(outcome, nowMs, draw)
-    if (meaning.repeat === 'never' && outcome.class !== 'local')
-      return this.#settle('final', outcome.attempt, meaning.circuit !== 'success')
+    const traits = OUTCOME_TRAITS[outcome.class]
+    this.#recordOutcome(outcome, traits)
+    this.#applyRetryAfter(outcome, nowMs, random)
+    if (traits.retry === 'never' && outcome.class !== 'local')
+      return this.#settle('final', outcome.attempt, traits.circuit !== 'success')
     if (this.#inFlight > 0) return NOTHING
-    return this.#afterFailure(outcome, meaning, nowMs, draw)
+    return this.#afterFailure(outcome, traits, nowMs, random)
   }
 
-  /** The wait of `wait` is over. */
-  waitOver(nowMs: number): Step {
+  /** Returns the next step after the delay of a `wait` step has elapsed. */
+  onWaitElapsed(nowMs: number): AttemptStep {
     if (this.#phase !== 'waiting') return NOTHING
     if (nowMs >= this.#deadlineMs) return this.#giveUp('too-late')
     return this.#send(nowMs, undefined)
   }
 
-  /** The first attempt is later than most. Do not call it while the circuit is not closed. */
-  hedgeDue(nowMs: number): Step {
+  /**
+   * Returns the next step after the hedge delay has elapsed. Call it only while the circuit is
+   * closed.
+   */
+  onHedgeTimer(nowMs: number): AttemptStep {
     const { hedge, budget } = this.#policy
-    const isOpen = this.#phase === 'sending' && this.#sent === 1 && this.#mayHedge()
-    if (!isOpen || hedge === undefined || nowMs >= this.#deadlineMs) return NOTHING
+    const canHedge = this.#phase === 'sending' && this.#sent === 1 && this.#mayHedge()
+    if (!canHedge || hedge === undefined || nowMs >= this.#deadlineMs) return NOTHING
     if (!hedge.isAffordable() || !budget.tryWithdraw(nowMs)) return NOTHING
     hedge.tryWithdraw()
     return this.#send(nowMs, undefined)
   }
 
-  /** The caller went away. Abort what is under way. */
+  /** Ends the call without a result. The caller must abort any attempts in flight. */
   cancel(): void {
     this.#phase = 'over'
   }
 
-  #afterFailure(outcome: AttemptOutcome, meaning: OutcomeMeaning, nowMs: number, draw: Draw): Step {
-    const { attemptsMax, hasSameEffect, budget } = this.#policy
-    const isRepeatable =
-      meaning.repeat === 'always' || (meaning.repeat === 'same-effect' && hasSameEffect)
-    if (!isRepeatable || this.#isStamped) return this.#giveUp('final')
+  #afterFailure(outcome: AttemptOutcome, traits: OutcomeTraits, nowMs: number, random: RandomSource): AttemptStep {
+    const { attemptsMax, isIdempotent, budget } = this.#policy
+    const isRetryable =
+      traits.retry === 'always' || (traits.retry === 'if-idempotent' && isIdempotent)
+    if (!isRetryable || this.#suppressesRetries) return this.#giveUp('final')
     if (this.#sent >= attemptsMax || this.#ambiguous >= AMBIGUOUS_MAX)
       return this.#giveUp('attempts-exhausted')
-    const delayMs = this.#delayMs(outcome, nowMs, draw)
+    const delayMs = this.#delayMs(outcome, nowMs, random)
     if (nowMs + delayMs >= this.#deadlineMs) return this.#giveUp('too-late')
-    if (!this.#isFree(outcome) && !budget.tryWithdraw(nowMs))
+    if (!this.#tryFreeRetry(outcome) && !budget.tryWithdraw(nowMs))
       return this.#giveUp('budget-exhausted')
     this.#phase = 'waiting'
-    return delayMs === 0 ? this.waitOver(nowMs) : { step: 'wait', delayMs }
+    return delayMs === 0 ? this.onWaitElapsed(nowMs) : { step: 'wait', delayMs }
   }
 
-  #learn({ attempt, class: ended, advice }: AttemptOutcome, meaning: OutcomeMeaning): void {
-    // What is shed speaks for the callee, too, but it is no success, and pays for no retry.
-    const isDone = meaning.repeat === 'never' && meaning.circuit === 'success'
+  #recordOutcome({ attempt, class: outcomeClass, retryHint }: AttemptOutcome, traits: OutcomeTraits): void {
+    // A shed request also counts as a success for the circuit breaker, but it must not fund
+    // retries.
+    const isDone = traits.retry === 'never' && traits.circuit === 'success'
     if (attempt === 1 && isDone) this.#policy.budget.deposit()
-    if (advice === 'never') this.#isStamped = true
-    if (meaning.acted === 'unknown') this.#ambiguous += 1
-    if (meaning.acted !== 'no') this.#mayHaveActed = true
-    const weight = ended === 'local' ? 0 : meaning.acted === 'unknown' ? 2 : 1
-    if (weight < this.#toldWeight) return
-    this.#told = attempt
-    this.#toldWeight = weight
+    if (retryHint === 'never') this.#suppressesRetries = true
+    if (traits.processed === 'unknown') this.#ambiguous += 1
+    if (traits.processed !== 'no') this.#mayHaveEffect = true
+    const weight = outcomeClass === 'local' ? 0 : traits.processed === 'unknown' ? 2 : 1
+    if (weight < this.#reportedWeight) return
+    this.#reportedAttempt = attempt
+    this.#reportedWeight = weight
   }
 
-  #obey({ retryAfterMs = 0 }: AttemptOutcome, nowMs: number, draw: Draw): void {
+  #applyRetryAfter({ retryAfterMs = 0 }: AttemptOutcome, nowMs: number, random: RandomSource): void {
     if (retryAfterMs <= 0) return
-    const untilMs = nowMs + pacedMs({ afterMs: retryAfterMs, roll: draw() })
+    const untilMs = nowMs + jitterRetryAfterMs({ afterMs: retryAfterMs, roll: random() })
     this.#notBeforeMs = Math.max(this.#notBeforeMs, untilMs)
   }
 
   #delayMs(
-    { class: ended, advice, hasChoice = false }: AttemptOutcome,
+    { class: outcomeClass, retryHint, hasOtherEndpoint = false }: AttemptOutcome,
     nowMs: number,
-    draw: Draw,
+    random: RandomSource,
   ): number {
-    const askedMs = Math.max(0, this.#notBeforeMs - nowMs)
-    if (ended === 'throttled' || advice === 'later') return Math.max(askedMs, draw() * THROTTLED_MS)
-    // Nothing was done there and another endpoint is at hand: the first time there is no need to wait. The same
-    // one would be asked by all whom it refused, in one moment.
-    const isNack = ended === 'unsent' || ended === 'rejected' || ended === 'shed'
-    if (isNack && hasChoice && this.#sent === 1) return askedMs
-    return Math.max(askedMs, backoffMs({ retry: this.#sent, roll: draw() }))
+    const requestedMs = Math.max(0, this.#notBeforeMs - nowMs)
+    if (outcomeClass === 'throttled' || retryHint === 'later') return Math.max(requestedMs, random() * THROTTLED_MS)
+    // The attempt had no effect, so the first retry can go to another endpoint immediately.
+    // Retrying the same endpoint needs a backoff, or all rejected callers would return at the same
+    // time.
+    const isNack = outcomeClass === 'not-sent' || outcomeClass === 'rejected' || outcomeClass === 'shed'
+    if (isNack && hasOtherEndpoint && this.#sent === 1) return requestedMs
+    return Math.max(requestedMs, backoffMs({ retry: this.#sent, roll: random() }))
   }
 
-  /** The first attempt that did not even leave is repeated for nothing, once. */
-  #isFree({ class: ended }: AttemptOutcome): boolean {
-    const isFree = ended === 'unsent' && this.#hasFreeRetry
+  /** Uses the call's one free retry if the attempt was never sent (A4). */
+  #tryFreeRetry({ class: outcomeClass }: AttemptOutcome): boolean {
+    const isFree = outcomeClass === 'not-sent' && this.#hasFreeRetry
     if (isFree) this.#hasFreeRetry = false
     return isFree
   }
@@ -259,29 +280,29 @@ export class Attempts {
   }
 
   #mayHedge(): boolean {
-    return this.#policy.hasSameEffect && this.#policy.attemptsMax > 1
+    return this.#policy.isIdempotent && this.#policy.attemptsMax > 1
   }
 
-  #send(nowMs: number, hedgeAfterMs: number | undefined): Step {
+  #send(nowMs: number, hedgeAfterMs: number | undefined): AttemptStep {
     this.#phase = 'sending'
     this.#sent += 1
     this.#inFlight += 1
-    const timeoutMs = attemptMs(this.#policy, this.#sent, this.#deadlineMs - nowMs)
-    const isElsewhere = this.#sent > 1
-    return { step: 'send', attempt: this.#sent, timeoutMs, isElsewhere, hedgeAfterMs }
+    const timeoutMs = attemptTimeoutMs(this.#policy, this.#sent, this.#deadlineMs - nowMs)
+    const prefersOtherEndpoint = this.#sent > 1
+    return { step: 'send', attempt: this.#sent, timeoutMs, prefersOtherEndpoint, hedgeAfterMs }
   }
 
-  #giveUp(reason: SettleReason): Step {
+  #giveUp(reason: SettleReason): AttemptStep {
     const couldRetry = this.#policy.attemptsMax > 1
     if (reason === 'attempts-exhausted' || reason === 'budget-exhausted')
-      this.#isStamped ||= couldRetry
-    if (reason === 'too-late') this.#isStamped ||= this.#sent > 1
-    return this.#settle(reason, this.#told, true)
+      this.#suppressesRetries ||= couldRetry
+    if (reason === 'too-late') this.#suppressesRetries ||= this.#sent > 1
+    return this.#settle(reason, this.#reportedAttempt, true)
   }
 
-  #settle(reason: SettleReason, attempt: number, isFailure: boolean): Step {
+  #settle(reason: SettleReason, attempt: number, isFailure: boolean): AttemptStep {
     this.#phase = 'over'
-    const isStamped = isFailure && this.#isStamped
-    return { step: 'settle', attempt, reason, mayHaveActed: this.#mayHaveActed, isStamped }
+    const suppressesRetries = isFailure && this.#suppressesRetries
+    return { step: 'settle', attempt, reason, mayHaveEffect: this.#mayHaveEffect, suppressesRetries }
   }
 }

@@ -1,17 +1,21 @@
 /**
- * How long to wait before the next attempt, so that callers who failed together do not return together.
+ * Exponential backoff with full jitter, so that callers that failed together do not retry together.
  *
- * Intuition: full jitter draws anywhere between now and a limit that doubles. With 1,000 callers that
- * failed in one moment, the busiest 10 ms then see 161 of them; with ±20 % around the limit, 259.
+ * The delay is uniformly distributed between zero and a limit that doubles with each retry. If
+ * 1,000 callers fail at the same time, the busiest 10 ms interval sees 161 retries, compared with
+ * 259 for ±20% jitter around the limit.
  *
  * Invariants:
- *   J1. 0 ≤ delay < min(capMs, baseMs · 2^(retry − 1)).
+ *   J1. 0 ≤ delay < min(BACKOFF_CAP_MS, BACKOFF_BASE_MS · 2^(retry − 1)).
  *
- * Source: AWS Architecture Blog, "Exponential backoff and jitter" (2015), "full jitter".
+ * Source: AWS Architecture Blog, "Exponential Backoff and Jitter" (2015).
  */
 import { backoffMsMax } from '../model/index.ts'
 
-/** The delay in ms before retry number `retry` (1 is the first), for a `roll` in [0, 1). */
+/**
+ * Returns the delay in ms before retry number `retry` (starting at 1), given a random `roll` in [0,
+ * 1).
+ */
 export function backoffMs({
   retry,
   roll,
@@ -23,10 +27,10 @@ export function backoffMs({
 }
 
 /**
- * The delay in ms for a callee that named its own: never earlier, and spread a little, because many
- * throttled clients would otherwise return at the very moment that it named.
+ * Returns a `Retry-After` delay plus jitter, in ms. The result is never shorter than `afterMs`.
+ * Without jitter, all throttled clients would retry at exactly the same time.
  */
-export function pacedMs({
+export function jitterRetryAfterMs({
   afterMs,
   roll,
 }: {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Bulkhead } from './bulkhead.ts'
-import { Queueing } from './queueing.test.ts'
+import { QueueSimulator } from './queueing.test.ts'
 
 interface Waiter {
   readonly untilMs: number
@@ -10,12 +10,12 @@ interface Waiter {
 
 const step = fc.record({
   waitMs: fc.oneof(fc.constant(0), fc.constant(0), fc.nat({ max: 30 }), fc.constant(60)),
-  does: fc.constantFrom('enter', 'enter', 'enter', 'enter', 'leave', 'abandon'),
+  action: fc.constantFrom('enter', 'enter', 'enter', 'enter', 'leave', 'abandon'),
   remainingMs: fc.integer({ min: 0, max: 600 }),
   which: fc.nat(),
 })
 
-test('H1 to H4: any order of coming, leaving and giving up keeps the ledger and wastes no slot', () => {
+test('H1 to H4: any sequence of entering, leaving and abandoning keeps the count correct and wastes no slot', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 3, queueMax: 4, waitMsMax: 50 })
@@ -23,24 +23,24 @@ test('H1 to H4: any order of coming, leaving and giving up keeps the ledger and 
       let running = 0
       let waiting: Waiter[] = []
       const alive = (): Waiter[] => waiting.filter((waiter) => waiter.untilMs > nowMs)
-      for (const { waitMs, does, remainingMs, which } of steps) {
+      for (const { waitMs, action, remainingMs, which } of steps) {
         nowMs += waitMs
-        if (does === 'enter' && bulkhead.tryEnter()) {
+        if (action === 'enter' && bulkhead.tryEnter()) {
           assert.equal(alive().length, 0)
           running += 1
-        } else if (does === 'enter') {
+        } else if (action === 'enter') {
           assert.equal(running, 3)
           const waiter = { untilMs: nowMs + Math.min(50, remainingMs / 10) }
           const grantedMs = bulkhead.tryQueue(waiter, { nowMs, remainingMs })
           assert.equal(grantedMs === undefined, remainingMs === 0 || alive().length === 4)
           if (grantedMs !== undefined) waiting = [...alive(), waiter]
-        } else if (does === 'leave' && running > 0) {
+        } else if (action === 'leave' && running > 0) {
           const next = bulkhead.leave(nowMs)
           assert.equal(next === undefined, alive().length === 0)
           if (next === undefined) running -= 1
           else assert.ok(alive().includes(next))
           waiting = waiting.filter((waiter) => waiter !== next)
-        } else if (does === 'abandon') {
+        } else if (action === 'abandon') {
           const waiter = waiting[which % Math.max(1, waiting.length)]
           if (waiter !== undefined) bulkhead.abandon(waiter)
           waiting = waiting.filter((each) => each !== waiter)
@@ -51,7 +51,7 @@ test('H1 to H4: any order of coming, leaving and giving up keeps the ledger and 
   )
 })
 
-test('H3: who waited too long leaves its place to a newcomer, although nothing left', () => {
+test('H3: an expired waiter frees its queue position even if no slot was released', () => {
   const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 1, queueMax: 1 })
   bulkhead.tryEnter()
   bulkhead.tryQueue({ untilMs: 10 }, { nowMs: 0, remainingMs: 100 })
@@ -60,7 +60,7 @@ test('H3: who waited too long leaves its place to a newcomer, although nothing l
   assert.equal(bulkhead.tryQueue({ untilMs: 20 }, { nowMs: 10, remainingMs: 100 }), 10)
 })
 
-test('H3: two dead waiters do not cost a live one its place', () => {
+test('H3: abandoned and expired waiters do not keep a live waiter out of the queue', () => {
   const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 1, queueMax: 2 })
   bulkhead.tryEnter()
   const [aborted, expired, alive] = [{ untilMs: 1 }, { untilMs: 2 }, { untilMs: 3 }]
@@ -76,15 +76,15 @@ test('H3: two dead waiters do not cost a live one its place', () => {
   assert.equal(bulkhead.inFlight(), 0)
 })
 
-test('H1: a slot that is given back twice is a bug that shows itself', () => {
+test('H1: releasing a slot twice throws', () => {
   const bulkhead = new Bulkhead<Waiter>()
   bulkhead.tryEnter()
   bulkhead.leave(0)
 
-  assert.throws(() => bulkhead.leave(0), /a slot is given back once/)
+  assert.throws(() => bulkhead.leave(0), /no slot is in use/)
 })
 
-test('H4: nobody waits for more than a tenth of the time that is left', () => {
+test('H4: a call waits for at most a tenth of its remaining time', () => {
   const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 1 })
   bulkhead.tryEnter()
 
@@ -102,7 +102,7 @@ function servedFirst(nowMs: number): number {
   return bulkhead.leave(nowMs)?.number ?? 0
 }
 
-test('the queue turns round once its oldest has waited for more than 10 ms', () => {
+test('the queue switches to LIFO once its oldest waiter has waited more than 10 ms', () => {
   assert.equal(servedFirst(11), 1)
   assert.equal(servedFirst(12), 3)
 })
@@ -111,14 +111,16 @@ interface Job {
   readonly sinceMs: number
 }
 
-/** One server of 1 ms a job; a caller gives up after 30 ms. Jobs in time, per 1,000 ms. */
-function goodput(load: number, lastInFirstAfterMs: number): number {
-  const queueing = new Queueing(7)
+/**
+ * Returns the jobs per second that finish in time, with one server, 1 ms jobs and a 30 ms timeout.
+ */
+function goodput(load: number, lifoAfterMs: number): number {
+  const queueing = new QueueSimulator(7)
   const bulkhead = new Bulkhead<Job>({
     inFlightMax: 1,
     queueMax: 1_000,
     waitMsMax: 1_000,
-    lastInFirstAfterMs,
+    lifoAfterMs,
   })
   let inTime = 0
   const serve = ({ sinceMs }: Job): void =>
@@ -139,16 +141,16 @@ function goodput(load: number, lastInFirstAfterMs: number): number {
   return inTime / 5
 }
 
-test('at five times the capacity a queue that turns round loses nothing, one that does not loses all', () => {
-  const turning = goodput(5, 10)
-  const straight = goodput(5, Number.POSITIVE_INFINITY)
+test('at five times capacity, adaptive LIFO keeps nearly all goodput and FIFO loses nearly all', () => {
+  const adaptiveLifo = goodput(5, 10)
+  const fifo = goodput(5, Number.POSITIVE_INFINITY)
 
-  assert.ok(turning >= 990, `${turning} of 1,000 a second were in time`)
-  assert.ok(straight <= 50, `${straight} of 1,000 a second were in time`)
+  assert.ok(adaptiveLifo >= 990, `${adaptiveLifo} of 1,000 jobs per second finished in time`)
+  assert.ok(fifo <= 50, `${fifo} of 1,000 jobs per second finished in time`)
 })
 
-test('the callee is never hit by more calls than the limit, although callers give up earlier', () => {
-  const queueing = new Queueing(3)
+test('the callee never receives more concurrent calls than the limit, even if callers time out first', () => {
+  const queueing = new QueueSimulator(3)
   const bulkhead = new Bulkhead<object>({ inFlightMax: 2, queueMax: 2, waitMsMax: 5 })
   let running = 0
   let peak = 0
@@ -156,7 +158,7 @@ test('the callee is never hit by more calls than the limit, although callers giv
   const serve = (): void => {
     running += 1
     peak = Math.max(peak, running)
-    // The caller of this call is long gone; its transport is not.
+    // The caller has timed out, but the request is still in flight.
     queueing.after(100, () => {
       running -= 1
       served += 1

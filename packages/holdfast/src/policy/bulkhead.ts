@@ -1,57 +1,61 @@
 /**
- * A bulkhead: at most so many calls of one edge are under way, and a few more wait for a moment.
+ * Bulkhead: limits the concurrent calls on one edge, with a short queue for the excess.
  *
- * Intuition: the walls in a ship's hull. A callee that becomes slow fills its own compartment and not
- * the whole process. The short queue evens out bursts; under lasting overload it would only make
- * everybody late, so it has a bound in number, a bound in time, and turns round: when the oldest has
- * waited for longer than `lastInFirstAfterMs`, the newest is served first, because it is the one that
- * still has time to use the answer.
+ * A slow callee then exhausts only its own slots instead of the whole process. The queue absorbs
+ * bursts. Under sustained overload it would only make every call late, so it is bounded in both
+ * length and time. It also uses adaptive LIFO: once the oldest waiter has waited longer than
+ * `lifoAfterMs`, the newest is served first, because that call still has time to use the response.
  *
  * Invariants:
- *   H1. 0 ≤ inFlight ≤ inFlightMax, and every slot that was taken is given back by one `leave`.
- *   H2. A slot is free only if nobody waits who could still use it.
- *   H3. Who gave up or waited too long takes no place: it neither fills the queue nor gets a slot.
- *   H4. Nobody waits longer than min(waitMsMax, a tenth of the time it has left).
+ *   H1. 0 ≤ inFlight ≤ inFlightMax, and each acquired slot is released by exactly one `leave`.
+ *   H2. A slot is free only if no waiter could still use it.
+ *   H3. An abandoned or expired waiter neither counts toward the queue limit nor receives a slot.
+ *   H4. A call waits for at most min(waitMsMax, a tenth of its remaining time).
  *
- * A slot belongs to the transport and not to the caller: call `leave` when the answer is read or the
- * socket is closed, not when the caller stopped waiting. A callee that ignores cancellation is else
- * hit by more calls than the limit (opossum: 12 at a limit of 2).
+ * Call `leave` when the response has been read or the socket has closed, not when the caller stops
+ * waiting. Otherwise a callee that ignores cancellation receives more calls than the limit (opossum
+ * sends 12 at a limit of 2).
  *
- * Source: Nygard, "Release It!"; Facebook, "Fail at Scale" (ACM Queue, 2015) for the queue that turns
- * round. At five times the capacity it keeps 99 % of the goodput, where first in, first out keeps
- * none. Rejected: dropping the oldest to let a newcomer in, because its wait is already bounded.
+ * Source: Nygard, "Release It!", and Facebook's "Fail at Scale" (ACM Queue, 2015) for adaptive
+ * LIFO. At five times capacity it keeps 99% of the goodput, while FIFO keeps none.
+ *
+ * Rejected alternative: evicting the oldest waiter for a new one. Its wait is already bounded.
  */
 import { assert } from '../errors/index.ts'
 
-/** The size of the compartment. */
+/** Options for `Bulkhead`. */
 export interface BulkheadOptions {
-  /** @defaultValue 64 */
+  /** The maximum number of concurrent calls. @defaultValue 64 */
   readonly inFlightMax?: number
-  /** Who may wait; 0 for nobody. @defaultValue 16 */
+  /** The maximum number of waiting calls. Use 0 to disable queueing. @defaultValue 16 */
   readonly queueMax?: number
-  /** Longest wait, in ms. @defaultValue 50 */
+  /** The maximum wait, in ms. @defaultValue 50 */
   readonly waitMsMax?: number
-  /** Wait of the oldest after which the newest goes first, in ms. @defaultValue a fifth of `waitMsMax` */
-  readonly lastInFirstAfterMs?: number
+  /**
+   * The age of the oldest waiter, in ms, above which the queue is LIFO. @defaultValue a fifth of
+   * `waitMsMax`
+   */
+  readonly lifoAfterMs?: number
 }
 
-/** When a caller asks to wait, and how long its call may still take. */
-export interface Patience {
+/** The current time and the time remaining until a call's deadline. */
+export interface WaitBudget {
   readonly nowMs: number
   readonly remainingMs: number
 }
 
-interface Place<Waiter> {
+interface QueueEntry<Waiter> {
   readonly waiter: Waiter
   readonly sinceMs: number
   readonly untilMs: number
 }
 
-/** Of the time that is left, at most this share may be spent in the queue. */
-const WAIT_SHARE = 0.1
+/** The maximum fraction of a call's remaining time that it may spend in the queue. */
+const WAIT_RATIO = 0.1
 
 /**
- * The compartment of one edge in one process. `Waiter` is whatever the caller wakes.
+ * The concurrency limit of one edge in one process. `Waiter` is any object that the caller uses to
+ * resume a queued call.
  *
  * @example
  * if (bulkhead.tryEnter()) send().finally(() => wake(bulkhead.leave(clock.monotonicMs())))
@@ -59,21 +63,24 @@ const WAIT_SHARE = 0.1
 export class Bulkhead<Waiter extends object> {
   readonly #options: Required<BulkheadOptions>
   #inFlight = 0
-  /** In order of arrival. At most `queueMax`, so that a search costs less than any index. */
-  #queue: Place<Waiter>[] = []
+  /**
+   * In arrival order. It holds at most `queueMax` entries, so a linear search is cheaper than an
+   * index.
+   */
+  #queue: QueueEntry<Waiter>[] = []
 
   constructor(options: BulkheadOptions = {}) {
     this.#options = {
       inFlightMax: 64,
       queueMax: 16,
       waitMsMax: 50,
-      lastInFirstAfterMs: (options.waitMsMax ?? 50) / 5,
+      lifoAfterMs: (options.waitMsMax ?? 50) / 5,
       ...options,
     }
-    assert(this.#options.inFlightMax >= 1, 'a bulkhead lets at least one call through')
+    assert(this.#options.inFlightMax >= 1, 'inFlightMax must be at least 1')
   }
 
-  /** Takes a slot if one is free. */
+  /** Acquires a slot if one is free. */
   tryEnter(): boolean {
     if (this.#inFlight >= this.#options.inFlightMax) return false
     this.#inFlight += 1
@@ -81,51 +88,55 @@ export class Bulkhead<Waiter extends object> {
   }
 
   /**
-   * Waits for a slot after `tryEnter` said no. Gives the ms after which the caller must `abandon`, or
-   * `undefined` if there is no place.
+   * Queues a waiter after `tryEnter` has failed. Returns the time in ms after which the caller must
+   * call `abandon`, or `undefined` if the queue is full or no time remains.
    */
-  tryQueue(waiter: Waiter, { nowMs, remainingMs }: Patience): number | undefined {
-    const waitMs = Math.min(this.#options.waitMsMax, remainingMs * WAIT_SHARE)
-    this.#dropLate(nowMs)
+  tryQueue(waiter: Waiter, { nowMs, remainingMs }: WaitBudget): number | undefined {
+    const waitMs = Math.min(this.#options.waitMsMax, remainingMs * WAIT_RATIO)
+    this.#dropExpired(nowMs)
     if (waitMs <= 0 || this.#queue.length >= this.#options.queueMax) return undefined
     this.#queue.push({ waiter, sinceMs: nowMs, untilMs: nowMs + waitMs })
     return waitMs
   }
 
-  /** The transport of one call is finished. Gives the waiter that now has the slot and must be woken. */
+  /**
+   * Releases a slot. If a waiter takes it over, returns that waiter, which the caller must wake.
+   */
   leave(nowMs: number): Waiter | undefined {
-    assert(this.#inFlight > 0, 'a slot is given back once')
-    if (this.#queue.length > 0) this.#dropLate(nowMs)
+    assert(this.#inFlight > 0, 'leave() was called, but no slot is in use')
+    if (this.#queue.length > 0) this.#dropExpired(nowMs)
     const oldest = this.#queue[0]
     if (oldest === undefined) {
       this.#inFlight -= 1
       return undefined
     }
-    const isLate = nowMs - oldest.sinceMs > this.#options.lastInFirstAfterMs
+    const isLate = nowMs - oldest.sinceMs > this.#options.lifoAfterMs
     return (isLate ? this.#queue.pop() : this.#queue.shift())?.waiter
   }
 
-  /** The waiter gave up. `false` if it had left the queue, by a slot or by time. */
+  /**
+   * Removes a waiter from the queue. Returns `false` if it had already received a slot or expired.
+   */
   abandon(waiter: Waiter): boolean {
-    const index = this.#queue.findIndex((place) => place.waiter === waiter)
+    const index = this.#queue.findIndex((entry) => entry.waiter === waiter)
     if (index >= 0) this.#queue.splice(index, 1)
     return index >= 0
   }
 
-  /** Calls under way. */
+  /** Returns the number of calls in flight. */
   inFlight(): number {
     return this.#inFlight
   }
 
-  /** How long the oldest has waited, in ms; 0 if nobody waits. Admission reads it as a delay. */
+  /** Returns how long the oldest waiter has waited, in ms, or 0 if the queue is empty. */
   oldestWaitMs(nowMs: number): number {
-    this.#dropLate(nowMs)
+    this.#dropExpired(nowMs)
     const oldest = this.#queue[0]
     return oldest === undefined ? 0 : nowMs - oldest.sinceMs
   }
 
-  #dropLate(nowMs: number): void {
-    if (this.#queue.some((place) => place.untilMs <= nowMs))
-      this.#queue = this.#queue.filter((place) => place.untilMs > nowMs)
+  #dropExpired(nowMs: number): void {
+    if (this.#queue.some((entry) => entry.untilMs <= nowMs))
+      this.#queue = this.#queue.filter((entry) => entry.untilMs > nowMs)
   }
 }

@@ -1,33 +1,39 @@
 /**
- * A cache of answers that decides who may serve what, and lets one caller ask for all.
+ * Response cache with stale-while-revalidate, stale-if-error and request coalescing.
  *
- * Intuition: an answer is fresh, then stale and good enough while somebody fetches a new one, then
- * stale and good enough only if nobody can. A thousand callers who miss at once are one question: the
- * first leads a flight, the others join it. The flight belongs to nobody, so that the first caller's
- * impatience does not cost the others their answer; when the last one has left, it is called off.
+ * An entry is first fresh, then stale but usable while it is being refreshed, and finally usable
+ * only in place of an error. Concurrent misses for a key share one request: the first caller sends
+ * it and the others join it. No caller owns the shared request, so the first caller's timeout does
+ * not affect the others. The request is canceled when its last waiter leaves.
  *
  * Invariants:
- *   C1. At most one flight for each key; whoever finds nothing joins it.
- *   C2. A flight is called off only when its last waiter leaves; a refresh has none and is not.
- *   C3. Only `filled` by the current flight changes an entry: a failure or a late answer never does.
- *   C4. Served as fresh: younger than freshMs · 1.1. Served as stale beside a refresh: at most
- *       staleWhileRevalidateMs longer. Served instead of an error: at most staleIfErrorMs longer.
- *   C5. At most `entriesMax` entries and as many flights. The entry used longest ago makes room; a
- *       flight over the bound is not shared.
+ *   C1. Each key has at most one shared request in flight, and every miss joins it.
+ *   C2. A request is canceled only when its last waiter leaves. A background refresh is never
+ *       canceled.
+ *   C3. Only `recordResponse` for the current request changes an entry. Failures and late responses
+ *       never do.
+ *   C4. An entry is fresh for less than maxAgeMs · 1.1. After that, it is served during a refresh
+ *       for at most `staleWhileRevalidateMs`, and in place of an error for at most
+ *       `staleIfErrorMs`.
+ *   C5. There are at most `entriesMax` entries and as many shared requests. The least recently used
+ *       entry is evicted, and requests above the limit bypass the cache.
  *
- * The key must hold whatever the answer depends on: edge, operation, canonical input and identity. A
- * key without the tenant shows one tenant's answer to another. Fill it with validated answers only.
+ * The key must include everything that the response depends on: edge, operation, canonical input
+ * and identity. A key without the tenant leaks one tenant's response to another. Store only
+ * validated responses.
  *
- * Source: RFC 9111 and RFC 5861; Go's singleflight. A Map that keeps the order of use is forty lines
- * less than a dependency in the core and can be replayed. Rejected: caching failures (opossum replays
- * one rejection for ten seconds); a leader whose signal ends all (undici's deduplicate).
+ * Source: RFC 9111, RFC 5861 and Go's singleflight. The LRU is a plain `Map`, which needs no
+ * dependency and is deterministic.
+ *
+ * Rejected alternatives: caching failures (opossum replays one rejection for ten seconds); and
+ * letting the first caller's signal abort all waiters (undici's deduplicate interceptor).
  */
 import { assert } from '../errors/index.ts'
-import { type Draw, spread } from './jitter.ts'
+import { type RandomSource, jitter } from './jitter.ts'
 
-/** How long an answer may be used. The two stale times begin when it is no longer fresh. */
+/** Options for `ResponseCache`. Both stale periods start when an entry stops being fresh. */
 export interface CacheOptions {
-  readonly freshMs: number
+  readonly maxAgeMs: number
   /** @defaultValue 10_000 */
   readonly staleWhileRevalidateMs?: number
   /** @defaultValue 300_000 */
@@ -36,27 +42,32 @@ export interface CacheOptions {
   readonly entriesMax?: number
 }
 
-/** Who asks, and until when. */
-export interface CacheQuestion {
+/** A cache key, the current time and the caller's deadline. */
+export interface CacheLookup {
   readonly key: string
   readonly nowMs: number
   readonly untilMs: number
 }
 
-/** What to do. Whoever gets a `lead` sends the question and reports `filled` or `failed`. */
+/**
+ * The result of a lookup. A caller that receives a `lead` sends the request, then calls
+ * `recordResponse` or `recordFailure`.
+ */
 export type CacheDecision<Value> =
   | { readonly decision: 'serve'; readonly value: Value; readonly isStale: boolean }
-  /** Serve at once, and send the question behind the caller's back. */
-  | { readonly decision: 'serve-and-refresh'; readonly value: Value; readonly lead: Flight }
-  /** Send the question and wait for it. */
-  | { readonly decision: 'lead'; readonly lead: Flight }
-  /** Wait for the flight of another. */
-  | { readonly decision: 'join'; readonly flight: Flight }
-  /** Too many flights: send the question for this caller alone and keep nothing. */
-  | { readonly decision: 'alone' }
+  /** Serve the stale value immediately and send the request in the background. */
+  | { readonly decision: 'serve-and-refresh'; readonly value: Value; readonly lead: InFlightRequest }
+  /** Send the request and wait for it. */
+  | { readonly decision: 'lead'; readonly lead: InFlightRequest }
+  /** Wait for another caller's request. */
+  | { readonly decision: 'join'; readonly request: InFlightRequest }
+  /**
+   * Too many requests are in flight. Send one for this caller only, and do not store the response.
+   */
+  | { readonly decision: 'bypass' }
 
-/** An old answer, and since when it was known. */
-export interface Stale<Value> {
+/** A stale value and its age. */
+export interface StaleValue<Value> {
   readonly value: Value
   readonly ageMs: number
 }
@@ -69,44 +80,47 @@ interface Entry<Value> {
 
 const JITTER = 0.1
 
-/** One question on its way, for all who wait for it. */
-export class Flight {
+/** A request in flight, shared by all callers that are waiting for the same key. */
+export class InFlightRequest {
   readonly key: string
   readonly isRefresh: boolean
   #waiters = 0
   #untilMs: number
 
-  constructor({ key, untilMs }: CacheQuestion, isRefresh: boolean) {
+  constructor({ key, untilMs }: CacheLookup, isRefresh: boolean) {
     this.key = key
     this.isRefresh = isRefresh
     this.#untilMs = untilMs
   }
 
-  /** The latest deadline of all who ever waited. It may grow: look again when it has passed. */
+  /**
+   * Returns the latest deadline of any waiter so far. It can increase, so check it again when it
+   * expires.
+   */
   untilMs(): number {
     return this.#untilMs
   }
 
-  /** One more waits. */
+  /** Adds a waiter with the given deadline. */
   join(untilMs: number): void {
     this.#waiters += 1
     this.#untilMs = Math.max(this.#untilMs, untilMs)
   }
 
-  /** One waits no more. True if nobody does. */
+  /** Removes a waiter. Returns true if it was the last one. */
   leave(): boolean {
-    assert(this.#waiters > 0, 'a waiter leaves once')
+    assert(this.#waiters > 0, 'leave() was called, but the request has no waiters')
     this.#waiters -= 1
     return this.#waiters === 0
   }
 }
 
-/** The answers of one edge, and the questions on their way. */
-export class AnswerCache<Value> {
+/** Holds the cached responses and shared requests of one edge. */
+export class ResponseCache<Value> {
   readonly #options: Required<CacheOptions>
-  /** In order of use; who was used last stands last. */
+  /** Ordered from least to most recently used. */
   readonly #entries = new Map<string, Entry<Value>>()
-  readonly #flights = new Map<string, Flight>()
+  readonly #inFlight = new Map<string, InFlightRequest>()
 
   constructor(options: CacheOptions) {
     this.#options = {
@@ -115,43 +129,51 @@ export class AnswerCache<Value> {
       entriesMax: 1_000,
       ...options,
     }
-    assert(this.#options.freshMs >= 0 && this.#options.entriesMax >= 1, 'a cache keeps something')
+    assert(this.#options.maxAgeMs >= 0 && this.#options.entriesMax >= 1, 'maxAgeMs must be at least 0 and entriesMax at least 1')
   }
 
-  /** Decides for one caller. */
-  ask(question: CacheQuestion): CacheDecision<Value> {
-    const { key, nowMs } = question
+  /** Looks up a key and returns what the caller must do. */
+  lookup(query: CacheLookup): CacheDecision<Value> {
+    const { key, nowMs } = query
     const entry = this.#entries.get(key)
-    if (entry === undefined || !this.#isUsable(entry, nowMs)) return this.#fetch(question)
+    if (entry === undefined || !this.#isUsable(entry, nowMs)) return this.#fetch(query)
     this.#touch(key, entry)
     const { value } = entry
     if (nowMs < entry.freshUntilMs) return { decision: 'serve', value, isStale: false }
-    const lead = this.#takeOff(question, true)
+    const lead = this.#start(query, true)
     return lead === undefined
       ? { decision: 'serve', value, isStale: true }
       : { decision: 'serve-and-refresh', value, lead }
   }
 
-  /** A validated answer arrived. */
-  filled(flight: Flight, value: Value, nowMs: number, draw: Draw): void {
-    if (!this.#land(flight)) return
-    const freshMs = spread({ ms: this.#options.freshMs, share: JITTER }, draw)
-    this.#touch(flight.key, { value, sinceMs: nowMs, freshUntilMs: nowMs + freshMs })
-    if (this.#entries.size > this.#options.entriesMax) this.#forgetOldest()
+  /** Completes a shared request and stores its validated response. */
+  recordResponse(request: InFlightRequest, value: Value, nowMs: number, random: RandomSource): void {
+    if (!this.#complete(request)) return
+    const maxAgeMs = jitter({ ms: this.#options.maxAgeMs, ratio: JITTER }, random)
+    this.#touch(request.key, { value, sinceMs: nowMs, freshUntilMs: nowMs + maxAgeMs })
+    if (this.#entries.size > this.#options.entriesMax) this.#evictOldest()
   }
 
-  /** The question failed. Its waiters share the failure; the next caller asks anew. */
-  failed(flight: Flight): void {
-    this.#land(flight)
+  /**
+   * Completes a shared request that failed. Its waiters share the failure, and the next lookup
+   * sends a new request.
+   */
+  recordFailure(request: InFlightRequest): void {
+    this.#complete(request)
   }
 
-  /** A waiter gave up. True if the flight must be called off, because it was the last. */
-  leave(flight: Flight): boolean {
-    return flight.leave() && !flight.isRefresh && this.#land(flight)
+  /**
+   * Removes a waiter. Returns true if it was the last one and the caller must cancel the request.
+   */
+  leave(request: InFlightRequest): boolean {
+    return request.leave() && !request.isRefresh && this.#complete(request)
   }
 
-  /** What may be served instead of an error, or when too little time is left to ask. */
-  staleIfError(key: string, nowMs: number): Stale<Value> | undefined {
+  /**
+   * Returns a value that may be served in place of an error, or when too little time remains to
+   * send a request.
+   */
+  staleIfError(key: string, nowMs: number): StaleValue<Value> | undefined {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined
     const { value, sinceMs, freshUntilMs } = entry
@@ -161,38 +183,41 @@ export class AnswerCache<Value> {
     return undefined
   }
 
-  /** Entries and flights now, for the console. */
-  sizes(): { readonly entries: number; readonly flights: number } {
-    return { entries: this.#entries.size, flights: this.#flights.size }
+  /** Returns the numbers of entries and of requests in flight, for diagnostics. */
+  sizes(): { readonly entries: number; readonly inFlight: number } {
+    return { entries: this.#entries.size, inFlight: this.#inFlight.size }
   }
 
   #isUsable(entry: Entry<Value>, nowMs: number): boolean {
     return nowMs < entry.freshUntilMs + this.#options.staleWhileRevalidateMs
   }
 
-  #fetch(question: CacheQuestion): CacheDecision<Value> {
-    const flight = this.#flights.get(question.key)
-    if (flight !== undefined) {
-      flight.join(question.untilMs)
-      return { decision: 'join', flight }
+  #fetch(query: CacheLookup): CacheDecision<Value> {
+    const request = this.#inFlight.get(query.key)
+    if (request !== undefined) {
+      request.join(query.untilMs)
+      return { decision: 'join', request }
     }
-    const lead = this.#takeOff(question, false)
-    lead?.join(question.untilMs)
-    return lead === undefined ? { decision: 'alone' } : { decision: 'lead', lead }
+    const lead = this.#start(query, false)
+    lead?.join(query.untilMs)
+    return lead === undefined ? { decision: 'bypass' } : { decision: 'lead', lead }
   }
 
-  /** A new flight, unless there is one for the key or there are too many. */
-  #takeOff(question: CacheQuestion, isRefresh: boolean): Flight | undefined {
-    if (this.#flights.has(question.key)) return undefined
-    if (this.#flights.size >= this.#options.entriesMax) return undefined
-    const flight = new Flight(question, isRefresh)
-    this.#flights.set(question.key, flight)
-    return flight
+  /** Starts a shared request, unless the key already has one or the limit has been reached. */
+  #start(query: CacheLookup, isRefresh: boolean): InFlightRequest | undefined {
+    if (this.#inFlight.has(query.key)) return undefined
+    if (this.#inFlight.size >= this.#options.entriesMax) return undefined
+    const request = new InFlightRequest(query, isRefresh)
+    this.#inFlight.set(query.key, request)
+    return request
   }
 
-  /** Ends the flight. False if it was called off before, so that its answer comes too late. */
-  #land(flight: Flight): boolean {
-    return this.#flights.get(flight.key) === flight && this.#flights.delete(flight.key)
+  /**
+   * Unregisters a request. Returns false if it was already canceled, in which case its response is
+   * discarded.
+   */
+  #complete(request: InFlightRequest): boolean {
+    return this.#inFlight.get(request.key) === request && this.#inFlight.delete(request.key)
   }
 
   #touch(key: string, entry: Entry<Value>): void {
@@ -200,7 +225,7 @@ export class AnswerCache<Value> {
     this.#entries.set(key, entry)
   }
 
-  #forgetOldest(): void {
+  #evictOldest(): void {
     const [oldest] = this.#entries.keys()
     if (oldest !== undefined) this.#entries.delete(oldest)
   }

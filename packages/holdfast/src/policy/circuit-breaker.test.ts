@@ -1,105 +1,105 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Breaker, type BreakerPermit, type BreakerVerdict } from './circuit-breaker.ts'
+import { CircuitBreaker, type BreakerPermit, type BreakerVerdict } from './circuit-breaker.ts'
 
 const middle = (): number => 0.5
 
-function permitOf(breaker: Breaker, nowMs: number): BreakerPermit {
+function acquire(breaker: CircuitBreaker, nowMs: number): BreakerPermit {
   const permit = breaker.tryAcquire(nowMs, middle)
   assert.ok(permit !== undefined, `the circuit is ${breaker.state(nowMs)}`)
   return permit
 }
 
-function calls(breaker: Breaker, count: number, verdict: BreakerVerdict, nowMs: number): void {
+function recordCalls(breaker: CircuitBreaker, count: number, verdict: BreakerVerdict, nowMs: number): void {
   for (let call = 0; call < count; call += 1)
-    breaker.record(permitOf(breaker, nowMs), verdict, nowMs, middle)
+    breaker.record(acquire(breaker, nowMs), verdict, nowMs, middle)
 }
 
-function openBreaker(): Breaker {
-  const breaker = new Breaker({ openMs: 1_000 })
-  calls(breaker, 20, 'failure', 0)
+function openBreaker(): CircuitBreaker {
+  const breaker = new CircuitBreaker({ openMs: 1_000 })
+  recordCalls(breaker, 20, 'failure', 0)
   return breaker
 }
 
-test('K1: a result of an earlier generation counts for nothing, in whatever state it arrives', () => {
-  const breaker = new Breaker({ openMs: 1_000 })
-  const early = Array.from({ length: 30 }, () => permitOf(breaker, 0))
-  calls(breaker, 20, 'failure', 0)
+test('K1: a result from an earlier generation is ignored in every state', () => {
+  const breaker = new CircuitBreaker({ openMs: 1_000 })
+  const early = Array.from({ length: 30 }, () => acquire(breaker, 0))
+  recordCalls(breaker, 20, 'failure', 0)
 
   const [first, second, third] = early
   assert.ok(first && second && third)
   breaker.record(first, 'success', 100, middle)
   assert.equal(breaker.state(100), 'open')
 
-  const probe = permitOf(breaker, 1_000)
+  const probe = acquire(breaker, 1_000)
   breaker.record(second, 'failure', 1_001, middle)
   breaker.record(third, 'success', 1_001, middle)
   assert.equal(breaker.state(1_001), 'half-open')
   assert.equal(breaker.tryAcquire(1_001, middle), undefined)
 
   breaker.record(probe, 'success', 1_002, middle)
-  calls(breaker, 5, 'success', 1_003)
+  recordCalls(breaker, 5, 'success', 1_003)
   for (const permit of early.slice(3)) breaker.record(permit, 'failure', 1_004, middle)
   assert.equal(breaker.state(1_004), 'closed')
 })
 
-test('K2: the circuit opens at the twentieth call if half failed, and not before', () => {
-  const breaker = new Breaker()
-  calls(breaker, 10, 'success', 0)
-  calls(breaker, 9, 'failure', 0)
+test('K2: the circuit opens at the twentieth call if half have failed, and not earlier', () => {
+  const breaker = new CircuitBreaker()
+  recordCalls(breaker, 10, 'success', 0)
+  recordCalls(breaker, 9, 'failure', 0)
   assert.equal(breaker.state(0), 'closed')
 
-  calls(breaker, 1, 'failure', 0)
+  recordCalls(breaker, 1, 'failure', 0)
 
   assert.equal(breaker.state(0), 'open')
 })
 
 function stateAfter(slow: number, failed: number): string {
-  const breaker = new Breaker()
-  calls(breaker, 20 - slow - failed, 'success', 0)
-  calls(breaker, slow, 'slow', 0)
-  calls(breaker, failed, 'failure', 0)
+  const breaker = new CircuitBreaker()
+  recordCalls(breaker, 20 - slow - failed, 'success', 0)
+  recordCalls(breaker, slow, 'slow', 0)
+  recordCalls(breaker, failed, 'failure', 0)
   return breaker.state(0)
 }
 
-test('K2: slow answers open at four fifths, counted together with failures', () => {
+test('K2: the circuit opens when slow responses and failures together reach 80%', () => {
   assert.equal(stateAfter(15, 0), 'closed')
   assert.equal(stateAfter(16, 0), 'open')
   assert.equal(stateAfter(8, 8), 'open')
   assert.equal(stateAfter(7, 8), 'closed')
 })
 
-test('K2: failures of an hour ago do not count, though nothing happened since', () => {
-  const breaker = new Breaker()
-  calls(breaker, 19, 'failure', 0)
+test('K2: failures from an hour ago do not count, even without traffic in between', () => {
+  const breaker = new CircuitBreaker()
+  recordCalls(breaker, 19, 'failure', 0)
 
-  calls(breaker, 1, 'failure', 3_600_000)
+  recordCalls(breaker, 1, 'failure', 3_600_000)
 
   assert.equal(breaker.state(3_600_000), 'closed')
 })
 
-test('K3: what is ignored opens nothing and dilutes nothing', () => {
-  const breaker = new Breaker()
-  calls(breaker, 1_000, 'ignored', 0)
-  calls(breaker, 19, 'failure', 0)
+test('K3: ignored results neither open the circuit nor dilute the failure rate', () => {
+  const breaker = new CircuitBreaker()
+  recordCalls(breaker, 1_000, 'ignored', 0)
+  recordCalls(breaker, 19, 'failure', 0)
   assert.equal(breaker.state(0), 'closed')
 
-  calls(breaker, 1, 'failure', 0)
+  recordCalls(breaker, 1, 'failure', 0)
 
   assert.equal(breaker.state(0), 'open')
 })
 
-test('K3: an ignored trial gives its place to the next call', () => {
+test('K3: an ignored half-open call frees its permit for the next call', () => {
   const breaker = openBreaker()
-  calls(breaker, 3, 'ignored', 1_000)
+  recordCalls(breaker, 3, 'ignored', 1_000)
 
   assert.equal(breaker.state(1_000), 'half-open')
-  calls(breaker, 6, 'success', 1_000)
+  recordCalls(breaker, 6, 'success', 1_000)
   assert.equal(breaker.state(1_000), 'closed')
 })
 
-test('K4: half-open admits one call, then five, and closes after them', () => {
+test('K4: a half-open circuit admits one call, then five, and then closes', () => {
   const breaker = openBreaker()
   const admit = (nowMs: number): BreakerPermit[] =>
     Array.from({ length: 1_000 }, () => breaker.tryAcquire(nowMs, middle)).filter(
@@ -116,41 +116,41 @@ test('K4: half-open admits one call, then five, and closes after them', () => {
   assert.equal(admit(1_002).length, 1_000)
 })
 
-test('K4: a failed trial opens again for twice as long; of five, three must fail', () => {
+test('K4: a failed probe doubles the open period, and three of five calls must fail in the second round', () => {
   const breaker = openBreaker()
   assert.equal(breaker.retryAfterMs(0), 1_000)
-  calls(breaker, 1, 'failure', 1_000)
+  recordCalls(breaker, 1, 'failure', 1_000)
   assert.equal(breaker.retryAfterMs(1_000), 2_000)
 
-  calls(breaker, 1, 'success', 3_000)
-  calls(breaker, 2, 'failure', 3_000)
+  recordCalls(breaker, 1, 'success', 3_000)
+  recordCalls(breaker, 2, 'failure', 3_000)
   assert.equal(breaker.state(3_000), 'half-open')
-  calls(breaker, 1, 'slow', 3_000)
+  recordCalls(breaker, 1, 'slow', 3_000)
 
   assert.equal(breaker.retryAfterMs(3_000), 4_000)
 })
 
-test('K5: a circuit that closed begins again with the shortest time open', () => {
+test('K5: closing the circuit resets the open period', () => {
   const breaker = openBreaker()
-  calls(breaker, 1, 'failure', 1_000)
-  calls(breaker, 6, 'success', 3_000)
+  recordCalls(breaker, 1, 'failure', 1_000)
+  recordCalls(breaker, 6, 'success', 3_000)
 
-  calls(breaker, 20, 'failure', 3_000)
+  recordCalls(breaker, 20, 'failure', 3_000)
 
   assert.equal(breaker.retryAfterMs(3_000), 1_000)
 })
 
-test('K5: it stays open for half a second, doubling up to 30 s, 20 % more or less', () => {
+test('K5: the open period starts at 500 ms and doubles up to 30 s, with 20% jitter', () => {
   fc.assert(
     fc.property(
       fc.array(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })),
       (rolls) => {
-        const breaker = new Breaker()
+        const breaker = new CircuitBreaker()
         let nowMs = 0
         for (let call = 0; call < 19; call += 1)
-          breaker.record(permitOf(breaker, 0), 'failure', 0, middle)
+          breaker.record(acquire(breaker, 0), 'failure', 0, middle)
         for (const [opening, roll] of rolls.entries()) {
-          breaker.record(permitOf(breaker, nowMs), 'failure', nowMs, () => roll)
+          breaker.record(acquire(breaker, nowMs), 'failure', nowMs, () => roll)
           const openMs = breaker.retryAfterMs(nowMs)
           const limitMs = Math.min(30_000, 500 * 2 ** opening)
           assert.ok(openMs >= 0.8 * limitMs - 1e-3 && openMs <= 1.2 * limitMs + 1e-3)
@@ -162,9 +162,9 @@ test('K5: it stays open for half a second, doubling up to 30 s, 20 % more or les
   )
 })
 
-test('K6: permits that never come back block half-open for ten seconds and no longer', () => {
+test('K6: permits that are never returned block a half-open circuit for at most ten seconds', () => {
   const breaker = openBreaker()
-  const lost = permitOf(breaker, 1_000)
+  const lost = acquire(breaker, 1_000)
   assert.equal(breaker.tryAcquire(10_999, middle), undefined)
   assert.equal(breaker.state(10_999), 'half-open')
 
@@ -175,33 +175,33 @@ test('K6: permits that never come back block half-open for ten seconds and no lo
   assert.equal(breaker.state(11_001), 'open')
 })
 
-test('K6: one lost permit of five closes the circuit if the others succeeded', () => {
+test('K6: the circuit closes if one of five permits is lost and the other calls succeed', () => {
   const breaker = openBreaker()
-  calls(breaker, 1, 'success', 1_000)
-  permitOf(breaker, 1_000)
-  calls(breaker, 4, 'success', 1_000)
+  recordCalls(breaker, 1, 'success', 1_000)
+  acquire(breaker, 1_000)
+  recordCalls(breaker, 4, 'success', 1_000)
   assert.equal(breaker.tryAcquire(1_000, middle), undefined)
 
-  permitOf(breaker, 11_000)
+  acquire(breaker, 11_000)
 
   assert.equal(breaker.state(11_000), 'closed')
 })
 
 const step = fc.record({
   waitMs: fc.oneof(fc.constant(0), fc.nat({ max: 2_000 }), fc.constant(40_000)),
-  does: fc.constantFrom('call', 'call', 'success', 'slow', 'failure', 'ignored', 'lose'),
+  action: fc.constantFrom('call', 'call', 'success', 'slow', 'failure', 'ignored', 'lose'),
   which: fc.nat(),
 })
 
-test('K1 to K6: whatever happens, half-open holds at most five calls and nobody is shut out for good', () => {
+test('K1 to K6: a half-open circuit admits at most five calls, and no sequence blocks calls forever', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
-      const breaker = new Breaker()
+      const breaker = new CircuitBreaker()
       let nowMs = 0
       let pending: BreakerPermit[] = []
-      for (const { waitMs, does, which } of steps) {
+      for (const { waitMs, action, which } of steps) {
         nowMs += waitMs
-        if (does === 'call') {
+        if (action === 'call') {
           const permit = breaker.tryAcquire(nowMs, middle)
           if (permit !== undefined) pending.push(permit)
           if (breaker.state(nowMs) === 'half-open')
@@ -211,9 +211,9 @@ test('K1 to K6: whatever happens, half-open holds at most five calls and nobody 
         const permit = pending[which % Math.max(1, pending.length)]
         if (permit === undefined) continue
         pending = pending.toSpliced(pending.indexOf(permit), 1)
-        if (does !== 'lose') breaker.record(permit, does, nowMs, middle)
+        if (action !== 'lose') breaker.record(permit, action, nowMs, middle)
       }
-      // Forty seconds are over every time open, fifty over the longest trial after it.
+      // 40 s exceeds the longest open period, and 10 s more exceeds the half-open timeout.
       breaker.tryAcquire(nowMs + 40_000, middle)
       breaker.tryAcquire(nowMs + 50_001, middle)
       assert.ok(breaker.tryAcquire(nowMs + 90_002, middle) !== undefined)

@@ -1,59 +1,71 @@
 /**
- * A circuit breaker: while most calls to a callee fail, do not send them.
+ * Circuit breaker: stops sending calls to a callee while most of them fail.
  *
- * Intuition: a fuse that tries itself out. Closed, it counts. Open, it answers at once, which costs
- * the caller nothing and gives the callee air. After a while it lets one call through, then five, and
- * closes if they went well. That while is what a callee that is well again waits for its callers, and
- * two trials a second are no load: so it is short. Each permit carries the generation in which it was given: a call that was
- * sent before the circuit opened says nothing about the callee after it.
+ * While closed, the breaker counts results. While open, it rejects calls immediately, which saves
+ * the caller time and lets the callee recover. It then becomes half-open: it admits one call, then
+ * five, and closes if they succeed. The initial open period is short, because it delays traffic to
+ * a recovered callee and two probes per second are a negligible load. Each permit carries the
+ * generation that issued it, because a call sent before the circuit opened is not evidence of the
+ * callee's current health.
  *
  * Invariants:
- *   K1. A result counts only in the generation that gave its permit; each generation ends in one
- *       change of state, so nothing counts twice.
- *   K2. The circuit opens only on at least `callsMin` results of the last ten seconds, of which
- *       `failureShare` failed, or `badShare` failed or were slow.
- *   K3. What is `ignored` (4xx, 429, cancelled, stopped on this side) moves nothing.
- *   K4. Half-open admits exactly 1 call, then exactly 5; the rest is refused and does not queue.
- *   K5. It stays open for min(openMsMax, openMs · 2^n) ± 20 %, n openings since it was last closed.
- *   K6. Permits that never come back hold half-open for `trialMsMax` at most; then they have failed.
+ *   K1. A result counts only in the generation that issued its permit. Every state change starts a
+ *       new generation, so nothing counts twice.
+ *   K2. The circuit opens only if the last ten seconds have at least `callsMin` results, of which
+ *       `failureRate` failed, or `failureOrSlowRate` failed or were slow.
+ *   K3. An `ignored` result (4xx, 429, cancellation or local rejection) does not affect the state.
+ *   K4. A half-open circuit admits exactly 1 call, then exactly 5. Other calls are rejected, not
+ *       queued.
+ *   K5. The circuit stays open for min(openMsMax, openMs · 2^n) ± 20%, where n is the number of
+ *       earlier openings since it last closed.
+ *   K6. A permit that is not returned within `halfOpenMsMax` counts as a failure.
  *
- * Use one per (edge, operation, shard class), never one per system: a circuit that opens because one
- * shard is dead turns a partial failure into a total one. One bad endpoint is the ejection's business.
+ * Use one breaker per edge, operation and shard class, never one per system. A circuit that opens
+ * because one shard is down turns a partial failure into a total one. Outlier detection handles
+ * individual bad endpoints.
  *
- * Source: Nygard, "Release It!"; the windows of resilience4j; Polly #217 and cockatiel for results
- * that hang over. Rejected: counting consecutive failures (any success hides an outage of 90 %); a
- * count without a minimum (opossum opens on the first failure); queueing behind the trial.
+ * Source: Nygard, "Release It!"; the sliding windows of resilience4j; and Polly #217 and cockatiel
+ * for results that arrive after a state change.
+ *
+ * Rejected alternatives: counting consecutive failures (occasional successes hide a 90% outage);
+ * having no minimum call count (opossum opens on the first failure); and queueing calls behind the
+ * probe.
  */
 import { assert } from '../errors/index.ts'
 import { BREAKER_WINDOW_MS } from '../model/index.ts'
-import { type Draw, spread } from './jitter.ts'
-import { SlidingCounts } from './sliding-window.ts'
+import { type RandomSource, jitter } from './jitter.ts'
+import { SlidingWindow } from './sliding-window.ts'
 
-/** When the circuit opens and for how long. */
+/** Options that determine when the circuit opens, and for how long. */
 export interface BreakerOptions {
-  /** Results that must be known before any verdict. @defaultValue 20 */
+  /** The minimum number of results before the circuit can open. @defaultValue 20 */
   readonly callsMin?: number
-  /** Share of failures that opens. @defaultValue 0.5 */
-  readonly failureShare?: number
-  /** Share of failures and slow successes together that opens. @defaultValue 0.8 */
-  readonly badShare?: number
-  /** First time open, in ms. @defaultValue 500 */
+  /** The fraction of failed calls that opens the circuit. @defaultValue 0.5 */
+  readonly failureRate?: number
+  /** The fraction of failed or slow calls that opens the circuit. @defaultValue 0.8 */
+  readonly failureOrSlowRate?: number
+  /** The initial open period, in ms. @defaultValue 500 */
   readonly openMs?: number
-  /** Longest time open, in ms, before the jitter of ± 20 %. @defaultValue 30_000 */
+  /** The maximum open period, in ms, before ±20% jitter. @defaultValue 30_000 */
   readonly openMsMax?: number
-  /** How long half-open waits for permits that do not come back, in ms. @defaultValue 10_000 */
-  readonly trialMsMax?: number
+  /** How long a half-open circuit waits for outstanding permits, in ms. @defaultValue 10_000 */
+  readonly halfOpenMsMax?: number
 }
 
-/** `slow`: a success that took nearly the whole attempt (0.9 of its timeout, say). */
+/**
+ * The result of a call. `slow` is a success that used nearly all of its timeout (for example, 90%).
+ */
 export type BreakerVerdict = 'success' | 'slow' | 'failure' | 'ignored'
 
-/** The generation in which a call was let through: one object for all its calls. Give it back. */
+/**
+ * Permission to make a call, which must be passed to `record`. All calls of one generation share
+ * the object.
+ */
 export interface BreakerPermit {
   readonly generation: number
 }
 
-interface Trial {
+interface ProbeRound {
   readonly size: number
   inFlight: number
   succeeded: number
@@ -64,37 +76,37 @@ interface Trial {
 type State =
   | { readonly name: 'closed' }
   | { readonly name: 'open'; readonly untilMs: number }
-  | { readonly name: 'half-open'; readonly trial: Trial }
+  | { readonly name: 'half-open'; readonly round: ProbeRound }
 
 const CALLS = 0
 const FAILED = 1
-const BAD = 2
+const FAILED_OR_SLOW = 2
 const JITTER = 0.2
-const TRIAL_FIRST = 1
-const TRIAL_LAST = 5
+const HALF_OPEN_FIRST_CALLS = 1
+const HALF_OPEN_LAST_CALLS = 5
 const WINDOW = { slices: 10, sliceMs: BREAKER_WINDOW_MS / 10 }
 const CLOSED: State = { name: 'closed' }
 
-/** The numbers of this file that nobody can choose, for whoever explains a circuit. */
-export const breakerNumbers: Readonly<Record<string, number>> = {
+/** The fixed parameters of the circuit breaker, as shown by `holdfast explain`. */
+export const BREAKER_CONSTANTS: Readonly<Record<string, number>> = {
   windowMs: BREAKER_WINDOW_MS,
-  firstTrialCalls: TRIAL_FIRST,
-  lastTrialCalls: TRIAL_LAST,
-  openSpreadShare: JITTER,
+  halfOpenFirstCalls: HALF_OPEN_FIRST_CALLS,
+  halfOpenLastCalls: HALF_OPEN_LAST_CALLS,
+  openJitterRatio: JITTER,
 }
 
 /**
- * One circuit.
+ * The state of one circuit.
  *
  * @example
- * const permit = breaker.tryAcquire(clock.monotonicMs(), draw)
- * if (permit === undefined) return refuse(breaker.retryAfterMs(clock.monotonicMs()))
- * // ... the call ...
- * breaker.record(permit, 'success', clock.monotonicMs(), draw)
+ * const permit = breaker.tryAcquire(clock.monotonicMs(), random)
+ * if (permit === undefined) return reject(breaker.retryAfterMs(clock.monotonicMs()))
+ * await send()
+ * breaker.record(permit, 'success', clock.monotonicMs(), random)
  */
-export class Breaker {
+export class CircuitBreaker {
   readonly #options: Required<BreakerOptions>
-  readonly #counts = new SlidingCounts({ ...WINDOW, columns: 3 })
+  readonly #counts = new SlidingWindow({ ...WINDOW, columns: 3 })
   #state: State = CLOSED
   #permit: BreakerPermit = { generation: 1 }
   #openings = 0
@@ -102,95 +114,101 @@ export class Breaker {
   constructor(options: BreakerOptions = {}) {
     this.#options = {
       callsMin: 20,
-      failureShare: 0.5,
-      badShare: 0.8,
+      failureRate: 0.5,
+      failureOrSlowRate: 0.8,
       openMs: 500,
       openMsMax: 30_000,
-      trialMsMax: 10_000,
+      halfOpenMsMax: 10_000,
       ...options,
     }
-    assert(this.#options.failureShare > 0 && this.#options.badShare > 0, 'a share is positive')
+    assert(this.#options.failureRate > 0 && this.#options.failureOrSlowRate > 0, 'failureRate and failureOrSlowRate must be positive')
   }
 
-  /** Lets one call through, or not. Every permit must come back in `record`, whatever happens. */
-  tryAcquire(nowMs: number, draw: Draw): BreakerPermit | undefined {
-    if (this.#state.name === 'open' && nowMs >= this.#state.untilMs) this.#tryOut(TRIAL_FIRST)
-    if (this.#state.name === 'half-open' && !this.#admit(this.#state.trial, nowMs, draw))
+  /**
+   * Returns a permit, or `undefined` if the call is rejected. Always return the permit through
+   * `record`.
+   */
+  tryAcquire(nowMs: number, random: RandomSource): BreakerPermit | undefined {
+    if (this.#state.name === 'open' && nowMs >= this.#state.untilMs) this.#halfOpen(HALF_OPEN_FIRST_CALLS)
+    if (this.#state.name === 'half-open' && !this.#admit(this.#state.round, nowMs, random))
       return undefined
     return this.#state.name === 'open' ? undefined : this.#permit
   }
 
-  /** Says how the permitted call ended. */
-  record(permit: BreakerPermit, verdict: BreakerVerdict, nowMs: number, draw: Draw): void {
+  /** Records the result of a permitted call. */
+  record(permit: BreakerPermit, verdict: BreakerVerdict, nowMs: number, random: RandomSource): void {
     if (permit !== this.#permit) return
-    if (this.#state.name === 'closed') this.#count(verdict, nowMs, draw)
+    if (this.#state.name === 'closed') this.#count(verdict, nowMs, random)
     if (this.#state.name === 'half-open' && permit === this.#permit)
-      this.#take(this.#state.trial, verdict, nowMs, draw)
+      this.#recordProbe(this.#state.round, verdict, nowMs, random)
   }
 
-  /** The state as a caller would meet it now. */
+  /** Returns the state that a call would encounter now. */
   state(nowMs: number): State['name'] {
     const { name } = this.#state
     return name === 'open' && this.retryAfterMs(nowMs) === 0 ? 'half-open' : name
   }
 
-  /** How long every call will still be refused, in ms; 0 unless open. */
+  /** Returns the remaining open period in ms, or 0 if the circuit is not open. */
   retryAfterMs(nowMs: number): number {
     return this.#state.name === 'open' ? Math.max(0, this.#state.untilMs - nowMs) : 0
   }
 
-  #count(verdict: BreakerVerdict, nowMs: number, draw: Draw): void {
+  #count(verdict: BreakerVerdict, nowMs: number, random: RandomSource): void {
     if (verdict === 'ignored') return
     const counts = this.#counts.at(nowMs)
     counts.add(CALLS)
     if (verdict === 'success') return
-    counts.add(BAD)
+    counts.add(FAILED_OR_SLOW)
     if (verdict === 'failure') counts.add(FAILED)
-    const { callsMin, failureShare, badShare } = this.#options
+    const { callsMin, failureRate, failureOrSlowRate } = this.#options
     const calls = counts.total(CALLS)
     if (calls < callsMin) return
-    const hasFailed = counts.total(FAILED) >= failureShare * calls
-    if (hasFailed || counts.total(BAD) >= badShare * calls) this.#open(nowMs, draw)
+    const hasFailed = counts.total(FAILED) >= failureRate * calls
+    if (hasFailed || counts.total(FAILED_OR_SLOW) >= failureOrSlowRate * calls) this.#open(nowMs, random)
   }
 
-  #admit(trial: Trial, nowMs: number, draw: Draw): boolean {
-    if (trial.inFlight + trial.succeeded + trial.failed < trial.size) {
-      trial.inFlight += 1
-      trial.admittedAtMs = nowMs
+  #admit(round: ProbeRound, nowMs: number, random: RandomSource): boolean {
+    if (round.inFlight + round.succeeded + round.failed < round.size) {
+      round.inFlight += 1
+      round.admittedAtMs = nowMs
       return true
     }
-    if (nowMs - trial.admittedAtMs < this.#options.trialMsMax) return false
-    trial.failed += trial.inFlight
-    trial.inFlight = 0
-    this.#conclude(trial, nowMs, draw)
+    if (nowMs - round.admittedAtMs < this.#options.halfOpenMsMax) return false
+    round.failed += round.inFlight
+    round.inFlight = 0
+    this.#evaluateRound(round, nowMs, random)
     return this.#state.name === 'closed'
   }
 
-  #take(trial: Trial, verdict: BreakerVerdict, nowMs: number, draw: Draw): void {
-    trial.inFlight -= 1
-    if (verdict === 'success') trial.succeeded += 1
-    else if (verdict !== 'ignored') trial.failed += 1
-    this.#conclude(trial, nowMs, draw)
+  #recordProbe(round: ProbeRound, verdict: BreakerVerdict, nowMs: number, random: RandomSource): void {
+    round.inFlight -= 1
+    if (verdict === 'success') round.succeeded += 1
+    else if (verdict !== 'ignored') round.failed += 1
+    this.#evaluateRound(round, nowMs, random)
   }
 
-  /** A trial is judged by the share that the window is judged by: what closes would stay closed. */
-  #conclude(trial: Trial, nowMs: number, draw: Draw): void {
-    if (trial.failed >= this.#options.failureShare * trial.size) this.#open(nowMs, draw)
-    else if (trial.succeeded + trial.failed < trial.size) return
-    else if (trial.size === TRIAL_FIRST) this.#tryOut(TRIAL_LAST)
+  /**
+   * Probes use the same failure rate as the closed state, so that a circuit that closes would also
+   * stay closed.
+   */
+  #evaluateRound(round: ProbeRound, nowMs: number, random: RandomSource): void {
+    if (round.failed >= this.#options.failureRate * round.size) this.#open(nowMs, random)
+    else if (round.succeeded + round.failed < round.size) return
+    else if (round.size === HALF_OPEN_FIRST_CALLS) this.#halfOpen(HALF_OPEN_LAST_CALLS)
     else this.#close()
   }
 
-  #open(nowMs: number, draw: Draw): void {
+  #open(nowMs: number, random: RandomSource): void {
     const { openMs, openMsMax } = this.#options
     const ms = Math.min(openMsMax, openMs * 2 ** this.#openings)
     this.#openings += 1
-    this.#enter({ name: 'open', untilMs: nowMs + spread({ ms, share: JITTER }, draw) })
+    this.#enter({ name: 'open', untilMs: nowMs + jitter({ ms, ratio: JITTER }, random) })
   }
 
-  #tryOut(size: number): void {
-    const trial = { size, inFlight: 0, succeeded: 0, failed: 0, admittedAtMs: 0 }
-    this.#enter({ name: 'half-open', trial })
+  #halfOpen(size: number): void {
+    const round = { size, inFlight: 0, succeeded: 0, failed: 0, admittedAtMs: 0 }
+    this.#enter({ name: 'half-open', round })
   }
 
   #close(): void {

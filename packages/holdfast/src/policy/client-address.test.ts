@@ -1,5 +1,5 @@
 /**
- * Tests which client a connection and its `X-Forwarded-For` header stand for.
+ * Tests how a client is identified from its peer address and `X-Forwarded-For` header.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

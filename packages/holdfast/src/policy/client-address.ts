@@ -14,7 +14,7 @@ export interface AddressRange {
   readonly hostBits: bigint
 }
 
-/** The key that all clients share whose address the server did not report. */
+/** The key shared by all clients whose address the server did not report. */
 const UNKNOWN = 'unknown'
 
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/

@@ -1,42 +1,44 @@
 /**
- * How long work waited in the present window, for each place where it can wait.
+ * Tracks queueing delays in the current admission window, separately for each source.
  *
- * The places are kept apart: a thousand requests that did not wait for the event loop must not hide
- * the ten that waited for a database connection.
+ * Sources are separate so that a thousand requests that did not wait for the event loop cannot hide
+ * ten that waited for a database connection.
  *
  * Invariants:
- *   W1. The answer is the greatest of the sources' medians over their last 64 delays; 0 without any.
- *   W2. Memory is fixed: 64 numbers for each source.
+ *   W1. The result is the largest of the sources' medians over their last 64 delays, or 0 without
+ *       samples.
+ *   W2. Memory is fixed: 64 numbers per source.
  *
- * Rejected: the wait for a slot to a neighbour. Who needs that neighbour is refused at its bulkhead; a door
- * that looked at it would refuse those who do not need him, too.
+ * Rejected alternative: including the wait for a dependency's bulkhead. The bulkhead already
+ * rejects calls to that dependency, and admission control would also reject requests that do not
+ * use it.
  */
 
-/** Where work can wait before it is begun. */
+/** A queue in which work can wait before it starts. */
 export type DelaySource = 'loop' | 'queue' | 'database'
 
 const SAMPLES_MAX = 64
 
-/** The delays of one window. */
-export class RecentDelays {
+/** Holds the queueing delays of one window. */
+export class DelayWindow {
   readonly #sources: Readonly<Record<DelaySource, Samples>> = {
     loop: new Samples(),
     queue: new Samples(),
     database: new Samples(),
   }
 
-  /** Work waited so long at this place. */
+  /** Records how long work waited at `source`. */
   record(source: DelaySource, waitMs: number): void {
     this.#sources[source].add(waitMs)
   }
 
-  /** The median wait, in ms, at the place where it is longest. */
+  /** Returns the largest median delay of any source, in ms. */
   medianMs(): number {
     const { loop, queue, database } = this.#sources
     return Math.max(loop.median(), queue.median(), database.median())
   }
 
-  /** Begins a new window. */
+  /** Starts a new window. */
   clear(): void {
     for (const samples of Object.values(this.#sources)) samples.clear()
   }
@@ -44,19 +46,19 @@ export class RecentDelays {
 
 class Samples {
   readonly #ring = new Float64Array(SAMPLES_MAX)
-  #seen = 0
+  #count = 0
 
   add(value: number): void {
-    this.#ring[this.#seen % SAMPLES_MAX] = value
-    this.#seen += 1
+    this.#ring[this.#count % SAMPLES_MAX] = value
+    this.#count += 1
   }
 
   median(): number {
-    const sorted = this.#ring.slice(0, Math.min(this.#seen, SAMPLES_MAX)).toSorted()
+    const sorted = this.#ring.slice(0, Math.min(this.#count, SAMPLES_MAX)).toSorted()
     return sorted[sorted.length >> 1] ?? 0
   }
 
   clear(): void {
-    this.#seen = 0
+    this.#count = 0
   }
 }

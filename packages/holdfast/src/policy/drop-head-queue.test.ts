@@ -1,51 +1,52 @@
 /**
- * Goal: a full line serves those who can still be answered. Method: the rule by itself, under any history;
- * and a service of two places that stands still now and then, in a model of it.
+ * Tests that a full queue serves the requests that can still meet their deadline. The eviction rule
+ * is checked with random histories, and in a model of a service that has two slots and occasionally
+ * stalls.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { QueueTime } from './queue-delay.ts'
-import { Queueing } from './queueing.test.ts'
-import { type Guest, WaitingLine } from './drop-head-queue.ts'
+import { QueueDelayEstimator } from './queue-delay.ts'
+import { QueueSimulator } from './queueing.test.ts'
+import { type Waiter, DropHeadQueue } from './drop-head-queue.ts'
 
-interface Named extends Guest {
+interface NamedWaiter extends Waiter {
   readonly name: number
 }
 
-const guest = fc.record({ untilMs: fc.nat(1_000), importance: fc.nat(3) })
+const waiter = fc.record({ untilMs: fc.nat(1_000), importance: fc.nat(3) })
 const history = fc.array(
   fc.oneof(
-    fc.record({ do: fc.constant('join' as const), guest }),
+    fc.record({ do: fc.constant('join' as const), guest: waiter }),
     fc.record({ do: fc.constant('leave' as const), which: fc.nat(20) }),
-    fc.record({ do: fc.constant('ask' as const), guest, nowMs: fc.nat(1_000) }),
+    fc.record({ do: fc.constant('ask' as const), guest: waiter, nowMs: fc.nat(1_000) }),
   ),
   { maxLength: 60 },
 )
 
-test('L1 to L3: only the first makes room, for who matters as much and has much more time, and asking changes nothing', () => {
+test('L1 to L3: only the head is evicted, for an equally or more important request with much more time', () => {
   fc.assert(
     fc.property(history, (moves) => {
-      const line = new WaitingLine<Named>()
-      const waiting: Named[] = []
+      const dropHead = new DropHeadQueue<NamedWaiter>()
+      const waiting: NamedWaiter[] = []
       for (const [name, move] of moves.entries()) {
         if (move.do === 'join') {
           const named = { ...move.guest, name }
           waiting.push(named)
-          line.join(named)
+          dropHead.join(named)
         } else if (move.do === 'leave') {
           const [named] = waiting.splice(move.which, 1)
-          if (named !== undefined) line.leave(named)
+          if (named !== undefined) dropHead.leave(named)
         } else {
-          const found = line.inTheWayOf(move.guest, move.nowMs)
+          const found = dropHead.findEvictable(move.guest, move.nowMs)
           const [first] = waiting
-          const mustGo =
+          const shouldEvict =
             first !== undefined &&
             first.importance <= move.guest.importance &&
             first.untilMs - move.nowMs < 0.7 * (move.guest.untilMs - move.nowMs)
-          assert.equal(found, mustGo ? first : undefined)
+          assert.equal(found, shouldEvict ? first : undefined)
         }
-        assert.equal(line.length, waiting.length)
+        assert.equal(dropHead.length, waiting.length)
       }
     }),
     { seed: 5 },
@@ -54,59 +55,64 @@ test('L1 to L3: only the first makes room, for who matters as much and has much 
 
 const DEADLINE_MS = 200
 const WORK_MS = 10
-const PLACES = 2
-const PER_MS = PLACES / WORK_MS
+const SLOTS = 2
+const PER_MS = SLOTS / WORK_MS
 const RUN_MS = 60_000
 
-interface Waiting extends Guest {
+interface QueuedRequest extends Waiter {
   readonly sinceMs: number
-  /** The real one, which the service does not know: it cannot see how long a request waited unread. */
-  readonly lateMs: number
+  /**
+   * The real deadline. The service does not know it, because it cannot see how long a request
+   * waited unread.
+   */
+  readonly realDeadlineMs: number
 }
 
 interface Service {
-  /** How long it stands still each time, three times a second. */
+  /** The mean duration of a stall. Stalls occur about three times per second. */
   readonly stallMs: number
-  readonly rule: 'refuse' | 'make room'
-  /** It counts half of the time it stood still as waited by who arrived meanwhile. */
-  readonly isAware: boolean
+  readonly rule: 'reject' | 'evict'
+  /**
+   * Whether the service assumes that requests that arrived during a stall waited for half of it.
+   */
+  readonly accountsForStalls: boolean
 }
 
-/** The share of its capacity that a service answers in time. */
-function answered(times: number, { stallMs, rule, isAware }: Service): number {
-  const queueing = new Queueing(7)
-  const line = new WaitingLine<Waiting>()
-  const queue = new Set<Waiting>()
-  const pace = new QueueTime()
-  let [stillUntilMs, stillMs, lagMs, working, good] = [0, 0, 0, 0, 0]
+/** Returns the goodput as a fraction of the service's capacity. */
+function goodputRatio(times: number, { stallMs, rule, accountsForStalls }: Service): number {
+  const queueing = new QueueSimulator(7)
+  const dropHead = new DropHeadQueue<QueuedRequest>()
+  const queue = new Set<QueuedRequest>()
+  const estimator = new QueueDelayEstimator()
+  let [stalledUntilMs, stalledMs, lagMs, working, good] = [0, 0, 0, 0, 0]
 
-  const whenMoving = (run: () => void): void => {
-    const leftMs = stillUntilMs - queueing.nowMs
-    if (leftMs <= 0) run()
-    else queueing.after(leftMs, () => whenMoving(run))
+  const afterStall = (run: () => void): void => {
+    const remainingMs = stalledUntilMs - queueing.nowMs
+    if (remainingMs <= 0) run()
+    else queueing.after(remainingMs, () => afterStall(run))
   }
   const stall = (): void => {
     queueing.after(queueing.exponentialMs(300), () => {
       const ms = queueing.exponentialMs(stallMs)
-      stillMs += ms
+      stalledMs += ms
       lagMs = ms
-      stillUntilMs = queueing.nowMs + ms
+      stalledUntilMs = queueing.nowMs + ms
       queueing.after(ms, stall)
     })
   }
   const next = (): void => {
     for (const first of queue) {
-      if (working === PLACES) return
+      if (working === SLOTS) return
       queue.delete(first)
-      line.leave(first)
+      dropHead.leave(first)
       const { nowMs } = queueing
       if (first.untilMs - nowMs < WORK_MS) continue
-      pace.learn({ waitedMs: nowMs - first.sinceMs, nowMs })
+      estimator.record({ waitedMs: nowMs - first.sinceMs, nowMs })
       working += 1
       queueing.after(WORK_MS, () =>
-        whenMoving(() => {
+        afterStall(() => {
           working -= 1
-          if (queueing.nowMs <= first.lateMs) good += 1
+          if (queueing.nowMs <= first.realDeadlineMs) good += 1
           next()
         }),
       )
@@ -114,18 +120,18 @@ function answered(times: number, { stallMs, rule, isAware }: Service): number {
   }
   const arrive = (sinceMs: number): void => {
     const { nowMs } = queueing
-    const unseenMs = isAware && nowMs < stillUntilMs + 10 ? lagMs / 2 : 0
+    const unseenMs = accountsForStalls && nowMs < stalledUntilMs + 10 ? lagMs / 2 : 0
     const untilMs = nowMs + DEADLINE_MS - unseenMs
-    const newcomer = { sinceMs: nowMs, untilMs, lateMs: sinceMs + DEADLINE_MS, importance: 0 }
-    const neededMs = 1.5 * pace.expectedMs(working + queue.size, nowMs) + WORK_MS
-    if (newcomer.untilMs - nowMs < neededMs) {
-      const first = rule === 'refuse' ? undefined : line.inTheWayOf(newcomer, nowMs)
+    const request = { sinceMs: nowMs, untilMs, realDeadlineMs: sinceMs + DEADLINE_MS, importance: 0 }
+    const neededMs = 1.5 * estimator.expectedMs(working + queue.size, nowMs) + WORK_MS
+    if (request.untilMs - nowMs < neededMs) {
+      const first = rule === 'reject' ? undefined : dropHead.findEvictable(request, nowMs)
       if (first === undefined) return
       queue.delete(first)
-      line.leave(first)
+      dropHead.leave(first)
     }
-    queue.add(newcomer)
-    line.join(newcomer)
+    queue.add(request)
+    dropHead.join(request)
     next()
   }
   if (stallMs > 0) stall()
@@ -133,31 +139,31 @@ function answered(times: number, { stallMs, rule, isAware }: Service): number {
     () => times * PER_MS,
     () => {
       const sinceMs = queueing.nowMs
-      whenMoving(() => arrive(sinceMs))
+      afterStall(() => arrive(sinceMs))
     },
   )
   queueing.runUntil(RUN_MS)
-  return good / (PER_MS * (RUN_MS - stillMs))
+  return good / (PER_MS * (RUN_MS - stalledMs))
 }
 
-test('where a service stands still, it answers more if it knows that, and still more if the oldest makes room', () => {
+test('accounting for stalls improves goodput, and evicting the oldest request improves it further', () => {
   for (const times of [2, 5, 10]) {
-    const [refusing, aware, making] = [
-      answered(times, { stallMs: 100, rule: 'refuse', isAware: false }),
-      answered(times, { stallMs: 100, rule: 'refuse', isAware: true }),
-      answered(times, { stallMs: 100, rule: 'make room', isAware: true }),
+    const [rejecting, stallAware, evicting] = [
+      goodputRatio(times, { stallMs: 100, rule: 'reject', accountsForStalls: false }),
+      goodputRatio(times, { stallMs: 100, rule: 'reject', accountsForStalls: true }),
+      goodputRatio(times, { stallMs: 100, rule: 'evict', accountsForStalls: true }),
     ]
 
-    assert.ok(refusing <= 0.965, `${times}x: ${refusing} by refusing`)
-    assert.ok(aware >= refusing + 0.02, `${times}x: ${aware} if it knows that it stood still`)
-    assert.ok(making >= aware + 0.003, `${times}x: ${making}, and ${aware} by refusing`)
-    assert.ok(making >= 0.98, `${times}x: ${making}`)
+    assert.ok(rejecting <= 0.965, `${times}x: ${rejecting} when rejecting`)
+    assert.ok(stallAware >= rejecting + 0.02, `${times}x: ${stallAware} when accounting for stalls`)
+    assert.ok(evicting >= stallAware + 0.003, `${times}x: ${evicting} when evicting, ${stallAware} when rejecting`)
+    assert.ok(evicting >= 0.98, `${times}x: ${evicting}`)
   }
 })
 
-test('where nothing stands still both rules use the whole capacity, and at the capacity nearly', () => {
-  for (const rule of ['refuse', 'make room'] as const) {
-    assert.ok(answered(2, { stallMs: 0, rule, isAware: true }) >= 0.99, rule)
-    assert.ok(answered(1, { stallMs: 0, rule, isAware: true }) >= 0.95, rule)
+test('without stalls, both rules use all capacity under overload and nearly all at full load', () => {
+  for (const rule of ['reject', 'evict'] as const) {
+    assert.ok(goodputRatio(2, { stallMs: 0, rule, accountsForStalls: true }) >= 0.99, rule)
+    assert.ok(goodputRatio(1, { stallMs: 0, rule, accountsForStalls: true }) >= 0.95, rule)
   }
 })

@@ -1,57 +1,63 @@
 /**
- * A waiting line that is as long as it may be: who comes then is refused, or who has waited longest.
+ * Drop-head queue: when the queue is full, decides whether to reject the new request or evict the
+ * oldest one.
  *
- * Intuition: a baker who has bread for twenty. When everybody waits his time patiently, the twenty-first
- * is sent away at the door. But after the oven stood still for a while, those in front have hardly any
- * time left, and would leave with their bread too late. Whoever comes now has all of his: he is let in, and
- * the one in front is sent away. A queue that keeps its oldest works for nobody after each hiccup.
+ * Normally the new request is rejected. After a stall, however, the requests at the head have
+ * almost no time left and would finish too late, while a new request still has its whole deadline.
+ * In that case the head is evicted. A queue that always kept its oldest entries would waste its
+ * work after every stall.
  *
  * Invariants:
- *   L1. Who makes room has waited longest, matters no more than the newcomer, and has less than
- *       `LEFT_SHARE` of the newcomer's time left.
- *   L2. Nothing changes by asking: whoever asked decides, and tells the one in front to leave.
- *   L3. Whoever left is never named. The line holds who joined and did not leave, and nothing else.
+ *   L1. An evicted waiter is the oldest, is no more important than the new request, and has less
+ *       than `REMAINING_RATIO` of the new request's remaining time.
+ *   L2. `findEvictable` does not modify the queue. The caller decides, and removes the waiter.
+ *   L3. A waiter that has left is never returned. The queue holds exactly the waiters that joined
+ *       and have not left.
  *
- * Source: push-out from the head of a queue (Lakshman, Neidhardt and Ott, "The drop from front strategy",
- * 1996). In a model of eight places, 10 ms each, whose callers wait 200 ms, and where both sides stand still
- * for 50 ms three times a second, at twice the capacity: 82 % of what is possible where newcomers are
- * refused, 97 % with this rule. Rejected: to displace for each newcomer (1 point more, but all of an
- * overload is let in only to be sent away again); newest first (4 points less at just the capacity).
+ * Source: Lakshman, Neidhardt and Ott, "The drop from front strategy" (1996). Consider a model with
+ * eight slots, 10 ms jobs, a 200 ms timeout and twice the load it can handle, in which both sides
+ * stall for 50 ms three times per second. Rejecting new requests achieves 82% of the possible
+ * goodput, and this rule achieves 97%.
+ *
+ * Rejected alternatives: evicting for every new request (1 point better, but all excess load is
+ * admitted only to be evicted); and LIFO (4 points worse at exactly full load).
  */
 
-/** Of what a newcomer has left, who makes room for him has less than this share. */
-const LEFT_SHARE = 0.7
+/**
+ * The head is evicted only if it has less than this fraction of the new request's remaining time.
+ */
+const REMAINING_RATIO = 0.7
 
-/** Somebody in the line, or who would join it. */
-export interface Guest {
-  /** His answer is worth nothing after this moment. */
+/** A request that is in the queue or is about to join it. */
+export interface Waiter {
+  /** The deadline, after which a response is useless. */
   readonly untilMs: number
-  /** How much he matters: the higher, the more. */
+  /** The priority. Higher values are more important. */
   readonly importance: number
 }
 
-/** Those who wait, in the order in which they came. */
-export class WaitingLine<G extends Guest> {
-  readonly #waiting = new Set<G>()
+/** Holds waiters in arrival order. */
+export class DropHeadQueue<Item extends Waiter> {
+  readonly #waiting = new Set<Item>()
 
-  /** How many wait. */
+  /** The number of waiters. */
   get length(): number {
     return this.#waiting.size
   }
 
-  join(guest: G): void {
-    this.#waiting.add(guest)
+  join(waiter: Item): void {
+    this.#waiting.add(waiter)
   }
 
-  /** He is called, or has left. */
-  leave(guest: G): void {
-    this.#waiting.delete(guest)
+  /** Removes a waiter that was dequeued, evicted or canceled. */
+  leave(waiter: Item): void {
+    this.#waiting.delete(waiter)
   }
 
-  /** Who would make room for this newcomer; `undefined` if nobody has to. */
-  inTheWayOf({ untilMs, importance }: Guest, nowMs: number): G | undefined {
+  /** Returns the waiter to evict for the given new request, or `undefined` if none qualifies. */
+  findEvictable({ untilMs, importance }: Waiter, nowMs: number): Item | undefined {
     const [first] = this.#waiting
     if (first === undefined || first.importance > importance) return undefined
-    return first.untilMs - nowMs < LEFT_SHARE * (untilMs - nowMs) ? first : undefined
+    return first.untilMs - nowMs < REMAINING_RATIO * (untilMs - nowMs) ? first : undefined
   }
 }

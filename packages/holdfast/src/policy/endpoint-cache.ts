@@ -1,125 +1,143 @@
 /**
- * The addresses of one name: which of a directory's answers are believed, and when it is asked again.
+ * Endpoint cache: decides which service discovery results to accept for a name, and when to refresh
+ * them.
  *
- * Intuition: a directory is a service like any other, and wrong in the same ways: late, down, empty,
- * flickering. Losing an endpoint that is well costs more than keeping one that is gone, because the
- * ejection takes a dead endpoint out within a few calls, and nothing brings a forgotten one back. So a
- * longer list is believed at once, and a much shorter one when it has been said twice.
+ * A resolver can be slow, down, empty or flapping, like any other service. Dropping a healthy
+ * endpoint costs more than keeping a dead one: outlier detection ejects a dead endpoint within a
+ * few calls, but nothing restores a dropped one. A longer list is therefore accepted immediately,
+ * and a much shorter one only after confirmation.
  *
  * Invariants:
- *   T1. What was good stays while the directory is silent or empty, for up to `keepMs`.
- *   T2. A list with fewer than half of the addresses that are in use replaces them only if it, or
- *       another as short, is said again at least `confirmMs` later.
- *   T3. One question at a time, and no more than one in `hurryMs`, however many calls find a dead
- *       address.
- *   T4. Without trouble the next question comes after min(ttl, `refreshMs`) ± 20 %.
+ *   T1. While the resolver fails or returns nothing, the last good list is used for up to
+ *       `retentionMs`.
+ *   T2. A list with fewer than half of the current addresses replaces them only if a similarly
+ *       short list is returned again at least `confirmMs` later.
+ *   T3. Only one lookup is in flight, and at most one starts per `refreshMsMin`, regardless of how
+ *       many calls fail to connect.
+ *   T4. Normally the next lookup is due after min(TTL, `refreshMs`) ± 20%.
  *
- * Source: Finagle's StabilizingAddr keeps what is removed but healthy; gRPC asks again on failure.
- * Rejected: the time to live alone (undici's dns interceptor), which asks too rarely in trouble.
+ * Source: Finagle's StabilizingAddr keeps removed endpoints while they are healthy, and gRPC
+ * re-resolves on failure.
+ *
+ * Rejected alternative: relying on the TTL alone (undici's DNS interceptor), which refreshes too
+ * rarely during failures.
  */
 import { assert } from '../errors/index.ts'
-import { type Draw, spread } from './jitter.ts'
+import { type RandomSource, jitter } from './jitter.ts'
 
-/** How patient it is. All in ms. */
-export interface ResolutionOptions {
-  /** Longest time between two questions. @defaultValue 10_000 */
+/** Options for `EndpointCache`. All values are in ms. */
+export interface EndpointCacheOptions {
+  /** The maximum time between lookups. @defaultValue 10_000 */
   readonly refreshMs?: number
-  /** Time after which a much shorter list is asked for again. @defaultValue 5_000 */
+  /**
+   * The delay before a much shorter list is looked up again for confirmation. @defaultValue 5_000
+   */
   readonly confirmMs?: number
-  /** Shortest time between two questions. @defaultValue 1_000 */
-  readonly hurryMs?: number
-  /** How long the last good list is used without another. @defaultValue 3_600_000 */
-  readonly keepMs?: number
+  /** The minimum time between lookups. @defaultValue 1_000 */
+  readonly refreshMsMin?: number
+  /** How long the last good list is used without a successful lookup. @defaultValue 3_600_000 */
+  readonly retentionMs?: number
 }
 
-const REFRESH_SPREAD = 0.2
+const REFRESH_JITTER = 0.2
 
-/** A list shorter than this share of the one in use is not believed at once. */
-const SHRINK_SHARE = 0.5
+/** A list shorter than this fraction of the current one needs confirmation. */
+const SHRINK_RATIO = 0.5
 
 /**
- * The addresses of one name.
+ * Caches the addresses of one name.
  *
  * @example
- * if (resolution.isDue(nowMs)) ask()
- * resolution.answered({ addresses, ttlMs: 30_000 }, clock.monotonicMs(), draw)
+ * if (cache.isDue(nowMs)) {
+ *   cache.beginLookup(nowMs)
+ *   cache.recordResult(await resolve(name), clock.monotonicMs(), random)
+ * }
  */
-export class Resolution {
-  readonly #options: Required<ResolutionOptions>
+export class EndpointCache {
+  readonly #options: Required<EndpointCacheOptions>
   #addresses: readonly string[] = []
-  #goodAtMs = 0
-  #askedAtMs = Number.NEGATIVE_INFINITY
+  #acceptedAtMs = 0
+  #lookupStartedAtMs = Number.NEGATIVE_INFINITY
   #dueMs = Number.NEGATIVE_INFINITY
-  #isAsking = false
-  /** Since when the directory has been saying that most are gone. */
+  #isLookupInFlight = false
+  /** When the resolver first returned a much shorter list that is not yet confirmed. */
   #shortSinceMs: number | undefined
 
-  constructor(options: ResolutionOptions = {}) {
+  constructor(options: EndpointCacheOptions = {}) {
     this.#options = {
       refreshMs: 10_000,
       confirmMs: 5_000,
-      hurryMs: 1_000,
-      keepMs: 3_600_000,
+      refreshMsMin: 1_000,
+      retentionMs: 3_600_000,
       ...options,
     }
   }
 
-  /** What is in use; none before the first answer, and none that nobody confirmed for `keepMs`. */
+  /**
+   * Returns the current addresses. The list is empty before the first result and after
+   * `retentionMs` without one.
+   */
   addresses(nowMs: number): readonly string[] {
-    return nowMs - this.#goodAtMs <= this.#options.keepMs ? this.#addresses : []
+    return nowMs - this.#acceptedAtMs <= this.#options.retentionMs ? this.#addresses : []
   }
 
-  /** True if the directory should be asked now. */
+  /** Returns true if a lookup should start now. */
   isDue(nowMs: number): boolean {
-    return !this.#isAsking && nowMs >= this.#dueMs
+    return !this.#isLookupInFlight && nowMs >= this.#dueMs
   }
 
-  /** When the next question is due, in ms of the same clock. */
+  /** Returns the time at which the next lookup is due, on the same clock as `nowMs`. */
   dueMs(): number {
     return this.#dueMs
   }
 
-  /** The directory is being asked. Exactly one of `answered` and `failed` follows. */
-  asked(nowMs: number): void {
-    assert(!this.#isAsking, 'T3: one question at a time')
-    this.#isAsking = true
-    this.#askedAtMs = nowMs
+  /**
+   * Marks a lookup as started. Follow it with exactly one call to `recordResult` or
+   * `recordFailure`.
+   */
+  beginLookup(nowMs: number): void {
+    assert(!this.#isLookupInFlight, 'T3: a lookup is already in flight')
+    this.#isLookupInFlight = true
+    this.#lookupStartedAtMs = nowMs
   }
 
-  /** The directory said where the name is; `ttlMs`: for how long it stands by that. */
-  answered(
+  /** Records the resolver's addresses and their optional TTL. */
+  recordResult(
     { addresses, ttlMs }: { readonly addresses: readonly string[]; readonly ttlMs?: number },
     nowMs: number,
-    draw: Draw,
+    random: RandomSource,
   ): void {
-    if (addresses.length === 0) return this.failed(nowMs, draw)
-    this.#isAsking = false
-    if (this.#isDoubted(addresses, nowMs)) {
+    if (addresses.length === 0) return this.recordFailure(nowMs, random)
+    this.#isLookupInFlight = false
+    if (this.#needsConfirmation(addresses, nowMs)) {
       this.#dueMs = nowMs + this.#options.confirmMs
       return
     }
     this.#shortSinceMs = undefined
-    this.#goodAtMs = nowMs
-    this.#addresses = sameOr(this.#addresses, addresses)
-    const ms = Math.min(Math.max(ttlMs ?? Infinity, this.#options.hurryMs), this.#options.refreshMs)
-    this.#dueMs = nowMs + spread({ ms, share: REFRESH_SPREAD }, draw)
+    this.#acceptedAtMs = nowMs
+    this.#addresses = reuseIfEqual(this.#addresses, addresses)
+    const ms = Math.min(Math.max(ttlMs ?? Infinity, this.#options.refreshMsMin), this.#options.refreshMs)
+    this.#dueMs = nowMs + jitter({ ms, ratio: REFRESH_JITTER }, random)
   }
 
-  /** The directory did not answer, or knows nobody of that name. */
-  failed(nowMs: number, draw: Draw): void {
-    this.#isAsking = false
-    const ms = this.#addresses.length === 0 ? this.#options.hurryMs : this.#options.refreshMs
-    this.#dueMs = nowMs + spread({ ms, share: REFRESH_SPREAD }, draw)
+  /** Records that the lookup failed or returned no addresses. */
+  recordFailure(nowMs: number, random: RandomSource): void {
+    this.#isLookupInFlight = false
+    const ms = this.#addresses.length === 0 ? this.#options.refreshMsMin : this.#options.refreshMs
+    this.#dueMs = nowMs + jitter({ ms, ratio: REFRESH_JITTER }, random)
   }
 
-  /** A call could not reach an address: perhaps the name has moved. */
-  unreachable(): void {
-    this.#dueMs = Math.min(this.#dueMs, this.#askedAtMs + this.#options.hurryMs)
+  /**
+   * Schedules an early lookup because a call could not reach an address, which may have changed.
+   */
+  recordUnreachable(): void {
+    this.#dueMs = Math.min(this.#dueMs, this.#lookupStartedAtMs + this.#options.refreshMsMin)
   }
 
-  #isDoubted(addresses: readonly string[], nowMs: number): boolean {
-    const isShort = addresses.length < this.#addresses.length * SHRINK_SHARE
-    // What is new is believed: a service that moves as a whole has no address in common with itself.
+  #needsConfirmation(addresses: readonly string[], nowMs: number): boolean {
+    const isShort = addresses.length < this.#addresses.length * SHRINK_RATIO
+    // Accept any list with a new address, because a service that was relocated keeps none of its
+    // old ones.
     const hasNew = addresses.some((address) => !this.#addresses.includes(address))
     if (!isShort || hasNew) return false
     this.#shortSinceMs ??= nowMs
@@ -127,8 +145,11 @@ export class Resolution {
   }
 }
 
-/** The list in use if it names the same, so that who compares by identity sees no change. */
-function sameOr(inUse: readonly string[], said: readonly string[]): readonly string[] {
-  const sorted = [...new Set(said)].toSorted()
+/**
+ * Returns the current array if the addresses are unchanged, so that callers can compare by
+ * identity.
+ */
+function reuseIfEqual(inUse: readonly string[], resolved: readonly string[]): readonly string[] {
+  const sorted = [...new Set(resolved)].toSorted()
   return sorted.join(' ') === inUse.join(' ') ? inUse : sorted
 }

@@ -18,7 +18,7 @@ export class FairSlots<Item> {
   readonly #clientOf = new Map<Item, string>()
 
   constructor(capacity: number) {
-    assert(capacity >= 1, 'there is at least one slot')
+    assert(capacity >= 1, 'capacity must be at least 1')
     this.#capacity = capacity
   }
 

@@ -1,13 +1,13 @@
 /**
- * A number for a text: the same everywhere, and as good as drawn.
+ * A deterministic, well-distributed 32-bit string hash. It is not cryptographic and does not resist
+ * deliberate collisions.
  *
- * Not for secrets, and not against people who choose their texts to collide.
- *
- * Source: FNV-1a, with the last step of MurmurHash3, without which texts that differ in their last letter are neighbours.
+ * Source: FNV-1a followed by the MurmurHash3 finalizer. Without the finalizer, strings that differ
+ * only in their last character have similar hashes.
  */
 import { fnv1aString } from '../world/index.ts'
 
-/** A whole number of 32 bits; another `seed` gives other numbers. */
+/** Hashes a string to an unsigned 32-bit integer. Each `seed` gives different results. */
 export function hash32(text: string, seed = 0): number {
   let hash = fnv1aString(text, seed)
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)

@@ -1,87 +1,101 @@
 /**
- * A hedge: when an answer is later than most, ask a second endpoint and take whichever is first.
+ * Hedged requests: when a response is unusually slow, send the request to a second endpoint and use
+ * the first response.
  *
- * Intuition: one call in a hundred meets a pause of the garbage collector or a full queue, and a page
- * that makes a hundred calls meets one nearly always. A second question after the 95th percentile
- * costs 5 % and cuts that tail off, as long as the slowness is rare. When everything is slow, every
- * call is "later than most", and hedging would double the load; so the share is capped by coins.
+ * About one call in a hundred hits a garbage collection pause or a full queue, so a page that makes
+ * a hundred calls is usually affected. Hedging after the 95th percentile adds 5% load and removes
+ * that tail, provided that slow calls are rare. If all calls become slow, hedging would double the
+ * load, so a token bucket caps the ratio.
  *
- * Beyond the 95th percentile lie 5 % of the calls, and as many may be hedged: the coins come in hardly
- * faster than they go. With five of them saved up the purse was empty for one straggler in fourteen; with
- * thirty it is not, nor for a page that makes a hundred calls at once. What they could do to a callee
- * that becomes slow as a whole is bounded by the retry budget, which pays for ten at once.
+ * 5% of calls exceed the 95th percentile and 5% may be hedged, so tokens are spent almost as fast
+ * as they accrue. With a burst of 5, the bucket was empty for one straggler in fourteen. A burst of
+ * 30 avoids that, even for a page that makes a hundred concurrent calls. The retry budget, which
+ * allows a burst of 10, limits the extra load on a callee that slows down as a whole.
  *
  * Invariants:
- *   G1. In every interval: hedges ≤ burst + shareMax · calls. No time refills it.
- *   G2. The delay is a percentile of at least `samplesMin` recent latencies and at least 1 ms, or
- *       there is no hedge; never a latency beyond what the histogram can tell.
- *   G3. A refused hedge costs nothing.
+ *   G1. In any interval, hedges ≤ burst + ratioMax · calls. Tokens are not refilled over time.
+ *   G2. The delay is a percentile of at least `samplesMin` recent latencies, and is at least 1 ms.
+ *       There is no hedge with fewer samples, or if the percentile is beyond the histogram's range.
+ *   G3. A failed withdrawal costs nothing.
  *
- * Record every attempt, the interrupted loser too (with the time it had taken so far): leaving losers
- * out lowers the percentile, which hedges more, which lowers it again.
+ * Record every attempt, including the interrupted loser with its elapsed time. Omitting losers
+ * lowers the percentile, which causes more hedges, which lowers it further.
  *
- * Source: Dean and Barroso, "The Tail at Scale" (2013); Finagle's backup requests. Rejected: a fixed
- * delay as the only choice, because it is right for one day; a minimum number of hedges per second.
+ * Source: Dean and Barroso, "The Tail at Scale" (2013), and Finagle's backup requests.
+ *
+ * Rejected alternatives: supporting only a fixed delay, which quickly becomes outdated; and a
+ * minimum number of hedges per second.
  */
 import { assert } from '../errors/index.ts'
-import { type LatencySample, RecentLatency } from './latency-histogram.ts'
+import { type LatencySample, LatencyHistogram } from './latency-histogram.ts'
 
-/** When to ask a second time, and how often at most. */
+/** Options that determine when a hedge is sent, and how often. */
 export interface HedgeOptions {
-  /** A fixed delay in ms instead of a percentile. */
+  /** A fixed delay in ms, used instead of a percentile. */
   readonly delayMs?: number
-  /** The share of answers that a hedge waits for. @defaultValue 0.95 */
+  /** The latency quantile after which a hedge is sent. @defaultValue 0.95 */
   readonly quantile?: number
-  /** Hedges as a share of calls. @defaultValue 0.05 */
-  readonly shareMax?: number
-  /** Hedges beyond the share, saved up in quiet times. @defaultValue 30 */
+  /** The maximum ratio of hedges to calls. @defaultValue 0.05 */
+  readonly ratioMax?: number
+  /** The number of unused hedges that can accumulate. @defaultValue 30 */
   readonly burst?: number
-  /** Latencies that must be known; 100 leave five beyond the 95th percentile. @defaultValue 100 */
+  /**
+   * The minimum number of latency samples. 100 leaves five above the 95th percentile. @defaultValue
+   * 100
+   */
   readonly samplesMin?: number
 }
 
-/** A percentile moves slowly; it is computed once in this time. */
+/** Percentiles change slowly, so the delay is recomputed only at this interval. */
 const REFRESH_MS = 1_000
 const DELAY_MS_MIN = 1
 
-/** The hedging of one operation over one edge. It must be paid by the retry budget as well. */
+/**
+ * The hedge delay and budget of one operation on one edge. Each hedge must also be charged to the
+ * retry budget.
+ */
 export class Hedge {
   readonly #options: HedgeOptions & Required<Omit<HedgeOptions, 'delayMs'>>
-  readonly #latency = new RecentLatency()
-  /** In hedges, not in coins: `balance` 1 pays for one. */
+  readonly #latency = new LatencyHistogram()
+  /** One hedge costs a balance of 1. */
   #balance: number
   #delayMs: number | undefined
   #refreshAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: HedgeOptions = {}) {
-    this.#options = { quantile: 0.95, shareMax: 0.05, burst: 30, samplesMin: 100, ...options }
-    assert(this.#options.burst >= 0 && this.#options.shareMax <= 1, 'hedges are fewer than calls')
+    this.#options = { quantile: 0.95, ratioMax: 0.05, burst: 30, samplesMin: 100, ...options }
+    assert(this.#options.burst >= 0 && this.#options.ratioMax <= 1, 'burst must be at least 0 and ratioMax at most 1')
     this.#balance = this.#options.burst
   }
 
-  /** A call began; it earns its share of a hedge. Gives how long to wait, `undefined` for never. */
+  /**
+   * Records the start of a call, which adds to the balance. Returns the hedge delay in ms, or
+   * `undefined` for no hedge.
+   */
   begin(nowMs: number): number | undefined {
-    this.#balance = Math.min(this.#options.burst, this.#balance + this.#options.shareMax)
+    this.#balance = Math.min(this.#options.burst, this.#balance + this.#options.ratioMax)
     if (nowMs >= this.#refreshAtMs) this.#refresh(nowMs)
     return this.#delayMs
   }
 
   /**
-   * An attempt ended, or was interrupted, after this time. One that was stopped before the callee acted counts
-   * only if it took longer than the delay: refused connections would let the percentile sink to nothing, and
-   * without those who were shed from a queue it would sink under overload.
+   * Records the duration of a completed or interrupted attempt.
+   *
+   * An attempt that the callee did not process counts only if it took at least the hedge delay.
+   * Counting refused connections would drive the percentile toward zero, and omitting requests that
+   * were shed from a queue would lower it under overload.
    */
-  record(sample: LatencySample, hasActed = true): void {
-    if (hasActed || sample.tookMs >= (this.#delayMs ?? Infinity)) this.#latency.record(sample)
+  record(sample: LatencySample, wasProcessed = true): void {
+    if (wasProcessed || sample.durationMs >= (this.#delayMs ?? Infinity)) this.#latency.record(sample)
   }
 
-  /** True if one hedge could be paid. */
+  /** Returns true if the balance covers one hedge. */
   isAffordable(): boolean {
-    // Twenty twentieths are a little less than one, and must be enough.
+    // Tolerate floating-point error, so that twenty deposits of 0.05 always cover one hedge.
     return this.#balance >= 1 - 1e-9
   }
 
-  /** Pays for one hedge. */
+  /** Withdraws the cost of one hedge. Returns false if the balance is too low. */
   tryWithdraw(): boolean {
     if (!this.isAffordable()) return false
     this.#balance = Math.max(0, this.#balance - 1)
@@ -95,7 +109,7 @@ export class Hedge {
 
   #percentile(nowMs: number): number | undefined {
     if (this.#latency.samples(nowMs) < this.#options.samplesMin) return undefined
-    const delayMs = this.#latency.quantile({ share: this.#options.quantile, nowMs })
+    const delayMs = this.#latency.quantile({ fraction: this.#options.quantile, nowMs })
     return delayMs === undefined || !Number.isFinite(delayMs)
       ? undefined
       : Math.max(DELAY_MS_MIN, delayMs)

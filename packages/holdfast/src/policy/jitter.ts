@@ -1,21 +1,24 @@
 /**
- * A draw: a random number that a decision asks for only when it needs one.
+ * Jitter, and the source of random numbers that policies use.
  *
- * Most decisions need none, and a strong random number costs more than the decision. A policy
- * therefore takes the draw with the event, as a function, and stays a pure machine: the same events
- * with the same draws give the same decisions.
+ * Most decisions need no random number, and a cryptographically strong one costs more than the
+ * decision itself. Policies therefore take a function and call it only when needed. They remain
+ * deterministic: the same events and random numbers produce the same decisions.
  *
  * Invariants:
- *   D1. (1 − share) · ms ≤ spread < (1 + share) · ms.
+ *   D1. (1 − ratio) · ms ≤ jitter < (1 + ratio) · ms.
  */
 
-/** Gives a number in [0, 1), such as `() => world.random.float()`. */
-export type Draw = () => number
+/** Returns a random number in [0, 1), for example `() => world.random.float()`. */
+export type RandomSource = () => number
 
-/** `ms` a little earlier or later, so that machines which decided together do not act together. */
-export function spread(
-  { ms, share }: { readonly ms: number; readonly share: number },
-  draw: Draw,
+/**
+ * Varies `ms` randomly by up to ±`ratio`, so that processes that decide at the same time do not act
+ * at the same time.
+ */
+export function jitter(
+  { ms, ratio }: { readonly ms: number; readonly ratio: number },
+  random: RandomSource,
 ): number {
-  return ms * (1 - share + 2 * share * draw())
+  return ms * (1 - ratio + 2 * ratio * random())
 }

@@ -1,39 +1,45 @@
 /**
- * How long a callee usually takes: who gives it less and hears nothing has learnt nothing about it.
+ * Moving average of an operation's latency. A timeout shorter than this average is not evidence
+ * that the upstream is unhealthy, so the circuit breaker ignores it.
  *
- * Intuition: who hangs up after the first ring cannot say that nobody is at home. A handler that spent its time
- * on one neighbour has 50 ms left for the next, who needs 70 ms and is well. Twenty such calls would open the
- * circuit for everybody.
+ * For example, a handler that spent most of its deadline on one dependency may have 50 ms left for
+ * a healthy one that needs 70 ms. Twenty such timeouts would otherwise open the circuit for all
+ * callers.
  *
  * Invariants:
- *   U1. Too little is less than the mean of what recent answers took. More than half of all calls end within
- *       their mean where a few take much longer, so that with more time haste alone opens no circuit.
- *   U2. Without an answer in the last ten seconds nothing is too little: a callee that hangs is found out,
- *       however hasty all its callers are.
+ *   U1. A timeout is too short if it is below the mean latency of recent responses. In a
+ *       long-tailed distribution, more than half of all calls finish within the mean, so longer
+ *       timeouts alone cannot open the circuit.
+ *   U2. Without a response in the last ten seconds, no timeout is too short. A callee that hangs is
+ *       therefore detected even if all its callers have short deadlines.
  *
- * Rejected: a share of what the edge gives. Where all callers have less than that, no silence would ever count.
+ * Rejected alternative: a fixed fraction of the edge's deadline. If all callers had less time than
+ * that, no timeout would ever count.
  */
 
-/** So long an answer says something about the present, in ms: as long as a circuit counts. */
+/** How long a sample remains relevant, in ms. This matches the circuit breaker's window. */
 const FRESH_MS = 10_000
 
-/** Of one answer in what is known. */
+/** The weight of each new sample. */
 const WEIGHT = 1 / 16
 
-/** The time that one operation of a callee takes, as one caller sees it. */
-export class UsualTime {
+/** Tracks the average latency of one operation, as seen by one caller. */
+export class LatencyEwma {
   #meanMs = 0
-  #learntAtMs = Number.NEGATIVE_INFINITY
+  #sampledAtMs = Number.NEGATIVE_INFINITY
 
-  /** It was answered after so long. */
-  learn(tookMs: number, nowMs: number): void {
-    const weight = nowMs - this.#learntAtMs > FRESH_MS ? 1 : WEIGHT
-    this.#meanMs += weight * (tookMs - this.#meanMs)
-    this.#learntAtMs = nowMs
+  /** Records the latency of a response. */
+  record(durationMs: number, nowMs: number): void {
+    const weight = nowMs - this.#sampledAtMs > FRESH_MS ? 1 : WEIGHT
+    this.#meanMs += weight * (durationMs - this.#meanMs)
+    this.#sampledAtMs = nowMs
   }
 
-  /** True if so little time proves nothing when it passes without an answer. */
-  isMoreThan(allowedMs: number, nowMs: number): boolean {
-    return nowMs - this.#learntAtMs <= FRESH_MS && allowedMs < this.#meanMs
+  /**
+   * Returns true if the recent average exceeds `allowedMs`, in which case a timeout should be
+   * ignored.
+   */
+  exceeds(allowedMs: number, nowMs: number): boolean {
+    return nowMs - this.#sampledAtMs <= FRESH_MS && allowedMs < this.#meanMs
   }
 }

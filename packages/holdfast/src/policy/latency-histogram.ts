@@ -1,78 +1,83 @@
 /**
- * The quantiles of recent latencies, in constant memory.
+ * Latency histogram: estimates quantiles of recent latencies in constant memory.
  *
- * Intuition: sixteen buckets for each doubling, as on a slide rule, so that the relative error is the
- * same at one millisecond and at one minute. Three slices of ten seconds let the past fade in steps.
+ * There are sixteen buckets per power of two, so the relative error is the same at one millisecond
+ * and at one minute. Samples expire in three slices of ten seconds each.
  *
  * Invariants:
- *   L1. exact ≤ quantile ≤ exact · 2^(1/16) (4.4 % too long at most), for latencies of 1/16 ms to
- *       131 s. A shorter one reads as 1/16 ms, a longer one as Infinity: no number is made up.
- *   L2. A sample counts for 20 to 30 s, whether others come or not.
- *   L3. Memory is fixed: 3 · 338 counters, 4 KB.
+ *   L1. exact ≤ quantile ≤ exact · 2^(1/16) (at most 4.4% too high) for latencies from 1/16 ms to
+ *       131 s. Shorter latencies read as 1/16 ms, and longer ones as Infinity.
+ *   L2. A sample counts for 20 to 30 s, regardless of traffic.
+ *   L3. Memory is fixed: 3 · 338 counters, or 4 KB.
  *
- * Source: the log-linear buckets of HdrHistogram; Finagle's backup requests (3 × 10 s). Rejected: a
- * reservoir, whose tail is the noisiest part; P² and t-digest, which cannot forget by time.
+ * Source: the log-linear buckets of HdrHistogram, and Finagle's backup requests (3 × 10 s).
+ *
+ * Rejected alternatives: reservoir sampling, which is noisiest in the tail; and P² and t-digest,
+ * which cannot expire samples by age.
  */
-import { SlidingCounts } from './sliding-window.ts'
+import { SlidingWindow } from './sliding-window.ts'
 
 const BUCKETS_PER_DOUBLING = 16
-/** log2 of the shortest latency that is told apart: 1/16 ms. */
-const DOUBLING_MIN = -4
-/** log2 of the longest: 131,072 ms, beyond every deadline (60 s). */
-const DOUBLING_MAX = 17
-/** The bucket of everything longer. */
-const OVERFLOW = (DOUBLING_MAX - DOUBLING_MIN) * BUCKETS_PER_DOUBLING
+/** log2 of the smallest distinguishable latency, 1/16 ms. */
+const EXPONENT_MIN = -4
+/** log2 of the largest latency, 131,072 ms, which exceeds the maximum deadline of 60 s. */
+const EXPONENT_MAX = 17
+/** The bucket for all larger latencies. */
+const OVERFLOW = (EXPONENT_MAX - EXPONENT_MIN) * BUCKETS_PER_DOUBLING
 
-/** The column that counts them all. */
+/** The column that holds the total sample count. */
 const SAMPLES = OVERFLOW + 1
 
-/** One latency and when it was seen. */
+/** A latency and the time at which it was observed. */
 export interface LatencySample {
-  readonly tookMs: number
+  readonly durationMs: number
   readonly nowMs: number
 }
 
-/** The latencies of the last 20 to 30 s, to be asked for quantiles. */
-export class RecentLatency {
-  readonly #counts = new SlidingCounts({ slices: 3, sliceMs: 10_000, columns: SAMPLES + 1 })
+/** Holds the latencies of the last 20 to 30 s. */
+export class LatencyHistogram {
+  readonly #counts = new SlidingWindow({ slices: 3, sliceMs: 10_000, columns: SAMPLES + 1 })
 
-  /** Counts one latency. */
-  record({ tookMs, nowMs }: LatencySample): void {
+  /** Records one latency. */
+  record({ durationMs, nowMs }: LatencySample): void {
     const counts = this.#counts.at(nowMs)
-    counts.add(bucketOf(tookMs))
+    counts.add(bucketOf(durationMs))
     counts.add(SAMPLES)
   }
 
-  /** How many latencies are counted now. */
+  /** Returns the number of samples in the window. */
   samples(nowMs: number): number {
     return this.#counts.at(nowMs).total(SAMPLES)
   }
 
-  /** The latency that `share` (0 to 1) of the samples did not exceed; `undefined` without samples. */
+  /**
+   * Returns the latency that `fraction` (0 to 1) of the samples did not exceed, or `undefined`
+   * without samples.
+   */
   quantile({
-    share,
+    fraction,
     nowMs,
   }: {
-    readonly share: number
+    readonly fraction: number
     readonly nowMs: number
   }): number | undefined {
     const samples = this.samples(nowMs)
     if (samples === 0) return undefined
-    const wanted = Math.max(1, Math.ceil(share * samples))
-    let seen = 0
+    const rank = Math.max(1, Math.ceil(fraction * samples))
+    let cumulative = 0
     for (let bucket = 0; bucket < OVERFLOW; bucket += 1) {
-      seen += this.#counts.total(bucket)
-      if (seen >= wanted) return upperEdgeMs(bucket)
+      cumulative += this.#counts.total(bucket)
+      if (cumulative >= rank) return upperBoundMs(bucket)
     }
     return Number.POSITIVE_INFINITY
   }
 }
 
-function bucketOf(tookMs: number): number {
-  const bucket = Math.floor((Math.log2(tookMs) - DOUBLING_MIN) * BUCKETS_PER_DOUBLING)
+function bucketOf(durationMs: number): number {
+  const bucket = Math.floor((Math.log2(durationMs) - EXPONENT_MIN) * BUCKETS_PER_DOUBLING)
   return Math.max(0, Math.min(OVERFLOW, bucket))
 }
 
-function upperEdgeMs(bucket: number): number {
-  return 2 ** (DOUBLING_MIN + (bucket + 1) / BUCKETS_PER_DOUBLING)
+function upperBoundMs(bucket: number): number {
+  return 2 ** (EXPONENT_MIN + (bucket + 1) / BUCKETS_PER_DOUBLING)
 }

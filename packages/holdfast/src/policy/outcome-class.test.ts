@@ -1,41 +1,41 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Breaker } from './circuit-breaker.ts'
-import { type OutcomeClass, outcomeMeanings } from './outcome-class.ts'
+import { CircuitBreaker } from './circuit-breaker.ts'
+import { type OutcomeClass, OUTCOME_TRAITS } from './outcome-class.ts'
 
-const meanings = Object.entries(outcomeMeanings)
+const entries = Object.entries(OUTCOME_TRAITS)
 
-test('O1: only what did not act is repeated without a key', () => {
-  for (const [name, { acted, repeat }] of meanings) {
-    if (repeat === 'always') assert.equal(acted, 'no', name)
-    if (repeat === 'same-effect') assert.equal(acted, 'unknown', name)
+test('O1: only attempts that had no effect are retried without an idempotency key', () => {
+  for (const [name, { processed, retry }] of entries) {
+    if (retry === 'always') assert.equal(processed, 'no', name)
+    if (retry === 'if-idempotent') assert.equal(processed, 'unknown', name)
   }
 })
 
-test('O2: what happened on this side of the wire is held against nobody', () => {
+test('O2: outcomes caused by the caller do not count against the circuit or the endpoint', () => {
   for (const name of ['local', 'cancelled', 'client'] as const) {
-    assert.equal(outcomeMeanings[name].circuit, 'ignored')
-    assert.notEqual(outcomeMeanings[name].endpoint, 'failure')
-    assert.equal(outcomeMeanings[name].repeat, 'never')
+    assert.equal(OUTCOME_TRAITS[name].circuit, 'ignored')
+    assert.notEqual(OUTCOME_TRAITS[name].endpoint, 'failure')
+    assert.equal(OUTCOME_TRAITS[name].retry, 'never')
   }
 })
 
-test('a declared no is the answer of a callee that works', () => {
-  assert.equal(outcomeMeanings.refused.circuit, 'success')
-  assert.equal(outcomeMeanings.refused.endpoint, 'success')
+test('a declared business error counts as a healthy response', () => {
+  assert.equal(OUTCOME_TRAITS.refused.circuit, 'success')
+  assert.equal(OUTCOME_TRAITS.refused.endpoint, 'success')
 })
 
-/** The state of a circuit after attempts that ended so, all in one moment. */
-function circuitAfter(ends: readonly OutcomeClass[]): string {
-  const breaker = new Breaker()
-  for (const end of ends) {
+/** Returns the state of a circuit after these outcomes, all recorded at the same time. */
+function circuitAfter(outcomes: readonly OutcomeClass[]): string {
+  const breaker = new CircuitBreaker()
+  for (const outcome of outcomes) {
     const permit = breaker.tryAcquire(0, () => 0)
-    if (permit !== undefined) breaker.record(permit, outcomeMeanings[end].circuit, 0, () => 0)
+    if (permit !== undefined) breaker.record(permit, OUTCOME_TRAITS[outcome].circuit, 0, () => 0)
   }
   return breaker.state(0)
 }
 
-test('where most are shed, a pause in which all that was under way was late opens no circuit', () => {
+test('while most calls are shed, a stall that times out all calls in flight does not open the circuit', () => {
   const late = Array.from({ length: 64 }, () => 'ambiguous' as const)
   const shed = Array.from({ length: 200 }, () => 'shed' as const)
 

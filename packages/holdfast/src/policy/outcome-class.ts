@@ -1,83 +1,113 @@
 /**
- * What the end of one attempt means: whether it may be repeated, and what it says about the circuit
- * and the endpoint. The one table that scheduler, breaker, balancer and ejection read.
+ * Classifies attempt outcomes: whether each may be retried, and how it counts toward circuit and
+ * endpoint health. The attempt scheduler, circuit breaker, load balancer and outlier detector all
+ * use this table.
  *
- * Intuition: two questions decide everything. Did the callee act? Was it the callee's fault? A status
- * code answers neither; its class answers both.
+ * Those decisions depend on whether the attempt had an effect and whether the callee was at fault.
+ * A status code alone determines neither.
  *
  * Invariants:
- *   O1. What may have acted is repeated only if a repetition has the same effect.
- *   O2. What happened on this side of the wire (`local`, `cancelled`) is held against nobody.
+ *   O1. An attempt that may have had an effect is retried only if the call is idempotent.
+ *   O2. Outcomes caused by the caller (`local`, `cancelled`) never count as failures of the callee.
  *
- * Source: RFC 9110 on status codes; gRPC proposal A6 (transparent retry); Finagle's nacks. Rejected:
- * retry on a list of status codes, as most libraries do: 503 alone may be before or after the act.
+ * Source: RFC 9110 for status codes, gRPC proposal A6 (transparent retry), and Finagle's nacks.
+ *
+ * Rejected alternative: retrying on a list of status codes, as most libraries do. A 503 can occur
+ * before or after the operation took effect.
  */
 
-/** How one attempt ended, as seen by the caller. */
+/** The outcome of one attempt, as seen by the caller. */
 export type OutcomeClass =
-  /** The callee answered by its contract. */
-  | 'done'
-  /** The callee answered a declared business no. */
+  /** The callee returned a successful response that matches its contract. */
+  | 'ok'
+  /** The callee returned a declared business error. */
   | 'refused'
-  /** No byte can have reached the callee: connection refused, DNS, TLS. */
-  | 'unsent'
-  /** The callee promised that it did not act: 503 of its admission, draining. */
+  /**
+   * No part of the request can have reached the callee: connection refused, or a DNS or TLS
+   * failure.
+   */
+  | 'not-sent'
+  /**
+   * The callee guaranteed that the request had no effect: a 503 from admission control or while
+   * draining.
+   */
   | 'rejected'
-  /** The same, but it works and lets others in: 503 or 504 of the admission of one of our services. */
+  /**
+   * Like `rejected`, but the callee is serving other requests: a 503 or 504 from a Holdfast
+   * service's admission control.
+   */
   | 'shed'
-  /** The caller sent too much: 429. */
+  /** The caller exceeded a rate limit (429). */
   | 'throttled'
-  /** 409: what is there contradicts it, perhaps an attempt of its own that still runs. Whoever says so works. */
+  /**
+   * The request conflicts with existing state (409), such as an earlier attempt that is still
+   * running. The callee is healthy.
+   */
   | 'conflict'
-  /** Timeout, reset after send, 502 and 504 without a promise. */
+  /**
+   * A timeout, a connection reset after sending, or a 502 or 504 with no guarantee about the
+   * effect.
+   */
   | 'ambiguous'
-  /** Timeout of an attempt that had less time than the callee usually takes, or that a public client cut short. */
-  | 'hurried'
-  /** The callee failed because of this call's input, which says nothing about its health. */
+  /**
+   * A timeout that was shorter than the callee's average latency, or that a public client
+   * shortened.
+   */
+  | 'short-timeout'
+  /**
+   * The callee failed because of this call's input, which does not indicate that it is unhealthy.
+   */
   | 'bad-input'
-  /** An answer that breaks the contract. */
+  /** The response violates the contract. */
   | 'invalid'
-  /** The callee acted and failed: 500. */
+  /** The callee processed the request and failed (500). */
   | 'failed'
-  /** The caller's own mistake: 4xx. */
+  /** The request was invalid (4xx). */
   | 'client'
-  /** Our caller went away, or another attempt was faster. */
+  /** The caller canceled the call, or another attempt finished first. */
   | 'cancelled'
-  /** Stopped on this side: circuit open, bulkhead full, no time left. */
+  /**
+   * The attempt was rejected locally: the circuit is open, the bulkhead is full, or the deadline
+   * has expired.
+   */
   | 'local'
 
-/** What a class means to those who decide. */
-export interface OutcomeMeaning {
-  /** Whether the callee acted. */
-  readonly acted: 'no' | 'unknown' | 'yes'
-  /** Whether another attempt may follow; `same-effect`: only of a query or a keyed command. */
-  readonly repeat: 'always' | 'same-effect' | 'never'
-  /** What the breaker counts. A refusal is an answer of a callee that works. */
+/** Describes how the policies treat an outcome class. */
+export interface OutcomeTraits {
+  /** Whether the callee processed the request. */
+  readonly processed: 'no' | 'unknown' | 'yes'
+  /**
+   * Whether the attempt may be retried. `if-idempotent` requires a query, or a command with an
+   * idempotency key.
+   */
+  readonly retry: 'always' | 'if-idempotent' | 'never'
+  /** How the circuit breaker counts the outcome. A declared business error counts as a success. */
   readonly circuit: 'success' | 'failure' | 'ignored'
   /**
-   * What balancer and ejection count. `penalty`: send it less, but do not eject it, because ejecting
-   * who is overloaded overloads the rest. `latency`: it took this long, at least; no verdict.
+   * How the load balancer and outlier detector count the outcome. `penalty` reduces the endpoint's
+   * traffic without ejecting it, because ejecting an overloaded endpoint overloads the others.
+   * `latency` records only a lower bound on its latency.
    */
   readonly endpoint: 'success' | 'failure' | 'penalty' | 'latency' | 'ignored'
 }
 
-/** The meaning of each class. */
-export const outcomeMeanings: Readonly<Record<OutcomeClass, OutcomeMeaning>> = {
-  done: { acted: 'yes', repeat: 'never', circuit: 'success', endpoint: 'success' },
-  refused: { acted: 'yes', repeat: 'never', circuit: 'success', endpoint: 'success' },
-  unsent: { acted: 'no', repeat: 'always', circuit: 'failure', endpoint: 'failure' },
-  rejected: { acted: 'no', repeat: 'always', circuit: 'failure', endpoint: 'penalty' },
-  // Who refuses what he cannot do in time is there and works: at ten times the capacity nine of ten are
-  // shed, and one pause of the callee, in which all that was under way was late, must not lose the tenth.
-  shed: { acted: 'no', repeat: 'always', circuit: 'success', endpoint: 'penalty' },
-  throttled: { acted: 'no', repeat: 'always', circuit: 'ignored', endpoint: 'penalty' },
-  conflict: { acted: 'unknown', repeat: 'same-effect', circuit: 'success', endpoint: 'success' },
-  ambiguous: { acted: 'unknown', repeat: 'same-effect', circuit: 'failure', endpoint: 'failure' },
-  hurried: { acted: 'unknown', repeat: 'same-effect', circuit: 'ignored', endpoint: 'latency' },
-  invalid: { acted: 'unknown', repeat: 'same-effect', circuit: 'failure', endpoint: 'failure' },
-  failed: { acted: 'yes', repeat: 'never', circuit: 'failure', endpoint: 'failure' },
-  'bad-input': { acted: 'yes', repeat: 'never', circuit: 'ignored', endpoint: 'ignored' },
-  client: { acted: 'no', repeat: 'never', circuit: 'ignored', endpoint: 'ignored' },
-  cancelled: { acted: 'unknown', repeat: 'never', circuit: 'ignored', endpoint: 'latency' },
-  local: { acted: 'no', repeat: 'never', circuit: 'ignored', endpoint: 'ignored' },
+/** The traits of each outcome class. */
+export const OUTCOME_TRAITS: Readonly<Record<OutcomeClass, OutcomeTraits>> = {
+  ok: { processed: 'yes', retry: 'never', circuit: 'success', endpoint: 'success' },
+  refused: { processed: 'yes', retry: 'never', circuit: 'success', endpoint: 'success' },
+  'not-sent': { processed: 'no', retry: 'always', circuit: 'failure', endpoint: 'failure' },
+  rejected: { processed: 'no', retry: 'always', circuit: 'failure', endpoint: 'penalty' },
+  // A callee that sheds load is healthy. At ten times capacity it sheds nine of ten calls. One
+  // stall that times out all calls in flight must not open the circuit and lose the tenth as well.
+  shed: { processed: 'no', retry: 'always', circuit: 'success', endpoint: 'penalty' },
+  throttled: { processed: 'no', retry: 'always', circuit: 'ignored', endpoint: 'penalty' },
+  conflict: { processed: 'unknown', retry: 'if-idempotent', circuit: 'success', endpoint: 'success' },
+  ambiguous: { processed: 'unknown', retry: 'if-idempotent', circuit: 'failure', endpoint: 'failure' },
+  'short-timeout': { processed: 'unknown', retry: 'if-idempotent', circuit: 'ignored', endpoint: 'latency' },
+  invalid: { processed: 'unknown', retry: 'if-idempotent', circuit: 'failure', endpoint: 'failure' },
+  failed: { processed: 'yes', retry: 'never', circuit: 'failure', endpoint: 'failure' },
+  'bad-input': { processed: 'yes', retry: 'never', circuit: 'ignored', endpoint: 'ignored' },
+  client: { processed: 'no', retry: 'never', circuit: 'ignored', endpoint: 'ignored' },
+  cancelled: { processed: 'unknown', retry: 'never', circuit: 'ignored', endpoint: 'latency' },
+  local: { processed: 'no', retry: 'never', circuit: 'ignored', endpoint: 'ignored' },
 }

@@ -1,50 +1,58 @@
 /**
- * Outlier ejection: an endpoint that fails while its neighbours work is left out for a while.
+ * Outlier detection: temporarily ejects an endpoint that fails while the service's other endpoints
+ * succeed.
  *
- * Intuition: the breaker asks whether the service is ill, the ejection which of its replicas. It may
- * take out at most half of them, because when most of them fail the fault is not theirs; and if so few
- * are left that they would drown, all are used again (panic): some answers are better than none.
+ * The circuit breaker tracks the health of a whole service, and this module tracks individual
+ * replicas. It ejects at most half of them, because if most are failing the cause is probably
+ * shared. If too few remain to carry the load, all endpoints are used again (panic mode), since
+ * some responses are better than none.
  *
  * Invariants:
- *   X1. Counted after the ejection, at most floor(shareMax · endpoints) are out: none of 1, 1 of 2 or
- *       3, 2 of 4 or 5.
- *   X2. Ejected is only who failed `consecutiveMax` times in a row, or succeeded in less than
- *       `successMin` of at least `callsMin` calls of the last ten seconds, or failed at its first
- *       call after an ejection.
- *   X3. An ejection lasts for min(ejectMsMax, ejectMs · 2^n) ± 50 %, n ejections without
- *       `ejectMsMax` of calm between them.
- *   X4. A call that began before the endpoint came back counts for nothing.
- *   X5. While less than `panicShare` of the endpoints are in, all are eligible.
- *   X6. What fails at all endpoints alike, because of something that they share, is held against none:
- *       while the others fail, too, the row must be longer, and the failures more than twice theirs.
+ *   X1. After an ejection, at most floor(ejectedRatioMax · endpoints) are ejected: none of 1, 1 of
+ *       2 or 3, and 2 of 4 or 5.
+ *   X2. An endpoint is ejected only if it failed `consecutiveMax` times in a row, had a success
+ *       rate below `successMin` over at least `callsMin` calls in the last ten seconds, or failed
+ *       its first call after an ejection.
+ *   X3. An ejection lasts min(ejectMsMax, ejectMs · 2^n) ± 50%, where n counts earlier ejections.
+ *       The count resets once the endpoint has been back for `ejectMsMax`.
+ *   X4. A call that started before the endpoint returned is ignored.
+ *   X5. While the fraction of endpoints in service is below `panicThreshold`, all endpoints are
+ *       eligible.
+ *   X6. Failures common to all endpoints, such as those of a shared dependency, eject none of them.
+ *       While the others are also failing, ejection requires more consecutive failures, or more
+ *       than twice their failure rate.
  *
- * Source: Envoy's outlier detection, with its limit checked after and not before the ejection (#27066:
- * 67 % of three took out all three); Linkerd's failure accrual. Rejected: deviation from the mean
- * success rate (it needs five endpoints and a hundred calls each, which most systems do not have).
+ * Source: Envoy's outlier detection and Linkerd's failure accrual. The limit applies after the
+ * ejection, not before it (in Envoy #27066, a limit of 67% ejected all three endpoints).
+ *
+ * Rejected alternative: deviation from the mean success rate. It needs five endpoints with a
+ * hundred calls each, which most systems do not have.
  */
-import { type Draw, spread } from './jitter.ts'
-import { SlidingCounts } from './sliding-window.ts'
+import { type RandomSource, jitter } from './jitter.ts'
+import { SlidingWindow } from './sliding-window.ts'
 
-/** Who is left out, and for how long. */
-export interface EjectionOptions {
-  /** Failures in a row. @defaultValue 5 */
+/** Options that determine which endpoints are ejected, and for how long. */
+export interface OutlierDetectorOptions {
+  /** The number of consecutive failures that ejects an endpoint. @defaultValue 5 */
   readonly consecutiveMax?: number
-  /** Share of successes below which an endpoint is left out. @defaultValue 0.8 */
+  /** The success rate below which an endpoint is ejected. @defaultValue 0.8 */
   readonly successMin?: number
-  /** Calls in ten seconds before the share is looked at. @defaultValue 10 */
+  /**
+   * The minimum number of calls in ten seconds before the success rate applies. @defaultValue 10
+   */
   readonly callsMin?: number
-  /** First ejection, in ms. @defaultValue 1_000 */
+  /** The duration of the first ejection, in ms. @defaultValue 1_000 */
   readonly ejectMs?: number
-  /** Longest ejection before the jitter, in ms. @defaultValue 60_000 */
+  /** The maximum ejection duration before jitter, in ms. @defaultValue 60_000 */
   readonly ejectMsMax?: number
-  /** Share of endpoints that may be out. @defaultValue 0.5 */
-  readonly shareMax?: number
-  /** Share of endpoints in, below which nobody is left out. @defaultValue 0.5 */
-  readonly panicShare?: number
+  /** The maximum fraction of endpoints that may be ejected. @defaultValue 0.5 */
+  readonly ejectedRatioMax?: number
+  /** The fraction of endpoints in service below which ejections are ignored. @defaultValue 0.5 */
+  readonly panicThreshold?: number
 }
 
-/** How one call to one endpoint ended. */
-export interface EjectionResult {
+/** The result of one call to one endpoint. */
+export interface EndpointCallResult {
   readonly id: string
   readonly verdict: 'success' | 'failure'
   /** When the call was sent. */
@@ -52,141 +60,142 @@ export interface EjectionResult {
   readonly nowMs: number
 }
 
-interface Member {
-  readonly counts: SlidingCounts
-  failuresInARow: number
-  /** Ejections without calm between them. */
+interface EndpointState {
+  readonly counts: SlidingWindow
+  consecutiveFailures: number
+  /** The number of recent ejections (n in X3). */
   ejections: number
-  /** When it came back, or will. */
-  backAtMs: number
+  /** When the latest ejection ends or ended. */
+  ejectedUntilMs: number
   isOnProbation: boolean
 }
 
 const CALLS = 0
 const SUCCEEDED = 1
 const JITTER = 0.5
-/** Who fails so many times as often as the others is worse than they are, and not only unlucky. */
-const WORSE = 2
+/** An endpoint is an outlier only if its failure rate exceeds that of the others by this factor. */
+const OUTLIER_FACTOR = 2
 const WINDOW = { slices: 10, sliceMs: 1_000 }
 
-/** The numbers of this file that nobody can choose, for whoever explains why an endpoint is left out. */
-export const ejectionNumbers: Readonly<Record<string, number>> = {
+/** The fixed parameters of outlier detection, as shown by `holdfast explain`. */
+export const OUTLIER_DETECTION_CONSTANTS: Readonly<Record<string, number>> = {
   windowMs: WINDOW.slices * WINDOW.sliceMs,
-  ejectSpreadShare: JITTER,
+  ejectJitterRatio: JITTER,
 }
 
-/** The health of the endpoints of one service, as this process sees it. */
-export class Ejection {
-  readonly #options: Required<EjectionOptions>
-  #members = new Map<string, Member>()
-  /** When the last of them is back: until then somebody is out. */
-  #allBackAtMs = Number.NEGATIVE_INFINITY
+/** Tracks the health of one service's endpoints, as seen by this process. */
+export class OutlierDetector {
+  readonly #options: Required<OutlierDetectorOptions>
+  #endpoints = new Map<string, EndpointState>()
+  /** When the last ejection ends. After that, no endpoint is ejected. */
+  #anyEjectedUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: EjectionOptions = {}) {
+  constructor(options: OutlierDetectorOptions = {}) {
     this.#options = {
       consecutiveMax: 5,
       successMin: 0.8,
       callsMin: 10,
       ejectMs: 1_000,
       ejectMsMax: 60_000,
-      shareMax: 0.5,
-      panicShare: 0.5,
+      ejectedRatioMax: 0.5,
+      panicThreshold: 0.5,
       ...options,
     }
   }
 
-  /** The endpoints that exist now. Known ones keep their past. */
+  /** Replaces the endpoint list. Known endpoints keep their state. */
   update(ids: readonly string[]): void {
-    this.#members = new Map(ids.map((id) => [id, this.#members.get(id) ?? newMember()]))
+    this.#endpoints = new Map(ids.map((id) => [id, this.#endpoints.get(id) ?? createEndpointState()]))
   }
 
-  /** True if the endpoint may be picked. */
+  /** Returns true if the endpoint may be picked. */
   isEligible(id: string, nowMs: number): boolean {
-    if (nowMs >= this.#allBackAtMs || !this.#isOut(id, nowMs)) return true
-    const inside = this.#members.size - this.ejected(nowMs)
-    return inside < this.#options.panicShare * this.#members.size
+    if (nowMs >= this.#anyEjectedUntilMs || !this.#isEjected(id, nowMs)) return true
+    const inService = this.#endpoints.size - this.ejectedCount(nowMs)
+    return inService < this.#options.panicThreshold * this.#endpoints.size
   }
 
-  /** Counts one result, and ejects if that is due and allowed. True if it ejected. */
-  record({ id, verdict, beganMs, nowMs }: EjectionResult, draw: Draw): boolean {
-    const member = this.#members.get(id)
-    if (member === undefined || beganMs < member.backAtMs) return false
-    const isOutlier = this.#count(member, verdict === 'success', nowMs)
-    if (!isOutlier || !this.#hasRoom(nowMs)) return false
-    this.#eject(member, nowMs, draw)
+  /** Records a result. Returns true if it caused the endpoint to be ejected. */
+  record({ id, verdict, beganMs, nowMs }: EndpointCallResult, random: RandomSource): boolean {
+    const endpoint = this.#endpoints.get(id)
+    if (endpoint === undefined || beganMs < endpoint.ejectedUntilMs) return false
+    const isOutlier = this.#count(endpoint, verdict === 'success', nowMs)
+    if (!isOutlier || !this.#canEject(nowMs)) return false
+    this.#eject(endpoint, nowMs, random)
     return true
   }
 
-  /** How many are out now. */
-  ejected(nowMs: number): number {
-    let out = 0
-    for (const { backAtMs } of this.#members.values()) if (nowMs < backAtMs) out += 1
-    return out
+  /** Returns the number of endpoints that are currently ejected. */
+  ejectedCount(nowMs: number): number {
+    let count = 0
+    for (const { ejectedUntilMs } of this.#endpoints.values()) if (nowMs < ejectedUntilMs) count += 1
+    return count
   }
 
-  #count(member: Member, isSuccess: boolean, nowMs: number): boolean {
-    const counts = member.counts.at(nowMs)
+  #count(endpoint: EndpointState, isSuccess: boolean, nowMs: number): boolean {
+    const counts = endpoint.counts.at(nowMs)
     counts.add(CALLS)
     if (isSuccess) {
       counts.add(SUCCEEDED)
-      member.failuresInARow = 0
-      member.isOnProbation = false
+      endpoint.consecutiveFailures = 0
+      endpoint.isOnProbation = false
       return false
     }
-    member.failuresInARow += 1
-    // Whoever comes back into an outage of all would stay away for a minute after it.
-    if (member.isOnProbation) return WORSE * this.#failureShareBeside(member, nowMs) < 1
+    endpoint.consecutiveFailures += 1
+    // An endpoint that returns during a service-wide outage would otherwise stay ejected for up to
+    // a minute after it.
+    if (endpoint.isOnProbation) return OUTLIER_FACTOR * this.#othersFailureRate(endpoint, nowMs) < 1
     const { consecutiveMax, callsMin, successMin } = this.#options
     const calls = counts.total(CALLS)
     const isUnsuccessful = calls >= callsMin && counts.total(SUCCEEDED) < successMin * calls
-    if (member.failuresInARow < consecutiveMax && !isUnsuccessful) return false
-    const besideShare = this.#failureShareBeside(member, nowMs)
-    const failureShare = 1 - counts.total(SUCCEEDED) / calls
+    if (endpoint.consecutiveFailures < consecutiveMax && !isUnsuccessful) return false
+    const othersFailureRate = this.#othersFailureRate(endpoint, nowMs)
+    const failureRate = 1 - counts.total(SUCCEEDED) / calls
     return (
-      member.failuresInARow * (1 - besideShare) >= consecutiveMax ||
-      (isUnsuccessful && failureShare > WORSE * besideShare)
+      endpoint.consecutiveFailures * (1 - othersFailureRate) >= consecutiveMax ||
+      (isUnsuccessful && failureRate > OUTLIER_FACTOR * othersFailureRate)
     )
   }
 
-  /** The share of calls that failed at all others together; 0 if there was none. */
-  #failureShareBeside(member: Member, nowMs: number): number {
+  /** Returns the combined failure rate of all other endpoints, or 0 if they had no calls. */
+  #othersFailureRate(endpoint: EndpointState, nowMs: number): number {
     let calls = 0
     let succeeded = 0
-    for (const each of this.#members.values()) {
-      if (each === member) continue
+    for (const each of this.#endpoints.values()) {
+      if (each === endpoint) continue
       calls += each.counts.at(nowMs).total(CALLS)
       succeeded += each.counts.total(SUCCEEDED)
     }
     return calls === 0 ? 0 : 1 - succeeded / calls
   }
 
-  #hasRoom(nowMs: number): boolean {
-    return this.ejected(nowMs) + 1 <= Math.floor(this.#options.shareMax * this.#members.size)
+  #canEject(nowMs: number): boolean {
+    return this.ejectedCount(nowMs) + 1 <= Math.floor(this.#options.ejectedRatioMax * this.#endpoints.size)
   }
 
-  #eject(member: Member, nowMs: number, draw: Draw): void {
+  #eject(endpoint: EndpointState, nowMs: number, random: RandomSource): void {
     const { ejectMs, ejectMsMax } = this.#options
-    if (nowMs - member.backAtMs > ejectMsMax) member.ejections = 0
-    const ms = Math.min(ejectMsMax, ejectMs * 2 ** member.ejections)
-    member.ejections += 1
-    member.backAtMs = nowMs + spread({ ms, share: JITTER }, draw)
-    member.isOnProbation = true
-    member.failuresInARow = 0
-    member.counts.clear()
-    this.#allBackAtMs = Math.max(this.#allBackAtMs, member.backAtMs)
+    if (nowMs - endpoint.ejectedUntilMs > ejectMsMax) endpoint.ejections = 0
+    const ms = Math.min(ejectMsMax, ejectMs * 2 ** endpoint.ejections)
+    endpoint.ejections += 1
+    endpoint.ejectedUntilMs = nowMs + jitter({ ms, ratio: JITTER }, random)
+    endpoint.isOnProbation = true
+    endpoint.consecutiveFailures = 0
+    endpoint.counts.clear()
+    this.#anyEjectedUntilMs = Math.max(this.#anyEjectedUntilMs, endpoint.ejectedUntilMs)
   }
 
-  #isOut(id: string, nowMs: number): boolean {
-    return nowMs < (this.#members.get(id)?.backAtMs ?? Number.NEGATIVE_INFINITY)
+  #isEjected(id: string, nowMs: number): boolean {
+    return nowMs < (this.#endpoints.get(id)?.ejectedUntilMs ?? Number.NEGATIVE_INFINITY)
   }
 }
 
-function newMember(): Member {
+function createEndpointState(): EndpointState {
   return {
-    counts: new SlidingCounts({ ...WINDOW, columns: 2 }),
-    failuresInARow: 0,
+    counts: new SlidingWindow({ ...WINDOW, columns: 2 }),
+    consecutiveFailures: 0,
     ejections: 0,
-    backAtMs: Number.NEGATIVE_INFINITY,
+    ejectedUntilMs: Number.NEGATIVE_INFINITY,
     isOnProbation: false,
   }
 }

@@ -1,54 +1,54 @@
 /**
- * Goal: the wait of a newcomer is foretold by his place alone. Method: an office with any number of
- * counters, worked off in the test's own time.
+ * Tests that a request's queueing delay can be predicted from its position alone, using a model
+ * with any number of workers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { QueueTime } from './queue-delay.ts'
+import { QueueDelayEstimator } from './queue-delay.ts'
 
-/** An office with `counters`, each of which needs `serviceMs`; `people` came at once, at 0. */
-function office(
-  counters: number,
+/** Simulates `workers` that each take `serviceMs` per request. All `requests` arrive at time 0. */
+function simulateQueue(
+  workers: number,
   serviceMs: number,
-  people: number,
-  hasLeft: (person: number) => boolean = () => false,
-): { readonly queue: QueueTime; readonly nowMs: number } {
-  const queue = new QueueTime()
-  const waiting = Array.from({ length: people }, (_, person) => person)
-  const called = waiting.filter((person) => !hasLeft(person))
+  requests: number,
+  hasLeft: (request: number) => boolean = () => false,
+): { readonly queue: QueueDelayEstimator; readonly nowMs: number } {
+  const queue = new QueueDelayEstimator()
+  const waiting = Array.from({ length: requests }, (_, request) => request)
+  const dequeued = waiting.filter((request) => !hasLeft(request))
   let nowMs = 0
-  for (const [index] of called.entries()) {
-    nowMs = Math.floor(index / counters) * serviceMs
-    queue.learn({ waitedMs: nowMs, nowMs })
+  for (const [index] of dequeued.entries()) {
+    nowMs = Math.floor(index / workers) * serviceMs
+    queue.record({ waitedMs: nowMs, nowMs })
   }
   return { queue, nowMs }
 }
 
-test('whoever comes is told nearly the wait that he will have, whatever number of counters there is', () => {
-  const counters = fc.integer({ min: 1, max: 16 })
+test('the estimate is close to the actual wait for any number of workers', () => {
+  const workers = fc.integer({ min: 1, max: 16 })
   const serviceMs = fc.integer({ min: 5, max: 100 })
   fc.assert(
-    fc.property(counters, serviceMs, fc.integer({ min: 2, max: 6 }), (atOnce, eachMs, rounds) => {
-      const { queue, nowMs } = office(atOnce, eachMs, 8 * atOnce)
+    fc.property(workers, serviceMs, fc.integer({ min: 2, max: 6 }), (concurrency, eachMs, rounds) => {
+      const { queue, nowMs } = simulateQueue(concurrency, eachMs, 8 * concurrency)
 
-      const toldMs = queue.expectedMs(rounds * atOnce, nowMs)
+      const estimatedMs = queue.expectedMs(rounds * concurrency, nowMs)
 
       const realMs = rounds * eachMs
-      assert.ok(toldMs >= 0.7 * realMs && toldMs <= 1.6 * realMs, `${toldMs} for ${realMs} ms`)
+      assert.ok(estimatedMs >= 0.7 * realMs && estimatedMs <= 1.6 * realMs, `${estimatedMs} for ${realMs} ms`)
     }),
     { seed: 3 },
   )
 })
 
-test('Q1: without a queue nobody is told to wait, and ten seconds after one neither', () => {
-  const queue = new QueueTime()
+test('Q1: the estimate is 0 without queueing, and again ten seconds after the last queueing', () => {
+  const queue = new QueueDelayEstimator()
   const before = queue.expectedMs(50, 0)
 
-  queue.learn({ waitedMs: 0, nowMs: 0 })
-  queue.learn({ waitedMs: 1, nowMs: 4_000 })
+  queue.record({ waitedMs: 0, nowMs: 0 })
+  queue.record({ waitedMs: 1, nowMs: 4_000 })
   const unqueued = queue.expectedMs(50, 4_000)
-  for (const waitedMs of [10, 20, 30]) queue.learn({ waitedMs, nowMs: 4_000 + waitedMs })
+  for (const waitedMs of [10, 20, 30]) queue.record({ waitedMs, nowMs: 4_000 + waitedMs })
 
   assert.equal(before, 0)
   assert.equal(unqueued, 0)
@@ -56,49 +56,49 @@ test('Q1: without a queue nobody is told to wait, and ten seconds after one neit
   assert.equal(queue.expectedMs(10, 14_031), 0)
 })
 
-test('Q1: the pause in which nobody came is no part of the pace', () => {
-  const queue = new QueueTime()
-  queue.learn({ waitedMs: 0, nowMs: 0 })
+test('Q1: idle time does not count toward the dequeue interval', () => {
+  const queue = new QueueDelayEstimator()
+  queue.record({ waitedMs: 0, nowMs: 0 })
 
-  for (const waitedMs of [8, 16, 24]) queue.learn({ waitedMs, nowMs: 5_000 + waitedMs })
+  for (const waitedMs of [8, 16, 24]) queue.record({ waitedMs, nowMs: 5_000 + waitedMs })
 
   assert.equal(queue.expectedMs(1, 5_024), 8)
 })
 
-test('Q5: one who waited long is no queue, and neither are many once as many did not wait', () => {
-  const one = new QueueTime()
-  one.learn({ waitedMs: 0, nowMs: 0 })
-  one.learn({ waitedMs: 650, nowMs: 650 })
-  const { queue, nowMs } = office(1, 10, 11)
+test('Q5: one long wait is not a queue, and a queue is forgotten after as many requests do not wait', () => {
+  const one = new QueueDelayEstimator()
+  one.record({ waitedMs: 0, nowMs: 0 })
+  one.record({ waitedMs: 650, nowMs: 650 })
+  const { queue, nowMs } = simulateQueue(1, 10, 11)
   const behindTen = queue.expectedMs(10, nowMs)
 
-  for (let call = 0; call < 10; call += 1) queue.learn({ waitedMs: 0, nowMs: nowMs + call })
+  for (let call = 0; call < 10; call += 1) queue.record({ waitedMs: 0, nowMs: nowMs + call })
 
   assert.equal(one.expectedMs(9, 660), 0)
   assert.equal(behindTen, 100)
   assert.equal(queue.expectedMs(10, nowMs + 10), 0)
 })
 
-test('Q2: twice as many ahead are twice the wait', () => {
-  const { queue, nowMs } = office(2, 10, 20)
+test('Q2: twice as many requests ahead doubles the estimate', () => {
+  const { queue, nowMs } = simulateQueue(2, 10, 20)
 
   assert.equal(queue.expectedMs(20, nowMs), 2 * queue.expectedMs(10, nowMs))
 })
 
-test('Q3: who leaves uncalled changes nothing for those behind', () => {
-  const { queue, nowMs } = office(2, 10, 200, (person) => person % 2 === 0)
+test('Q3: requests that abandon the queue do not affect the estimate', () => {
+  const { queue, nowMs } = simulateQueue(2, 10, 200, (request) => request % 2 === 0)
 
-  const toldMs = queue.expectedMs(20, nowMs)
+  const estimatedMs = queue.expectedMs(20, nowMs)
 
-  assert.ok(Math.abs(toldMs - 100) < 5, `${toldMs} ms`)
+  assert.ok(Math.abs(estimatedMs - 100) < 5, `${estimatedMs} ms`)
 })
 
-test('a pace that changed is known after as many calls as count', () => {
-  const queue = new QueueTime()
-  for (let call = 0; call < 100; call += 1) queue.learn({ waitedMs: 50, nowMs: 10 * call })
+test('the estimate follows a change in the dequeue rate within 64 samples', () => {
+  const queue = new QueueDelayEstimator()
+  for (let call = 0; call < 100; call += 1) queue.record({ waitedMs: 50, nowMs: 10 * call })
 
-  for (let call = 1; call <= 64; call += 1) queue.learn({ waitedMs: 50, nowMs: 990 + 30 * call })
+  for (let call = 1; call <= 64; call += 1) queue.record({ waitedMs: 50, nowMs: 990 + 30 * call })
 
-  const toldMs = queue.expectedMs(10, 2_910)
-  assert.ok(toldMs > 250 && toldMs <= 300, `${toldMs} ms`)
+  const estimatedMs = queue.expectedMs(10, 2_910)
+  assert.ok(estimatedMs > 250 && estimatedMs <= 300, `${estimatedMs} ms`)
 })

@@ -1,68 +1,77 @@
 /**
- * How long a request will wait for its turn, behind all who are inside already.
+ * Estimates how long a new request will wait behind the requests that are already admitted.
  *
- * Intuition: the queue at the post office. Whoever waits hears how often somebody is called: every five
- * seconds, say, so with twenty ahead it will be a hundred. Nobody has to know how many counters there
- * are, how long a customer takes, or who went home meanwhile.
+ * The estimate is the average interval between dequeues, multiplied by the number of requests
+ * ahead. It does not depend on the number of workers, the service time, or how many requests
+ * abandon the queue.
  *
  * Invariants:
- *   Q1. A sample is the time between two calls while somebody waited: what is slow for all at once is no
- *       queue. Without a sample of the last ten seconds the answer is 0.
- *   Q2. The answer grows with the place, and in proportion to it.
- *   Q3. Who leaves the queue uncalled changes nothing: only who is called is counted.
+ *   Q1. A sample is the time between two dequeues while a request was waiting, so concurrent slow
+ *       requests do not count as queueing. Without a sample in the last ten seconds, the estimate
+ *       is 0.
+ *   Q2. The estimate is proportional to the position in the queue.
+ *   Q3. Only dequeued requests are counted. Requests that abandon the queue have no effect.
  *   Q4. Memory is fixed: four numbers.
- *   Q5. There is a pace only while `SAMPLES_MIN` more waited than did not. Who waited behind one slow
- *       transaction is no queue, and a queue that is gone is forgotten with as many calls as it had.
+ *   Q5. There is an estimate only while requests that waited outnumber those that did not by
+ *       `SAMPLES_MIN`. Waiting behind one slow transaction is not a queue, and a drained queue is
+ *       forgotten after as many requests as it had.
  *
- * Source: Little's law. Rejected: the wait divided by the place (those who left uncalled make it too
- * short); the waits of the past as an estimate of the next (they are as old as the queue is long, so that
- * a jump in the load is refused too late and its end too long).
+ * Source: Little's law.
+ *
+ * Rejected alternatives: dividing the wait by the position (abandoned requests make the result too
+ * low); and predicting from past waits (they lag by the length of the queue, so shedding would
+ * start and end too late).
  */
 
-/** A pace is remembered for so long, in ms: past the pause that follows an overload. */
+/** How long a sample remains valid, in ms. It outlasts the lull that follows an overload. */
 const FRESH_MS = 10_000
 
-/** A shorter wait, in ms, is not a queue. */
+/** Waits shorter than this, in ms, do not count as queueing. */
 const QUEUED_MS = 5
 
-/** Behind one slow transaction waits one, or two. */
+/** One slow transaction typically delays only one or two requests. */
 const SAMPLES_MIN = 3
 
-/** About so many calls count: more than a pool of sessions calls in one moment. */
-const CALLS = 32
+/**
+ * The approximate number of samples averaged. It exceeds the number that a connection pool dequeues
+ * at once.
+ */
+const SAMPLES_MAX = 32
 
-/** One request whose turn it is. */
-export interface Called {
+/** The wait of one request, reported when it is dequeued. */
+export interface DequeueSample {
   readonly waitedMs: number
   readonly nowMs: number
 }
 
-/** The pace at which one service instance works its queue off. */
-export class QueueTime {
-  /** From one call to the next, in the mean. */
-  #paceMs = 0
+/** Tracks the rate at which one service instance drains its queue. */
+export class QueueDelayEstimator {
+  /** The average time between dequeues. */
+  #intervalMs = 0
   #samples = 0
-  #calledAtMs = Number.NEGATIVE_INFINITY
-  #learntAtMs = Number.NEGATIVE_INFINITY
+  #dequeuedAtMs = Number.NEGATIVE_INFINITY
+  #sampledAtMs = Number.NEGATIVE_INFINITY
 
-  /** It is the turn of a request. */
-  learn({ waitedMs, nowMs }: Called): void {
-    const sinceMs = nowMs - this.#calledAtMs
-    this.#calledAtMs = nowMs
+  /** Records that a request was dequeued. */
+  record({ waitedMs, nowMs }: DequeueSample): void {
+    const sinceMs = nowMs - this.#dequeuedAtMs
+    this.#dequeuedAtMs = nowMs
     if (waitedMs < QUEUED_MS) {
       this.#samples = Math.max(0, this.#samples - 1)
       return
     }
-    if (nowMs - this.#learntAtMs > FRESH_MS) this.#samples = 0
-    this.#samples = Math.min(CALLS, this.#samples + 1)
-    // Before it began to wait, nobody was called because nobody was there.
-    this.#paceMs += (Math.min(sinceMs, waitedMs) - this.#paceMs) / this.#samples
-    this.#learntAtMs = nowMs
+    if (nowMs - this.#sampledAtMs > FRESH_MS) this.#samples = 0
+    this.#samples = Math.min(SAMPLES_MAX, this.#samples + 1)
+    // The queue was idle before this request arrived, so that time does not count.
+    this.#intervalMs += (Math.min(sinceMs, waitedMs) - this.#intervalMs) / this.#samples
+    this.#sampledAtMs = nowMs
   }
 
-  /** How long somebody with so many ahead waits in the mean, in ms; 0 while nobody queued. */
+  /**
+   * Returns the expected wait in ms behind `ahead` requests, or 0 if there was no recent queueing.
+   */
   expectedMs(ahead: number, nowMs: number): number {
-    const isKnown = this.#samples >= SAMPLES_MIN && nowMs - this.#learntAtMs <= FRESH_MS
-    return isKnown ? ahead * this.#paceMs : 0
+    const isKnown = this.#samples >= SAMPLES_MIN && nowMs - this.#sampledAtMs <= FRESH_MS
+    return isKnown ? ahead * this.#intervalMs : 0
   }
 }

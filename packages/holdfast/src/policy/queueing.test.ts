@@ -1,17 +1,17 @@
 /**
- * The simulator in which the policies are measured, itself tested. Other tests of this folder import
- * it from here.
+ * Tests the discrete-event simulator that measures the policies, and re-exports it for the other
+ * tests in this folder.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Queueing } from '../../../../test/support/queueing.ts'
+import { QueueSimulator } from '../../../../test/support/queueing.ts'
 
-export { percentile, Queueing, seeded } from '../../../../test/support/queueing.ts'
+export { percentile, QueueSimulator, seededRandom } from '../../../../test/support/queueing.ts'
 
-test('events run in order of time, and those of one moment in the order of planning', () => {
-  const queueing = new Queueing(1)
+test('events run in time order, and simultaneous events run in the order they were scheduled', () => {
+  const queueing = new QueueSimulator(1)
   const ran: number[] = []
-  const delays = Array.from({ length: 500 }, () => Math.floor(queueing.draw() * 50))
+  const delays = Array.from({ length: 500 }, () => Math.floor(queueing.random() * 50))
   for (const [index, delayMs] of delays.entries())
     queueing.after(delayMs, () => ran.push(delayMs * 1_000 + index))
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { RateLimit } from './rate-limit.ts'
+import { RateLimiter } from './rate-limit.ts'
 
 const waits = fc.array(
   fc.oneof(
@@ -16,13 +16,13 @@ const rate = fc.record({
   burst: fc.integer({ min: 1, max: 5 }),
 })
 
-test('R1: no window of any length lets more through than burst and rate allow', () => {
+test('R1: no window of any length admits more than the burst and rate allow', () => {
   fc.assert(
-    fc.property(rate, waits, (options, moments) => {
-      const limit = new RateLimit(options)
+    fc.property(rate, waits, (options, waitsMs) => {
+      const limit = new RateLimiter(options)
       const accepted: number[] = []
       let nowMs = 0
-      for (const waitMs of moments) {
+      for (const waitMs of waitsMs) {
         nowMs += waitMs
         if (limit.take('a', nowMs).isAllowed) accepted.push(nowMs)
       }
@@ -36,30 +36,30 @@ test('R1: no window of any length lets more through than burst and rate allow', 
   )
 })
 
-test('R1: the boundary of a second is no gate: 100 a second are 100 in any second', () => {
-  const limit = new RateLimit({ perSecond: 100, burst: 100 })
+test('R1: crossing a second boundary does not reset the limit', () => {
+  const limit = new RateLimiter({ perSecond: 100, burst: 100 })
   let accepted = 0
   for (const nowMs of [968, 1_031])
-    for (let asked = 0; asked < 200; asked += 1) if (limit.take('a', nowMs).isAllowed) accepted += 1
+    for (let requests = 0; requests < 200; requests += 1) if (limit.take('a', nowMs).isAllowed) accepted += 1
 
   assert.equal(accepted, 106)
 })
 
-test('R1: an hour of silence saves up no more than the burst', () => {
-  const limit = new RateLimit({ perSecond: 100, burst: 3 })
+test('R1: an idle hour accumulates no more than the burst', () => {
+  const limit = new RateLimiter({ perSecond: 100, burst: 3 })
   limit.take('a', 0)
-  const asked = Array.from({ length: 10 }, () => limit.take('a', 3_600_000).isAllowed)
+  const requests = Array.from({ length: 10 }, () => limit.take('a', 3_600_000).isAllowed)
 
-  assert.equal(asked.filter((isAllowed) => isAllowed).length, 3)
+  assert.equal(requests.filter((isAllowed) => isAllowed).length, 3)
 })
 
-test('R2: a refusal costs nothing, and after its Retry-After the request is accepted', () => {
+test('R2: a rejection costs nothing, and the request is accepted after its Retry-After', () => {
   fc.assert(
-    fc.property(rate, fc.nat({ max: 50 }), (options, hammering) => {
-      const limit = new RateLimit(options)
+    fc.property(rate, fc.nat({ max: 50 }), (options, extraRequests) => {
+      const limit = new RateLimiter(options)
       let last = limit.take('a', 1_000)
       while (last.isAllowed) last = limit.take('a', 1_000)
-      for (let again = 0; again < hammering; again += 1) limit.take('a', 1_000)
+      for (let again = 0; again < extraRequests; again += 1) limit.take('a', 1_000)
 
       const early = limit.take('a', 1_000 + last.retryAfterMs * 0.99 - 1e-3)
       const due = limit.take('a', 1_000 + last.retryAfterMs)
@@ -70,13 +70,13 @@ test('R2: a refusal costs nothing, and after its Retry-After the request is acce
   )
 })
 
-test('R3: as many as remain are accepted at that moment, and the next is not', () => {
+test('R3: exactly the remaining number of requests is accepted at the same instant', () => {
   fc.assert(
-    fc.property(rate, waits, (options, moments) => {
-      const limit = new RateLimit(options)
+    fc.property(rate, waits, (options, waitsMs) => {
+      const limit = new RateLimiter(options)
       let nowMs = 0
       let { remaining } = limit.take('a', nowMs)
-      for (const waitMs of moments) {
+      for (const waitMs of waitsMs) {
         nowMs += waitMs
         remaining = limit.take('a', nowMs).remaining
       }
@@ -88,9 +88,9 @@ test('R3: as many as remain are accepted at that moment, and the next is not', (
   )
 })
 
-test('the bucket is full again after the reset, whatever was refused meanwhile', () => {
-  const limit = new RateLimit({ perSecond: 10, burst: 5 })
-  for (let asked = 0; asked < 9; asked += 1) limit.take('a', 0)
+test('the bucket is full after the reset time, regardless of rejections in between', () => {
+  const limit = new RateLimiter({ perSecond: 10, burst: 5 })
+  for (let requests = 0; requests < 9; requests += 1) limit.take('a', 0)
 
   const { resetMs } = limit.take('a', 0)
 
@@ -98,8 +98,8 @@ test('the bucket is full again after the reset, whatever was refused meanwhile',
   assert.equal(limit.take('a', resetMs).remaining, 4)
 })
 
-test('R4: keys are apart, bounded, and the one that asked longest ago is forgotten', () => {
-  const limit = new RateLimit({ perSecond: 1, burst: 1, keysMax: 2 })
+test('R4: keys are independent and bounded, and the least recently used one is evicted', () => {
+  const limit = new RateLimiter({ perSecond: 1, burst: 1, keysMax: 2 })
   limit.take('a', 0)
   limit.take('b', 1)
   limit.take('a', 2)
@@ -111,15 +111,15 @@ test('R4: keys are apart, bounded, and the one that asked longest ago is forgott
   assert.equal(limit.take('b', 5).isAllowed, true)
 })
 
-test('R4: full buckets are forgotten while others ask, without reaching the bound', () => {
-  const limit = new RateLimit({ perSecond: 100, burst: 1 })
+test('R4: full buckets are evicted during other requests, before the key limit is reached', () => {
+  const limit = new RateLimiter({ perSecond: 100, burst: 1 })
   for (let key = 0; key < 1_000; key += 1) limit.take(`key ${key}`, key)
 
-  assert.ok(limit.keys() <= 11, `${limit.keys()} keys are remembered`)
+  assert.ok(limit.keys() <= 11, `${limit.keys()} keys are stored`)
 })
 
-test('R5: a clock that goes back gives nothing away', () => {
-  const limit = new RateLimit({ perSecond: 1, burst: 1 })
+test('R5: a clock that moves backward does not allow extra requests', () => {
+  const limit = new RateLimiter({ perSecond: 1, burst: 1 })
   limit.take('a', 3_600_000)
 
   assert.equal(limit.take('a', 0).isAllowed, false)

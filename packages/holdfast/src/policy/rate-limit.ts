@@ -1,104 +1,115 @@
 /**
- * A rate limit for each key: so many at once, so many per second, no more in any window.
+ * Per-key rate limiter with a burst size and a sustained rate, using the generic cell rate
+ * algorithm (GCRA).
  *
- * Intuition: each key has a moment at which its bucket will be full again. A request that is accepted
- * moves this moment one interval away; a request that would move it further away than the burst allows
- * is refused and moves nothing. One number for each key, and no timer.
+ * Each key stores the time at which its bucket will be full again. An accepted request advances
+ * that time by one interval. A request that would advance it beyond the burst is rejected and
+ * changes nothing. This needs one number per key and no timer.
  *
  * Invariants:
- *   R1. In every window of w ms and for each key: accepted ≤ burst + w · rate.
- *   R2. What was refused costs nothing; after `retryAfterMs` the same request is accepted.
- *   R3. `remaining` requests at this very moment are accepted, and the next is not.
- *   R4. At most `keysMax` keys are remembered; to make room, the one that asked longest ago is
- *       forgotten, which gives it a fresh burst.
- *   R5. A clock that goes back gives nothing away.
+ *   R1. For each key and any window of w ms, accepted ≤ burst + w · rate.
+ *   R2. A rejected request costs nothing, and is accepted after `retryAfterMs`.
+ *   R3. Exactly `remaining` more requests would be accepted at the same instant.
+ *   R4. At most `keysMax` keys are stored. The least recently used key is evicted, which gives it a
+ *       new burst.
+ *   R5. A clock that moves backward does not allow extra requests.
  *
- * Source: the generic cell rate algorithm, ITU-T I.371; draft-ietf-httpapi-ratelimit-headers for the
- * numbers. Rejected: fixed windows, which let twice the quota through at the boundary (199 of 100 in
- * 63 ms); a queue for who is over the limit, which hides the limit and costs memory.
+ * Source: ITU-T I.371, and draft-ietf-httpapi-ratelimit-headers for the reported values.
+ *
+ * Rejected alternatives: fixed windows, which admit twice the quota at a boundary (199 requests in
+ * 63 ms at a limit of 100); and queueing excess requests, which hides the limit and costs memory.
  */
 import { assert } from '../errors/index.ts'
 
-/** How often a key may ask. */
+/** Options for `RateLimiter`. */
 export interface RateLimitOptions {
-  /** Requests in a second, in the long run. */
+  /** The sustained number of requests per second. */
   readonly perSecond: number
-  /** Requests at one moment. */
+  /** The number of requests allowed at once. */
   readonly burst: number
-  /** Keys remembered. @defaultValue 10_000 */
+  /** The maximum number of stored keys. @defaultValue 10_000 */
   readonly keysMax?: number
 }
 
-/** The answer, with the numbers of the `RateLimit` and `Retry-After` headers in ms. */
+/**
+ * The decision for one request, with the values for the `RateLimiter` and `Retry-After` headers.
+ * Times are in ms.
+ */
 export type RateLimitDecision =
   | { readonly isAllowed: true; readonly remaining: number; readonly resetMs: number }
   | {
       readonly isAllowed: false
       readonly remaining: 0
-      /** Until the bucket is full again. */
+      /** The time until the bucket is full again. */
       readonly resetMs: number
-      /** Until one request would be accepted. */
+      /** The time until one request would be accepted. */
       readonly retryAfterMs: number
     }
 
-/** Sums of intervals such as 1000 / 3 ms miss each other by rounding; no bound is moved by this much. */
+/**
+ * The tolerance for rounding errors in sums of intervals such as 1000 / 3 ms. It is too small to
+ * affect any limit.
+ */
 const ROUNDING_MS = 1e-6
 
 /**
- * The limit of one operation.
+ * Enforces the rate limit of one operation.
  *
  * @example
- * const limit = new RateLimit({ perSecond: 50, burst: 100 })
- * const { isAllowed } = limit.take('tenant-7', clock.monotonicMs())
+ * const limiter = new RateLimiter({ perSecond: 50, burst: 100 })
+ * const { isAllowed } = limiter.take('tenant-7', clock.monotonicMs())
  */
-export class RateLimit {
+export class RateLimiter {
   readonly #intervalMs: number
   readonly #burst: number
   readonly #keysMax: number
-  /** When the bucket of each key is full again; who asked last stands last. */
+  /** When each key's bucket will be full again, ordered from least to most recently used. */
   readonly #fullAtMs = new Map<string, number>()
 
   constructor({ perSecond, burst, keysMax = 10_000 }: RateLimitOptions) {
-    assert(perSecond > 0 && burst >= 1 && keysMax >= 1, 'a rate limit lets something through')
+    assert(perSecond > 0 && burst >= 1 && keysMax >= 1, 'perSecond must be positive, and burst and keysMax must be at least 1')
     this.#intervalMs = 1_000 / perSecond
     this.#burst = burst
     this.#keysMax = keysMax
   }
 
-  /** Asks for one request. */
+  /** Decides whether to allow one request for `key`. */
   take(key: string, nowMs: number): RateLimitDecision {
     const fullAtMs = Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs)
     const overMs = fullAtMs - nowMs - (this.#burst - 1) * this.#intervalMs
-    this.#remember(key, overMs > ROUNDING_MS ? fullAtMs : fullAtMs + this.#intervalMs, nowMs)
+    this.#store(key, overMs > ROUNDING_MS ? fullAtMs : fullAtMs + this.#intervalMs, nowMs)
     if (overMs > ROUNDING_MS)
       return { isAllowed: false, remaining: 0, resetMs: fullAtMs - nowMs, retryAfterMs: overMs }
     const remaining = Math.floor((-overMs + ROUNDING_MS) / this.#intervalMs)
     return { isAllowed: true, remaining, resetMs: fullAtMs + this.#intervalMs - nowMs }
   }
 
-  /** Keys remembered now. */
+  /** Returns the number of stored keys. */
   keys(): number {
     return this.#fullAtMs.size
   }
 
-  #remember(key: string, fullAtMs: number, nowMs: number): void {
+  #store(key: string, fullAtMs: number, nowMs: number): void {
     this.#fullAtMs.delete(key)
     this.#fullAtMs.set(key, fullAtMs)
-    this.#forgetFull(nowMs)
-    if (this.#fullAtMs.size > this.#keysMax) this.#forgetOldest()
+    this.#evictFull(nowMs)
+    if (this.#fullAtMs.size > this.#keysMax) this.#evictOldest()
   }
 
-  /** A full bucket is like none at all. Two a request are enough to keep up with one new key. */
-  #forgetFull(nowMs: number): void {
-    let looked = 0
+  /**
+   * A full bucket is equivalent to no entry. Each request adds at most one key, so evicting two
+   * keeps up.
+   */
+  #evictFull(nowMs: number): void {
+    let evicted = 0
     for (const [key, fullAtMs] of this.#fullAtMs) {
-      if (fullAtMs > nowMs || looked === 2) return
+      if (fullAtMs > nowMs || evicted === 2) return
       this.#fullAtMs.delete(key)
-      looked += 1
+      evicted += 1
     }
   }
 
-  #forgetOldest(): void {
+  #evictOldest(): void {
     const [oldest] = this.#fullAtMs.keys()
     if (oldest !== undefined) this.#fullAtMs.delete(oldest)
   }

@@ -1,75 +1,79 @@
 /**
- * A pause of an edge: a callee that names a time is left alone until it is over, by everybody.
+ * Holds all calls on an edge until the callee's `Retry-After` has elapsed.
  *
- * Intuition: `429` with `Retry-After` is not about one request, it is about the caller. Who lets only the
- * refused call wait and sends the next one at once is refused again, and keeps the callee busy with saying
- * no. So the word holds for all calls of the edge. Who has the time waits here; for all others the failure is
- * known at once.
+ * A 429 with `Retry-After` applies to the caller, not to a single request. If only the rejected
+ * call waited, the following calls would also be rejected and would keep the callee busy. Calls
+ * with enough time left wait for the hold to end, and the others fail immediately.
  *
  * Invariants:
- *   Z1. Nobody is let through before each time that was named is over, or `holdMsMax` after it was named.
- *   Z2. A shorter time that is named later does not end a longer one.
- *   Z3. Who waits is let through before his own time is over, or is told at once that he will not be.
- *   Z4. At most `waitingMax` wait; each of them leaves once.
+ *   Z1. No call proceeds until every `Retry-After`, capped at `holdMsMax`, has elapsed.
+ *   Z2. A later, shorter `Retry-After` does not shorten an existing hold.
+ *   Z3. A call either finishes waiting before its deadline or is rejected immediately.
+ *   Z4. At most `waitingMax` calls wait, and each calls `leave` exactly once.
  *
- * Who waited asks again: in the meantime another time may have been named. Those who wait are spread a
- * little past the end, as retries are, or all of them would come in one moment.
+ * A call must check again after waiting, because the hold may have been extended. Waits have
+ * jitter, like retries, so that the calls do not all resume at the same time.
  *
- * Source: RFC 9110, 10.2.3; RFC 6585, 4. Rejected: to slow down by what was refused (the throttle of the
- * SRE book), which guesses what this callee has said.
+ * Source: RFC 9110, section 10.2.3, and RFC 6585, section 4.
+ *
+ * Rejected alternative: adaptive throttling based on the rejection rate (Google SRE book), which
+ * estimates what this callee has stated explicitly.
  */
 import { assert } from '../errors/index.ts'
-import { pacedMs } from './backoff.ts'
-import type { Draw } from './jitter.ts'
+import { jitterRetryAfterMs } from './backoff.ts'
+import type { RandomSource } from './jitter.ts'
 
-/** How far a callee's word goes. */
-export interface PauseOptions {
-  /** The longest time that one word can hold the edge, in ms. */
+/** Options for `RetryAfterHold`. */
+export interface RetryAfterHoldOptions {
+  /** The longest that one `Retry-After` can hold the edge, in ms. */
   readonly holdMsMax: number
-  /** Calls that wait at once. */
+  /** The maximum number of waiting calls. */
   readonly waitingMax: number
 }
 
-/** The pause of one edge in one process. */
-export class Pause {
-  readonly #options: PauseOptions
+/** The `Retry-After` state of one edge in one process. */
+export class RetryAfterHold {
+  readonly #options: RetryAfterHoldOptions
   #untilMs = Number.NEGATIVE_INFINITY
   #waiting = 0
 
-  constructor(options: PauseOptions) {
+  constructor(options: RetryAfterHoldOptions) {
     this.#options = options
   }
 
-  /** The callee named a time. */
+  /** Starts or extends the hold after a response with `Retry-After`. */
   hold({ retryAfterMs, nowMs }: { readonly retryAfterMs: number; readonly nowMs: number }): void {
     const heldMs = Math.min(retryAfterMs, this.#options.holdMsMax)
     this.#untilMs = Math.max(this.#untilMs, nowMs + heldMs)
   }
 
-  /** How long the pause still lasts, in ms; 0 if there is none. */
-  leftMs(nowMs: number): number {
+  /** Returns the remaining duration of the hold in ms, or 0 if there is none. */
+  remainingMs(nowMs: number): number {
     return Math.max(0, this.#untilMs - nowMs)
   }
 
-  /** How many wait. */
+  /** Returns the number of waiting calls. */
   waiting(): number {
     return this.#waiting
   }
 
-  /** How long to wait, in ms; `undefined` if that is too long, or too many wait. One `leave` for each wait. */
+  /**
+   * Registers a waiting call and returns its wait in ms. Call `leave` once afterward. Returns
+   * `undefined` if the wait would exceed the deadline or too many calls are waiting.
+   */
   tryWait(
     { nowMs, remainingMs }: { readonly nowMs: number; readonly remainingMs: number },
-    draw: Draw,
+    random: RandomSource,
   ): number | undefined {
-    const waitMs = pacedMs({ afterMs: this.leftMs(nowMs), roll: draw() })
+    const waitMs = jitterRetryAfterMs({ afterMs: this.remainingMs(nowMs), roll: random() })
     if (waitMs >= remainingMs || this.#waiting >= this.#options.waitingMax) return undefined
     this.#waiting += 1
     return waitMs
   }
 
-  /** Does not wait any more. */
+  /** Unregisters a waiting call. */
   leave(): void {
-    assert(this.#waiting > 0, 'Z4: who leaves has waited')
+    assert(this.#waiting > 0, 'Z4: leave() was called, but no call is waiting')
     this.#waiting -= 1
   }
 }

@@ -9,7 +9,7 @@ const event = fc.oneof(
   { weight: 5, arbitrary: fc.record({ what: fc.constant('retry'), ms: fc.constant(0) }) },
 )
 
-test('B1 and B2: in every interval retries stay below burst, share of successes and trickle', () => {
+test('B1 and B2: in any interval, retries are limited by the burst, the successes and the timed refill', () => {
   fc.assert(
     fc.property(fc.array(event, { maxLength: 300 }), fc.nat(), (events, cut) => {
       let nowMs = 7
@@ -24,15 +24,15 @@ test('B1 and B2: in every interval retries stay below burst, share of successes 
           successes += 1
         }
         if (what === 'retry' && budget.tryWithdraw(nowMs)) retries += 1
-        const left = budget.retriesLeft(nowMs)
-        assert.ok(left >= 0 && left <= 10)
+        const remaining = budget.retriesLeft(nowMs)
+        assert.ok(remaining >= 0 && remaining <= 10)
         assert.ok(retries <= 10 + successes / 10 + (nowMs - fromMs) / 10_000 + 1e-9)
       }
     }),
   )
 })
 
-test('B2: the bound is reached, so the budget is not stricter than it says', () => {
+test('B2: the bound is reached, so the budget is no stricter than documented', () => {
   const budget = new RetryBudget({}, 0)
   let retries = 0
   while (budget.tryWithdraw(0)) retries += 1
@@ -44,18 +44,18 @@ test('B2: the bound is reached, so the budget is not stricter than it says', () 
   assert.equal(retries, 110)
 })
 
-test('B3: a refused withdrawal costs nothing', () => {
-  const budget = new RetryBudget({ retriesMax: 1, trickleMs: Number.POSITIVE_INFINITY }, 0)
+test('B3: a failed withdrawal costs nothing', () => {
+  const budget = new RetryBudget({ retriesMax: 1, refillIntervalMs: Number.POSITIVE_INFINITY }, 0)
   budget.tryWithdraw(0)
   for (let success = 0; success < 9; success += 1) budget.deposit()
-  for (let asked = 0; asked < 100; asked += 1) assert.equal(budget.tryWithdraw(0), false)
+  for (let attempt = 0; attempt < 100; attempt += 1) assert.equal(budget.tryWithdraw(0), false)
 
   budget.deposit()
 
   assert.equal(budget.tryWithdraw(0), true)
 })
 
-test('a total outage is not multiplied: after the burst, 1,000 calls a second make 1,000 attempts', () => {
+test('a total outage is not amplified: after the burst, 1,000 calls per second cause 1,000 attempts', () => {
   const budget = new RetryBudget({}, 0)
   for (let burst = 0; burst < 10; burst += 1) budget.tryWithdraw(0)
   let attempts = 0
@@ -67,19 +67,19 @@ test('a total outage is not multiplied: after the burst, 1,000 calls a second ma
   assert.ok(attempts / 60_000 < 1.001, `${attempts} attempts for 60,000 calls`)
 })
 
-function retriedOf100(trickleMs: number): number {
-  const budget = new RetryBudget({ trickleMs }, 0)
+function retriedOf100(refillIntervalMs: number): number {
+  const budget = new RetryBudget({ refillIntervalMs }, 0)
   let retried = 0
   for (let call = 1; call <= 100; call += 1) if (budget.tryWithdraw(call * 20_000)) retried += 1
   return retried
 }
 
-test('an edge whose first attempts always fail gets out of an empty jar by the trickle alone', () => {
+test('the timed refill lets an edge keep retrying when its first attempts always fail', () => {
   assert.equal(retriedOf100(10_000), 100)
   assert.equal(retriedOf100(Number.POSITIVE_INFINITY), 10)
 })
 
-test('a clock that goes back fills nothing', () => {
+test('a clock that moves backward adds no tokens', () => {
   const budget = new RetryBudget({ retriesMax: 1 }, 3_600_000)
   budget.tryWithdraw(3_600_000)
 

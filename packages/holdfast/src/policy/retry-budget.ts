@@ -1,90 +1,102 @@
 /**
- * A retry budget: retries and hedges may add at most a fixed share to the load an edge already carries.
+ * Retry budget: limits retries and hedges to a fixed fraction of an edge's traffic.
  *
- * Intuition: every call that succeeds at once drops one coin in a jar, and a retry costs
- * `callsPerRetry` coins. When the callee is down nothing succeeds, the jar empties, and the edge stops
- * multiplying the load that keeps the callee down.
+ * Each call that succeeds on its first attempt adds one token, and each retry costs `callsPerRetry`
+ * tokens. When the callee is down, nothing succeeds and the bucket empties, so the edge stops
+ * amplifying the load.
  *
  * Invariants:
  *   B1. 0 ≤ balance ≤ balanceMax, where balanceMax = retriesMax · callsPerRetry.
- *   B2. In every interval: retries ≤ retriesMax + successes / callsPerRetry + interval / trickleMs.
- *   B3. A refused withdrawal costs nothing, and nothing but a success and time fills the jar.
+ *   B2. In any interval, retries ≤ retriesMax + successes / callsPerRetry + interval /
+ *       refillIntervalMs.
+ *   B3. A failed withdrawal costs nothing. Only successes and elapsed time add tokens.
  *
- * Two sources disagree about time. "Time must not refill" fears Finagle's reserve of ten retries per
- * second, which a hundred clients turn into a thousand. Without any refill, though, an empty jar can
- * be a state without a way out: an edge of little traffic whose first attempt always meets a
- * connection that died while idle succeeds only by retrying, earns nothing, and fails for ever. The
- * trickle of one retry in ten seconds opens that door. It is an absolute rate: as a share of load it
- * is largest where load is least, and the map adds it as `instances / trickleMs`. `trickleMs:
- * Infinity` takes it away.
+ * Refilling over time is a trade-off. Finagle's reserve of ten retries per second becomes a
+ * thousand per second with a hundred clients. Without any refill, however, an empty bucket can be
+ * permanent. A low-traffic edge whose first attempt always hits a dead idle connection succeeds
+ * only by retrying, so it never earns tokens. A refill of one retry per ten seconds prevents that.
+ * This is an absolute rate, so it matters most at low load, and the system map accounts for it as
+ * `instances / refillIntervalMs`. Set `refillIntervalMs` to `Infinity` to disable it.
  *
- * Source: Finagle's RetryBudget; its deposit on success only (a deposit on each request lets a total
- * outage be multiplied by 1.1 at every hop, this one by 1.0); Brooker, "Fixing retries with token
- * buckets and circuit breakers" (2022). Rejected: a share of the calls in flight (Envoy), because that
- * base shrinks while calls fail; a refund when a retry succeeds (AWS), because it rewards retrying.
+ * Source: Finagle's RetryBudget, and Brooker, "Fixing retries with token buckets and circuit
+ * breakers" (2022). Only successes deposit tokens, because depositing on every request would
+ * amplify a total outage by 1.1 at each hop.
+ *
+ * Rejected alternatives: a fraction of the calls in flight (Envoy), because that number shrinks
+ * while calls fail; and a refund when a retry succeeds (AWS), because it rewards retrying.
  */
 import { assert } from '../errors/index.ts'
 
-/** How many retries an edge can afford. */
+/** Options for `RetryBudget`. */
 export interface RetryBudgetOptions {
-  /** Retries that a full jar pays for; the jar is born full. @defaultValue 10 */
+  /** The number of retries that a full bucket allows. The bucket starts full. @defaultValue 10 */
   readonly retriesMax?: number
-  /** Successes that pay for one retry: 10 is a share of 10 %. @defaultValue 10 */
+  /**
+   * The number of successes that fund one retry. A value of 10 allows 10% extra load. @defaultValue
+   * 10
+   */
   readonly callsPerRetry?: number
-  /** Time that pays for one retry, in ms; Infinity for none. @defaultValue 10_000 */
-  readonly trickleMs?: number
+  /**
+   * The time that funds one retry, in ms. Use Infinity to disable the refill. @defaultValue 10_000
+   */
+  readonly refillIntervalMs?: number
 }
 
 /**
- * The jar of one edge in one process, shared by all its operations.
+ * The token bucket of one edge in one process, shared by all of the edge's operations.
  *
  * @example
  * const budget = new RetryBudget({}, clock.monotonicMs())
- * if (succeededAtOnce) budget.deposit()
+ * if (firstAttemptSucceeded) budget.deposit()
  * else if (budget.tryWithdraw(clock.monotonicMs())) retry()
  */
 export class RetryBudget {
   readonly #callsPerRetry: number
   readonly #balanceMax: number
-  readonly #msPerCoin: number
+  readonly #msPerToken: number
   #balance: number
-  #trickledAtMs: number
+  #refilledAtMs: number
 
   constructor(
-    { retriesMax = 10, callsPerRetry = 10, trickleMs = 10_000 }: RetryBudgetOptions,
+    { retriesMax = 10, callsPerRetry = 10, refillIntervalMs = 10_000 }: RetryBudgetOptions,
     nowMs: number,
   ) {
-    assert(retriesMax >= 0 && callsPerRetry > 0 && trickleMs > 0, 'a budget has positive bounds')
+    assert(retriesMax >= 0 && callsPerRetry > 0 && refillIntervalMs > 0, 'retriesMax must be at least 0, and callsPerRetry and refillIntervalMs must be positive')
     this.#callsPerRetry = callsPerRetry
     this.#balanceMax = retriesMax * callsPerRetry
-    this.#msPerCoin = trickleMs / callsPerRetry
+    this.#msPerToken = refillIntervalMs / callsPerRetry
     this.#balance = this.#balanceMax
-    this.#trickledAtMs = nowMs
+    this.#refilledAtMs = nowMs
   }
 
-  /** A call succeeded at its first attempt. A success of a retry or of a hedge earns nothing. */
+  /**
+   * Adds a token for a successful first attempt. Do not call it for a successful retry or hedge.
+   */
   deposit(): void {
     this.#balance = Math.min(this.#balanceMax, this.#balance + 1)
   }
 
-  /** Pays for one retry or hedge. On `false` nothing was taken and the caller must give up. */
+  /**
+   * Withdraws the cost of one retry or hedge. If it returns `false`, nothing was withdrawn and the
+   * caller must not retry.
+   */
   tryWithdraw(nowMs: number): boolean {
-    this.#trickle(nowMs)
+    this.#refill(nowMs)
     if (this.#balance < this.#callsPerRetry) return false
     this.#balance -= this.#callsPerRetry
     return true
   }
 
-  /** Retries that could be paid for now, with their fraction; for the console. */
+  /** Returns the number of retries currently available, including fractions, for diagnostics. */
   retriesLeft(nowMs: number): number {
-    this.#trickle(nowMs)
+    this.#refill(nowMs)
     return this.#balance / this.#callsPerRetry
   }
 
-  #trickle(nowMs: number): void {
-    if (nowMs <= this.#trickledAtMs) return
-    const coins = (nowMs - this.#trickledAtMs) / this.#msPerCoin
-    this.#balance = Math.min(this.#balanceMax, this.#balance + coins)
-    this.#trickledAtMs = nowMs
+  #refill(nowMs: number): void {
+    if (nowMs <= this.#refilledAtMs) return
+    const tokens = (nowMs - this.#refilledAtMs) / this.#msPerToken
+    this.#balance = Math.min(this.#balanceMax, this.#balance + tokens)
+    this.#refilledAtMs = nowMs
   }
 }

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { SlidingCounts } from './sliding-window.ts'
+import { SlidingWindow } from './sliding-window.ts'
 
 const steps = fc.array(
   fc.record({ waitMs: fc.double({ min: 0, max: 700, noNaN: true }), column: fc.nat({ max: 2 }) }),
   { maxLength: 200 },
 )
 
-test('S1: an event counts for slices - 1 to slices times the length of a slice', () => {
+test('S1: an event counts for between (slices - 1) and slices times the slice duration', () => {
   fc.assert(
     fc.property(steps, fc.integer({ min: -5_000, max: 5_000 }), (events, startMs) => {
-      const counts = new SlidingCounts({ slices: 4, sliceMs: 100, columns: 3 })
+      const counts = new SlidingWindow({ slices: 4, sliceMs: 100, columns: 3 })
       const seen: { readonly atMs: number; readonly column: number }[] = []
       let nowMs = startMs
       for (const { waitMs, column } of events) {
@@ -29,8 +29,8 @@ test('S1: an event counts for slices - 1 to slices times the length of a slice',
   )
 })
 
-test('S1: silence expires what traffic does not', () => {
-  const counts = new SlidingCounts({ slices: 10, sliceMs: 1_000, columns: 1 })
+test('S1: events expire without further traffic', () => {
+  const counts = new SlidingWindow({ slices: 10, sliceMs: 1_000, columns: 1 })
   counts.at(500).add(0)
 
   assert.equal(counts.at(9_999).total(0), 1)
@@ -38,8 +38,8 @@ test('S1: silence expires what traffic does not', () => {
   assert.equal(counts.at(3_600_000).total(0), 0)
 })
 
-test('S3: a clock that goes back expires nothing and revives nothing', () => {
-  const counts = new SlidingCounts({ slices: 2, sliceMs: 100, columns: 1 })
+test('S3: a clock that moves backward neither expires nor restores events', () => {
+  const counts = new SlidingWindow({ slices: 2, sliceMs: 100, columns: 1 })
   counts.at(1_000).add(0)
   counts.at(1_150).add(0)
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { subsetOf } from './subsetting.ts'
+import { selectSubset } from './subsetting.ts'
 
 const fleet = (size: number): readonly string[] =>
   Array.from({ length: size }, (_, n) => `http://10.0.${Math.floor(n / 250)}.${n % 250}:8080`)
@@ -12,45 +12,46 @@ const input = fc.record({
   seed: fc.nat(),
 })
 
-test('S1: as many as there may be, in their order', () => {
+test('S1: the subset has up to endpointsMax endpoints, in their original order', () => {
   fc.assert(
     fc.property(input, ({ size, ...options }) => {
       const all = fleet(size)
-      const own = subsetOf(all, options)
+      const subset = selectSubset(all, options)
 
-      assert.equal(own.length, Math.min(size, options.endpointsMax))
+      assert.equal(subset.length, Math.min(size, options.endpointsMax))
       assert.deepEqual(
-        own,
-        all.filter((each) => own.includes(each)),
+        subset,
+        all.filter((each) => subset.includes(each)),
       )
     }),
   )
 })
 
-test('S2: where one comes or goes, at most one other takes or leaves its place', () => {
+test('S2: removing one endpoint adds at most one other to the subset', () => {
   fc.assert(
-    fc.property(input, fc.nat(), ({ size, ...options }, gone) => {
+    fc.property(input, fc.nat(), ({ size, ...options }, removed) => {
       const all = fleet(size + 1)
-      const before = new Set(subsetOf(all, options))
-      const after = subsetOf(all.toSpliced(gone % all.length, 1), options)
+      const before = new Set(selectSubset(all, options))
+      const after = selectSubset(all.toSpliced(removed % all.length, 1), options)
 
       assert.ok(after.filter((each) => !before.has(each)).length <= 1)
     }),
   )
 })
 
-test('a thousand callers give each of a thousand instances about the same share', () => {
+test('a thousand callers are spread about evenly over a thousand instances', () => {
   const all = fleet(1_000)
   const callers = new Map(all.map((each) => [each, 0]))
 
   for (let seed = 0; seed < 1_000; seed += 1)
-    for (const each of subsetOf(all, { endpointsMax: 100, seed }))
+    for (const each of selectSubset(all, { endpointsMax: 100, seed }))
       callers.set(each, (callers.get(each) ?? 0) + 1)
 
-  // A hundred each in the mean. Drawn by lot, one in ten thousand would lie outside of these.
-  const shares = [...callers.values()]
+  // The mean is 100 callers. With random selection, one instance in ten thousand would fall outside
+  // these bounds.
+  const counts = [...callers.values()]
   assert.ok(
-    Math.min(...shares) >= 60 && Math.max(...shares) <= 140,
-    `${Math.min(...shares)} to ${Math.max(...shares)}`,
+    Math.min(...counts) >= 60 && Math.max(...counts) <= 140,
+    `${Math.min(...counts)} to ${Math.max(...counts)}`,
   )
 })

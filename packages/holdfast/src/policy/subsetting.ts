@@ -1,22 +1,25 @@
 /**
- * The endpoints of a large fleet with which one process has to do.
+ * Subsetting: limits each process to a stable subset of a large service's endpoints.
  *
- * Intuition: a thousand callers, each connected with a thousand instances, hold a million connections that carry
- * nearly nothing, and none of them is asked often enough to be known. So each caller keeps to some of them, by
- * a number of its own: every one has others, and all instances get about the same share.
+ * A thousand callers connected to a thousand instances would hold a million nearly idle
+ * connections, and no caller would use an endpoint often enough to measure it. Each caller
+ * therefore selects a subset with its own seed. The subsets differ, and all instances receive about
+ * the same load.
  *
  * Invariants:
- *   S1. All of them up to `endpointsMax`, and else so many, in the order in which they were named.
- *   S2. It depends on the names and the seed alone: where one instance comes or goes, at most one other
- *       takes or leaves its place.
+ *   S1. The subset has min(endpoints, `endpointsMax`) endpoints, in their original order.
+ *   S2. The subset depends only on the addresses and the seed. Adding or removing one instance
+ *       changes at most one other member.
  *
- * Source: rendezvous hashing (Thaler and Ravishankar, 1998), as gRPC's proposal A68 has it. Rejected: the
- * subsets of Google's SRE book, which need to know how many callers there are, and which of them this one is.
+ * Source: rendezvous hashing (Thaler and Ravishankar, 1998), as in gRPC proposal A68.
+ *
+ * Rejected alternative: the deterministic subsetting of the Google SRE book, which requires the
+ * number of callers and this caller's index.
  */
 import { hash32 } from './hash.ts'
 
-/** The endpoints of this process. */
-export function subsetOf(
+/** Returns the endpoints that this process should use. */
+export function selectSubset(
   origins: readonly string[],
   { endpointsMax, seed }: { readonly endpointsMax: number; readonly seed: number },
 ): readonly string[] {
@@ -24,6 +27,6 @@ export function subsetOf(
   const byScore = origins
     .map((origin) => ({ origin, score: hash32(origin, seed) }))
     .toSorted((left, right) => right.score - left.score)
-  const own = new Set(byScore.slice(0, endpointsMax).map(({ origin }) => origin))
-  return origins.filter((origin) => own.has(origin))
+  const selected = new Set(byScore.slice(0, endpointsMax).map(({ origin }) => origin))
+  return origins.filter((origin) => selected.has(origin))
 }

@@ -1,18 +1,18 @@
 /**
- * An explanation says all that is enforced, and who chose it.
+ * Tests that an explanation lists every enforced setting and where it was declared.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge, type Service } from '../model/index.ts'
 import { payments } from '../../../../test/support/payments.ts'
-import { explain, explainIncoming } from './explain.ts'
-import { outgoing } from './client/client-pipeline.ts'
+import { explain, explainServer } from './explain.ts'
+import { clientStages } from './client/client-pipeline.ts'
 
 const pay = edge(payments, {
   deadline: '1s',
   concurrency: 7,
   criticality: 'sheddable',
-  ops: { balance: { hedge: '80ms', cache: { fresh: '1s' }, retry: 2, fallback: { cents: 0 } } },
+  ops: { balance: { hedge: '80ms', cache: { maxAge: '1s' }, maxAttempts: 2, fallback: { cents: 0 } } },
 })
 
 function leaves(value: unknown, path = ''): readonly string[] {
@@ -23,16 +23,16 @@ function leaves(value: unknown, path = ''): readonly string[] {
   )
 }
 
-test('the stages explained are the stages run, in their order', () => {
+test('the explained stages match the stages that run, in order', () => {
   const explained = explain(pay.balance).map(({ name, why }) => ({ name, why }))
 
   assert.deepEqual(
     explained,
-    outgoing.map(({ name, why }) => ({ name, why })),
+    clientStages.map(({ name, why }) => ({ name, why })),
   )
 })
 
-test('every number of the policy is explained once', () => {
+test('every value in the policy is explained exactly once', () => {
   const { declared: _, fallback, ...numbers } = pay.balance.policy
   const explained = explain(pay.balance)
     .flatMap((stage) => stage.numbers.filter(({ from }) => from !== 'fixed'))
@@ -45,7 +45,7 @@ test('every number of the policy is explained once', () => {
   )
 })
 
-test('a number says whether the edge, the operation or nobody chose it', () => {
+test('each value shows whether it comes from the edge, the operation or a default', () => {
   const from = Object.fromEntries(
     explain(pay.balance).flatMap((stage) => stage.numbers.map((each) => [each.name, each.from])),
   )
@@ -62,52 +62,52 @@ test('a number says whether the edge, the operation or nobody chose it', () => {
   assert.deepEqual([from['breaker.openMs'], from['hedge.burst']], ['default', 'default'])
 })
 
-test('what carries a call is explained, and for a foreign callee it is HTTP', () => {
+test('the transport is explained, and it is always HTTP for an external service', () => {
   const multiplexed = edge(payments, { deadline: '1s', transport: 'mux' })
-  const carriers = [false, true].map((isForeign) =>
-    explain(multiplexed.balance, { isForeign })
+  const transports = [false, true].map((isExternal) =>
+    explain(multiplexed.balance, { isExternal })
       .find(({ name }) => name === 'transport')
       ?.numbers.find(({ name }) => name === 'edge.transport'),
   )
 
   assert.deepEqual(
-    carriers.map((each) => each?.value),
+    transports.map((each) => each?.value),
     ['mux', 'http'],
   )
 })
 
-test('what nobody can choose is explained, too: why the first attempt of a second is told 600 ms', () => {
+test('fixed values are explained too, such as the fraction of the deadline for the first attempt', () => {
   const numbers = explain(pay.balance).flatMap((stage) => stage.numbers)
 
-  const firstShare = numbers.find(({ name }) => name === 'firstShare')
-  assert.deepEqual(firstShare, { name: 'firstShare', value: 0.6, from: 'fixed' })
+  const firstAttemptRatio = numbers.find(({ name }) => name === 'firstAttemptRatio')
+  assert.deepEqual(firstAttemptRatio, { name: 'firstAttemptRatio', value: 0.6, from: 'fixed' })
 })
 
-/** The numbers of one hop, and who chose each. */
-const numbersIn = (service: Partial<Service>, hop: string): unknown => {
-  const found = explainIncoming({ tellsTiming: false, declared: [], ...service }).find(
-    ({ name }) => name === hop,
+/** Returns the values of one server stage, each with its source. */
+const stageValues = (service: Partial<Service>, stageName: string): unknown => {
+  const found = explainServer({ serverTiming: false, declared: [], ...service }).find(
+    ({ name }) => name === stageName,
   )
   return found?.isActive === true ? found.numbers.map(({ value, from }) => [value, from]) : 'absent'
 }
 
-test('the way into a service is explained with its quota, where it has one', () => {
-  const quota = { perSecond: 20, burst: 40, isShared: false }
+test('the server stages include the quota only if the service declares one', () => {
+  const quota = { perSecond: 20, burst: 40, scope: 'instance' } as const
 
-  assert.equal(numbersIn({}, 'quota'), 'absent')
-  assert.equal(numbersIn({}, 'telling'), 'absent')
-  assert.deepEqual(numbersIn({ quota }, 'telling'), [])
-  assert.deepEqual(numbersIn({ quota, declared: ['quota.perSecond'] }, 'quota'), [
+  assert.equal(stageValues({}, 'quota'), 'absent')
+  assert.equal(stageValues({}, 'response headers'), 'absent')
+  assert.deepEqual(stageValues({ quota }, 'response headers'), [])
+  assert.deepEqual(stageValues({ quota, declared: ['quota.perSecond'] }, 'quota'), [
     [20, 'service'],
     [40, 'default'],
   ])
-  assert.equal(numbersIn({ quota }, 'shared quota'), 'absent')
-  assert.deepEqual(numbersIn({ quota: { ...quota, isShared: true } }, 'shared quota'), [
+  assert.equal(stageValues({ quota }, 'shared quota'), 'absent')
+  assert.deepEqual(stageValues({ quota: { ...quota, scope: 'global' } }, 'shared quota'), [
     [250, 'fixed'],
   ])
 })
 
-test('what an operation does not have is named and has no numbers', () => {
+test('a stage that the operation does not use is listed as inactive, without values', () => {
   const cache = explain(pay.authorize).find(({ name }) => name === 'cache')
 
   assert.deepEqual([cache?.isActive, cache?.numbers], [false, []])

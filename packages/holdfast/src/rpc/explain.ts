@@ -1,37 +1,39 @@
 /**
- * An arrow, explained: the stages that a call over it passes on both sides, with every number and who
- * chose it.
+ * Explains an edge: lists the client and server stages that a call passes through, with each
+ * setting and its source.
  *
- * Promise: the numbers are read from the very policy that is enforced, and the stages from the very
- * list that is composed, so that an explanation cannot be out of date.
+ * The values come from the policy that is enforced, and the stages come from the lists that are
+ * executed, so an explanation cannot be out of date.
  */
-import type { Chooser, EdgeOperation, ResolvedPolicy, Service } from '../model/index.ts'
-import { incoming } from './server/server-pipeline.ts'
-import { outgoing } from './client/client-pipeline.ts'
+import type { PolicySource, EdgeOperation, ResolvedPolicy, Service } from '../model/index.ts'
+import { serverStages } from './server/server-pipeline.ts'
+import { clientStages } from './client/client-pipeline.ts'
 
-/** One number of a policy. `from` says who chose it; `fixed`: it is the same for everybody. */
+/**
+ * One setting of a policy. `from` is its source, where `fixed` means that it cannot be configured.
+ */
 export interface ExplainedNumber {
   readonly name: string
   readonly value: string | number | boolean
-  readonly from: Chooser | 'service' | 'default' | 'fixed'
+  readonly from: PolicySource | 'service' | 'default' | 'fixed'
 }
 
-/** One stage, and what stands in the policy for it. */
+/** One stage and its settings. */
 export interface ExplainedStage {
   readonly name: string
   readonly why: string
-  /** False for what this operation does not have, such as a cache that nobody declared. */
+  /** False if the operation does not use this stage, for example because it declares no cache. */
   readonly isActive: boolean
   readonly numbers: readonly ExplainedNumber[]
 }
 
-/** Where in the policy the numbers of a stage stand. */
-const places: Readonly<Record<string, readonly string[]>> = {
+/** The paths in the policy that hold the settings of each stage, by stage name. */
+const POLICY_PATHS: Readonly<Record<string, readonly string[]>> = {
   fallback: ['fallback'],
   deadline: ['deadlineMs'],
   cache: ['cache'],
   attempts: ['attemptsMax', 'edge.budget', 'hedge'],
-  pause: ['edge.pause'],
+  'retry-after': ['edge.retryAfter'],
   breaker: ['breaker'],
   bulkhead: ['edge.bulkhead'],
   endpoint: ['edge.endpoints'],
@@ -39,57 +41,57 @@ const places: Readonly<Record<string, readonly string[]>> = {
   transport: ['edge.transport'],
 }
 
-/** The stages of one operation over its edge, outermost first. */
+/** Returns the client stages of one operation on its edge, outermost first. */
 export function explain(
   { policy: declared }: Pick<EdgeOperation, 'policy'>,
-  { isForeign }: { readonly isForeign: boolean } = { isForeign: false },
+  { isExternal }: { readonly isExternal: boolean } = { isExternal: false },
 ): readonly ExplainedStage[] {
-  const policy = isForeign ? overHttp(declared) : declared
-  return outgoing.map(({ name, why, fixed }) => {
-    if (name === 'external request') return { name, why, isActive: isForeign, numbers: [] }
-    const [first, ...more] = places[name] ?? []
-    if (first === undefined) return { name, why, isActive: true, numbers: numbersOf(fixed) }
-    const isActive = at(policy, first) !== undefined || name === 'headers'
-    const numbers = [first, ...more].flatMap((path) => numbersAt(path, at(policy, path)))
+  const policy = isExternal ? withHttpTransport(declared) : declared
+  return clientStages.map(({ name, why, fixed }) => {
+    if (name === 'external request') return { name, why, isActive: isExternal, numbers: [] }
+    const [first, ...more] = POLICY_PATHS[name] ?? []
+    if (first === undefined) return { name, why, isActive: true, numbers: fixedNumbers(fixed) }
+    const isActive = valueAt(policy, first) !== undefined || name === 'headers'
+    const numbers = [first, ...more].flatMap((path) => numbersAt(path, valueAt(policy, path)))
     const from = (path: string): ExplainedNumber['from'] => policy.declared[path] ?? 'default'
     const explained = numbers.map((each) => ({ ...each, from: from(each.name) }))
-    return { name, why, isActive, numbers: isActive ? [...explained, ...numbersOf(fixed)] : [] }
+    return { name, why, isActive, numbers: isActive ? [...explained, ...fixedNumbers(fixed)] : [] }
   })
 }
 
-/** The hops of a request into a service, outermost first. */
-export function explainIncoming({
+/** Returns the server stages of a service, outermost first. */
+export function explainServer({
   quota,
-  declared: chosen,
-  tellsTiming,
-}: Pick<Service, 'quota' | 'declared' | 'tellsTiming'>): readonly ExplainedStage[] {
+  declared: declaredPaths,
+  serverTiming,
+}: Pick<Service, 'quota' | 'declared' | 'serverTiming'>): readonly ExplainedStage[] {
   const from = (name: string) =>
-    chosen.includes(name) ? ('service' as const) : ('default' as const)
+    declaredPaths.includes(name) ? ('service' as const) : ('default' as const)
   const declared = numbersAt('quota', quota).map((each) => ({ ...each, from: from(each.name) }))
-  const absent = [
+  const inactive = [
     ...(quota === undefined ? ['quota'] : []),
-    ...(quota === undefined && !tellsTiming ? ['telling'] : []),
-    ...(quota?.isShared === true ? [] : ['shared quota']),
+    ...(quota === undefined && !serverTiming ? ['response headers'] : []),
+    ...(quota?.scope === 'global' ? [] : ['shared quota']),
   ]
-  return incoming.map(({ name, why, fixed }) => {
-    const isActive = !absent.includes(name)
-    const numbers = name === 'quota' ? declared : numbersOf(fixed)
+  return serverStages.map(({ name, why, fixed }) => {
+    const isActive = !inactive.includes(name)
+    const numbers = name === 'quota' ? declared : fixedNumbers(fixed)
     return { name, why, isActive, numbers: isActive ? numbers : [] }
   })
 }
 
-function numbersOf(fixed: Readonly<Record<string, number>> = {}): readonly ExplainedNumber[] {
+function fixedNumbers(fixed: Readonly<Record<string, number>> = {}): readonly ExplainedNumber[] {
   return Object.entries(fixed).map(([name, value]) => ({ name, value, from: 'fixed' }))
 }
 
-/** What is asked of a foreign service goes over HTTP, whatever the edge says. */
-function overHttp(policy: ResolvedPolicy): ResolvedPolicy {
+/** Calls to an external service always use HTTP, whatever transport the edge declares. */
+function withHttpTransport(policy: ResolvedPolicy): ResolvedPolicy {
   return { ...policy, edge: { ...policy.edge, transport: 'http' } }
 }
 
-type Found = Omit<ExplainedNumber, 'from'>
+type PolicyValue = Omit<ExplainedNumber, 'from'>
 
-function numbersAt(path: string, value: unknown): readonly Found[] {
+function numbersAt(path: string, value: unknown): readonly PolicyValue[] {
   if (typeof value === 'number' || typeof value === 'string') return [{ name: path, value }]
   if (typeof value === 'function') return [{ name: path, value: true }]
   if (path === 'fallback') return value === undefined ? [] : [{ name: path, value: true }]
@@ -97,7 +99,7 @@ function numbersAt(path: string, value: unknown): readonly Found[] {
   return Object.entries(value).flatMap(([name, inner]) => numbersAt(`${path}.${name}`, inner))
 }
 
-function at(value: unknown, path: string): unknown {
+function valueAt(value: unknown, path: string): unknown {
   return path
     .split('.')
     .reduce<unknown>(

@@ -5,10 +5,10 @@
  * signature therefore counts as declaring other keys.
  */
 import type { Schema } from '../model/index.ts'
-import { ANY, DATE, type LazyShape, memoized, SCALAR, type Shape } from './shape.ts'
+import { ANY, DATE, type LazyShape, memoized, type Parse, parserOf, SCALAR, type Shape } from './shape.ts'
 
 /** Each property exists only for the kinds that use it. */
-interface ArkNode {
+interface ArkNode extends Schema {
   readonly kind: string
   readonly allows: (value: unknown) => boolean
   readonly inner: {
@@ -24,8 +24,14 @@ interface ArkNode {
   readonly structure?: Structure
 }
 
+interface Property {
+  readonly key: string | symbol
+  readonly value: ArkNode
+  readonly inner: { readonly default?: unknown }
+}
+
 interface Structure {
-  readonly props: readonly { readonly key: string | symbol; readonly value: ArkNode }[]
+  readonly props: readonly Property[]
   readonly index?: readonly { readonly signature: ArkNode; readonly value: ArkNode }[]
   readonly undeclared?: string
   readonly sequence?: {
@@ -56,14 +62,14 @@ function read(node: ArkNode): Shape {
     case 'union': {
       const options = node.branches.map((branch) => ({
         shape: shapeOf(branch),
-        parse: (value: unknown) => (branch.allows(value) ? { value } : { issues: [] }),
+        parse: checkerOf(branch),
       }))
       return { kind: 'union', options, isOrdered: false }
     }
     case 'morph':
       return readMorph(node)
     case 'intersection':
-      if (node.structure !== undefined) return readStructure(node.structure)
+      if (node.structure !== undefined) return withArrays(node, readStructure(node.structure))
       return node.basis ? shapeOf(node.basis)() : ANY
     case 'unit':
       return { kind: 'scalar', values: [node.inner.unit] }
@@ -100,6 +106,29 @@ function readStructure({ props, index = [], undeclared, sequence }: Structure): 
       matches: (key: string) => signature.allows(key),
       shape: shapeOf(value),
     })),
+    needsKey: (key) => props.some((each) => each.key === key && distinguishesUndefined(each)),
     isStrict: undeclared === 'reject',
   }
+}
+
+/** ArkType applies a default only to an absent key, and a morph only to a present one. */
+function distinguishesUndefined({ value, inner }: Property): boolean {
+  if (!value.allows(undefined)) return false
+  const verdict = parserOf(value)(undefined)
+  return 'default' in inner || Reflect.get(verdict, 'value') !== undefined
+}
+
+/** An index signature for all strings also accepts arrays. `object.json` relies on that. */
+function withArrays(node: ArkNode, shape: Shape): Shape {
+  if (shape.kind !== 'object' || shape.fields.size > 0) return shape
+  const [only, ...others] = shape.rest
+  if (others.length > 0 || only?.matches?.('0') !== true) return shape
+  const array: Shape = { kind: 'array', first: [], rest: only.shape, last: [], isStrict: true }
+  const options = [shape, array].map((each) => ({ shape: () => each, parse: checkerOf(node) }))
+  return { kind: 'union', options, isOrdered: false }
+}
+
+/** Checks a value without running morphs. */
+function checkerOf(node: ArkNode): Parse {
+  return (value) => (node.allows(value) ? { value } : { issues: [] })
 }

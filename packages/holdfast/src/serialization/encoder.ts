@@ -9,6 +9,7 @@ import type { Issue } from '../model/index.ts'
 import { parseTimestamp } from '../world/index.ts'
 import { DEPTH_MAX } from './json.ts'
 import { restoreDates } from './dates.ts'
+import { ShapeCache } from './shape-cache.ts'
 import {
   ANY,
   type ArrayShape,
@@ -39,17 +40,20 @@ export interface EncoderOptions {
 /** A value that cannot be sent. Each message ends with the fix. */
 export class Unserializable extends Error {
   readonly issues: readonly Issue[]
-  /** `depth`: no other option of a union can help. `text`: the value is valid, but PostgreSQL cannot store it. */
-  readonly reason: 'depth' | 'text' | undefined
+  /**
+   * `depth`: no other option of a union can help. `text`: the value is valid, but PostgreSQL cannot store it.
+   * `schema`: a part of the schema reported the issues.
+   */
+  readonly reason: 'depth' | 'text' | 'schema' | undefined
 
-  constructor(issues: readonly Issue[], reason?: 'depth' | 'text') {
+  constructor(issues: readonly Issue[], reason?: Unserializable['reason']) {
     super(issues[0]?.message)
     this.issues = issues
     this.reason = reason
   }
 }
 
-/** @throws Unserializable, or whatever a getter of the value or a function of the schema throws. */
+/** @throws Unserializable, TooComplexError, or whatever a getter of the value or a function of the schema throws. */
 export function encode(shape: Shape, value: unknown, options: EncoderOptions): unknown {
   return new Encoder(options).encode(shape, value)
 }
@@ -68,10 +72,23 @@ const SEGMENT_CHARS_MAX = 80
 
 const DISCRIMINATE = 'Give each option of the union a distinct literal field, such as `type`'
 
+/** A position in the value. An object's identity is no key here, because a getter may return a new object. */
+class Position {
+  readonly #children = new Map<string | number, Position>()
+  readonly cache = new ShapeCache<{ readonly json: unknown; readonly hasRemoved: boolean } | Unserializable>()
+
+  child(key: string | number): Position {
+    const child = this.#children.get(key) ?? new Position()
+    this.#children.set(key, child)
+    return child
+  }
+}
+
 class Encoder {
   readonly #options: EncoderOptions
   readonly #path: (string | number)[] = []
-  /** How many undeclared fields and items were removed so far. */
+  #root: Position | undefined
+  /** Increases whenever an undeclared field or item is removed. */
   #removed = 0
 
   constructor(options: EncoderOptions) {
@@ -83,11 +100,30 @@ class Encoder {
     if (typeof value !== 'object' && typeof value !== 'string') return this.#primitive(value)
     if (shape.kind === 'union') return this.#union(shape, value)
     if (shape.kind === 'intersection')
-      return shape.parts.map((part) => this.encode(relaxed(part()), value)).reduce(merge)
+      return this.#cached(shape, value, () => shape.parts.map((part) => this.encode(relaxed(part()), value)).reduce(merge))
     if (shape.kind === 'preprocessed') return this.#preprocessed(shape, value)
-    if (shape.kind === 'dynamic') return this.encode(shape.resolve(value), value)
+    if (shape.kind === 'dynamic') return this.#cached(shape, value, () => this.encode(shape.resolve(value), value))
     if (typeof value === 'string') return this.#string(shape, value)
     return types.isDate(value) ? this.#date(shape, value) : this.#container(shape, value)
+  }
+
+  /** Runs `compute` once for this shape at the current position, however many enclosing options lead here. */
+  #cached(shape: Shape, value: unknown, compute: () => unknown): unknown {
+    if (typeof value !== 'object') return compute()
+    const root = (this.#root ??= new Position())
+    const { cache } = this.#path.reduce<Position>((parent, key) => parent.child(key), root)
+    const result = cache.get(shape, () => {
+      const removedBefore = this.#removed
+      try {
+        return { json: compute(), hasRemoved: this.#removed > removedBefore }
+      } catch (error) {
+        if (error instanceof Unserializable) return error
+        throw error
+      }
+    })
+    if (result instanceof Unserializable) throw result
+    if (result.hasRemoved) this.#removed += 1
+    return result.json
   }
 
   #primitive(value: unknown): unknown {
@@ -165,6 +201,8 @@ class Encoder {
           ? this.#remove(shape?.isStrict === true && Reflect.get(value, key) !== undefined)
           : this.encode(field, Reflect.get(value, key))
       if (encoded !== undefined) copy[this.#key(key)] = encoded
+      else if (key in value && shape?.needsKey?.(key) === true)
+        throw this.#error('JSON omits a field that is undefined, and the schema treats an absent field differently. Omit the key or send a value')
       this.#path.pop()
     }
     return copy
@@ -206,7 +244,7 @@ class Encoder {
     const whole = shape.parse(value)
     if (!(whole instanceof Promise)) {
       if (whole.issues !== undefined) throw this.#errorFrom(whole.issues)
-      if (isDeepStrictEqual(whole, shape.parse(copyOf(json)))) return json
+      if (isDeepStrictEqual(whole, shape.parse(restoreDates(shape, copyOf(json))))) return json
     }
     throw this.#error(
       'the preprocessing step may read undeclared fields. Declare its input, as in z.object({ ... }).transform(fn)',
@@ -225,6 +263,10 @@ class Encoder {
         return this.encode(ANY, value)
       throw this.#error('the value matches no option of the union. Send one of the declared types')
     }
+    return this.#cached(shape, value, () => this.#choose(shape, options, value))
+  }
+
+  #choose(shape: UnionShape, options: readonly UnionOption[], value: unknown): unknown {
     const matches = this.#matches(datesFirst(options, value), value, shape.isOrdered)
     if (shape.isOrdered) return this.#unambiguous(options, matches)
     const json = matches.map((match) => match.json).reduce(merge)
@@ -283,6 +325,7 @@ class Encoder {
     const here = this.#printablePath()
     return new Unserializable(
       issues.map(({ message, path = [] }) => ({ message, path: [...here, ...path] })),
+      'schema',
     )
   }
 
@@ -323,6 +366,7 @@ function relaxed(shape: Shape): Shape {
 
 /** Combines two encodings of one value, each of which may lack some fields. */
 function merge(left: unknown, right: unknown): unknown {
+  if (left === right) return left
   if (Array.isArray(left) && Array.isArray(right)) {
     const length = Math.max(left.length, right.length)
     return Array.from({ length }, (_, index) => merge(left[index], right[index]))

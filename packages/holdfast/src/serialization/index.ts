@@ -2,7 +2,7 @@
  * Converts values to and from JSON, and validates them against their schemas.
  */
 export { unstorable } from './encoder.ts'
-export { canonicalJson, checkShape, isToldByJson, parseJson } from './json.ts'
+export { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './json.ts'
 export {
   capture,
   jsonOf,
@@ -13,4 +13,4 @@ export {
   type Serialized,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
-export { andThen, type Judgement, publicIssues, validate } from './validate.ts'
+export { andThen, type ValidationResult, publicIssues, validate } from './validate.ts'

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { canonicalJson, checkShape, isToldByJson, parseJson } from './json.ts'
+import { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './json.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const deep = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels)
 
-test('J1: 64 levels are read, 65 are refused', () => {
+test('J1: 64 levels of nesting are accepted and 65 are rejected', () => {
   assert.doesNotThrow(() => parseJson(bytes(deep(64))))
   assert.throws(() => parseJson(bytes(deep(65))), /nests more than 64 levels/)
 })
 
-test('J1: a key __proto__ is refused wherever it hides', () => {
+test('J1: the key __proto__ is rejected at any depth and when escaped', () => {
   for (const text of [
     '{"__proto__":1}',
     '[{"a":{"__proto__":{}}}]',
@@ -21,7 +21,7 @@ test('J1: a key __proto__ is refused wherever it hides', () => {
   }
 })
 
-test('every JSON document that is neither deep nor hostile is read as JSON.parse reads it', () => {
+test('any other JSON document gives the same result as JSON.parse', () => {
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 10 }), (value) => {
       const text = JSON.stringify(value)
@@ -43,7 +43,7 @@ test('J2: the canonical form does not depend on the order of keys', () => {
   )
 })
 
-test('J2: two different values of JSON have two canonical forms', () => {
+test('J2: different JSON values have different canonical forms', () => {
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 3 }), fc.jsonValue({ maxDepth: 3 }), (left, right) => {
       const isSame = canonicalJson(left) === canonicalJson(right)
@@ -63,24 +63,24 @@ function equal(left: unknown, right: unknown): boolean {
   }
 }
 
-test('what says how it is written, and numbers that JSON does not have, are told apart, too', () => {
-  const moments = ['a', 'b'].map((text) => ({ toJSON: () => text }))
-  const values = [...moments, Number.NaN, Infinity, 1n, 1, {}, [], null]
+test('objects with toJSON and non-JSON numbers have distinct canonical forms', () => {
+  const withToJson = ['a', 'b'].map((text) => ({ toJSON: () => text }))
+  const values = [...withToJson, Number.NaN, Infinity, 1n, 1, {}, [], null]
 
   const forms = values.map(canonicalJson)
 
   assert.equal(new Set(forms).size, values.length)
-  assert.ok(values.every(isToldByJson))
+  assert.ok(values.every(isRepresentableAsJson))
 })
 
-test('what JSON leaves out is known, wherever it hides', () => {
-  const hidden = [new Map(), new Set([1]), new URLSearchParams('a=1'), new TextDecoder(), () => 1]
+test('a value that JSON would lose is detected at any depth', () => {
+  const unrepresentable = [new Map(), new Set([1]), new URLSearchParams('a=1'), new TextDecoder(), () => 1]
 
-  for (const value of hidden)
-    assert.deepEqual([value, [value], { a: { b: value } }].map(isToldByJson), [false, false, false])
+  for (const value of unrepresentable)
+    assert.deepEqual([value, [value], { a: { b: value } }].map(isRepresentableAsJson), [false, false, false])
 })
 
-test('a million levels do not overflow the stack: nobody descends below the 64th', () => {
+test('checking a million levels of nesting does not overflow the stack', () => {
   let value: unknown = 1
   for (let level = 0; level < 1_000_000; level += 1) value = { value }
 

@@ -1,72 +1,84 @@
 /**
- * JSON from strangers, and JSON that is always written the same way.
+ * Parses untrusted JSON, and writes canonical JSON.
  *
  * Invariants:
- *   J1. What `parseJson` returns nests at most 64 deep, beside its envelope, and has no own key `__proto__`, so that code
- *       which walks or merges it neither overflows the stack nor changes a prototype.
- *   J2. `canonicalJson` depends on the value alone, not on the order in which it was built.
+ *   J1. The result of `parseJson` nests at most 64 levels deep, not counting its envelope, and has
+ *       no own key `__proto__`. Code that traverses or merges it therefore cannot overflow the
+ *       stack or change a prototype.
+ *   J2. `canonicalJson` depends only on the value, not on the order in which its keys were added.
  *
- * Source: RFC 8259; the canonical form follows RFC 8785 in spirit (keys sorted by code unit).
+ * Source: RFC 8259. The canonical form sorts keys by code unit, as RFC 8785 does.
  */
 import { HoldfastError } from '../errors/index.ts'
 
-/** Deeper than any document that people design; far below what overflows a recursive validator. */
+/**
+ * The maximum nesting depth. It exceeds that of realistic documents and is too small to overflow a
+ * recursive validator.
+ */
 export const DEPTH_MAX = 64
 
 const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 /**
- * Reads bytes as one JSON document. `around` is how many levels of it are an envelope, which do not count.
+ * Parses bytes as one JSON document. `envelopeDepth` is the number of outer levels that do not
+ * count toward the depth limit.
  *
- * @throws HF_REQUEST_MALFORMED (effect none) if they are not UTF-8, not JSON, nested more than 64
- *   deep, or hold the key `__proto__`.
+ * @throws HF_REQUEST_MALFORMED (effect none) if the bytes are not JSON in UTF-8, nest more than 64
+ *   levels deep, or contain the key `__proto__`.
  */
 export function parseJson(
   bytes: Uint8Array,
-  { around = 0 }: { readonly around?: number } = {},
+  { envelopeDepth = 0 }: { readonly envelopeDepth?: number } = {},
 ): unknown {
   let document: unknown
   try {
     document = JSON.parse(utf8.decode(bytes))
   } catch (cause) {
-    throw malformed(`${bytes.length} bytes are not a JSON document in UTF-8`, cause)
+    throw malformedError(`the body (${bytes.length} bytes) is not valid JSON in UTF-8`, cause)
   }
-  checkShape(document, -around)
+  checkShape(document, -envelopeDepth)
   return document
 }
 
-/** Refuses what would hurt whoever walks it. @throws HF_REQUEST_MALFORMED (effect none) */
+/**
+ * Checks that parsed JSON is safe to traverse and merge (J1).
+ *
+ * @throws HF_REQUEST_MALFORMED (effect none)
+ */
 export function checkShape(value: unknown, depth = 0): void {
-  const flaw = flawOf(value, depth)
-  if (flaw !== undefined) throw malformed(flaw)
+  const problem = findProblem(value, depth)
+  if (problem !== undefined) throw malformedError(problem)
 }
 
-/** Why nobody would read it; `undefined` if all do. Recursive, but never deeper than it allows. */
-function flawOf(value: unknown, depth = 0): string | undefined {
+/** Describes the first violation of J1, if there is one. The recursion stops at `DEPTH_MAX`. */
+function findProblem(value: unknown, depth = 0): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   if (depth >= DEPTH_MAX) return `the JSON nests more than ${DEPTH_MAX} levels deep`
   if (Array.isArray(value)) {
     for (const inner of value) {
-      const flaw = flawOf(inner, depth + 1)
-      if (flaw !== undefined) return flaw
+      const problem = findProblem(inner, depth + 1)
+      if (problem !== undefined) return problem
     }
     return undefined
   }
-  // Without a list of its keys or values: every input and every answer passes here.
+  // `for...in` avoids allocating an array of keys. This runs for every request and response.
   for (const key in value) {
-    if (key === '__proto__') return "the JSON holds the key '__proto__'"
+    if (key === '__proto__') return "the JSON contains the key '__proto__'"
     const inner: unknown = Reflect.get(value, key)
-    const flaw = typeof inner === 'object' ? flawOf(inner, depth + 1) : undefined
-    if (flaw !== undefined) return flaw
+    const problem = typeof inner === 'object' ? findProblem(inner, depth + 1) : undefined
+    if (problem !== undefined) return problem
   }
   return undefined
 }
 
-function malformed(detail: string, cause?: unknown): HoldfastError {
+function malformedError(detail: string, cause?: unknown): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', { detail, cause })
 }
 
-/** The value as it would be sent, with sorted keys. Numbers that JSON does not have are written, too. */
+/**
+ * Returns the value as JSON with sorted keys. It also writes `NaN`, infinities and bigints, which
+ * JSON cannot hold.
+ */
 export function canonicalJson(value: unknown): string {
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'number') return String(value)
@@ -80,14 +92,17 @@ export function canonicalJson(value: unknown): string {
   return `{${fields.join()}}`
 }
 
-/** False where JSON leaves out what tells a value from others: in a `Map`, a function, or behind a class. */
-export function isToldByJson(value: unknown): boolean {
+/**
+ * Returns false if JSON would lose part of the value, such as a `Map`, a function or the state of a
+ * class instance.
+ */
+export function isRepresentableAsJson(value: unknown): boolean {
   if (typeof value !== 'object' || value === null)
     return typeof value !== 'function' && typeof value !== 'symbol'
-  if (Array.isArray(value)) return value.every(isToldByJson)
+  if (Array.isArray(value)) return value.every(isRepresentableAsJson)
   if ('toJSON' in value && typeof value.toJSON === 'function') return true
-  // A plain object of any realm: above it stands one prototype, or none.
-  const above: unknown = Object.getPrototypeOf(value)
-  const isPlain = above === null || Object.getPrototypeOf(above) === null
-  return isPlain && Object.values(value).every(isToldByJson)
+  // A plain object of any realm has at most one object in its prototype chain.
+  const prototype: unknown = Object.getPrototypeOf(value)
+  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
+  return isPlain && Object.values(value).every(isRepresentableAsJson)
 }

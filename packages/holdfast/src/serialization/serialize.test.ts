@@ -9,7 +9,7 @@ import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
 import { command, contract, describeIssues, edge, type Schema, unchecked } from '../model/index.ts'
-import { WorkKeys } from '../rpc/client/derived-keys.ts'
+import { IdempotencyKeyDeriver } from '../rpc/client/derived-keys.ts'
 import { validate } from './validate.ts'
 import { jsonOf, parsedAsData, serialize } from './serialize.ts'
 
@@ -112,6 +112,27 @@ const sent: Readonly<Record<string, readonly [Schema, value: unknown, json: unkn
     at,
     ISO,
   ],
+  'a Date that preprocessing passes through': [
+    z.object({ at: z.preprocess((value) => (value === '' ? undefined : value), z.date().optional()) }),
+    { at },
+    { at: ISO },
+  ],
+  'a Date in a preprocessed object': [
+    z.preprocess((value) => value ?? {}, z.object({ at: z.date() })),
+    { ...row, at },
+    { at: ISO },
+  ],
+  'dates in both parts of an intersection': [
+    z.object({ a: z.object({ x: z.date() }) }).and(z.object({ a: z.object({ y: z.date() }) })),
+    { a: { x: at, y: at } },
+    { a: { x: ISO, y: ISO } },
+  ],
+  'arrays in ArkType JSON': [type('object.json'), { a: [1, { b: [ISO] }] }, { a: [1, { b: [ISO] }] }],
+  'undefined for a Valibot default': [
+    v.object({ a: v.pipe(v.optional(v.string(), 'x'), v.transform((a) => a.length)) }),
+    { a: undefined },
+    {},
+  ],
   'a nullable ArkType Date': [type({ at: 'Date | null' }), { at }, { at: ISO }],
   'a Date for an ArkType timestamp': [type('string.date.iso.parse'), at, ISO],
   'a class instance with declared fields': [Id, new Entity(), id],
@@ -172,6 +193,36 @@ const rejected: Readonly<Record<string, readonly [Schema, value: unknown, messag
   'an invalid Date': [z.coerce.date(), new Date(Number.NaN), /Date is invalid/],
   'a declared Set': [v.object({ tags: v.set(v.string()) }), { tags: new Set() }, /^tags: .*a Set/],
   'a Map for a record': [z.record(z.string(), z.int()), new Map(), /a Map/],
+  'undefined for a required Zod key': [
+    z.object({ a: z.union([z.string(), z.undefined()]) }),
+    { a: undefined },
+    /^a: .*Declare the key as optional/,
+  ],
+  'undefined for a required Valibot key in a union': [
+    v.union([v.object({ a: v.undefinedable(v.string()) }), ValibotId]),
+    { a: undefined },
+    /^a: .*Declare the key as optional/,
+  ],
+  'undefined for a required ArkType key': [
+    type({ a: 'string | undefined' }),
+    { a: undefined },
+    /^a: .*Declare the key as optional/,
+  ],
+  'undefined that Valibot would not transform': [
+    v.object({ a: v.pipe(v.optional(v.string()), v.transform((a) => a ?? 'x')) }),
+    { a: undefined },
+    /^a: .*Omit the key or send a value/,
+  ],
+  'undefined that ArkType would not transform': [
+    type({ 'a?': type('string | undefined').pipe((a) => a ?? 'x') }),
+    { a: undefined },
+    /^a: .*Omit the key or send a value/,
+  ],
+  'undefined that ArkType would replace with a default': [
+    type({ a: 'string | undefined = "x"' }),
+    { a: undefined },
+    /^a: .*Omit the key or send a value/,
+  ],
   'a missing await': [Id.partial(), Promise.resolve(id), /Await it/],
   'undefined that would arrive as null': [z.string().nullable().default('a'), undefined, /as null/],
   'a reshaped object of another library': [
@@ -205,10 +256,10 @@ test('a parsed result that JSON cannot hold is not sent to a receiver without th
 })
 
 test('an undeclared field does not change the idempotency key of a repeated call', () => {
-  const bank = contract('bank', { pay: command({ input: Id, key: 'from-caller' }) })
+  const bank = contract('bank', { pay: command({ input: Id, idempotencyKey: 'from-caller' }) })
   const { pay } = edge(bank, { deadline: '1s' })
   const keyOf = (input: unknown): unknown =>
-    new WorkKeys({ scope: 'scope', id: 'id' }).complete(pay, input, {}).key
+    new IdempotencyKeyDeriver({ scope: 'scope', id: 'id' }).withKey(pay, input, {}).idempotencyKey
 
   assert.equal(keyOf(row), keyOf(id))
   assert.notEqual(keyOf(id), keyOf({ id: 'b' }))

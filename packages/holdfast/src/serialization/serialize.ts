@@ -14,9 +14,10 @@
  */
 import { isDeepStrictEqual, types } from 'node:util'
 import type { Issue, Schema } from '../model/index.ts'
-import { andThen, type Judgement, validate } from './validate.ts'
+import { andThen, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { shapeOf } from './libraries.ts'
+import { TooComplexError } from './shape-cache.ts'
 import { ANY, isPlainObject } from './shape.ts'
 
 /** Why a value cannot be sent. `cause` is what the schema or a getter threw. */
@@ -25,6 +26,8 @@ export interface Rejection {
   readonly cause?: unknown
   /** True if PostgreSQL cannot store a text in the value. */
   readonly isUnstorable?: boolean
+  /** True if an option of a union or a preprocessing step reported the issues while the value was copied. */
+  readonly isFromSchema?: boolean
 }
 
 /** A value that is ready to send. */
@@ -57,11 +60,12 @@ export function serialize(
   destination: Destination,
 ): Serialization | Promise<Serialization> {
   const captured = capture(schema, value, destination)
-  if (captured.issues !== undefined) return captured
+  if (captured.issues !== undefined)
+    return captured.isFromSchema === true ? withHints(captured, value) : captured
   // Written first, because a transform may modify its argument.
   const text: string | undefined = JSON.stringify(captured.json)
   return andThen(validate(schema, captured.json), (verdict) => {
-    if (verdict.issues !== undefined) return withDateHints(verdict, value)
+    if (verdict.issues !== undefined) return withHints(verdict, value)
     const whole = { text, parsed: verdict.value }
     if (text === undefined)
       return destination === 'output' || destination === 'event' ? asNull(schema, whole) : whole
@@ -97,25 +101,33 @@ function attempt(run: () => unknown): Captured {
     return { json: run() }
   } catch (cause) {
     if (cause instanceof Unserializable)
-      return { issues: cause.issues, isUnstorable: cause.reason === 'text' }
+      return { issues: cause.issues, isUnstorable: cause.reason === 'text', isFromSchema: cause.reason === 'schema' }
+    if (cause instanceof TooComplexError) return { issues: [{ message: cause.message }] }
     const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
     return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }
   }
 }
 
-/** The schema saw a string where the sender has a `Date`, so its own message would be confusing. */
-function withDateHints({ issues, cause }: Rejection, value: unknown): Rejection {
+/** The schema saw the JSON and not the sender's value, so its own message can be confusing. */
+function withHints({ issues, cause }: Rejection, value: unknown): Rejection {
   const hinted = Array.from(issues, (issue) => {
-    const found = [...(issue.path ?? [])].reduce<unknown>((inner, part) => {
-      const key = typeof part === 'object' ? part.key : part
-      return Object.getOwnPropertyDescriptor(Object(inner), key)?.value
-    }, value)
-    if (!types.isDate(found)) return issue
-    const hint =
-      'A Date is sent as an ISO timestamp, which z.coerce.date() and z.iso.datetime() accept'
-    return { path: issue.path, message: `${issue.message}. ${hint}` }
+    const hint = hintAt(value, issue.path)
+    return hint === undefined ? issue : { path: issue.path, message: `${issue.message}. ${hint}` }
   })
   return { issues: hinted, cause }
+}
+
+function hintAt(value: unknown, path: Issue['path'] = []): string | undefined {
+  let found: PropertyDescriptor | undefined = { value }
+  for (const part of path) {
+    const key = typeof part === 'object' ? part.key : part
+    found = Object.getOwnPropertyDescriptor(Object(found?.value), key)
+  }
+  if (types.isDate(found?.value))
+    return 'A Date is sent as an ISO timestamp, which z.coerce.date() and z.iso.datetime() accept'
+  if (path.length > 0 && found !== undefined && 'value' in found && found.value === undefined)
+    return 'JSON omits a field that is undefined. Declare the key as optional, or send a value'
+  return undefined
 }
 
 /** An absent output or payload travels as `null`, which must not turn into a different value. */
@@ -146,7 +158,7 @@ function pruneByResult(
   })
 }
 
-function isSame(verdict: Judgement<unknown>, expected: unknown, absentAs?: null): boolean {
+function isSame(verdict: ValidationResult<unknown>, expected: unknown, absentAs?: null): boolean {
   if (verdict.issues !== undefined) return false
   return isDeepStrictEqual(verdict.value === undefined ? absentAs : verdict.value, expected)
 }

@@ -6,13 +6,13 @@
  * definitions. A shape never decides whether a value is valid: the schema does.
  */
 import { types } from 'node:util'
-import type { Verdict } from '../model/index.ts'
+import type { SchemaResult } from '../model/index.ts'
 
 /** A shape that is read on first use, so that schemas can be recursive. */
 export type LazyShape = () => Shape
 
 /** Runs one part of a schema. */
-export type Parse = (value: unknown) => Verdict<unknown> | Promise<unknown>
+export type Parse = (value: unknown) => SchemaResult<unknown> | Promise<unknown>
 
 /** What a schema accepts at one position. Any position may also hold `null` or be absent. */
 export type Shape =
@@ -38,6 +38,8 @@ export interface ObjectShape {
     readonly matches?: (key: string) => boolean
     readonly shape: LazyShape
   }[]
+  /** True if the field gives one result when it is `undefined` and another when its key is absent. */
+  readonly needsKey?: (key: string) => boolean
   /** True if an undeclared key is an error. Otherwise it is removed. */
   readonly isStrict: boolean
 }

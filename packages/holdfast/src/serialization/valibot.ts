@@ -26,6 +26,7 @@ interface ValibotNode extends Schema {
   readonly options: readonly ValibotNode[]
   readonly literal: unknown
   readonly wrapped?: ValibotNode
+  readonly default?: unknown
   readonly getter: (value: unknown) => ValibotNode | Promise<ValibotNode>
 }
 
@@ -85,7 +86,19 @@ function readContainer(node: ValibotNode): Shape {
   if (TUPLES.has(node.type))
     return { kind: 'array', first: node.items.map(shapeOf), rest, last: [], isStrict }
   const fields = new Map(Object.entries(node.entries).map(([key, field]) => [key, shapeOf(field)]))
-  return { kind: 'object', fields, rest: rest === undefined ? [] : [{ shape: rest }], isStrict }
+  const needsKey = (key: string): boolean => fields.has(key) && transformsUndefined(node.entries[key])
+  return { kind: 'object', fields, rest: rest === undefined ? [] : [{ shape: rest }], needsKey, isStrict }
+}
+
+/** Valibot runs the pipe of an optional field for `undefined`, but not for an absent key without a default. */
+function transformsUndefined(field: ValibotNode | undefined): boolean {
+  if (field === undefined || field.default !== undefined || !hasTransform(field)) return false
+  const verdict = parserOf(field)(undefined)
+  return verdict instanceof Promise || (verdict.issues === undefined && verdict.value !== undefined)
+}
+
+function hasTransform({ kind, pipe }: ValibotNode): boolean {
+  return kind === 'transformation' || pipe?.some(hasTransform) === true
 }
 
 function readPipe(node: ValibotNode, [head, ...tail]: NonNullable<ValibotNode['pipe']>): Shape {

@@ -1,22 +1,22 @@
 /**
- * Goal: a schema that throws has not accepted, on either side of an edge, and no promise is left without an
- * owner. Method: schemas that make a `BigInt` of a text that may be none.
+ * A schema that throws rejects the value on both sides of an edge, and causes no unhandled
+ * rejection. The tests use a schema that converts text to a `BigInt`, which throws for other text.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { contract, edge, query, service, sql, system } from '../model/index.ts'
 import { paymentsShop } from '../../../../test/support/payments-shop.ts'
-import { json, scripted } from '../../../../test/support/scripted.ts'
-import { served } from '../../../../test/support/served.ts'
+import { json, startScripted } from '../../../../test/support/scripted.ts'
+import { createTestServer } from '../../../../test/support/served.ts'
 
-const Whole = z.string().transform((text) => BigInt(text))
-const ledger = contract('ledger', { total: query({ input: Whole, output: Whole }) })
-const cache = { fresh: '10s', staleWhileRevalidate: '1m' } as const
+const BigIntText = z.string().transform((text) => BigInt(text))
+const ledger = contract('ledger', { total: query({ input: BigIntText, output: BigIntText }) })
+const cache = { maxAge: '10s', staleWhileRevalidate: '1m' } as const
 
-test('an answer on which the schema throws is invalid, and an input is refused before it is sent', async () => {
-  const { world, call } = await scripted(json(200, 'x'))
-  const { total } = edge(ledger, { deadline: '1s', ops: { total: { retry: 1 } } })
+test('a schema that throws makes a response invalid, and rejects an input before it is sent', async () => {
+  const { world, call } = await startScripted(json(200, 'x'))
+  const { total } = edge(ledger, { deadline: '1s', ops: { total: { maxAttempts: 1 } } })
 
   const outcomes = await world.run(
     Promise.all([call.outcome(total, '1'), call.outcome(total, 'secret')]),
@@ -24,59 +24,59 @@ test('an answer on which the schema throws is invalid, and an input is refused b
 
   const codes = outcomes.map((each) => ('error' in each ? [each.kind, each.error.code] : each))
   assert.deepEqual(codes, [
-    ['unknown', 'HF_ANSWER_INVALID'],
-    ['unsent', 'HF_INPUT_INVALID'],
+    ['unknown', 'HF_RESPONSE_INVALID'],
+    ['failed', 'HF_INPUT_INVALID'],
   ])
   assert.equal(world.network.sent.length, 1)
 })
 
-test('an input on which the schema of the callee throws is the mistake of its caller', async () => {
+test("an input for which the callee's schema throws is rejected with 400", async () => {
   const { database } = await paymentsShop()
   const provider = service(ledger, sql({ migrations: new URL('file:///nowhere/') }), {
-    handle: { total: () => '1' },
+    handlers: { total: () => '1' },
   })
-  const shop = served(database, {
+  const shop = createTestServer(database, {
     service: provider,
     system: system('s', { services: [provider] }),
   })
 
-  const answer = await shop.send({ path: '/ledger/total', body: '"secret"' })
+  const response = await shop.send({ path: '/ledger/total', body: '"secret"' })
 
-  assert.deepEqual([answer.status, answer.json['code']], [400, 'HF_INPUT_INVALID'])
-  assert.match(answer.text, /the schema threw SyntaxError/)
-  assert.doesNotMatch(answer.text, /secret/)
+  assert.deepEqual([response.status, response.json['code']], [400, 'HF_INPUT_INVALID'])
+  assert.match(response.text, /the schema threw SyntaxError/)
+  assert.doesNotMatch(response.text, /secret/)
 })
 
-test('an answer on which the schema throws ends no process that has an old one', async () => {
-  const { world, call } = await scripted(json(200, '7'), json(200, 'x'))
-  const { total } = edge(ledger, { deadline: '1s', ops: { total: { cache, retry: 1 } } })
-  const ask = async (): Promise<unknown> => world.run(call(total, '1'))
+test('a schema that throws during a background refresh leaves the cached response in use', async () => {
+  const { world, call } = await startScripted(json(200, '7'), json(200, 'x'))
+  const { total } = edge(ledger, { deadline: '1s', ops: { total: { cache, maxAttempts: 1 } } })
+  const getTotal = async (): Promise<unknown> => world.run(call(total, '1'))
 
-  const first = await ask()
+  const first = await getTotal()
   await world.advance(20_000)
-  const second = await ask()
+  const second = await getTotal()
   await world.advance(2_000)
 
   assert.deepEqual([first, second], [7n, 7n])
   assert.equal(world.network.sent.length, 2)
 })
 
-test('a rule of the edge that throws behind the back of a caller is told to the next who needs the answer', async () => {
-  const { world, call } = await scripted(json(200, '7'))
+test('an edge option that throws during a background refresh fails the next call that misses the cache', async () => {
+  const { world, call } = await startScripted(json(200, '7'))
   let isBroken = false
-  const per = (): string => {
+  const keyBy = (): string => {
     if (isBroken) throw new RangeError('no such region')
     return 'eu'
   }
-  const { total } = edge(ledger, { deadline: '1s', ops: { total: { cache, breaker: { per } } } })
-  const ask = async (): Promise<unknown> => world.run(call(total, '1'))
+  const { total } = edge(ledger, { deadline: '1s', ops: { total: { cache, breaker: { keyBy } } } })
+  const getTotal = async (): Promise<unknown> => world.run(call(total, '1'))
 
-  await ask()
+  await getTotal()
   isBroken = true
   await world.advance(20_000)
-  const old = await ask()
+  const stale = await getTotal()
   await world.advance(100_000)
 
-  assert.equal(old, 7n)
-  await assert.rejects(ask, RangeError)
+  assert.equal(stale, 7n)
+  await assert.rejects(getTotal, RangeError)
 })

@@ -1,16 +1,18 @@
 /**
- * The one place where a value meets its schema, on both sides of an edge.
+ * Validates a value against its schema. Both sides of an edge use this module.
  *
  * Invariants:
- *   V1. What is said about a wrong value is bounded: at most 20 issues of 200 characters each.
- *   V2. A schema that throws has not accepted. Whoever sent the value is told the class of what it threw, and
- *       no more: its message may say anything.
+ *   V1. The sender of an invalid value receives at most 20 issues, each with a message of at most
+ *       200 characters.
+ *   V2. If a schema throws, the value is invalid. The sender receives only the name of the error,
+ *       because its message may contain sensitive data.
  */
-import type { Issue, Schema, Verdict } from '../model/index.ts'
+import type { Issue, Schema, SchemaResult } from '../model/index.ts'
 import { restoreDates } from './dates.ts'
 import { shapeOf } from './libraries.ts'
+import { TooComplexError } from './shape-cache.ts'
 
-/** One issue as it stands on the wire: `{ path: 'items.0.quantity', message: 'expected a number' }`. */
+/** An issue in its wire format: `{ path: 'items.0.quantity', message: 'expected a number' }`. */
 export interface PublicIssue {
   readonly path: string
   readonly message: string
@@ -19,8 +21,8 @@ export interface PublicIssue {
 const ISSUES_MAX = 20
 const MESSAGE_CHARS_MAX = 200
 
-/** A verdict, and what the schema threw if it could give none. */
-export type Judgement<Output> = Verdict<Output> & { readonly cause?: unknown }
+/** The result of a validation. `cause` is set if the schema threw. */
+export type ValidationResult<Output> = SchemaResult<Output> & { readonly cause?: unknown }
 
 /**
  * Parses a received value: the receiver's half of the serialization rule. Timestamps become dates where the
@@ -30,7 +32,7 @@ export type Judgement<Output> = Verdict<Output> & { readonly cause?: unknown }
 export function validate<Output>(
   schema: Schema<unknown, Output>,
   value: unknown,
-): Judgement<Output> | Promise<Judgement<Output>> {
+): ValidationResult<Output> | Promise<ValidationResult<Output>> {
   const verdict = parse(schema, value)
   if (value !== null) return verdict
   return andThen(verdict, (asNull) =>
@@ -40,7 +42,10 @@ export function validate<Output>(
   )
 }
 
-/** Continues with a result at once if it is there, so that a synchronous schema costs no promise. */
+/**
+ * Calls `step` with the result, synchronously unless it is a promise. A synchronous schema
+ * therefore allocates no promise.
+ */
 export function andThen<T, U>(
   result: T | Promise<T>,
   step: (result: T) => U | Promise<U>,
@@ -51,23 +56,24 @@ export function andThen<T, U>(
 function parse<Output>(
   schema: Schema<unknown, Output>,
   value: unknown,
-): Judgement<Output> | Promise<Judgement<Output>> {
+): ValidationResult<Output> | Promise<ValidationResult<Output>> {
   try {
     const shape = shapeOf(schema)
     const restored = shape === undefined ? value : restoreDates(shape, value)
     const verdict = schema['~standard'].validate(restored)
-    return verdict instanceof Promise ? verdict.catch(threw) : verdict
+    return verdict instanceof Promise ? verdict.catch(resultOfError) : verdict
   } catch (cause) {
-    return threw(cause)
+    return resultOfError(cause)
   }
 }
 
-function threw(cause: unknown): Judgement<never> {
+function resultOfError(cause: unknown): ValidationResult<never> {
+  if (cause instanceof TooComplexError) return { issues: [{ message: cause.message }] }
   const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
   return { issues: [{ message: `the schema threw ${kind}` }], cause }
 }
 
-/** The issues as they may be shown to whoever sent the value. */
+/** Returns the issues in a bounded form that can be sent to the client (V1). */
 export function publicIssues(issues: readonly Issue[]): readonly PublicIssue[] {
   return issues.slice(0, ISSUES_MAX).map(({ path = [], message }) => ({
     path: path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.'),

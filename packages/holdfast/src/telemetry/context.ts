@@ -1,45 +1,58 @@
 /**
- * What each piece of work carries by itself: its trace, how long it may take, and on whose behalf.
+ * The async-local context of the current request or event: its trace, deadline, priority and
+ * client.
  *
- * Only these travel implicitly. Transactions never do: a statement that runs in the wrong one must
- * be visible in the code (ADR 0016).
+ * Only these values propagate implicitly. Transactions are always passed explicitly, so that a
+ * statement that runs in the wrong transaction is visible in the code (ADR 0016).
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Deadline } from '../time/index.ts'
 import type { Criticality } from '../model/index.ts'
 import type { Trace } from './trace-context.ts'
 
-/** The public client that some work is done for, as far as the call edge needs to know it. */
+/** Describes the public client or event subscription that started the current operation. */
 export interface PublicClient {
-  /** The same for all requests from one address. */
+  /**
+   * An ID that is the same for all requests from one address, or for all events of one
+   * subscription.
+   */
   readonly id: string
-  /** True if the work has less time than usual because the client asked for a shorter deadline. */
+  /** True if the client requested a shorter deadline than the default. */
   readonly hasShortDeadline: boolean
 }
 
-/** The context of the present work. */
-export interface WorkContext {
+/** Holds the context of the current operation. */
+export interface OperationContext {
   readonly trace: Trace
-  /** Inherited by every call that the work makes. */
+  /** The deadline, which outgoing calls inherit. */
   readonly deadline: Deadline | undefined
-  /** How much it matters that the work is done; inherited by every call that it makes. @defaultValue 'critical' */
+  /**
+   * The criticality used for load shedding, which outgoing calls inherit. @defaultValue 'critical'
+   */
   readonly criticality?: Criticality
-  /** Among the work of that criticality, 0 to 127; inherited likewise. @defaultValue that of its trace */
-  readonly rank?: number | undefined
-  /** Inherited by every call that the work makes. @defaultValue the work did not start with a public request */
+  /**
+   * The priority within the criticality, from 0 to 127. Outgoing calls inherit it.
+   *
+   * @defaultValue derived from the trace ID
+   */
+  readonly userPriority?: number | undefined
+  /**
+   * The client, which outgoing calls inherit. It is unset unless the operation started with a
+   * public request or an event.
+   */
   readonly client?: PublicClient | undefined
-  /** `orders.place` or `inventory<orders.placed`: what runs, for logs. */
-  readonly work: string
+  /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
+  readonly operation: string
 }
 
-const storage = new AsyncLocalStorage<WorkContext>()
+const storage = new AsyncLocalStorage<OperationContext>()
 
-/** The context of the caller of this function, or `undefined` outside any work. */
-export function currentContext(): WorkContext | undefined {
+/** Returns the current context, or `undefined` outside of any operation. */
+export function currentContext(): OperationContext | undefined {
   return storage.getStore()
 }
 
-/** Runs `work` with `context` visible to everything that it starts. */
-export function inContext<T>(context: WorkContext, work: () => T): T {
+/** Runs `work` with `context` as the current context, including in any task that it starts. */
+export function runInContext<T>(context: OperationContext, work: () => T): T {
   return storage.run(context, work)
 }

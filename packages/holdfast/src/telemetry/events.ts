@@ -1,51 +1,54 @@
 /**
- * The facts that a running system states about itself. One union, so that whoever prints, counts or
- * checks them is forced to know all of them.
+ * The telemetry events that a running system reports. They form one union, so that the compiler can
+ * check that a listener handles all of them.
  *
- * A fact holds names, numbers and ids, never an input, an answer or a secret.
+ * A telemetry event contains names, numbers and IDs, but never an input, a response or a secret.
  */
 import type { Code } from '../errors/index.ts'
 
-/** How a call or a delivery ended, in the words of the four outcomes. */
-export type Ended = 'done' | 'refused' | 'unsent' | 'unknown'
+/** Lists the four possible outcomes of a call or a delivery. */
+export type TelemetryOutcome = 'ok' | 'refused' | 'failed' | 'unknown'
 
-/** Something that happened. Durations in ms. `service` is who states it. */
-export type Fact =
+/** Describes something that happened in `service`. Durations are in ms. */
+export type TelemetryEvent =
   | {
-      readonly fact: 'lifecycle'
+      readonly type: 'lifecycle'
       readonly service: string
       readonly phase: 'starting' | 'ready' | 'draining' | 'stopped'
       readonly detail: string
     }
   | {
-      /** An outgoing call ended. */
-      readonly fact: 'called'
+      /** An outgoing call completed. */
+      readonly type: 'call.completed'
       readonly service: string
       readonly edge: string
-      readonly ended: Ended
-      /** What it failed with; also where a fallback or an old answer was given instead. */
+      readonly outcome: TelemetryOutcome
+      /**
+       * The error code of a failed call. It is also set if a fallback or a stale response was
+       * returned instead.
+       */
       readonly code: Code | undefined
-      /** `fallback`, or `stale;age=12` with the seconds, where the answer is less than the callee would have said. */
+      /** Set if the response is degraded: `fallback`, or `stale;age=12` with the age in seconds. */
       readonly degraded: string | undefined
       readonly attempts: number
-      readonly tookMs: number
+      readonly durationMs: number
       readonly traceId: string
     }
   | {
-      /** An incoming call was answered. */
-      readonly fact: 'served'
+      /** The service responded to an incoming request. */
+      readonly type: 'request.completed'
       readonly service: string
       readonly operation: string
       readonly caller: string
       readonly status: number
       readonly code: string | undefined
       readonly replayed: boolean
-      readonly tookMs: number
+      readonly durationMs: number
       readonly traceId: string
     }
   | {
-      /** An event was committed to the outbox, once for each edge. */
-      readonly fact: 'emitted'
+      /** An event was committed to the outbox, with one row per edge. */
+      readonly type: 'event.emitted'
       readonly service: string
       readonly event: string
       readonly id: string
@@ -54,8 +57,11 @@ export type Fact =
       readonly traceId: string
     }
   | {
-      /** The consumer, or a broker whose word counts, acknowledged a message and it left the outbox. */
-      readonly fact: 'delivered'
+      /**
+       * An event was acknowledged and removed from the outbox. The edge's `ack` setting determines
+       * whether the consumer or the broker acknowledges it.
+       */
+      readonly type: 'event.delivered'
       readonly service: string
       readonly edge: string
       readonly event: string
@@ -65,19 +71,22 @@ export type Fact =
       readonly lagMs: number
     }
   | {
-      /** A consumer committed the effect of a message, or found that it had before. */
-      readonly fact: 'consumed'
+      /** A consumer committed its handling of an event, or detected a duplicate. */
+      readonly type: 'event.consumed'
       readonly service: string
       readonly edge: string
       readonly event: string
       readonly id: string
       readonly duplicate: boolean
-      readonly tookMs: number
+      readonly durationMs: number
       readonly traceId: string
     }
   | {
-      /** A delivery failed; it is tried again in `retryInMs`, or is dead if that is `undefined`. */
-      readonly fact: 'undelivered'
+      /**
+       * A delivery failed. It is retried in `retryInMs`, or was dead-lettered if that is
+       * `undefined`.
+       */
+      readonly type: 'event.delivery_failed'
       readonly service: string
       readonly edge: string
       readonly event: string
@@ -88,20 +97,23 @@ export type Fact =
       readonly error: string
     }
   | {
-      readonly fact: 'lease'
+      readonly type: 'lease'
       readonly service: string
       readonly name: string
       readonly change: 'acquired' | 'lost' | 'released'
     }
   | {
-      /** Something failed that no caller sees; `error` is for the service's own log. */
-      readonly fact: 'failed'
+      /**
+       * An error occurred that is not reported to any caller. `error` is intended for the service's
+       * own log.
+       */
+      readonly type: 'error'
       readonly service: string
-      readonly work: string
+      readonly operation: string
       readonly code: Code | undefined
       readonly error: unknown
       readonly traceId: string | undefined
     }
 
-/** Receives every fact as it happens. Must not throw and must not wait. */
-export type Observe = (fact: Fact) => void
+/** Receives each telemetry event synchronously. It must not throw or block. */
+export type TelemetryListener = (event: TelemetryEvent) => void

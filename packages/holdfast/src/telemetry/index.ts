@@ -1,15 +1,15 @@
 /**
  * Telemetry events, W3C trace context, and the context of the request that is being handled.
  */
-export { currentContext, inContext, type PublicClient, type WorkContext } from './context.ts'
-export type { Fact, Observe } from './events.ts'
-export { addFrameworkFolder, isOwn, placeOf } from './source-location.ts'
+export { currentContext, runInContext, type PublicClient, type OperationContext } from './context.ts'
+export type { TelemetryEvent, TelemetryListener } from './events.ts'
+export { addFrameworkFolder, isFrameworkFrame, findUserLocation } from './source-location.ts'
 export {
   childTrace,
   childTraceparent,
   formatTraceparent,
-  type Luggage,
-  luggageIn,
+  type TraceBaggage,
+  readTraceBaggage,
   newTrace,
   parseTraceparent,
   type Trace,

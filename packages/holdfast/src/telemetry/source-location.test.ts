@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { placeOf } from './source-location.ts'
+import { findUserLocation } from './source-location.ts'
 
-test('a place is the end of the path, whichever way the frame is written', () => {
-  const places = [
+test('the location is the last two path segments and the line, in every stack frame format', () => {
+  const cases = [
     ['at f (file:///srv/my%20shop/app.ts?holdfast=3:12:5)', 'my shop/app.ts:12'],
     ['at async Promise.all (/srv/my shop/app.cjs:12:5)', 'my shop/app.cjs:12'],
     ['at /srv/my shop/app.cjs:12:5', 'my shop/app.cjs:12'],
@@ -17,26 +17,26 @@ test('a place is the end of the path, whichever way the frame is written', () =>
     ['file:///srv/100%/app.ts:12', '100%/app.ts:12'],
   ] as const
 
-  for (const [line, place] of places) assert.equal(placeOf(`Error: oh\n    ${line}`), place, line)
+  for (const [line, location] of cases) assert.equal(findUserLocation(`Error: oh\n    ${line}`), location, line)
 })
 
-test('a message that ends like a path is no place', () => {
+test('an error message that ends like a path is not treated as a location', () => {
   const stack = 'Error: no page at /100%:1\n    at f (file:///srv/shop/app.ts:12:5)'
 
-  assert.equal(placeOf(stack), 'shop/app.ts:12')
+  assert.equal(findUserLocation(stack), 'shop/app.ts:12')
 })
 
-test('frames of Holdfast are its own in a folder with a space, too', async () => {
+test('Holdfast frames are recognized in a directory whose name contains a space', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'my projects '))
   try {
-    const copy = join(folder, 'observe', 'place.mts')
-    mkdirSync(join(folder, 'observe'))
+    const copy = join(folder, 'telemetry', 'source-location.mts')
+    mkdirSync(join(folder, 'telemetry'))
     copyFileSync(fileURLToPath(new URL('source-location.ts', import.meta.url)), copy)
-    // It is the same module in another folder.
-    const there = (await import(pathToFileURL(copy).href)) as { readonly placeOf: typeof placeOf }
-    const own = `at f (${pathToFileURL(copy).href}:12:5)`
+    // The copy has the same exports as the original module.
+    const copied = (await import(pathToFileURL(copy).href)) as { readonly findUserLocation: typeof findUserLocation }
+    const frameworkFrame = `at f (${pathToFileURL(copy).href}:12:5)`
 
-    assert.equal(there.placeOf(`${own}\n    at g (file:///srv/shop/app.ts:7:1)`), 'shop/app.ts:7')
+    assert.equal(copied.findUserLocation(`${frameworkFrame}\n    at g (file:///srv/shop/app.ts:7:1)`), 'shop/app.ts:7')
   } finally {
     rmSync(folder, { recursive: true })
   }

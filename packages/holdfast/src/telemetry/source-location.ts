@@ -1,8 +1,9 @@
 /**
- * Where in the user's code something happened, as `orders/app.ts:12`.
+ * Finds the location in the user's code, such as `orders/app.ts:12`, from a stack trace.
  *
- * The two last parts of the path are enough for a reader and the same on every machine, which matters
- * because places stand in the trace, and the trace is hashed.
+ * A location has only the last two path segments. That is enough to find the file and is the same
+ * on every machine, which matters because locations appear in the simulator's trace, and the trace
+ * is hashed.
  */
 
 /** The source folders of Holdfast's packages, URL-encoded as in a stack frame. */
@@ -14,37 +15,43 @@ export function addFrameworkFolder(folder: URL): void {
 }
 
 /**
- * `at f (file:///srv/app.ts?holdfast=3:12:5)`, `at /srv/app.cjs:12:5`, and the first line of a file
- * that cannot be parsed, `file:///srv/app.ts:12`. A message may end like one: `no page at /users:1`.
+ * Matches `at f (file:///srv/app.ts?holdfast=3:12:5)`, `at /srv/app.cjs:12:5`, and the first line
+ * of a syntax error, `file:///srv/app.ts:12`. It does not match a message that ends like a path,
+ * such as `no page at /users:1`.
  */
 const FRAME = /^(?:at (?:.*?[ (])??)?(file:\/\/)?(\/[^()]+?)(?:\?[^:]*)?:(\d+)(?::\d+)?\)?$/
 
-/** The first line of a stack that is the user's; one in a package, if there is no other. */
-export function placeOf(stack: string | undefined): string | undefined {
-  const frames = (stack ?? '').split('\n').flatMap(framesOf)
-  return (frames.find(({ path }) => !path.includes('/node_modules/')) ?? frames[0])?.place
+/**
+ * Returns the location of the first stack frame in the user's code, or else of the first frame in a
+ * third-party package.
+ */
+export function findUserLocation(stack: string | undefined): string | undefined {
+  const frames = (stack ?? '').split('\n').flatMap(parseFrame)
+  return (frames.find(({ path }) => !path.includes('/node_modules/')) ?? frames[0])?.location
 }
 
-/** True for a line of a stack that lies in Holdfast itself. */
-export function isOwn(line: string): boolean {
+/** Returns true if a stack frame is in Holdfast's own code. */
+export function isFrameworkFrame(line: string): boolean {
   return frameworkFolders.some((folder) => line.includes(folder)) && !line.includes('.test.ts')
 }
 
 interface Frame {
   readonly path: string
-  readonly place: string
+  readonly location: string
 }
 
-function framesOf(line: string): readonly Frame[] {
-  const [, scheme, file, row] = FRAME.exec(line.trim()) ?? []
-  if (file === undefined || isOwn(file)) return []
-  // Only what has a scheme is encoded: `100%` may be the name of a folder.
-  const path = scheme === undefined ? file : decoded(file)
-  return [{ path, place: `${path.split('/').slice(-2).join('/')}:${row}` }]
+function parseFrame(line: string): readonly Frame[] {
+  const [, scheme, file, lineNumber] = FRAME.exec(line.trim()) ?? []
+  if (file === undefined || isFrameworkFrame(file)) return []
+  // Only URLs are percent-encoded. In a plain path, `100%` can be a directory name.
+  const path = scheme === undefined ? file : decodePath(file)
+  return [{ path, location: `${path.split('/').slice(-2).join('/')}:${lineNumber}` }]
 }
 
-/** As it is, if it is not encoded: whoever looks for a place has an error already. */
-function decoded(file: string): string {
+/**
+ * Returns a malformed path unchanged, because throwing would hide the error that is being reported.
+ */
+function decodePath(file: string): string {
   try {
     return decodeURIComponent(file)
   } catch {

@@ -1,103 +1,128 @@
 /**
- * The identity of a request across services: W3C trace context, without any vendor.
+ * Parses and formats the W3C Trace Context and Baggage headers, which identify a request across
+ * services.
  *
  * @see https://www.w3.org/TR/trace-context/ version 00, and https://www.w3.org/TR/baggage/
  */
 import { type Random, randomHex } from '../world/index.ts'
 
-/** Where a piece of work stands in its trace. Both ids are lower-case hexadecimal. */
+/** Identifies a span within a trace. Both IDs are lowercase hexadecimal. */
 export interface Trace {
   readonly traceId: string
   readonly spanId: string
-  /** `'01'`: whoever began the trace records it. Passed on, or a trace that nobody records would be paid for below. */
+  /**
+   * The trace flags, where `'01'` means sampled. They are propagated so that downstream services do
+   * not record unsampled traces.
+   */
   readonly flags: string
-  /** What came with it. */
-  readonly luggage: Luggage | undefined
+  /** The `tracestate` and `baggage` headers that arrived with the trace. */
+  readonly traceBaggage: TraceBaggage | undefined
 }
 
-/** What others gave a trace to carry. It is passed on from call to call, and not read. */
-export interface Luggage {
-  /** The marks of tracing vendors. */
+/** Holds the headers that are propagated with a trace. Holdfast does not interpret them. */
+export interface TraceBaggage {
+  /** Vendor-specific tracing data. */
   readonly tracestate: string | undefined
-  /** Words of the caller's own, such as a tenant. Services of the same system alone are given them. */
+  /**
+   * Application-defined values, such as a tenant. They are sent only to services in the same
+   * system.
+   */
   readonly baggage: string | undefined
 }
 
-/** Longer luggage is left behind: each service would pay for it. In characters, the least that the standards ask for. */
-const LUGGAGE_CHARS_MAX = { tracestate: 512, baggage: 8_192 } as const
+/**
+ * Longer headers are dropped, because every downstream service would pay for them. The limits, in
+ * characters, are the minimums that the standards require.
+ */
+const HEADER_CHARS_MAX = { tracestate: 512, baggage: 8_192 } as const
 
-/** Version, trace, span and flags, with a dash between each; what follows belongs to later versions. */
+/**
+ * The length of the version, trace ID, span ID and flags, separated by dashes. Later versions may
+ * append more fields.
+ */
 const TRACEPARENT_CHARS = 55
 
-/** The trace in a `traceparent` header, or `undefined` if it is absent or malformed. */
+/** Parses a `traceparent` header. Returns `undefined` if it is absent or malformed. */
 export function parseTraceparent(header: string | undefined): Trace | undefined {
   if (header === undefined || header.length < TRACEPARENT_CHARS) return undefined
-  // Each part stands at a place of its own. Every request passes here: a regular expression costs five times as much.
+  // The fields have fixed offsets. This runs for every request, and a regular expression is five
+  // times slower.
   const hasDashes = header[2] === '-' && header[35] === '-' && header[52] === '-'
-  const areIds = isId(kindsIn(header, 3, 35)) && isId(kindsIn(header, 36, 52))
-  if (!hasDashes || !areIds || ((kindsIn(header, 0, 2) | kindsIn(header, 53, 55)) & OTHER) !== 0)
+  const hasValidIds = isValidId(scanCharClasses(header, 3, 35)) && isValidId(scanCharClasses(header, 36, 52))
+  if (!hasDashes || !hasValidIds || ((scanCharClasses(header, 0, 2) | scanCharClasses(header, 53, 55)) & OTHER) !== 0)
     return undefined
-  const flags = FLAGS[Number.parseInt(header[54] ?? '', 16) % FLAGS.length] ?? RECORDED
-  return { traceId: header.slice(3, 35), spanId: header.slice(36, 52), flags, luggage: undefined }
+  const flags = FLAGS[Number.parseInt(header[54] ?? '', 16) % FLAGS.length] ?? SAMPLED
+  return { traceId: header.slice(3, 35), spanId: header.slice(36, 52), flags, traceBaggage: undefined }
 }
 
-/** The luggage in the headers of a request, or `undefined` if there is none. */
-export function luggageIn(
+/**
+ * Reads the `tracestate` and `baggage` headers of a request. Returns `undefined` if both are
+ * absent.
+ */
+export function readTraceBaggage(
   headers: Readonly<Record<string, string | undefined>>,
-): Luggage | undefined {
+): TraceBaggage | undefined {
   const { tracestate, baggage } = headers
   if (tracestate === undefined && baggage === undefined) return undefined
-  return { tracestate: carried('tracestate', tracestate), baggage: carried('baggage', baggage) }
+  return { tracestate: dropIfTooLong('tracestate', tracestate), baggage: dropIfTooLong('baggage', baggage) }
 }
 
-function carried(kind: keyof Luggage, text: string | undefined): string | undefined {
-  return text === undefined || text.length > LUGGAGE_CHARS_MAX[kind] ? undefined : text
+function dropIfTooLong(kind: keyof TraceBaggage, text: string | undefined): string | undefined {
+  return text === undefined || text.length > HEADER_CHARS_MAX[kind] ? undefined : text
 }
 
-/** The two flags that version 00 knows: recorded, and drawn at random. Others are not passed on. */
+/**
+ * The combinations of the two flags that version 00 defines: sampled and random trace ID. Other
+ * flags are not propagated.
+ */
 const FLAGS = ['00', '01', '02', '03'] as const
-const RECORDED = '01'
+const SAMPLED = '01'
 
-/** Kinds of characters, one bit each: zero, the other lower-case hexadecimal digits, and what is none. */
+/**
+ * Character classes, one bit each: 1 for zero, 2 for the other lowercase hexadecimal digits, and 4
+ * for anything else.
+ */
 const [DIGIT, OTHER] = [2, 4]
-const kinds = Uint8Array.from({ length: 128 }, (_, code) => {
-  const place = '0123456789abcdef'.indexOf(String.fromCharCode(code))
-  return place === 0 ? 1 : place > 0 ? DIGIT : OTHER
+const CHAR_CLASSES = Uint8Array.from({ length: 128 }, (_, code) => {
+  const digit = '0123456789abcdef'.indexOf(String.fromCharCode(code))
+  return digit === 0 ? 1 : digit > 0 ? DIGIT : OTHER
 })
 
-/** The kinds of all characters there. */
-function kindsIn(text: string, from: number, to: number): number {
-  let found = 0
-  for (let at = from; at < to; at += 1) found |= kinds[text.charCodeAt(at)] ?? OTHER
-  return found
+/** Returns the bitwise OR of the character classes in the range. */
+function scanCharClasses(text: string, from: number, to: number): number {
+  let classes = 0
+  for (let at = from; at < to; at += 1) classes |= CHAR_CLASSES[text.charCodeAt(at)] ?? OTHER
+  return classes
 }
 
-/** An id is not all zeros. */
-function isId(found: number): boolean {
-  return (found & (DIGIT | OTHER)) === DIGIT
+/** A valid ID is hexadecimal and not all zeros. */
+function isValidId(classes: number): boolean {
+  return (classes & (DIGIT | OTHER)) === DIGIT
 }
 
-/** The header that carries the trace on. */
+/** Formats the trace as a `traceparent` header. */
 export function formatTraceparent(trace: Trace): string {
   return `00-${trace.traceId}-${trace.spanId}-${trace.flags}`
 }
 
-/** The header that carries the trace on under a new span, whose id nobody else asks for. */
+/**
+ * Formats a `traceparent` header with a new span ID, for callers that do not need the ID itself.
+ */
 export function childTraceparent(random: Random, { traceId, flags }: Trace): string {
   return `00-${traceId}-${randomHex(random, 8)}-${flags}`
 }
 
-/** A trace that begins here. */
-export function newTrace(random: Random, luggage?: Luggage): Trace {
-  return { traceId: randomHex(random, 16), spanId: randomHex(random, 8), flags: RECORDED, luggage }
+/** Starts a new trace. */
+export function newTrace(random: Random, traceBaggage?: TraceBaggage): Trace {
+  return { traceId: randomHex(random, 16), spanId: randomHex(random, 8), flags: SAMPLED, traceBaggage }
 }
 
-/** A new span in the same trace; a new trace where there was none. */
+/** Creates a new span in the parent's trace, or starts a new trace if there is no parent. */
 export function childTrace(
   random: Random,
   parent: Trace | undefined,
-  luggage: Luggage | undefined = parent?.luggage,
+  traceBaggage: TraceBaggage | undefined = parent?.traceBaggage,
 ): Trace {
-  if (parent === undefined) return newTrace(random, luggage)
-  return { traceId: parent.traceId, spanId: randomHex(random, 8), flags: parent.flags, luggage }
+  if (parent === undefined) return newTrace(random, traceBaggage)
+  return { traceId: parent.traceId, spanId: randomHex(random, 8), flags: parent.flags, traceBaggage }
 }

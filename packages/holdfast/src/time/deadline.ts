@@ -1,20 +1,20 @@
 /**
- * A deadline: the moment, on this process's own monotonic clock, after which nobody waits any more.
+ * Deadlines, measured on this process's monotonic clock.
  *
- * Intuition: what travels between processes is never a moment (their clocks differ) but how much is
- * left. Each hop turns the rest into a moment of its own, and hands less to the next.
+ * Clocks differ between processes, so requests carry the remaining time instead of an absolute
+ * time. Each hop converts it to a local deadline and passes a smaller remainder to the next hop.
  *
  * Invariants:
- *   D1. A derived deadline is never later than the one it came from.
- *   D2. The wall clock takes no part.
+ *   D1. A derived deadline is never later than its parent.
+ *   D2. The wall clock is never used.
  *
- * Source: gRPC's relative deadlines; rejected: Finagle's absolute ones (ADR 0015).
+ * Source: gRPC's relative deadlines. Finagle's absolute deadlines were rejected (ADR 0015).
  */
 import type { Clock } from '../world/index.ts'
 
-/** An instant to give up at. Immutable. */
+/** An immutable point in time after which an operation should be abandoned. */
 export class Deadline {
-  /** The instant, by the monotonic clock of this process. */
+  /** The deadline on this process's monotonic clock. */
   readonly atMs: number
   readonly #clock: Clock
 
@@ -23,27 +23,27 @@ export class Deadline {
     this.atMs = atMs
   }
 
-  /** The instant `ms` from now. */
+  /** Creates a deadline `ms` from now. */
   static in(clock: Clock, ms: number): Deadline {
     return new Deadline(clock, clock.monotonicMs() + ms)
   }
 
-  /** The instant `atMs` of the clock. */
+  /** Creates a deadline at `atMs` on the monotonic clock. */
   static at(clock: Clock, atMs: number): Deadline {
     return new Deadline(clock, atMs)
   }
 
-  /** Milliseconds left; 0 once it has passed. */
+  /** Returns the remaining time in ms, or 0 if the deadline has passed. */
   remainingMs(): number {
     return Math.max(0, this.atMs - this.#clock.monotonicMs())
   }
 
-  /** True once nobody waits any more. */
+  /** Returns true if the deadline has passed. */
   hasPassed(): boolean {
     return this.remainingMs() <= 0
   }
 
-  /** The earlier of this deadline less `marginMs`, and `ms` from now. */
+  /** Returns a deadline `ms` from now, but no later than `marginMs` before this one. */
   within(ms: number, marginMs = 0): Deadline {
     return new Deadline(this.#clock, Math.min(this.atMs - marginMs, this.#clock.monotonicMs() + ms))
   }

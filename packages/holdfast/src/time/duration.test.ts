@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { isHoldfastError } from '../errors/index.ts'
 import { type Duration, durationMs } from './duration.ts'
 
-test('a duration is its number times its unit', () => {
+test('a duration is converted to milliseconds according to its unit', () => {
   assert.equal(durationMs('800ms'), 800)
   assert.equal(durationMs('1.5s'), 1_500)
   assert.equal(durationMs('10m'), 600_000)
@@ -12,9 +12,9 @@ test('a duration is its number times its unit', () => {
   assert.equal(durationMs('366d'), 31_622_400_000)
 })
 
-test('what is not a duration between 0 and 366 days is refused by name', () => {
-  // The compiler lets some of these through: its template type knows "number", not "positive".
-  const wrong: readonly Duration[] = [
+test('an invalid or out-of-range duration throws an error that includes the value', () => {
+  // Some of these compile, because the template literal type accepts any number.
+  const invalid: readonly Duration[] = [
     '0s',
     '-1s',
     '367d',
@@ -22,7 +22,7 @@ test('what is not a duration between 0 and 366 days is refused by name', () => {
     'Infinityms' as Duration,
     's' as Duration,
   ]
-  for (const duration of wrong) {
+  for (const duration of invalid) {
     assert.throws(
       () => durationMs(duration),
       (error) =>

@@ -1,9 +1,12 @@
 /**
- * A duration as people write it: a number with its unit, checked by the compiler.
+ * Human-readable durations: a number followed by a unit, checked at compile time.
  */
 import { HoldfastError } from '../errors/index.ts'
 
-/** `'800ms'`, `'3s'`, `'10m'`, `'24h'`, `'7d'`. A bare number does not compile: it has no unit. */
+/**
+ * A duration such as `'800ms'`, `'3s'`, `'10m'`, `'24h'` or `'7d'`. A number without a unit does
+ * not compile.
+ */
 export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
 const MS_PER_UNIT: Readonly<Record<string, number>> = {
@@ -14,19 +17,20 @@ const MS_PER_UNIT: Readonly<Record<string, number>> = {
   d: 86_400_000,
 }
 
-/** A year, as long as keys are kept: longer is a mistake in every place where Holdfast takes a duration. */
+/** One year, the longest retention of idempotency keys. No option accepts a longer duration. */
 const DURATION_MS_MAX = 366 * 86_400_000
 
 /**
- * The duration in milliseconds.
+ * Converts a duration to milliseconds.
  *
- * @throws HF_DECLARATION_INVALID if it is not a positive decimal number with a unit, at most 366 days.
+ * @throws HF_DECLARATION_INVALID unless it is a positive decimal number with a unit, and at most
+ *   366 days.
  */
 export function durationMs(duration: Duration): number {
   const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(duration) ?? []
   const ms = Number(amount) * (MS_PER_UNIT[unit ?? ''] ?? Number.NaN)
   if (ms > 0 && ms <= DURATION_MS_MAX) return ms
   throw new HoldfastError('HF_DECLARATION_INVALID', {
-    detail: `'${duration}' is not a duration between 0 and 366 days, such as '800ms' or '3s'`,
+    detail: `Invalid duration '${duration}'. Use a positive duration of at most 366 days, such as '800ms' or '3s'.`,
   })
 }

@@ -3,23 +3,23 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { isHoldfastError } from '../errors/index.ts'
 import {
-  compareStamps,
+  compareHlc,
   HybridClock,
-  readStamp,
-  type Stamp,
-  stampedUuid,
-  writeStamp,
+  parseHlc,
+  type HlcTimestamp,
+  createHlcUuid,
+  formatHlc,
 } from './hlc.ts'
 
 const random = { float: () => 0, bytes: (length: number) => new Uint8Array(length).fill(0xff) }
 
-/** A wall clock that the test sets. */
+/** Creates a wall clock that the test controls. */
 function wall(ms: number): { ms: number; wallMs: () => number } {
   const clock = { ms, wallMs: () => clock.ms }
   return clock
 }
 
-test('H1, H2: effects bear later stamps than causes, whatever the clocks of three processes do', () => {
+test('H1, H2: effects have later timestamps than their causes, however three wall clocks drift', () => {
   const moves = fc.array(
     fc.record({
       who: fc.nat({ max: 2 }),
@@ -32,23 +32,23 @@ test('H1, H2: effects bear later stamps than causes, whatever the clocks of thre
     fc.property(moves, (steps) => {
       const walls = [wall(10_000), wall(10_150), wall(9_900)]
       const clocks = walls.map((each) => new HybridClock(each))
-      const last: Stamp[] = clocks.map(() => ({ ms: 0, count: 0 }))
-      for (const { who, stepMs, from } of steps) {
-        const [clock, own] = [clocks[who], walls[who]]
-        const before = last[who] ?? { ms: 0, count: 0 }
-        const heard = from === null ? undefined : last[from]
+      const last: HlcTimestamp[] = clocks.map(() => ({ ms: 0, count: 0 }))
+      for (const { who: index, stepMs, from } of steps) {
+        const [clock, own] = [clocks[index], walls[index]]
+        const before = last[index] ?? { ms: 0, count: 0 }
+        const received = from === null ? undefined : last[from]
         assert.ok(clock && own)
         own.ms += stepMs
-        const now = heard === undefined ? clock.tick() : clock.receive(heard)
-        assert.ok(compareStamps(now, before) > 0)
-        assert.ok(heard === undefined || compareStamps(now, heard) > 0)
-        last[who] = now
+        const now = received === undefined ? clock.tick() : clock.receive(received)
+        assert.ok(compareHlc(now, before) > 0)
+        assert.ok(received === undefined || compareHlc(now, received) > 0)
+        last[index] = now
       }
     }),
   )
 })
 
-test('H3: a clock one hour ahead is refused by name and carries nobody with it', () => {
+test('H3: a timestamp one hour ahead is rejected and does not advance the clock', () => {
   const clock = new HybridClock(wall(1_000_000))
 
   assert.throws(
@@ -58,7 +58,7 @@ test('H3: a clock one hour ahead is refused by name and carries nobody with it',
   assert.deepEqual(clock.tick(), { ms: 1_000_000, count: 0 })
 })
 
-test('H3: a clock that ran ahead for an hour is believed again as soon as it is set', () => {
+test('H3: a clock that was an hour ahead is accepted again as soon as it is corrected', () => {
   const [broken, other] = [wall(1_000_000), wall(1_000_000)]
   const clock = new HybridClock(broken)
   const listener = new HybridClock(other)
@@ -66,13 +66,13 @@ test('H3: a clock that ran ahead for an hour is believed again as soon as it is 
   clock.tick()
 
   broken.ms = other.ms
-  const stamp = clock.tick()
+  const timestamp = clock.tick()
 
-  assert.deepEqual(stamp, { ms: 1_000_000, count: 0 })
-  assert.ok(compareStamps(listener.receive(stamp), stamp) > 0)
+  assert.deepEqual(timestamp, { ms: 1_000_000, count: 0 })
+  assert.ok(compareHlc(listener.receive(timestamp), timestamp) > 0)
 })
 
-test('H1: the count runs over into the next millisecond', () => {
+test('H1: the counter overflows into the next millisecond', () => {
   const clock = new HybridClock(wall(5))
   clock.receive({ ms: 5, count: 0xfffe })
 
@@ -85,30 +85,30 @@ test('H1: the count runs over into the next millisecond', () => {
   )
 })
 
-test('stamps and the ids made of them sort as text like the stamps', () => {
-  const stamp = fc.record({ ms: fc.nat({ max: 2 ** 31 - 1 }), count: fc.nat({ max: 0xffff }) })
+test('formatted timestamps and their UUIDs sort in timestamp order', () => {
+  const timestamp = fc.record({ ms: fc.nat({ max: 2 ** 31 - 1 }), count: fc.nat({ max: 0xffff }) })
   fc.assert(
-    fc.property(stamp, stamp, (left, right) => {
-      const order = Math.sign(compareStamps(left, right))
-      const texts = [writeStamp, (each: Stamp) => stampedUuid(each, random)]
+    fc.property(timestamp, timestamp, (left, right) => {
+      const order = Math.sign(compareHlc(left, right))
+      const texts = [formatHlc, (each: HlcTimestamp) => createHlcUuid(each, random)]
       for (const text of texts) {
         const [a, b] = [text(left), text(right)]
         assert.equal(a < b ? -1 : a > b ? 1 : 0, order)
       }
-      const again = readStamp(writeStamp(left))
-      assert.equal(again && compareStamps(again, left), 0)
+      const again = parseHlc(formatHlc(left))
+      assert.equal(again && compareHlc(again, left), 0)
     }),
   )
 })
 
-test('an id made of a stamp is a UUID of version 7', () => {
-  const id = stampedUuid({ ms: 0x0192_3456_789a, count: 0xabcd }, random)
+test('the UUID of a timestamp is a version 7 UUID', () => {
+  const id = createHlcUuid({ ms: 0x0192_3456_789a, count: 0xabcd }, random)
 
   assert.equal(id, '01923456-789a-7abc-b7ff-ffffffffffff')
 })
 
-test('what is no stamp is not read as one', () => {
-  assert.deepEqual(['', '0', 'g'.repeat(16), '0'.repeat(17)].map(readStamp), [
+test('malformed timestamps are not parsed', () => {
+  assert.deepEqual(['', '0', 'g'.repeat(16), '0'.repeat(17)].map(parseHlc), [
     undefined,
     undefined,
     undefined,

@@ -1,30 +1,31 @@
 /**
- * A hybrid logical clock: moments close to the time of day that never contradict cause and effect.
+ * Hybrid logical clock (HLC): timestamps that stay close to wall-clock time and respect causality.
  *
- * Intuition: the wall clock says when, but two machines disagree and one machine steps back. So each
- * process keeps the latest moment that it has said or heard of, and counts on from there while its
- * own clock is behind. What was caused by something then always bears the later stamp.
+ * Wall clocks differ between machines and can move backward. Each process therefore tracks the
+ * latest timestamp that it has issued or received, and increments a counter while its own wall
+ * clock is behind. An effect then always has a later timestamp than its cause.
  *
- * For ids, traces and the order in which people read. Not for leases (the database's clock), the order
- * of messages (the outbox's sequence) or the question who wrote last: of two writes that did not know
- * of each other, no clock can say it.
+ * Use these timestamps for IDs, traces and display order. Do not use them for leases (use the
+ * database clock), for message order (use the outbox sequence), or to decide which write was last.
+ * No clock can order concurrent writes.
  *
  * Invariants:
- *   H1. Each stamp that `tick` and `receive` give is greater than all before it, unless the wall clock was set back by
- *       more than `driftMsMax`.
- *   H2. It is greater than the stamp that was received.
- *   H3. It is at most `driftMsMax` ahead of the wall clock. A stamp further ahead is refused, or one broken clock
- *       would carry all others with it; and a clock that was broken begins anew once it is set right, or everybody
- *       would refuse it for as long as it had run ahead.
+ *   H1. Each timestamp from `tick` or `receive` is greater than all earlier ones, unless the wall
+ *       clock was set back by more than `driftMsMax`.
+ *   H2. The result of `receive` is greater than the received timestamp.
+ *   H3. A timestamp is at most `driftMsMax` ahead of the wall clock. Received timestamps further
+ *       ahead are rejected, so that one faulty clock cannot advance all others. A faulty clock
+ *       resets once it is corrected, because peers would otherwise keep rejecting it until real
+ *       time caught up.
  *
- * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014); the refusal is that of
+ * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). The rejection follows
  * CockroachDB's `hlc.UpdateAndCheckMaxOffset`.
  */
 import { HoldfastError } from '../errors/index.ts'
 import type { Clock, Random } from '../world/index.ts'
 
-/** A moment: milliseconds since 1970, and a count within the millisecond. */
-export interface Stamp {
+/** An HLC timestamp: milliseconds since the Unix epoch, and a counter within that millisecond. */
+export interface HlcTimestamp {
   /** Below 2^48. */
   readonly ms: number
   /** Below 2^16. */
@@ -32,50 +33,50 @@ export interface Stamp {
 }
 
 /**
- * How far ahead a received stamp may be, in ms: above what clocks that are kept by NTP differ by, and
- * above what operators step them by; below what would make an id useless for people.
+ * How far ahead a received timestamp may be, in ms. This exceeds typical NTP offsets and manual
+ * adjustments, but keeps the time in an ID meaningful.
  */
 const DRIFT_MS_MAX = 60_000
 
 const COUNT_MAX = 0xffff
 
-const NEVER: Stamp = { ms: 0, count: 0 }
+const ZERO: HlcTimestamp = { ms: 0, count: 0 }
 
-/** The clock of one process. */
+/** The hybrid logical clock of one process. */
 export class HybridClock {
   readonly #wall: Pick<Clock, 'wallMs'>
   readonly #driftMsMax: number
-  #last: Stamp = NEVER
+  #last: HlcTimestamp = ZERO
 
   constructor(wall: Pick<Clock, 'wallMs'>, driftMsMax: number = DRIFT_MS_MAX) {
     this.#wall = wall
     this.#driftMsMax = driftMsMax
   }
 
-  /** The stamp of something that happens here and now. */
-  tick(): Stamp {
+  /** Returns the timestamp for a local event. */
+  tick(): HlcTimestamp {
     return this.#advance(this.#latest())
   }
 
   /**
-   * The stamp of the arrival of something stamped elsewhere.
+   * Merges a timestamp from another process and returns the timestamp of its receipt.
    *
-   * @throws HF_CLOCK_SKEW (effect none) if that stamp is further ahead than `driftMsMax`.
+   * @throws HF_CLOCK_SKEW (effect none) if the timestamp is more than `driftMsMax` ahead.
    */
-  receive(stamp: Stamp): Stamp {
-    const aheadMs = stamp.ms - this.#wallMs()
-    if (aheadMs > this.#driftMsMax) throw skewed(aheadMs, this.#driftMsMax)
+  receive(timestamp: HlcTimestamp): HlcTimestamp {
+    const aheadMs = timestamp.ms - this.#wallMs()
+    if (aheadMs > this.#driftMsMax) throw createSkewError(aheadMs, this.#driftMsMax)
     const latest = this.#latest()
-    return this.#advance(compareStamps(stamp, latest) > 0 ? stamp : latest)
+    return this.#advance(compareHlc(timestamp, latest) > 0 ? timestamp : latest)
   }
 
-  /** The last stamp, unless it is from a time when the wall clock was wrong. */
-  #latest(): Stamp {
-    return this.#last.ms - this.#wallMs() > this.#driftMsMax ? NEVER : this.#last
+  /** Returns the last timestamp, unless it was issued while the wall clock was too far ahead. */
+  #latest(): HlcTimestamp {
+    return this.#last.ms - this.#wallMs() > this.#driftMsMax ? ZERO : this.#last
   }
 
-  /** The next stamp after `latest`, and not before the wall clock. */
-  #advance(latest: Stamp): Stamp {
+  /** Issues the next timestamp that is after `latest` and not before the wall clock. */
+  #advance(latest: HlcTimestamp): HlcTimestamp {
     const wallMs = this.#wallMs()
     this.#last = wallMs > latest.ms ? { ms: wallMs, count: 0 } : successor(latest)
     return this.#last
@@ -86,8 +87,8 @@ export class HybridClock {
   }
 }
 
-/** The hybrid clock that belongs to a wall clock: whoever has the one has the other. */
-export function hybridOf(wall: Clock): HybridClock {
+/** Returns the hybrid clock associated with a wall clock, creating it on first use. */
+export function getHybridClock(wall: Clock): HybridClock {
   const known = clocks.get(wall)
   if (known !== undefined) return known
   const fresh = new HybridClock(wall)
@@ -95,36 +96,40 @@ export function hybridOf(wall: Clock): HybridClock {
   return fresh
 }
 
-// Services of one process share its wall clock, and so its stamps.
+// Services in one process share a wall clock, and therefore share a hybrid clock.
 const clocks = new WeakMap<Clock, HybridClock>()
 
-function successor({ ms, count }: Stamp): Stamp {
+function successor({ ms, count }: HlcTimestamp): HlcTimestamp {
   return count < COUNT_MAX ? { ms, count: count + 1 } : { ms: ms + 1, count: 0 }
 }
 
-/** Negative if `left` is earlier, positive if it is later. */
-export function compareStamps(left: Stamp, right: Stamp): number {
+/**
+ * Returns a negative number if `left` is earlier, a positive number if it is later, and 0 if they
+ * are equal.
+ */
+export function compareHlc(left: HlcTimestamp, right: HlcTimestamp): number {
   return left.ms - right.ms || left.count - right.count
 }
 
-/** 16 hexadecimal digits, which sort as text like the stamps. */
-export function writeStamp({ ms, count }: Stamp): string {
+/** Formats a timestamp as 16 hexadecimal digits, which sort in timestamp order. */
+export function formatHlc({ ms, count }: HlcTimestamp): string {
   return ms.toString(16).padStart(12, '0') + count.toString(16).padStart(4, '0')
 }
 
-/** The stamp that `writeStamp` wrote; `undefined` if it did not write this. */
-export function readStamp(text: string): Stamp | undefined {
+/** Parses the output of `formatHlc`. Returns `undefined` for any other text. */
+export function parseHlc(text: string): HlcTimestamp | undefined {
   if (!/^[0-9a-f]{16}$/.test(text)) return undefined
   return { ms: Number.parseInt(text.slice(0, 12), 16), count: Number.parseInt(text.slice(12), 16) }
 }
 
 /**
- * An identifier that sorts like its stamp, also as text.
+ * Creates a UUID whose text sorts in timestamp order.
  *
- * @see RFC 9562, section 5.7 (UUID version 7): 48 bits of milliseconds, the count in the 12 bits after
- *   the version and the 4 after the variant (section 6.2, method 1), then 58 bits of randomness.
+ * @see RFC 9562, section 5.7 (UUID version 7). The layout is 48 bits of milliseconds, the counter
+ *   in the 12 bits after the version and the 4 bits after the variant (section 6.2, method 1), and
+ *   58 random bits.
  */
-export function stampedUuid({ ms, count }: Stamp, random: Random): string {
+export function createHlcUuid({ ms, count }: HlcTimestamp, random: Random): string {
   const tail = random.bytes(8)
   tail[0] = 0x80 | ((count & 0xf) << 2) | ((tail[0] ?? 0) & 0x3)
   const hex = Array.from(tail, (byte) => byte.toString(16).padStart(2, '0')).join('')
@@ -133,8 +138,8 @@ export function stampedUuid({ ms, count }: Stamp, random: Random): string {
   return `${time.slice(0, 8)}-${time.slice(8)}-${middle}-${hex.slice(0, 4)}-${hex.slice(4)}`
 }
 
-function skewed(aheadMs: number, limitMs: number): HoldfastError {
+function createSkewError(aheadMs: number, limitMs: number): HoldfastError {
   return new HoldfastError('HF_CLOCK_SKEW', {
-    detail: `the sender's clock is ${Math.ceil(aheadMs)} ms ahead of this one, the limit is ${limitMs} ms`,
+    detail: `The sender's clock is ${Math.ceil(aheadMs)} ms ahead of this host's clock. The limit is ${limitMs} ms.`,
   })
 }

@@ -3,4 +3,4 @@
  */
 export { Deadline } from './deadline.ts'
 export { type Duration, durationMs } from './duration.ts'
-export { hybridOf, readStamp, stampedUuid, writeStamp } from './hlc.ts'
+export { getHybridClock, parseHlc, createHlcUuid, formatHlc } from './hlc.ts'

@@ -17,16 +17,16 @@ export type {
   WireResponse,
 } from './network.ts'
 export {
-  afterIfAlive,
-  afterPromises,
-  endOfTurn,
+  afterUnref,
+  afterMicrotasks,
+  afterIo,
   nodeClock,
   nodeRandom,
   nodeTimers,
-  nodeWheel,
+  createNodeTimerWheel,
   utf8,
 } from './node.ts'
 export { randomHex, randomInteger, uuid } from './random.ts'
-export { isoMoment, momentOf, momentOfHttp, parseTimestamp } from './timestamp.ts'
-export { type Reason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
+export { formatTimestamp, parseDateMs, parseHttpDateMs, parseTimestamp } from './timestamp.ts'
+export { type TimeoutReason, sleep, TimedSignal, timerAt, withDeadline } from './wait.ts'
 export type { Clock, Network, Random, Timers, World } from './world.ts'

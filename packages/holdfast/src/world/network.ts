@@ -1,20 +1,26 @@
 /**
- * What crosses the network, independent of who carries it: node:http, a `fetch` handler, or the
- * simulated network. Header names are lower case; bodies are bytes; nothing is shared by reference.
+ * Request, response and listener types shared by all networks: `node:http`, `fetch` handlers and
+ * the simulator.
+ *
+ * Header names are lowercase, bodies are bytes, and nothing is shared by reference between sender
+ * and receiver.
  */
 
-/** A place to listen. `port` 0 lets the system choose. */
+/** An address to listen on. Port 0 lets the operating system choose a port. */
 export interface Address {
   readonly host: string
   readonly port: number
-  /** True where strangers connect: they get no sessions, past which a proxy in front sees nothing. */
+  /**
+   * True for a port that external clients use. It disables the mux transport, which a reverse proxy
+   * cannot inspect.
+   */
   readonly isPublic?: boolean
 }
 
-/** One request as the caller hands it to the network. */
+/** A request that a caller passes to the network. */
 export interface OutgoingRequest {
   readonly method: string
-  /** Path with query, beginning with `/`. */
+  /** The path and query string, starting with `/`. */
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   /**
@@ -23,17 +29,22 @@ export interface OutgoingRequest {
    */
   readonly withheldHeaders?: Readonly<Record<string, string>> | undefined
   readonly body: Uint8Array | undefined
-  /** Aborts the exchange; the network then rejects at once and releases the connection. */
+  /** Aborts the request. The network then rejects immediately and releases the connection. */
   readonly signal: AbortSignal
-  /** The same for a network that listens once and asks no more: no signal is made. @defaultValue the signal */
+  /**
+   * A cheaper alternative to `signal` that avoids creating an `AbortSignal` for one listener.
+   * @defaultValue `signal`
+   */
   readonly abort?: Abort | undefined
-  /** Answers over this many bytes are refused. */
-  readonly answerBytesMax: number
-  /** What may carry it; a network that has no sessions, or meets somebody who has none, uses HTTP. @defaultValue 'http' */
+  /** Larger responses are rejected. */
+  readonly responseBytesMax: number
+  /**
+   * The preferred transport. HTTP is used if either side does not support mux. @defaultValue 'http'
+   */
   readonly transport?: Transport | undefined
 }
 
-/** What a network needs of a signal. */
+/** The subset of `AbortSignal` that a network needs. */
 export interface Abort {
   readonly aborted: boolean
   readonly reason: unknown
@@ -41,7 +52,7 @@ export interface Abort {
   removeEventListener(type: 'abort', listener: AbortListener): void
 }
 
-/** Whoever is told of an abort. An object, because a function would be made for each request. */
+/** Receives an abort event. It is an object so that no closure is allocated per request. */
 export interface AbortListener {
   handleEvent(): void
 }
@@ -49,47 +60,53 @@ export interface AbortListener {
 /** `'mux'` multiplexes many requests over one connection. Both transports have the same semantics. */
 export type Transport = 'http' | 'mux'
 
-/** One request as the callee receives it. The body is read on demand, so that refusing is cheap. */
+/**
+ * A request as the callee receives it. The body is read on demand, so that rejecting a request is
+ * cheap.
+ */
 export interface IncomingRequest {
   readonly method: string
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   /**
-   * The body: now if it lies at hand, or later.
+   * Returns the body, synchronously if it is already buffered.
    *
-   * @throws HF_BODY_TOO_LARGE once more than `bytesMax` bytes arrived; the rest is not read.
+   * @throws HF_BODY_TOO_LARGE once more than `bytesMax` bytes have arrived. The rest is not read.
    */
   readonly readBody: (bytesMax: number) => Uint8Array | Promise<Uint8Array>
-  /** Aborts when the caller went away. */
+  /** Aborts when the caller disconnects or cancels the request. */
   readonly signal: AbortSignal
-  /** The same for who listens once: no signal is made. @defaultValue the signal */
+  /**
+   * A cheaper alternative to `signal` that avoids creating an `AbortSignal` for one listener.
+   * @defaultValue `signal`
+   */
   readonly abort?: Abort | undefined
   /**
-   * Who calls, where the transport has proved it, as by the name in a client's certificate: it wins over what the
-   * headers say. @defaultValue nobody has proved anything
+   * The caller's identity if the transport authenticated it, for example from a client certificate.
+   * It takes precedence over the headers.
    */
   readonly caller?: string
   /** The IP address of the connection's peer. @defaultValue unknown: all such clients share one rate limit */
   readonly remoteAddress?: string | undefined
 }
 
-/** One answer. */
+/** A response with a fully buffered body. */
 export interface WireResponse {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
 }
 
-/** A service seen from the network. Must not reject: a failure is an answer, too. */
+/** Handles the requests to a service. It must report failures as responses and never reject. */
 export type WireHandler = (request: IncomingRequest) => Promise<WireResponse>
 
 /** An open port. */
 export interface Listener {
-  /** `http://host:port`, with the port that was really taken. */
+  /** The origin as `http://host:port`, with the port that was actually bound. */
   readonly origin: string
   /**
-   * Stops accepting, ends idle connections, and resolves when the open exchanges have ended. Whoever neither
-   * finishes nor leaves is waited for no longer than a bound.
+   * Stops accepting connections, closes idle ones, and resolves when the requests in flight have
+   * ended. The wait for clients that neither finish nor disconnect is bounded.
    */
   close(): Promise<void>
 }

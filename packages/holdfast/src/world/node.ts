@@ -1,22 +1,22 @@
 /**
- * The real world's clock, timers and randomness: Node's own, taken at the time of the call.
+ * The Node.js implementations of the clock, timers and randomness.
  *
- * The functions look the globals up late, so that a user's test that replaces them is respected.
+ * Globals are looked up on each call, so that tests can replace them with fakes.
  */
 import { getRandomValues } from 'node:crypto'
 import { TimerWheel } from './timer-wheel.ts'
 import type { Clock, Random, Timers } from './world.ts'
 
-/** The longest delay that a Node timer can hold, in ms; longer ones would fire at once. */
+/** The maximum delay of a Node.js timer, in ms. A longer delay would fire immediately. */
 const DELAY_MS_MAX = 2_147_483_647
 
-/** Node's clocks. */
+/** The Node.js monotonic and wall clocks. */
 export const nodeClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
 }
 
-/** Node's timers. They keep the process alive until they ran or were cancelled. */
+/** Node.js timers, which keep the process alive until they fire or are canceled. */
 export const nodeTimers: Timers = {
   after(delayMs, run) {
     const timer = setTimeout(run, Math.min(Math.max(delayMs, 0), DELAY_MS_MAX))
@@ -24,42 +24,48 @@ export const nodeTimers: Timers = {
   },
 }
 
-/** As `nodeTimers.after`, but the process does not stay alive for it. */
-export function afterIfAlive(delayMs: number, run: () => void): () => void {
+/** Works like `nodeTimers.after`, but does not keep the process alive. */
+export function afterUnref(delayMs: number, run: () => void): () => void {
   const timer = setTimeout(run, delayMs).unref()
   return () => clearTimeout(timer)
 }
 
-/** Runs something once this turn of the event loop has done its I/O: what was asked meanwhile goes together. */
-export function endOfTurn(run: () => void): void {
+/**
+ * Runs a callback after the I/O phase of the current event-loop iteration, so that work queued
+ * until then can be batched.
+ */
+export function afterIo(run: () => void): void {
   setImmediate(run)
 }
 
 /**
- * Runs something once all that is settled has been followed, in the same turn of the event loop: what one
- * half of a chunk of messages brought about goes on before the other half is read, and no turn is paid.
+ * Runs a callback after the microtask queue has drained, within the same event-loop iteration. Work
+ * triggered by one part of a chunk of messages can then proceed before the rest is read, without
+ * waiting for another iteration.
  */
-export function afterPromises(run: () => void): void {
+export function afterMicrotasks(run: () => void): void {
   queueMicrotask(() => process.nextTick(run))
 }
 
 /**
- * Timers that share one of Node's: for the deadlines of calls, of which nearly all are cancelled.
+ * Creates timers that share a single Node.js timer. They are intended for call deadlines, nearly
+ * all of which are canceled.
  *
- * After a computation Node runs the timers that became due before it reads what arrived meanwhile. So the
- * alarm lets it read first: who has answered in time is heard, and not told that he is late.
+ * After a long computation, Node.js runs expired timers before it reads pending I/O. These timers
+ * therefore fire after the I/O phase, so that a response that arrived in time is not reported as a
+ * timeout.
  */
-export function nodeWheel(): Timers {
+export function createNodeTimerWheel(): Timers {
   let timer: NodeJS.Timeout | undefined
-  let turn: NodeJS.Immediate | undefined
+  let immediate: NodeJS.Immediate | undefined
   const wheel = new TimerWheel(nodeClock, {
-    set(delayMs, ring) {
+    set(delayMs, fire) {
       clearTimeout(timer)
-      clearImmediate(turn)
-      const readFirst = (): void => {
-        turn = setImmediate(ring)
+      clearImmediate(immediate)
+      const fireAfterIo = (): void => {
+        immediate = setImmediate(fire)
       }
-      timer = setTimeout(readFirst, Math.min(delayMs, DELAY_MS_MAX))
+      timer = setTimeout(fireAfterIo, Math.min(delayMs, DELAY_MS_MAX))
     },
     keepAlive(isNeeded) {
       if (isNeeded) timer?.ref()
@@ -69,16 +75,19 @@ export function nodeWheel(): Timers {
   return {
     after: (delayMs, run) => wheel.after(delayMs, run),
     at: (atMs, due) => wheel.at(atMs, due),
-    nextTurn: endOfTurn,
+    nextIteration: afterIo,
   }
 }
 
-/** A text in UTF-8. Node's `Buffer` does in a sixth of the time what a `TextEncoder` does. */
+/** Encodes a string as UTF-8. `Buffer` is six times faster than `TextEncoder`. */
 export function utf8(text: string): Uint8Array {
   return Buffer.from(text)
 }
 
-/** Bytes that are fetched at once: asking the operating system costs more than 256 of them. */
+/**
+ * The number of random bytes fetched at once. The overhead of one fetch exceeds the cost of
+ * generating 256 bytes.
+ */
 const POOL_BYTES = 4_096
 
 const pool = new Uint8Array(POOL_BYTES)
@@ -86,7 +95,7 @@ const view = new DataView(pool.buffer)
 let poolHex = ''
 let poolUsed = POOL_BYTES
 
-/** Randomness from the operating system. No byte of the pool is given out twice. */
+/** Random values from the operating system. No byte of the pool is used twice. */
 export const nodeRandom: Required<Random> = {
   float: () => view.getUint32(take(4)) / 2 ** 32,
   bytes: (length) => {
@@ -101,11 +110,11 @@ export const nodeRandom: Required<Random> = {
   },
 }
 
-/** Where the next `length` unused bytes of the pool begin. */
+/** Reserves `length` unused bytes of the pool and returns their offset. */
 function take(length: number): number {
   if (poolUsed + length > POOL_BYTES) {
     getRandomValues(pool)
-    // Written once for all who want digits: a part of a string costs nothing, hexadecimal does.
+    // Encode the whole pool once, because slicing a string is much cheaper than hex encoding.
     poolHex = Buffer.from(pool.buffer).toString('hex')
     poolUsed = 0
   }

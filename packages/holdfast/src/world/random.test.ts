@@ -9,15 +9,15 @@ test('a random integer is at least 0 and below its bound', () => {
     fc.property(
       fc.integer({ min: 1, max: 1_000_000 }),
       fc.double({ min: 0, max: 1 - 2 ** -32, noNaN: true }),
-      (below, draw) => {
-        const value = randomInteger({ float: () => draw, bytes: () => new Uint8Array() }, below)
+      (below, sample) => {
+        const value = randomInteger({ float: () => sample, bytes: () => new Uint8Array() }, below)
         assert.ok(Number.isInteger(value) && value >= 0 && value < below)
       },
     ),
   )
 })
 
-test('an id is a UUID of version 7 whose first 48 bits are the milliseconds', () => {
+test('an ID is a version 7 UUID whose first 48 bits are the time in milliseconds', () => {
   const wallMs = 1_795_000_000_123
   const id = uuid(nodeRandom, wallMs)
 
@@ -25,7 +25,7 @@ test('an id is a UUID of version 7 whose first 48 bits are the milliseconds', ()
   assert.equal(Number.parseInt(id.replaceAll('-', '').slice(0, 12), 16), wallMs)
 })
 
-test('ids of later milliseconds sort behind ids of earlier ones', () => {
+test('IDs from later milliseconds sort after IDs from earlier ones', () => {
   const earlier = uuid(nodeRandom, 1_795_000_000_123)
   const later = uuid(nodeRandom, 1_795_000_000_124)
   assert.ok(earlier < later)

@@ -1,54 +1,54 @@
 /**
- * Goal: the wheel is indistinguishable from timers that are each set on their own. Method: a clock that
- * the test moves, an alarm that the test rings, and as model a list that is sorted anew each time.
+ * Tests that the timer wheel behaves like independent timers. It runs on a fake clock and host
+ * timer, and is compared with a sorted list.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { type Alarm, TimerWheel } from './timer-wheel.ts'
+import { type HostTimer, TimerWheel } from './timer-wheel.ts'
 
-/** A wheel whose time passes when the test says so, alarm by alarm. */
-class Dial implements Alarm {
+/** A timer wheel with a fake clock and host timer, which the test advances. */
+class FakeHost implements HostTimer {
   readonly wheel: TimerWheel
   nowMs: number
-  /** When the alarm rings. */
+  /** When the host timer fires. */
   atMs = Number.POSITIVE_INFINITY
-  isKept = false
-  alarms = 0
-  #ring = (): void => undefined
+  keepsAlive = false
+  fireCount = 0
+  #callback = (): void => undefined
 
   constructor(startMs = 0) {
     this.nowMs = startMs
     this.wheel = new TimerWheel({ monotonicMs: () => this.nowMs, wallMs: () => 0 }, this)
   }
 
-  set(delayMs: number, ring: () => void): void {
+  set(delayMs: number, fire: () => void): void {
     this.atMs = this.nowMs + delayMs
-    this.#ring = ring
-    this.isKept = true
+    this.#callback = fire
+    this.keepsAlive = true
   }
 
   keepAlive(isNeeded: boolean): void {
-    this.isKept = isNeeded
+    this.keepsAlive = isNeeded
   }
 
   advance(ms: number): void {
     const untilMs = this.nowMs + ms
-    while (this.atMs <= untilMs) this.#rings(this.atMs)
+    while (this.atMs <= untilMs) this.#fire(this.atMs)
     this.nowMs = untilMs
   }
 
-  /** Time passes while nobody looks, as it does while a handler computes. */
+  /** Advances time without firing timers on the way, as a blocked event loop does. */
   stall(ms: number): void {
     this.nowMs += ms
-    while (this.atMs <= this.nowMs) this.#rings(this.nowMs)
+    while (this.atMs <= this.nowMs) this.#fire(this.nowMs)
   }
 
-  #rings(atMs: number): void {
+  #fire(atMs: number): void {
     this.nowMs = atMs
     this.atMs = Number.POSITIVE_INFINITY
-    this.alarms += 1
-    this.#ring()
+    this.fireCount += 1
+    this.#callback()
   }
 }
 
@@ -57,7 +57,9 @@ type Move =
   | { readonly do: 'cancel'; readonly which: number }
   | { readonly do: 'advance' | 'stall'; readonly ms: number }
 
-/** Time stands at halves between the moves, so that no timer is set in a millisecond that was looked at. */
+/**
+ * Starts at half a millisecond, so that no timer is set for a tick that has already been processed.
+ */
 const START_MS = 4_000.5
 const delay = fc.oneof(fc.integer({ min: 0, max: 20 }), fc.integer({ min: 0, max: 9_000 }))
 
@@ -67,39 +69,39 @@ const move: fc.Arbitrary<Move> = fc.oneof(
   fc.record({ do: fc.constantFrom('advance' as const, 'stall' as const), ms: delay }),
 )
 
-test('W1, W2, W3, W4: any timers run once, in order, not early, at most a millisecond late, and hold the process while they wait', () => {
+test('W1, W2, W3, W4: timers fire once, in order, at most 1 ms late, and keep the process alive while pending', () => {
   fc.assert(fc.property(fc.array(move, { maxLength: 60 }), play), { numRuns: 400, seed: 11 })
 })
 
-interface Planned {
+interface ExpectedTimer {
   readonly id: number
   readonly dueMs: number
 }
 
-function isDue({ dueMs }: Planned, nowMs: number): boolean {
+function isDue({ dueMs }: ExpectedTimer, nowMs: number): boolean {
   return Math.ceil(dueMs) <= nowMs
 }
 
 function play(moves: readonly Move[]): void {
-  const dial = new Dial(START_MS)
+  const host = new FakeHost(START_MS)
   const ran: number[] = []
   const cancels: (() => void)[] = []
-  let planned: Planned[] = []
+  let planned: ExpectedTimer[] = []
   const set = (delayMs: number): void => {
     const id = cancels.length
-    const dueMs = dial.nowMs + delayMs
+    const dueMs = host.nowMs + delayMs
     planned.push({ id, dueMs })
     const run = (): void => {
-      assert.ok(dial.nowMs >= dueMs, `W1: ${id} ran ${dueMs - dial.nowMs} ms early`)
+      assert.ok(host.nowMs >= dueMs, `W1: ${id} ran ${dueMs - host.nowMs} ms early`)
       ran.push(id)
     }
-    if (id % 2 === 0) return void cancels.push(dial.wheel.after(delayMs, run))
-    const timer = dial.wheel.at(dueMs, { onTime: run })
+    if (id % 2 === 0) return void cancels.push(host.wheel.after(delayMs, run))
+    const timer = host.wheel.at(dueMs, { onTime: run })
     cancels.push(() => timer.cancel())
   }
   const due = (): number[] => {
-    const now = planned.filter((each) => isDue(each, dial.nowMs))
-    planned = planned.filter((each) => !isDue(each, dial.nowMs))
+    const now = planned.filter((each) => isDue(each, host.nowMs))
+    planned = planned.filter((each) => !isDue(each, host.nowMs))
     return now.toSorted((one, other) => one.dueMs - other.dueMs).map(({ id }) => id)
   }
   for (const each of moves) {
@@ -108,31 +110,31 @@ function play(moves: readonly Move[]): void {
       cancels[each.which]?.()
       planned = planned.filter(({ id }) => id !== each.which)
     }
-    if (each.do === 'advance') dial.advance(each.ms)
-    if (each.do === 'stall') dial.stall(each.ms)
+    if (each.do === 'advance') host.advance(each.ms)
+    if (each.do === 'stall') host.stall(each.ms)
     if (each.do === 'advance' || each.do === 'stall') {
       assert.deepEqual(ran.splice(0), due())
     }
-    assert.equal(dial.wheel.waiting, planned.length)
-    assert.equal(dial.isKept, planned.length > 0)
+    assert.equal(host.wheel.pending, planned.length)
+    assert.equal(host.keepsAlive, planned.length > 0)
     const firstMs = Math.min(...planned.map(({ dueMs }) => dueMs))
-    assert.ok(dial.atMs <= Math.max(dial.nowMs, firstMs) + 1, 'W3: the alarm comes too late')
+    assert.ok(host.atMs <= Math.max(host.nowMs, firstMs) + 1, 'W3: the host timer is set too late')
   }
 }
 
-test('a thousand deadlines that are cancelled in time ring once, and not once each', () => {
-  const dial = new Dial()
+test('a thousand deadlines that are canceled in time fire the host timer only once', () => {
+  const host = new FakeHost()
 
   for (let n = 0; n < 1_000; n += 1) {
-    dial.wheel.after(1_000, () => assert.fail('it was cancelled'))()
-    dial.advance(1)
+    host.wheel.after(1_000, () => assert.fail('a canceled timer fired'))()
+    host.advance(1)
   }
-  dial.advance(10_000)
+  host.advance(10_000)
 
-  assert.equal(dial.alarms, 1)
+  assert.equal(host.fireCount, 1)
 })
 
-test('behind the alarm a moment is waited for without a look at the clock', () => {
+test('setting a timer later than the host timer does not read the clock', () => {
   let readings = 0
   const clock = { monotonicMs: () => (readings += 1), wallMs: () => 0 }
   const wheel = new TimerWheel(clock, { set: () => {}, keepAlive: () => {} })
@@ -145,43 +147,43 @@ test('behind the alarm a moment is waited for without a look at the clock', () =
   assert.equal(readings, before)
 })
 
-test('W2: a timer that is set by a timer runs after those that were due with it', () => {
-  const dial = new Dial()
+test('W2: a timer set by a callback runs after the timers that were already due', () => {
+  const host = new FakeHost()
   const ran: string[] = []
-  dial.wheel.after(5, () => {
+  host.wheel.after(5, () => {
     ran.push('first')
-    dial.wheel.after(0, () => ran.push('set by the first'))
+    host.wheel.after(0, () => ran.push('set by the first'))
   })
-  dial.wheel.after(5, () => ran.push('second'))
+  host.wheel.after(5, () => ran.push('second'))
 
-  dial.advance(6)
+  host.advance(6)
 
   assert.deepEqual(ran, ['first', 'second', 'set by the first'])
 })
 
-test('W1: a timer that another one of its millisecond cancels does not run', () => {
-  const dial = new Dial()
+test('W1: a timer canceled by another timer of the same millisecond does not run', () => {
+  const host = new FakeHost()
   const cancels: (() => void)[] = []
-  dial.wheel.after(5, () => cancels.forEach((cancel) => cancel()))
-  cancels.push(dial.wheel.after(5, () => assert.fail('it was cancelled')))
+  host.wheel.after(5, () => cancels.forEach((cancel) => cancel()))
+  cancels.push(host.wheel.after(5, () => assert.fail('a canceled timer fired')))
 
-  dial.advance(10)
+  host.advance(10)
 
-  assert.equal(dial.wheel.waiting, 0)
+  assert.equal(host.wheel.pending, 0)
 })
 
-test('W5: a timer that throws takes no other with it', () => {
-  const dial = new Dial()
+test('W5: a callback that throws does not prevent other timers from running', () => {
+  const host = new FakeHost()
   let ran = 0
-  dial.wheel.after(5, () => {
+  host.wheel.after(5, () => {
     throw new Error('a bug')
   })
-  dial.wheel.after(5, () => (ran += 1))
-  dial.wheel.after(7, () => (ran += 1))
+  host.wheel.after(5, () => (ran += 1))
+  host.wheel.after(7, () => (ran += 1))
 
-  assert.throws(() => dial.advance(10), /a bug/)
-  dial.advance(10)
+  assert.throws(() => host.advance(10), /a bug/)
+  host.advance(10)
 
   assert.equal(ran, 2)
-  assert.equal(dial.isKept, false)
+  assert.equal(host.keepsAlive, false)
 })

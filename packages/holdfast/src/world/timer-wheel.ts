@@ -1,60 +1,65 @@
 /**
- * A timer wheel: the timers of one world on a single timer of the machine.
+ * Timer wheel: multiplexes many timers onto a single host timer.
  *
- * Intuition: a dial with one slot for each of the next 4,096 milliseconds. To set a timer is to hang
- * it into the slot of its millisecond, to cancel one is to unhook it; nothing is sorted, and nothing
- * is made at the machine. One alarm rings at the first slot that is not empty. Nearly every timer of
- * an edge is a deadline that is cancelled a moment later, so nearly none of them ever meets the alarm.
+ * The wheel has one slot for each of the next 4,096 milliseconds. Setting a timer links it into its
+ * slot, and canceling unlinks it. Neither operation sorts anything or creates a host timer. The
+ * host timer is set for the first occupied slot. Nearly all timers are call deadlines that are
+ * canceled soon afterward, so it rarely fires.
  *
  * Invariants:
- *   W1. A timer runs once, not before its time by the clock, and not after it was cancelled.
- *   W2. Timers run in the order of their milliseconds; those of one millisecond in the order of setting.
- *   W3. While a timer waits, the alarm is set for its millisecond or for one before it.
- *   W4. The alarm keeps the process alive exactly while a timer waits.
- *   W5. A timer that throws takes no other with it.
+ *   W1. A timer runs once, never before its time and never after it was canceled.
+ *   W2. Timers run in order of their millisecond, and within a millisecond in the order they were
+ *       set.
+ *   W3. While a timer is pending, the host timer is set for the same or an earlier millisecond.
+ *   W4. The host timer keeps the process alive exactly while a timer is pending.
+ *   W5. A callback that throws does not prevent other timers from running.
  *
- * What waits for longer than one turn of the dial stays in its slot and is passed over once a turn.
- * The clock is read only to set the alarm: to hang a timer up behind the alarm needs no present.
+ * A timer that is more than one rotation away stays in its slot and is skipped once per rotation.
+ * `at` reads the clock only if it must set the host timer.
  *
- * Source: Varghese and Lauck, "Hashed and hierarchical timing wheels" (SOSP 1987), scheme 6. Rejected:
- * a timer of Node for each deadline (with its signal it costs as much as all policies of a call
- * together); a heap (either cancelled deadlines fill it, or each cancellation searches).
+ * Source: Varghese and Lauck, "Hashed and hierarchical timing wheels" (SOSP 1987), scheme 6.
+ *
+ * Rejected alternatives: one Node.js timer per deadline (with its signal, it costs as much as all
+ * of a call's policies combined); and a heap (either canceled deadlines accumulate, or each
+ * cancellation needs a search).
  */
-import type { Armed, Clock, Due, Timers } from './world.ts'
+import type { TimerHandle, Clock, TimerCallback, Timers } from './world.ts'
 
-/** One timer of the machine. */
-export interface Alarm {
-  /** Rings once after `delayMs`, instead of at the moment that was set before; keeps the process alive. */
-  set(delayMs: number, ring: () => void): void
-  /** Whether the process stays alive until it rings. */
+/** The single underlying timer that drives the wheel. */
+export interface HostTimer {
+  /**
+   * Calls `fire` once after `delayMs`, replacing any earlier schedule, and keeps the process alive.
+   */
+  set(delayMs: number, fire: () => void): void
+  /** Sets whether the timer keeps the process alive. */
   keepAlive(isNeeded: boolean): void
 }
 
-/** Slots of one millisecond each: longer than nearly all deadlines. */
+/** The number of one-millisecond slots. One rotation is longer than nearly all deadlines. */
 const SLOTS = 4_096
 
 const NEVER = Number.POSITIVE_INFINITY
 
-/** The timers of one world. */
+/** Implements `Timers` with a hashed timing wheel. */
 export class TimerWheel implements Timers {
   readonly #clock: Clock
-  readonly #alarm: Alarm
+  readonly #hostTimer: HostTimer
   readonly #slots: readonly Timer[] = Array.from({ length: SLOTS }, () => new Timer(0, this))
-  /** 1 where a slot may be in use, for a fast search. */
+  /** Marks the slots that may be occupied, to speed up the search. */
   readonly #used = new Uint8Array(SLOTS)
   /** All timers before this millisecond have run. */
   #nextTick = 0
-  #alarmTick = NEVER
-  #waiting = 0
+  #hostTimerTick = NEVER
+  #pending = 0
 
-  constructor(clock: Clock, alarm: Alarm) {
+  constructor(clock: Clock, hostTimer: HostTimer) {
     this.#clock = clock
-    this.#alarm = alarm
+    this.#hostTimer = hostTimer
   }
 
-  /** Timers that neither ran nor were cancelled. */
-  get waiting(): number {
-    return this.#waiting
+  /** The number of timers that have neither run nor been canceled. */
+  get pending(): number {
+    return this.#pending
   }
 
   after(delayMs: number, run: () => void): () => void {
@@ -62,60 +67,60 @@ export class TimerWheel implements Timers {
     return () => timer.cancel()
   }
 
-  at(atMs: number, due: Due): Armed {
+  at(atMs: number, due: TimerCallback): TimerHandle {
     const timer = new Timer(Math.max(this.#nextTick, Math.ceil(atMs)), this, due)
-    this.#hang(timer)
-    this.#waiting += 1
-    if (timer.tick < this.#alarmTick) this.#setAlarm(timer.tick)
-    else if (this.#waiting === 1) this.#alarm.keepAlive(true)
+    this.#insert(timer)
+    this.#pending += 1
+    if (timer.tick < this.#hostTimerTick) this.#setHostTimer(timer.tick)
+    else if (this.#pending === 1) this.#hostTimer.keepAlive(true)
     return timer
   }
 
-  /** Ends a timer, for itself. What it would have told is let go of. */
-  end(timer: Timer): void {
-    if (timer.due === undefined) return
-    timer.unhook()
-    timer.due = undefined
-    this.#waiting -= 1
-    if (this.#waiting === 0) this.#alarm.keepAlive(false)
+  /** Removes a timer and releases its callback. Only the wheel and `Timer.cancel` call this. */
+  remove(timer: Timer): void {
+    if (timer.callback === undefined) return
+    timer.unlink()
+    timer.callback = undefined
+    this.#pending -= 1
+    if (this.#pending === 0) this.#hostTimer.keepAlive(false)
   }
 
-  #hang(timer: Timer): void {
+  #insert(timer: Timer): void {
     const slot = timer.tick % SLOTS
     this.#used[slot] = 1
     this.#slots[slot]?.append(timer)
   }
 
-  #setAlarm(tick: number): void {
-    this.#alarmTick = tick
+  #setHostTimer(tick: number): void {
+    this.#hostTimerTick = tick
     const delayMs = Math.max(0, tick - this.#clock.monotonicMs())
-    this.#alarm.set(delayMs, () => this.#rang(tick))
+    this.#hostTimer.set(delayMs, () => this.#onHostTimer(tick))
   }
 
-  #rang(tick: number): void {
-    // Before the alarm nothing waits (W3): what lies between is not looked through.
+  #onHostTimer(tick: number): void {
+    // No timer is due before the host timer's tick (W3), so earlier slots are skipped.
     this.#nextTick = Math.max(this.#nextTick, tick)
-    // By this clock a machine may ring a little early; what it rings for is due nevertheless.
+    // The host timer can fire slightly early by this clock. Its tick is still treated as due.
     const due = this.#takeDue(Math.max(tick, Math.floor(this.#clock.monotonicMs())))
-    this.#alarmTick = NEVER
+    this.#hostTimerTick = NEVER
     try {
       for (let first = due.next; first !== due; first = due.next) {
-        const { due: told } = first
-        this.end(first)
-        told?.onTime()
+        const { callback } = first
+        this.remove(first)
+        callback?.onTime()
       }
     } finally {
-      // Only where one threw is anything left: the others run with the next alarm.
+      // Timers remain only if a callback threw. They run the next time the host timer fires.
       for (let first = due.next; first !== due; first = due.next) {
-        first.unhook()
+        first.unlink()
         first.tick = this.#nextTick
-        this.#hang(first)
+        this.#insert(first)
       }
-      this.#setNextAlarm()
+      this.#scheduleNext()
     }
   }
 
-  /** Moves what is due by `nowTick` into a ring of its own, in its order. */
+  /** Moves the timers that are due by `nowTick` into a separate list, in order. */
   #takeDue(nowTick: number): Timer {
     const due = new Timer(0, this)
     for (; this.#nextTick <= nowTick; this.#nextTick += 1) {
@@ -123,7 +128,7 @@ export class TimerWheel implements Timers {
       for (let each = slot.next; each !== slot;) {
         const { next } = each
         if (each.tick <= this.#nextTick) {
-          each.unhook()
+          each.unlink()
           due.append(each)
         }
         each = next
@@ -132,13 +137,16 @@ export class TimerWheel implements Timers {
     return due
   }
 
-  #setNextAlarm(): void {
-    if (this.#waiting === 0) return
+  #scheduleNext(): void {
+    if (this.#pending === 0) return
     const tick = this.#firstTick()
-    if (tick < this.#alarmTick) this.#setAlarm(tick)
+    if (tick < this.#hostTimerTick) this.#setHostTimer(tick)
   }
 
-  /** The first millisecond whose slot holds a timer: that of the timer, or whole turns before it. */
+  /**
+   * Returns the first tick whose slot is occupied. The timer in that slot may be due whole
+   * rotations later.
+   */
   #firstTick(): number {
     for (let tick = this.#nextTick; ; tick += 1) {
       const from = tick % SLOTS
@@ -147,31 +155,31 @@ export class TimerWheel implements Timers {
       tick += (slot - from + SLOTS) % SLOTS
       const head = this.#slots[slot]
       if (head !== undefined && head.next !== head) return tick
-      // Everything that hung here was cancelled.
+      // All timers in this slot were canceled.
       this.#used[slot] = 0
     }
   }
 }
 
-/** One timer in a ring; a timer that tells nobody is where a ring begins and ends. */
-class Timer implements Armed {
+/** A node in a circular doubly linked list. The list's sentinel is a timer without a callback. */
+class Timer implements TimerHandle {
   next: Timer = this
   #previous: Timer = this
   readonly #wheel: TimerWheel
   tick: number
-  due: Due | undefined
+  callback: TimerCallback | undefined
 
-  constructor(tick: number, wheel: TimerWheel, due?: Due) {
+  constructor(tick: number, wheel: TimerWheel, callback?: TimerCallback) {
     this.tick = tick
     this.#wheel = wheel
-    this.due = due
+    this.callback = callback
   }
 
   cancel(): void {
-    this.#wheel.end(this)
+    this.#wheel.remove(this)
   }
 
-  /** Makes `timer` the last of this ring. */
+  /** Appends `timer` to the list of which this is the sentinel. */
   append(timer: Timer): void {
     timer.next = this
     timer.#previous = this.#previous
@@ -179,8 +187,8 @@ class Timer implements Armed {
     this.#previous = timer
   }
 
-  /** Leaves the ring. */
-  unhook(): void {
+  /** Removes this timer from its list. */
+  unlink(): void {
     this.#previous.next = this.next
     this.next.#previous = this.#previous
     this.next = this

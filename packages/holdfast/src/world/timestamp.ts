@@ -1,22 +1,29 @@
 /**
- * A moment in writing. Formatting a given number reads no clock, so the result can be replayed.
+ * Formats and parses timestamps. These functions never read a clock, so they are deterministic.
  */
 
-/** ISO 8601 in UTC with milliseconds, for people and for the wire. */
-export function isoMoment(wallMs: number): string {
+/** Formats a time as ISO 8601 in UTC, with milliseconds. */
+export function formatTimestamp(wallMs: number): string {
   return new Date(wallMs).toISOString()
 }
 
-/** The dates that HTTP has in use: the one to write, and its oldest brother (RFC 9110, 5.6.7). */
+/**
+ * Matches the preferred HTTP date format and the obsolete RFC 850 format (RFC 9110, section 5.6.7).
+ */
 const HTTP_DATE = /^[A-Z][a-z]{2,8}, \d\d[ -][A-Z][a-z]{2}[ -](?:\d\d){1,2} \d\d:\d\d:\d\d GMT$/
 
-/** Milliseconds since 1970 of a date as HTTP writes it; `undefined` if the text is none. */
-export function momentOfHttp(text: string): number | undefined {
-  return HTTP_DATE.test(text) ? momentOf(text) : undefined
+/**
+ * Parses an HTTP date into milliseconds since the Unix epoch. Returns `undefined` if it is invalid.
+ */
+export function parseHttpDateMs(text: string): number | undefined {
+  return HTTP_DATE.test(text) ? parseDateMs(text) : undefined
 }
 
-/** Milliseconds since 1970 of a moment in ISO 8601; `undefined` if the text is none. */
-export function momentOf(text: string): number | undefined {
+/**
+ * Parses an ISO 8601 timestamp into milliseconds since the Unix epoch. Returns `undefined` if it is
+ * invalid.
+ */
+export function parseDateMs(text: string): number | undefined {
   const ms = Date.parse(text)
   return Number.isNaN(ms) ? undefined : ms
 }
@@ -24,7 +31,7 @@ export function momentOf(text: string): number | undefined {
 /** RFC 3339, and the six-digit years that `toISOString` writes outside the years 0 to 9999. */
 const TIMESTAMP = /^((?:\d{4}|[+-]\d{6})-\d\d-(\d\d))T\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)$/
 
-/** The `Date` of a timestamp with a time zone, or `undefined` if the text is not a valid one. */
+/** Parses a timestamp with a time zone into a `Date`. Returns `undefined` if it is invalid. */
 export function parseTimestamp(text: string): Date | undefined {
   const [, day, dayOfMonth] = TIMESTAMP.exec(text) ?? []
   // `Date` would turn February 30 into March 2.

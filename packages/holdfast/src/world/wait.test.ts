@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { sleep, timerAt, withDeadline } from './wait.ts'
 import type { Timers } from './world.ts'
 
-/** Timers that run when the test says so, and count what is left of them. */
-function stoppedTimers(): Timers & { readonly pending: Set<() => void>; fire(): void } {
+/** Creates fake timers that fire on demand and expose the pending callbacks. */
+function createFakeTimers(): Timers & { readonly pending: Set<() => void>; fire(): void } {
   const pending = new Set<() => void>()
   return {
     pending,
@@ -20,8 +20,8 @@ function stoppedTimers(): Timers & { readonly pending: Set<() => void>; fire(): 
   }
 }
 
-test('a sleep that is aborted rejects with the reason and leaves no timer', async () => {
-  const timers = stoppedTimers()
+test('an aborted sleep rejects with the abort reason and cancels its timer', async () => {
+  const timers = createFakeTimers()
   const controller = new AbortController()
   const sleeping = sleep(timers, 1_000, controller.signal)
 
@@ -31,15 +31,15 @@ test('a sleep that is aborted rejects with the reason and leaves no timer', asyn
   assert.equal(timers.pending.size, 0)
 })
 
-test('a sleep ends with its timer', async () => {
-  const timers = stoppedTimers()
+test('a sleep resolves when its timer fires', async () => {
+  const timers = createFakeTimers()
   const sleeping = sleep(timers, 1_000)
   timers.fire()
   await sleeping
 })
 
-test('a deadline signal aborts with its own reason when the time is over', () => {
-  const timers = stoppedTimers()
+test('a deadline signal aborts with its own reason when it times out', () => {
+  const timers = createFakeTimers()
   const timed = withDeadline(timers, 10, () => new Error('too late'))
 
   timers.fire()
@@ -50,7 +50,7 @@ test('a deadline signal aborts with its own reason when the time is over', () =>
 
 test("a deadline signal aborts with its parent, with the parent's reason", () => {
   const parent = new AbortController()
-  const timed = withDeadline(stoppedTimers(), 10, () => new Error('too late'), parent.signal)
+  const timed = withDeadline(createFakeTimers(), 10, () => new Error('too late'), parent.signal)
 
   parent.abort(new Error('caller left'))
 
@@ -58,7 +58,7 @@ test("a deadline signal aborts with its parent, with the parent's reason", () =>
 })
 
 test('T1: a released deadline signal leaves no timer and no listener', () => {
-  const timers = stoppedTimers()
+  const timers = createFakeTimers()
   const parent = new AbortController()
   const timed = withDeadline(timers, 10, () => new Error('too late'), parent.signal)
 
@@ -69,40 +69,40 @@ test('T1: a released deadline signal leaves no timer and no listener', () => {
   assert.equal(timed.signal.aborted, false)
 })
 
-test('a parent is asked for its signal only when somebody asks for this one', () => {
+test("the parent's signal is not accessed until this signal is", () => {
   const parent = new AbortController()
-  let asked = 0
+  let calls = 0
   const lazy = {
     get signal(): AbortSignal {
-      asked += 1
+      calls += 1
       return parent.signal
     },
   }
-  const unasked = withDeadline(stoppedTimers(), 10, () => new Error('too late'), lazy)
-  unasked.release()
-  const before = asked
+  const unused = withDeadline(createFakeTimers(), 10, () => new Error('too late'), lazy)
+  unused.release()
+  const before = calls
 
-  const timed = withDeadline(stoppedTimers(), 10, () => new Error('too late'), lazy)
+  const timed = withDeadline(createFakeTimers(), 10, () => new Error('too late'), lazy)
   const { signal } = timed
   parent.abort(new Error('it left'))
 
-  assert.deepEqual([before, asked], [0, 1])
+  assert.deepEqual([before, calls], [0, 1])
   assert.equal(signal.reason, parent.signal.reason)
   timed.release()
 })
 
-test('a moment is waited for with whatever the timers can do', () => {
+test('timerAt uses timers.at if it exists and falls back to timers.after', () => {
   const clock = { monotonicMs: () => 100, wallMs: () => 0 }
-  const asked: unknown[] = []
-  const due = { onTime: () => void asked.push('told') }
-  const cancel = (): void => void asked.push('cancelled')
+  const calls: unknown[] = []
+  const due = { onTime: () => void calls.push('fired') }
+  const cancel = (): void => void calls.push('cancelled')
   const after = (delayMs: number, run: () => void): (() => void) => {
-    asked.push(delayMs)
+    calls.push(delayMs)
     run()
     return cancel
   }
   const at = (atMs: number): { cancel(): void } => {
-    asked.push(atMs)
+    calls.push(atMs)
     return { cancel }
   }
 
@@ -110,11 +110,11 @@ test('a moment is waited for with whatever the timers can do', () => {
   timerAt({ clock, timers: { after } }, 70, due)
   timerAt({ clock, timers: { after, at } }, 130, due).cancel()
 
-  assert.deepEqual(asked, [30, 'told', 'cancelled', 0, 'told', 130, 'cancelled'])
+  assert.deepEqual(calls, [30, 'fired', 'cancelled', 0, 'fired', 130, 'cancelled'])
 })
 
-test('a signal is late only if nobody aborted it before its time', () => {
-  const timers = stoppedTimers()
+test('a signal is marked as timed out only if it was not aborted earlier', () => {
+  const timers = createFakeTimers()
   const parent = new AbortController()
   const left = withDeadline(timers, 10, () => new Error('too late'), parent.signal)
   const late = withDeadline(timers, 10, () => new Error('too late'))
@@ -123,19 +123,19 @@ test('a signal is late only if nobody aborted it before its time', () => {
   parent.abort(new Error('caller left'))
   timers.fire()
 
-  assert.deepEqual([left.isLate, late.isLate], [false, true])
+  assert.deepEqual([left.isTimedOut, late.isTimedOut], [false, true])
   assert.match(String(signal.reason), /caller left/)
 })
 
-test('one listener is told of time and parent without a signal, and a second one with it', () => {
-  const timers = stoppedTimers()
+test('listeners are notified of timeouts and parent aborts, including a second listener on the same signal', () => {
+  const timers = createFakeTimers()
   const parent = new AbortController()
-  const told: string[] = []
+  const notified: string[] = []
   const listener = (name: string): { handleEvent(): void } => ({
-    handleEvent: () => void told.push(name),
+    handleEvent: () => void notified.push(name),
   })
-  const [gone, left, late, both] = [undefined, parent.signal, undefined, undefined].map((above) =>
-    withDeadline(timers, 10, () => new Error('too late'), above),
+  const [gone, left, late, both] = [undefined, parent.signal, undefined, undefined].map((parentSignal) =>
+    withDeadline(timers, 10, () => new Error('too late'), parentSignal),
   )
   const first = listener('gone')
   gone?.addEventListener('abort', first)
@@ -148,7 +148,7 @@ test('one listener is told of time and parent without a signal, and a second one
   parent.abort(new Error('caller left'))
   timers.fire()
 
-  assert.deepEqual(told, ['left', 'late', 'two', 'one'])
+  assert.deepEqual(notified, ['left', 'late', 'two', 'one'])
   assert.match(String(left?.reason), /caller left/)
-  assert.deepEqual([left?.aborted, left?.isLate, late?.isLate], [true, false, true])
+  assert.deepEqual([left?.aborted, left?.isTimedOut, late?.isTimedOut], [true, false, true])
 })

@@ -1,11 +1,11 @@
 /**
- * Waiting with a bound: the two ways in which Holdfast lets time pass.
+ * Bounded waits: an abortable sleep, and a signal that aborts at a deadline.
  *
  * Invariants:
- *   T1. After either function is done, no timer and no listener of it is left.
+ *   T1. A finished sleep or a released signal leaves no timer or listener behind.
  */
 import type { Abort, AbortListener } from './network.ts'
-import type { Armed, Due, Timers, World } from './world.ts'
+import type { TimerHandle, TimerCallback, Timers, World } from './world.ts'
 
 /** Resolves after `delayMs`, or rejects with the signal's reason as soon as it aborts. */
 export function sleep(timers: Timers, delayMs: number, signal?: Abort): Promise<void> {
@@ -25,88 +25,98 @@ export function sleep(timers: Timers, delayMs: number, signal?: Abort): Promise<
   })
 }
 
-/** The same as `timers.at`, whatever the timers can do. */
-export function timerAt({ clock, timers }: Times, atMs: number, due: Due): Armed {
-  if (timers.at !== undefined) return timers.at(atMs, due)
-  const cancel = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => due.onTime())
+/**
+ * Sets a timer for an absolute time. Uses `timers.at` if it exists, and `timers.after` otherwise.
+ */
+export function timerAt({ clock, timers }: TimeSource, atMs: number, callback: TimerCallback): TimerHandle {
+  if (timers.at !== undefined) return timers.at(atMs, callback)
+  const cancel = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => callback.onTime())
   return { cancel }
 }
 
-/** What tells the time and wakes. */
-type Times = Pick<World, 'clock' | 'timers'>
+/** The parts of a `World` that `timerAt` needs. */
+type TimeSource = Pick<World, 'clock' | 'timers'>
 
-/** Something that may have a signal, and makes it only for who asks. */
-export interface Signalled {
+/** An object that creates its signal lazily, on first access. */
+export interface LazySignal {
   readonly signal: AbortSignal | undefined
 }
 
-/** Says why there was no more time: made only when the time is over, because an error costs much. */
-export interface Reason {
+/**
+ * Creates the timeout error. It is called only on timeout, because errors are expensive to
+ * construct.
+ */
+export interface TimeoutReason {
   reason(): Error
 }
 
-/** A fresh signal that aborts with `reason()` after `delayMs`, or with its parent's reason before. */
+/**
+ * Creates a signal that aborts with `reason()` after `delayMs`, or with the parent's reason if the
+ * parent aborts first.
+ */
 export function withDeadline(
   timers: Timers,
   delayMs: number,
   reason: () => Error,
-  parent?: Abort | Signalled,
+  parent?: Abort | LazySignal,
 ): TimedSignal {
   const timed = new TimedSignal({ reason }, parent)
-  timed.bound({ cancel: timers.after(delayMs, () => timed.onTime()) })
+  timed.attachTimer({ cancel: timers.after(delayMs, () => timed.onTime()) })
   return timed
 }
 
 /**
- * Aborts by time or with its parent. One listener is told without a signal; the signal is made when
- * somebody asks for it, because it costs more than the timer, and many never do. `release` must be
- * called when it is no longer needed.
+ * A lightweight abort signal that aborts on timeout or together with its parent.
+ *
+ * The first listener is notified directly. A real `AbortSignal` is created only on demand, because
+ * it costs more than the timer and is often not needed. Call `release` when the signal is no longer
+ * in use.
  */
-export class TimedSignal implements Abort, AbortListener, Due {
-  readonly #reason: Reason
-  readonly #parent: Abort | Signalled | undefined
-  /** The parent's signal, while it is listened to. */
-  #followed: Abort | undefined
-  #timer: Armed | undefined
+export class TimedSignal implements Abort, AbortListener, TimerCallback {
+  readonly #reason: TimeoutReason
+  readonly #parent: Abort | LazySignal | undefined
+  /** The parent's signal, once this object has subscribed to it. */
+  #subscribedParent: Abort | undefined
+  #timer: TimerHandle | undefined
   #listener: AbortListener | undefined
   #controller: AbortController | undefined
-  #late: Error | undefined
+  #timeoutError: Error | undefined
   #isReleased = false
 
-  constructor(reason: Reason, parent: Abort | Signalled | undefined) {
+  constructor(reason: TimeoutReason, parent: Abort | LazySignal | undefined) {
     this.#reason = reason
     this.#parent = parent
   }
 
-  /** The timer that tells it; taken back by `release`. */
-  bound(timer: Armed): this {
+  /** Attaches the timer that triggers the timeout. `release` cancels it. */
+  attachTimer(timer: TimerHandle): this {
     this.#timer = timer
     return this
   }
 
   get signal(): AbortSignal {
-    this.#controller ??= this.#made()
+    this.#controller ??= this.#createController()
     return this.#controller.signal
   }
 
-  /** True if it was the time that aborted it, and nobody before. */
-  get isLate(): boolean {
-    return this.#late !== undefined
+  /** True if the timeout aborted this signal before the parent did. */
+  get isTimedOut(): boolean {
+    return this.#timeoutError !== undefined
   }
 
   get aborted(): boolean {
-    return this.isLate || this.#above()?.aborted === true
+    return this.isTimedOut || this.#parentSignal()?.aborted === true
   }
 
   get reason(): unknown {
-    return this.#late ?? this.#above()?.reason
+    return this.#timeoutError ?? this.#parentSignal()?.reason
   }
 
   addEventListener(_type: 'abort', listener: AbortListener): void {
     if (this.#listener !== undefined)
       return this.signal.addEventListener('abort', listener, { once: true })
     this.#listener = listener
-    this.#follow()
+    this.#subscribeToParent()
   }
 
   removeEventListener(_type: 'abort', listener: AbortListener): void {
@@ -116,11 +126,11 @@ export class TimedSignal implements Abort, AbortListener, Due {
 
   onTime(): void {
     if (this.aborted) return
-    this.#late = this.#reason.reason()
+    this.#timeoutError = this.#reason.reason()
     this.handleEvent()
   }
 
-  /** Its own time is over, or its parent aborted. */
+  /** Notifies listeners after a timeout or after the parent has aborted. */
   handleEvent(): void {
     const { reason } = this
     const listener = this.#listener
@@ -132,25 +142,25 @@ export class TimedSignal implements Abort, AbortListener, Due {
   release(): void {
     this.#timer?.cancel()
     this.#isReleased = true
-    this.#followed?.removeEventListener('abort', this)
+    this.#subscribedParent?.removeEventListener('abort', this)
   }
 
-  #made(): AbortController {
+  #createController(): AbortController {
     const controller = new AbortController()
-    this.#follow()
-    if (this.isLate || this.#followed?.aborted === true) controller.abort(this.reason)
+    this.#subscribeToParent()
+    if (this.isTimedOut || this.#subscribedParent?.aborted === true) controller.abort(this.reason)
     return controller
   }
 
-  #follow(): void {
-    if (this.#isReleased || this.#followed !== undefined) return
-    this.#followed = this.#above()
-    this.#followed?.addEventListener('abort', this, { once: true })
+  #subscribeToParent(): void {
+    if (this.#isReleased || this.#subscribedParent !== undefined) return
+    this.#subscribedParent = this.#parentSignal()
+    this.#subscribedParent?.addEventListener('abort', this, { once: true })
   }
 
-  /** The parent's signal, which is made for this if need be. */
-  #above(): Abort | undefined {
-    const parent = this.#followed ?? this.#parent
+  /** Returns the parent's signal, which may cause the parent to create it. */
+  #parentSignal(): Abort | undefined {
+    const parent = this.#subscribedParent ?? this.#parent
     return parent === undefined || 'aborted' in parent ? parent : parent.signal
   }
 }

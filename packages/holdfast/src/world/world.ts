@@ -1,75 +1,89 @@
 /**
- * The port through which everything that is not a pure function of its input must pass.
+ * The `World` interface, through which runtime code reaches every source of nondeterminism: time,
+ * timers, randomness and the network.
  *
  * Invariants:
- *   W1. `monotonicMs` never goes back; every duration is measured with it (T4 of the pitfalls).
- *   W2. `wallMs` may jump in both directions; nothing is ordered or timed by it.
- *   W3. A timer that was cancelled does not run.
+ *   W1. `monotonicMs` never decreases, and all durations are measured with it.
+ *   W2. `wallMs` may jump in either direction, and is never used for ordering or timing.
+ *   W3. A canceled timer does not run.
  */
 import type { Address, Listener, OutgoingRequest, WireHandler, WireResponse } from './network.ts'
 
-/** Two clocks: one to measure with, one to show to people. */
+/** A monotonic clock for measuring durations, and a wall clock for display. */
 export interface Clock {
-  /** Milliseconds since an arbitrary start; fractional; never goes back. */
+  /** Returns fractional milliseconds since an arbitrary origin. The value never decreases. */
   monotonicMs(): number
-  /** Milliseconds since 1970 as this machine believes; may jump. */
+  /** Returns milliseconds since the Unix epoch according to this machine. The value may jump. */
   wallMs(): number
 }
 
-/** Whoever waits for a moment, and is told when it has come. */
-export interface Due {
+/** An object that is notified when its timer fires. */
+export interface TimerCallback {
   onTime(): void
 }
 
-/** A timer that is set. */
-export interface Armed {
-  /** May be called twice. */
+/** A handle to a scheduled timer. */
+export interface TimerHandle {
+  /** Cancels the timer. It is safe to call more than once. */
   cancel(): void
 }
 
-/** Work for later. */
+/** Schedules callbacks to run later. */
 export interface Timers {
-  /** Runs `run` once after `delayMs` (at least 0). The result cancels it and may be called twice. */
+  /**
+   * Calls `run` once after `delayMs` (at least 0). Returns a cancel function that is safe to call
+   * more than once.
+   */
   after(delayMs: number, run: () => void): () => void
   /**
-   * The same for a moment of the world's clock, where the timers have a way that makes no function and
-   * reads no clock: nearly every call sets one.
+   * Sets a timer for an absolute time on the monotonic clock. Nearly every call sets a timer, so
+   * this optional fast path avoids allocating a closure and reading the clock.
    */
-  at?(atMs: number, due: Due): Armed
+  at?(atMs: number, callback: TimerCallback): TimerHandle
   /**
-   * Runs `run` when the process has received what arrived meanwhile. Only a world in which work keeps
-   * others waiting, as in an event loop, has such turns.
+   * Calls `run` after the process has handled pending I/O. It exists only in worlds where running
+   * code blocks other work, as it does on an event loop.
    */
-  readonly nextTurn?: (run: () => void) => void
+  readonly nextIteration?: (run: () => void) => void
 }
 
-/** Unpredictable numbers. Cryptographically strong in production, seeded in the simulation. */
+/**
+ * A source of random values. It is cryptographically strong in production and seeded in
+ * simulations.
+ */
 export interface Random {
-  /** A number in [0, 1) with 32 bits. */
+  /** Returns a number in [0, 1) with 32 random bits. */
   float(): number
-  /** `length` (1 to 65,536) random bytes. */
+  /** Returns `length` (1 to 65,536) random bytes. */
   bytes(length: number): Uint8Array
-  /** The same as lower-case digits, where the source has a faster way than to make bytes of them. */
+  /** Returns `length` random bytes as lowercase hexadecimal. This is an optional fast path. */
   hex?(length: number): string
 }
 
-/** The transport below all policies: one request, one answer, no retry, no queue without bound. */
+/**
+ * The transport beneath all policies. It sends one request and returns one response, with no
+ * retries or unbounded queues.
+ */
 export interface Network {
   /**
-   * Sends one request and reads the whole answer.
+   * Sends one request and reads the whole response.
    *
    * @throws HF_CALL_NOT_SENT (effect none) if no byte of the request can have reached the callee.
-   * @throws HF_CALL_LOST (effect unknown) if the connection broke, the signal aborted, or the answer
-   *   exceeded `answerBytesMax`, after the request may have left.
+   * @throws HF_CONNECTION_LOST (effect unknown) if the request may have been sent and then the
+   *   connection broke, the signal aborted, or the response exceeded `responseBytesMax`.
    */
   send(origin: string, request: OutgoingRequest): Promise<WireResponse>
-  /** @throws HF_PORT_IN_USE if somebody else listens on the address. */
+  /**
+   * Starts serving requests on an address.
+   *
+   * @throws HF_PORT_IN_USE if the address is already in use.
+   */
   listen(address: Address, handler: WireHandler): Promise<Listener>
-  /** Does beforehand what the first request over HTTP would wait for. */
+  /** Performs the initialization that would otherwise delay the first HTTP request. */
   prepare?(): Promise<void>
 }
 
-/** Time, timers, randomness and network of one process. */
+/** The clock, timers, randomness and network of one process. */
 export interface World {
   readonly clock: Clock
   readonly timers: Timers

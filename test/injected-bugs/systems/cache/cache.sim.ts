@@ -1,7 +1,7 @@
 /**
  * A price is set, and looked at in the shop when what the shop had kept must be gone.
  */
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { prices, shop } from './system.ts'
 
 const PRICES = 5
@@ -10,7 +10,7 @@ const PRICES = 5
 let outdated: readonly string[] = []
 
 export const scenario: Scenario = {
-  load: async (w) => {
+  workload: async (w) => {
     outdated = []
     for (let cents = 1; cents <= PRICES; cents += 1) {
       // oxlint-disable-next-line no-await-in-loop -- one price after another.
@@ -18,15 +18,15 @@ export const scenario: Scenario = {
     }
   },
 
-  settled: { 'no price is shown for longer than it may be kept': () => outdated.length === 0 },
+  finally: { 'no price is shown for longer than it may be kept': () => outdated.length === 0 },
 }
 
-async function change(w: Load, cents: number): Promise<void> {
+async function change(w: WorkloadContext, cents: number): Promise<void> {
   await w.client(shop).price.outcome({})
   const set = await w.client(prices).set.outcome({ cents })
   // One second fresh, a tenth more by chance, one second while it is fetched anew, one on its way.
   await w.sleep('4s')
   const shown = await w.client(shop).price.outcome({})
-  if (set.kind !== 'done' || shown.kind !== 'done' || shown.value.isOld) return
+  if (set.kind !== 'ok' || shown.kind !== 'ok' || shown.value.isOld) return
   if (shown.value.cents < cents) outdated = [...outdated, `${shown.value.cents} for ${cents}`]
 }

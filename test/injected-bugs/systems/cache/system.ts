@@ -1,13 +1,13 @@
 /**
  * A shop that keeps prices for a second, as its edge declares.
  */
-import { after, command, contract, edge, query, service, sql, system } from 'holdfast'
+import { withPrepare, command, contract, edge, query, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const Price = z.object({ cents: z.int() })
 
 export const prices = contract('prices', {
-  set: command({ input: Price, key: ({ cents }) => `${cents}` }),
+  set: command({ input: Price, idempotencyKey: ({ cents }) => `${cents}` }),
   get: query({ input: z.object({}), output: Price }),
 })
 
@@ -18,12 +18,12 @@ export const shop = contract('shop', {
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const pricesService = service(prices, database, {
-  handle: {
+  handlers: {
     set: async ({ tx, input }) => {
       await tx.query('update price set cents = greatest(cents, $1)', [input.cents])
     },
-    get: async ({ db }) => {
-      const { rows } = await db.query<{ cents: number }>('select cents from price')
+    get: async ({ tx }) => {
+      const { rows } = await tx.query<{ cents: number }>('select cents from price')
       return { cents: rows[0]?.cents ?? 0 }
     },
   },
@@ -31,16 +31,16 @@ const pricesService = service(prices, database, {
 
 const toPrices = edge(prices, {
   deadline: '1s',
-  ops: { get: { cache: { fresh: '1s', staleWhileRevalidate: '1s' } } },
+  ops: { get: { cache: { maxAge: '1s', staleWhileRevalidate: '1s' } } },
 })
 
 const shopService = service(shop, database, {
   uses: [toPrices],
-  handle: {
-    price: after(
+  handlers: {
+    price: withPrepare(
       async ({ call }) => call.outcome(toPrices.get, {}),
-      ({ asked }) => {
-        if (asked.kind === 'done') return { cents: asked.value.cents, isOld: asked.degraded }
+      ({ prepared }) => {
+        if (prepared.kind === 'ok') return { cents: prepared.value.cents, isOld: prepared.degraded }
         throw new Error('nobody knows the price')
       },
     ),

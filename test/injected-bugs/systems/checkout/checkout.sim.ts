@@ -4,7 +4,7 @@
 import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
-  services: {
+  programs: {
     shop: {
       entry: new URL('shop.ts', import.meta.url),
       schema: new URL('shop.sql', import.meta.url),
@@ -14,8 +14,8 @@ export const scenario: Scenario = {
       schema: new URL('provider.sql', import.meta.url),
     },
   },
-  load: async (w) =>
-    w.many(12, async (n) => {
+  workload: async (w) =>
+    w.concurrently(12, async (n) => {
       const body = { id: `o${n}`, cents: 100 * n }
       await w.request('shop', { method: 'POST', path: '/orders', body })
     }),

@@ -1,15 +1,15 @@
 /**
  * Three members buy four things each, and insist.
  */
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { shop } from './system.ts'
 
 const TRIES_MAX = 200
 
 export const scenario: Scenario = {
-  load: async (w) => w.many(12, async (n) => buy(w, n)),
+  workload: async (w) => w.concurrently(12, async (n) => buy(w, n)),
 
-  settled: {
+  finally: {
     'a member has ten points for each purchase': async ({ sql }) => {
       const bought = await sql('shop')`
         select member, 10 * count(*)::int as points from purchase group by member order by member`
@@ -25,11 +25,11 @@ export const scenario: Scenario = {
   },
 }
 
-async function buy(w: Load, n: number): Promise<void> {
+async function buy(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const { kind } = await w.client(shop).buy.outcome({ id: `b${n}`, member: `m${n % 3}` })
-    if (kind === 'done') return
+    if (kind === 'ok') return
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('300ms')
   }

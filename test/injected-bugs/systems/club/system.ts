@@ -4,19 +4,19 @@
  * The shop knows its purchases, but the points are given by somebody else, and the parcels hear of a
  * purchase from two sides.
  */
-import { after, command, contract, edge, event, service, sql, system, when } from 'holdfast'
+import { withPrepare, command, contract, edge, event, service, sql, system, subscribe } from 'holdfast'
 import { z } from 'zod'
 
 const Purchase = z.object({ id: z.string(), member: z.string() })
 
 export const shop = contract('shop', {
-  buy: command({ input: Purchase, key: ({ id }) => id }),
-  bought: event({ payload: Purchase, key: ({ id }) => id }),
+  buy: command({ input: Purchase, idempotencyKey: ({ id }) => id }),
+  bought: event({ payload: Purchase, orderingKey: ({ id }) => id }),
 })
 const points = contract('points', {
-  award: command({ input: z.object({ member: z.string() }), key: 'from-caller' }),
+  award: command({ input: z.object({ member: z.string() }), idempotencyKey: 'from-caller' }),
 })
-const till = contract('till', { paid: event({ payload: Purchase, key: ({ id }) => id }) })
+const till = contract('till', { paid: event({ payload: Purchase, orderingKey: ({ id }) => id }) })
 const parcels = contract('parcels', {})
 
 const toPoints = edge(points, { deadline: '1s' })
@@ -24,10 +24,10 @@ const database = (name: string) => sql({ migrations: new URL(`./${name}/`, impor
 
 const shopService = service(shop, database('purchases'), {
   uses: [toPoints],
-  handle: {
-    buy: after(
+  handlers: {
+    buy: withPrepare(
       async ({ input: { id, member }, call }) => {
-        await call(toPoints.award, { member }, { key: id })
+        await call(toPoints.award, { member }, { idempotencyKey: id })
       },
       async ({ tx, input, emit }) => {
         await tx.query('insert into purchase (id, member) values ($1, $2)', [
@@ -41,7 +41,7 @@ const shopService = service(shop, database('purchases'), {
 })
 
 const pointsService = service(points, database('points'), {
-  handle: {
+  handlers: {
     award: async ({ tx, input }) => {
       await tx.query('update member set points = points + 10 where name = $1', [input.member])
     },
@@ -49,9 +49,9 @@ const pointsService = service(points, database('points'), {
 })
 
 const tillService = service(till, database('purchases'), {
-  handle: {},
-  when: [
-    when(shop.bought, async ({ tx, event: { id, member }, emit }) => {
+  handlers: {},
+  subscriptions: [
+    subscribe(shop.bought, async ({ tx, event: { id, member }, emit }) => {
       await tx.query('insert into purchase (id, member) values ($1, $2)', [id, member])
       emit.paid({ id, member })
     }),
@@ -59,16 +59,16 @@ const tillService = service(till, database('purchases'), {
 })
 
 const parcelsService = service(parcels, database('parcels'), {
-  handle: {},
-  when: [
-    when(shop.bought, async ({ tx, event: { id, member } }) => {
+  handlers: {},
+  subscriptions: [
+    subscribe(shop.bought, async ({ tx, event: { id, member } }) => {
       await tx.query(
         `insert into parcel (id, member) values ($1, $2)
          on conflict (id) do update set member = excluded.member`,
         [id, member],
       )
     }),
-    when(till.paid, async ({ tx, event: { id } }) => {
+    subscribe(till.paid, async ({ tx, event: { id } }) => {
       await tx.query(
         `insert into parcel (id, paid) values ($1, true) on conflict (id) do update set paid = true`,
         [id],

@@ -1,17 +1,17 @@
 /**
  * Six clients write entries, and a reader copies them.
  */
-import type { PlainService, Scenario } from 'holdfast-dev/sim'
+import type { Program, Scenario } from 'holdfast-dev/sim'
 
-const program = (name: string): PlainService => ({
+const program = (name: string): Program => ({
   entry: new URL(`${name}.ts`, import.meta.url),
   schema: new URL(`${name}.sql`, import.meta.url),
 })
 
 export const scenario: Scenario = {
-  services: { feed: program('feed'), reader: program('reader') },
-  load: async (w) =>
-    w.many(6, async (client) => {
+  programs: { feed: program('feed'), reader: program('reader') },
+  workload: async (w) =>
+    w.concurrently(6, async (client) => {
       for (let n = 0; n < 5; n += 1) {
         const body = { id: `${client}-${n}` }
         await w.request('feed', { method: 'POST', path: '/entries', body })

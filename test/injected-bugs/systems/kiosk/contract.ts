@@ -10,7 +10,7 @@ const Price = z.object({ sku: z.string(), cents: z.int().positive() })
 
 export const kiosk = contract('kiosk', {
   /** A name belongs to one card. */
-  join: command({ input: Card, refuses: { taken: z.object({}) }, key: ({ id }) => id }),
+  join: command({ input: Card, refuses: { taken: z.object({}) }, idempotencyKey: ({ id }) => id }),
 
   /** Without a key: whoever asks again says which sale he means, and the kiosk knows its sales. */
   buy: command({
@@ -19,7 +19,7 @@ export const kiosk = contract('kiosk', {
     http: { route: 'POST /sales' },
   }),
 
-  price: command({ input: Price.extend({ id: z.string() }), key: ({ id }) => id }),
+  price: command({ input: Price.extend({ id: z.string() }), idempotencyKey: ({ id }) => id }),
 
   /** Some of the sales behind a place, in their order. */
   page: query({
@@ -27,11 +27,11 @@ export const kiosk = contract('kiosk', {
     output: z.object({ sales: z.array(z.object({ id: z.string(), place: z.number() })) }),
   }),
 
-  joined: event({ payload: Card, key: ({ name }) => name }),
-  sold: event({ payload: Sale, key: ({ id }) => id }),
-  priced: event({ payload: Price, key: ({ sku }) => sku }),
+  joined: event({ payload: Card, orderingKey: ({ name }) => name }),
+  sold: event({ payload: Sale, orderingKey: ({ id }) => id }),
+  priced: event({ payload: Price, orderingKey: ({ sku }) => sku }),
 })
 
 export const books = contract('books', {
-  note: command({ input: Card, key: ({ id }) => id }),
+  note: command({ input: Card, idempotencyKey: ({ id }) => id }),
 })

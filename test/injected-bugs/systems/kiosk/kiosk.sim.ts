@@ -2,7 +2,7 @@
  * Customers who want the same names and more than there is, and a reader who turns the pages meanwhile.
  */
 import type { Outcome } from 'holdfast'
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { kiosk } from './contract.ts'
 
 const CARDS = 6
@@ -14,13 +14,13 @@ const TRIES_MAX = 60
 let read = { sales: new Set<string>(), isDone: false }
 
 export const scenario: Scenario = {
-  load: async (w) => {
+  workload: async (w) => {
     read = { sales: new Set(), isDone: false }
     let isOpen = true
     const shopping = Promise.all([
-      w.many(CARDS, (n) => insist(w, () => join(w, n))),
-      w.many(BUYERS, (n) => buy(w, n)),
-      w.many(PRICES, (n) => insist(w, () => reprice(w, n))),
+      w.concurrently(CARDS, (n) => insist(w, () => join(w, n))),
+      w.concurrently(BUYERS, (n) => buy(w, n)),
+      w.concurrently(PRICES, (n) => insist(w, () => reprice(w, n))),
     ]).finally(() => {
       isOpen = false
     })
@@ -44,7 +44,7 @@ export const scenario: Scenario = {
     },
   },
 
-  settled: {
+  finally: {
     'the books hold what was sold': async ({ sql }) => {
       const [sold] = await sql('kiosk')`select coalesce(sum(cents), 0)::int as cents from sale`
       const [total] = await sql('books')`select cents from total`
@@ -68,41 +68,41 @@ export const scenario: Scenario = {
 }
 
 /** Three cards want each name. */
-async function join(w: Load, n: number): Promise<Outcome<typeof kiosk.join>> {
+async function join(w: WorkloadContext, n: number): Promise<Outcome<typeof kiosk.join>> {
   return w.client(kiosk).join.outcome({ id: `c${n}`, name: `n${n % 2}` })
 }
 
-async function buy(w: Load, n: number): Promise<void> {
+async function buy(w: WorkloadContext, n: number): Promise<void> {
   await w.sleep(`${w.random.integer(600)}ms`)
   await insist(w, () => w.client(kiosk).buy.outcome({ id: `s${n}`, cents: 100 + n }))
 }
 
-async function reprice(w: Load, n: number): Promise<Outcome<typeof kiosk.price>> {
+async function reprice(w: WorkloadContext, n: number): Promise<Outcome<typeof kiosk.price>> {
   return w.client(kiosk).price.outcome({ id: `p${n}`, sku: 'tea', cents: 200 + n })
 }
 
 /** Page after page; an empty one is the last if the shop is closed. */
-async function turnPages(w: Load, isOpen: () => boolean): Promise<void> {
+async function turnPages(w: WorkloadContext, isOpen: () => boolean): Promise<void> {
   let after = 0
   for (let tries = 1; tries <= 10 * TRIES_MAX; tries += 1) {
     const isLast = !isOpen()
     // oxlint-disable-next-line no-await-in-loop -- one page after another.
     const page = await w.client(kiosk).page.outcome({ after })
-    const sales = page.kind === 'done' ? page.value.sales : []
+    const sales = page.kind === 'ok' ? page.value.sales : []
     for (const { id } of sales) read.sales.add(id)
     after = sales.at(-1)?.place ?? after
-    read.isDone = isLast && page.kind === 'done' && sales.length === 0
+    read.isDone = isLast && page.kind === 'ok' && sales.length === 0
     if (read.isDone) return
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('100ms')
   }
 }
 
-async function insist<Op>(w: Load, ask: () => Promise<Outcome<Op>>): Promise<void> {
+async function insist<Op>(w: WorkloadContext, ask: () => Promise<Outcome<Op>>): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const { kind } = await ask()
-    if (kind === 'done' || kind === 'refused') return
+    if (kind === 'ok' || kind === 'refused') return
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('500ms')
   }

@@ -3,7 +3,7 @@
  *
  * Each line that can be forgotten or written otherwise without any test noticing stands here once.
  */
-import { after, edge, service, sql, system, when } from 'holdfast'
+import { withPrepare, edge, service, sql, system, subscribe } from 'holdfast'
 import { books, kiosk } from './contract.ts'
 
 /** What puts the sales in order: it is given under the lock of the stock, so no later one is smaller. */
@@ -18,8 +18,8 @@ const kioskService = service(
   sql({ migrations: new URL('./migrations/', import.meta.url) }),
   {
     uses: [toBooks],
-    handle: {
-      join: after(
+    handlers: {
+      join: withPrepare(
         async () => {},
         async ({ tx, input, emit, refuse }) => {
           await tx.query('lock table card in exclusive mode')
@@ -64,8 +64,8 @@ const kioskService = service(
         emit.priced({ sku, cents })
       },
 
-      page: async ({ db, input }) => {
-        const { rows } = await db.query<{ id: string; place: number }>(
+      page: async ({ tx, input }) => {
+        const { rows } = await tx.query<{ id: string; place: number }>(
           `select id, ${PLACE} as place from sale where ${PLACE} > $1 order by 2 limit ${PAGE}`,
           [input.after],
         )
@@ -76,16 +76,16 @@ const kioskService = service(
 )
 
 const booksService = service(books, sql({ migrations: new URL('./books/', import.meta.url) }), {
-  handle: {
+  handlers: {
     note: async ({ tx, input }) => {
       await tx.query('insert into card (id, name) values ($1, $2)', [input.id, input.name])
     },
   },
-  when: [
-    when(kiosk.joined, async ({ tx, event }) => {
+  subscriptions: [
+    subscribe(kiosk.joined, async ({ tx, event }) => {
       await tx.query('insert into card (id, name) values ($1, $2)', [event.id, event.name])
     }),
-    when(kiosk.sold, async ({ tx, event }) => {
+    subscribe(kiosk.sold, async ({ tx, event }) => {
       const { rowCount } = await tx.query(
         'insert into booked (id) values ($1) on conflict do nothing',
         [event.id],
@@ -93,7 +93,7 @@ const booksService = service(books, sql({ migrations: new URL('./books/', import
       if (rowCount === 0) return
       await tx.query('update total set cents = cents + $1', [event.cents])
     }),
-    when(kiosk.priced, async ({ tx, event }) => {
+    subscribe(kiosk.priced, async ({ tx, event }) => {
       await tx.query(
         `insert into shown (sku, cents) values ($1, $2)
          on conflict (sku) do update set cents = excluded.cents`,

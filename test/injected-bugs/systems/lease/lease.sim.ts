@@ -7,8 +7,8 @@ import { one, two } from './system.ts'
 const TURNS = 10
 
 export const scenario: Scenario = {
-  load: async (w) =>
-    w.many(2, async (n) => {
+  workload: async (w) =>
+    w.concurrently(2, async (n) => {
       const [own, holder] = n === 0 ? [one, 'one'] : [two, 'two']
       for (let turn = 0; turn < TURNS; turn += 1) {
         // oxlint-disable-next-line no-await-in-loop -- one turn after another.

@@ -5,17 +5,17 @@
  * protects nothing: it is the vault that compares the token (Kleppmann, "How to do distributed
  * locking", 2016).
  */
-import { after, command, contract, edge, type Service, service, sql, system } from 'holdfast'
+import { withPrepare, command, contract, edge, type Service, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const turn = z.object({ holder: z.string(), turn: z.int() })
-const rule = { key: (input: z.infer<typeof turn>) => `${input.holder}:${input.turn}` }
+const rule = { idempotencyKey: (input: z.infer<typeof turn>) => `${input.holder}:${input.turn}` }
 
 export const locks = contract('locks', {
   take: command({ input: turn, output: z.object({ token: z.int().nullable() }), ...rule }),
-  giveBack: command({ input: z.object({ token: z.int() }), key: ({ token }) => `${token}` }),
+  giveBack: command({ input: z.object({ token: z.int() }), idempotencyKey: ({ token }) => `${token}` }),
 })
 
 export const vault = contract('vault', {
@@ -35,7 +35,7 @@ export const one = contract('one', worker)
 export const two = contract('two', worker)
 
 const locksService = service(locks, database, {
-  handle: {
+  handlers: {
     take: async ({ tx }) => {
       const { rows } = await tx.query<{ token: number }>(
         `insert into lease values ('vault', 1, clock_timestamp() + interval '300 ms')
@@ -53,7 +53,7 @@ const locksService = service(locks, database, {
 })
 
 const vaultService = service(vault, database, {
-  handle: {
+  handlers: {
     write: async ({ tx, input, refuse }) => {
       const { token, holder } = input
       const { rowCount } = await tx.query('update vault set token = $1 where token <= $1', [token])
@@ -69,18 +69,18 @@ const [toLocks, toVault] = [edge(locks, { deadline: '2s' }), edge(vault, { deadl
 function workerService(own: typeof one): Service {
   return service(own, database, {
     uses: [toLocks, toVault],
-    handle: {
-      work: after(
+    handlers: {
+      work: withPrepare(
         async ({ input, call }) => {
           const { token } = await call(toLocks.take, input)
           if (token === null) return 'taken' as const
           const outcome = await call.outcome(toVault.write, { ...input, token })
           if (outcome.kind === 'refused') return 'stale' as const
-          if (outcome.kind !== 'done') throw outcome.error
+          if (outcome.kind !== 'ok') throw outcome.error
           await call(toLocks.giveBack, { token })
           return 'written' as const
         },
-        ({ asked }) => ({ outcome: asked }),
+        ({ prepared }) => ({ outcome: prepared }),
       ),
     },
   })

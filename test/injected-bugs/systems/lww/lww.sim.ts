@@ -2,7 +2,7 @@
  * Somebody travels between two places, and says something new wherever the last word was heard.
  */
 import type { Outcome } from 'holdfast'
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { east, west } from './system.ts'
 
 const WORDS = 8
@@ -12,7 +12,7 @@ const TRIES_MAX = 100
 let last = ''
 
 export const scenario: Scenario = {
-  load: async (w) => {
+  workload: async (w) => {
     last = ''
     for (let word = 1; word <= WORDS; word += 1) {
       // oxlint-disable-next-line no-await-in-loop -- one word after another.
@@ -20,7 +20,7 @@ export const scenario: Scenario = {
     }
   },
 
-  settled: {
+  finally: {
     'both places agree on the last word': async ({ sql }) => {
       const [inEast] = await sql('east')`select text from word`
       const [inWest] = await sql('west')`select text from word`
@@ -30,7 +30,7 @@ export const scenario: Scenario = {
 }
 
 /** Goes where the last word was not said, waits until it is heard there, and says the next. */
-async function travel(w: Load, word: number): Promise<void> {
+async function travel(w: WorkloadContext, word: number): Promise<void> {
   const here = w.client(word % 2 === 0 ? west : east)
   const text = `word ${word}`
   let hasHeard = last === ''
@@ -38,7 +38,7 @@ async function travel(w: Load, word: number): Promise<void> {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     hasHeard ||= await hears(() => here.hear.outcome({}))
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    if (hasHeard && (await here.say.outcome({ text })).kind === 'done') {
+    if (hasHeard && (await here.say.outcome({ text })).kind === 'ok') {
       last = text
       return
     }
@@ -49,5 +49,5 @@ async function travel(w: Load, word: number): Promise<void> {
 
 async function hears(hear: () => Promise<Outcome<typeof east.hear>>): Promise<boolean> {
   const outcome = await hear()
-  return outcome.kind === 'done' && outcome.value.text === last
+  return outcome.kind === 'ok' && outcome.value.text === last
 }

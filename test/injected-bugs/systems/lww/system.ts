@@ -14,16 +14,16 @@ import {
   sql,
   type SqlExecutor,
   system,
-  when,
+  subscribe,
 } from 'holdfast'
 import { z } from 'zod'
 
 const Word = z.object({ text: z.string(), version: z.number(), place: z.string() })
 
 const place = {
-  say: command({ input: z.object({ text: z.string() }), key: ({ text }) => text }),
+  say: command({ input: z.object({ text: z.string() }), idempotencyKey: ({ text }) => text }),
   hear: query({ input: z.object({}), output: Word }),
-  said: event({ payload: Word, key: () => 'word' }),
+  said: event({ payload: Word, orderingKey: () => 'word' }),
 }
 
 export const east = contract('east', place)
@@ -32,16 +32,16 @@ export const west = contract('west', place)
 function placeService(own: typeof east, other: typeof east): Service {
   const { name } = own['~contract']
   return service(own, sql({ migrations: new URL('./migrations/', import.meta.url) }), {
-    handle: {
+    handlers: {
       say: async ({ tx, input, emit }) => {
         const known = await current(tx)
         const word = { text: input.text, version: known.version + 1, place: name }
         await keepTheLater(tx, word)
         emit.said(word)
       },
-      hear: async ({ db }) => current(db),
+      hear: async ({ tx }) => current(tx),
     },
-    when: [when(other.said, async ({ tx, event: word }) => keepTheLater(tx, word))],
+    subscriptions: [subscribe(other.said, async ({ tx, event: word }) => keepTheLater(tx, word))],
   })
 }
 

@@ -24,10 +24,10 @@ const shard = {
   add: command({
     input: z.object({ id: z.string() }),
     refuses: { moved: z.object({}) },
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
   }),
-  seal: command({ input: z.object({}), output: Copy, key: () => 'seal' }),
-  open: command({ input: Copy, key: () => 'open' }),
+  seal: command({ input: z.object({}), output: Copy, idempotencyKey: () => 'seal' }),
+  open: command({ input: Copy, idempotencyKey: () => 'open' }),
 }
 
 export const old = contract('old', shard)
@@ -35,12 +35,12 @@ export const young = contract('young', shard)
 
 export const directory = contract('directory', {
   where: query({ input: z.object({}), output: z.object({ owner: z.enum(['old', 'young']) }) }),
-  publish: command({ input: z.object({}), key: () => 'publish' }),
+  publish: command({ input: z.object({}), idempotencyKey: () => 'publish' }),
 })
 
 function shardService(own: typeof old): Service {
   return service(own, database, {
-    handle: {
+    handlers: {
       add: async ({ tx, input, refuse }) => {
         const { rowCount } = await tx.query(
           'insert into seen (id) values ($1) on conflict do nothing',
@@ -71,9 +71,9 @@ async function seenIn(tx: SqlExecutor): Promise<string[]> {
 }
 
 const directoryService = service(directory, database, {
-  handle: {
-    where: async ({ db }) => {
-      const { rows } = await db.query('select 1 from seen')
+  handlers: {
+    where: async ({ tx }) => {
+      const { rows } = await tx.query('select 1 from seen')
       return { owner: rows.length === 0 ? 'old' : 'young' }
     },
     publish: async ({ tx }) => {

@@ -4,15 +4,15 @@
 import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
-  services: {
+  programs: {
     payouts: {
       entry: new URL('worker.ts', import.meta.url),
       schema: new URL('payouts.sql', import.meta.url),
     },
   },
   instances: { payouts: 2 },
-  load: async (w) =>
-    w.many(10, async (n) => {
+  workload: async (w) =>
+    w.concurrently(10, async (n) => {
       const body = { id: `p${n}`, account: n % 2 === 0 ? 'ada' : 'ben' }
       await w.request('payouts', { method: 'POST', path: '/payouts', body })
     }),

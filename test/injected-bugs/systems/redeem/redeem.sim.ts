@@ -4,14 +4,14 @@
 import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
-  services: {
+  programs: {
     shop: {
       entry: new URL('shop.ts', import.meta.url),
       schema: new URL('redeem.sql', import.meta.url),
     },
   },
-  load: async (w) =>
-    w.many(20, async (n) => {
+  workload: async (w) =>
+    w.concurrently(20, async (n) => {
       const body = { member: n % 2 === 0 ? 'ada' : 'ben', points: 10 }
       await w.request('shop', { method: 'POST', path: '/redemptions', body })
     }),

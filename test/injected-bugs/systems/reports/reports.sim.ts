@@ -4,7 +4,7 @@
 import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
-  services: {
+  programs: {
     reports: {
       entry: new URL('reporter.ts', import.meta.url),
       schema: new URL('reports.sql', import.meta.url),
@@ -12,7 +12,7 @@ export const scenario: Scenario = {
   },
   instances: { reports: 3 },
   allow: { emptyWorkload: true },
-  load: (w) => w.sleep('40s'),
+  workload: (w) => w.sleep('40s'),
   always: {
     'no number is given to two reports': async ({ sql }) => {
       const doubles = await sql('reports')`

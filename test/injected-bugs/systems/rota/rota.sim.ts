@@ -4,14 +4,14 @@
 import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
-  services: {
+  programs: {
     rota: {
       entry: new URL('rota.ts', import.meta.url),
       schema: new URL('rota.sql', import.meta.url),
     },
   },
-  load: async (w) =>
-    w.many(10, async (n) => {
+  workload: async (w) =>
+    w.concurrently(10, async (n) => {
       const name = n % 2 === 0 ? 'ada' : 'ben'
       for (const wish of ['leave', 'return']) {
         // oxlint-disable-next-line no-await-in-loop -- nobody returns before he has left.

@@ -1,7 +1,7 @@
 /**
  * Two hundred questions in a few seconds, of which the one behind answers half.
  */
-import type { ForeignProgram, Scenario } from 'holdfast-dev/sim'
+import type { Stub, Scenario } from 'holdfast-dev/sim'
 import { front } from './system.ts'
 
 const QUESTIONS = 200
@@ -10,9 +10,9 @@ const QUESTIONS = 200
 let asked = { first: 0, again: 0 }
 
 /** Fails every second time, and counts. */
-const sick: ForeignProgram = (machine) => {
-  asked = machine.kept('asked', () => ({ first: 0, again: 0 }))
-  const seen = machine.kept('seen', () => new Set<string>())
+const sick: Stub = (machine) => {
+  asked = machine.persistent('asked', () => ({ first: 0, again: 0 }))
+  const seen = machine.persistent('seen', () => new Set<string>())
   return {
     fetch: async (request) => {
       const input = await numberIn(request)
@@ -36,11 +36,11 @@ async function numberIn(request: Request): Promise<unknown> {
 }
 
 export const scenario: Scenario = {
-  faults: ['delay', 'loss'],
-  foreign: { back: sick },
-  load: async (w) => w.many(QUESTIONS, (n) => w.client(front).look.outcome({ n })),
+  faults: ['delay', 'request-loss'],
+  stubs: { back: sick },
+  workload: async (w) => w.concurrently(QUESTIONS, (n) => w.client(front).look.outcome({ n })),
 
-  settled: {
+  finally: {
     // A full jar pays for ten, ten successes for one more, ten seconds for another.
     'retries stay a small share of what is asked': () =>
       asked.again <= 12 + asked.first / 10 + QUESTIONS / 20,

@@ -1,7 +1,7 @@
 /**
  * A service before a sick one: how much does it ask of it, while half of what it asks fails?
  */
-import { after, contract, edge, foreign, query, service, sql, system } from 'holdfast'
+import { withPrepare, contract, edge, external, query, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const look = query({ input: z.object({ n: z.int() }), output: z.object({ n: z.int() }) })
@@ -9,15 +9,15 @@ const look = query({ input: z.object({ n: z.int() }), output: z.object({ n: z.in
 export const front = contract('front', { look })
 export const back = contract('back', { look })
 
-const toBack = edge(back, { deadline: '3s', ops: { look: { retry: 3, breaker: false } } })
+const toBack = edge(back, { deadline: '3s', ops: { look: { maxAttempts: 3, breaker: false } } })
 
 const frontService = service(
   front,
   sql({ migrations: new URL('./migrations/', import.meta.url) }),
   {
     uses: [toBack],
-    handle: {
-      look: after(
+    handlers: {
+      look: withPrepare(
         async ({ input, call }) => call.outcome(toBack.look, input),
         ({ input }) => input,
       ),
@@ -25,4 +25,4 @@ const frontService = service(
   },
 )
 
-export const storming = system('storming', { services: [frontService], foreign: [foreign(back)] })
+export const storming = system('storming', { services: [frontService], external: [external(back)] })

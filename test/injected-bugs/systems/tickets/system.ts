@@ -8,7 +8,7 @@ export const office = contract('office', {
   buy: command({
     input: z.object({ id: z.string() }),
     output: z.object({ number: z.int() }),
-    key: ({ id }) => id,
+    idempotencyKey: ({ id }) => id,
   }),
 })
 
@@ -19,7 +19,7 @@ const officeService = service(
   office,
   sql({ migrations: new URL('./migrations/', import.meta.url) }),
   {
-    handle: {
+    handlers: {
       buy: async ({ tx, input }) => {
         sold += 1
         const { rows } = await tx.query<{ number: number }>(

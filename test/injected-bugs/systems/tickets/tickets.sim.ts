@@ -5,8 +5,8 @@ import type { Scenario } from 'holdfast-dev/sim'
 import { office } from './system.ts'
 
 export const scenario: Scenario = {
-  load: async (w) =>
-    w.many(20, async (n) => {
+  workload: async (w) =>
+    w.concurrently(20, async (n) => {
       await w.client(office).buy({ id: `t${n}` })
     }),
   always: {

@@ -14,7 +14,7 @@ export const till = contract('till', {
   deposit: command({
     input: Deposit,
     output: z.object({ id: z.string(), number: z.int() }),
-    key: (deposit) => deposit.id,
+    idempotencyKey: (deposit) => deposit.id,
   }),
 
   /** Books first and looks then: what it wrote before it refused must be undone. */
@@ -22,7 +22,7 @@ export const till = contract('till', {
     input: Deposit,
     output: z.object({ id: z.string() }),
     refuses: { tooPoor: z.object({}) },
-    key: (withdrawal) => withdrawal.id,
+    idempotencyKey: (withdrawal) => withdrawal.id,
   }),
 
   /** Without a key, so nobody may repeat it of whom it is not known that it did nothing. */
@@ -30,7 +30,7 @@ export const till = contract('till', {
 
   deposited: event({
     payload: z.object({ account: z.string(), number: z.int() }),
-    key: (deposit) => deposit.account,
+    orderingKey: (deposit) => deposit.account,
   }),
 })
 

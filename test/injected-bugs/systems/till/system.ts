@@ -1,11 +1,11 @@
 /**
  * A till, and an auditor who must hear of every deposit, once, in the order of its account.
  */
-import { service, sql, system, when } from 'holdfast'
+import { service, sql, system, subscribe } from 'holdfast'
 import { audit, till } from './contract.ts'
 
 const tillService = service(till, sql({ migrations: new URL('./migrations/', import.meta.url) }), {
-  handle: {
+  handlers: {
     deposit: async ({ tx, input, emit }) => {
       const { id, account, cents } = input
       const { rows } = await tx.query<{ deposits: number }>(
@@ -45,9 +45,9 @@ const tillService = service(till, sql({ migrations: new URL('./migrations/', imp
 })
 
 const auditService = service(audit, sql({ migrations: new URL('./audit/', import.meta.url) }), {
-  handle: {},
-  when: [
-    when(till.deposited, async ({ tx, event }) => {
+  handlers: {},
+  subscriptions: [
+    subscribe(till.deposited, async ({ tx, event }) => {
       await tx.query('insert into heard (account, number) values ($1, $2)', [
         event.account,
         event.number,

@@ -2,7 +2,7 @@
  * Customers who insist, two who use one id for two things, and some who must not ask twice.
  */
 import type { Outcome } from 'holdfast'
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { till } from './contract.ts'
 
 const DEPOSITS = 12
@@ -16,26 +16,26 @@ let known = { deposits: new Map<string, string>(), ticks: 0, disagreements: 0, u
 export const scenario: Scenario = {
   // All but `duplicate`: a network that doubles a request doubles what has no key, whoever is right.
   faults: [
-    'loss',
-    'lost-answer',
+    'request-loss',
+    'response-loss',
     'delay',
     'crash',
-    'pause',
+    'process-pause',
     'partition',
     'one-way-partition',
     'flapping',
-    'skew',
-    'jump',
-    'connection-lost',
+    'clock-skew',
+    'clock-jump',
+    'db-connection-lost',
     'sql-error',
   ],
 
-  load: async (w) => {
+  workload: async (w) => {
     known = { deposits: new Map(), ticks: 0, disagreements: 0, unanswered: 0 }
     await Promise.all([
-      w.many(DEPOSITS, (n) => deposit(w, n)),
-      w.many(WITHDRAWALS, (n) => withdraw(w, n)),
-      w.many(TICKS, () => tick(w)),
+      w.concurrently(DEPOSITS, (n) => deposit(w, n)),
+      w.concurrently(WITHDRAWALS, (n) => withdraw(w, n)),
+      w.concurrently(TICKS, () => tick(w)),
     ])
   },
 
@@ -63,7 +63,7 @@ export const scenario: Scenario = {
     },
   },
 
-  settled: {
+  finally: {
     'whoever was told of a deposit has it': async ({ sql }) => {
       const rows = await sql('till')`select id, account || ' ' || cents as line from entry`
       const booked = new Map(rows.map((row) => [row['id'], row['line']]))
@@ -84,32 +84,32 @@ export const scenario: Scenario = {
 }
 
 /** Every third customer uses the id of the one before, for another amount, and must be refused. */
-async function deposit(w: Load, n: number): Promise<void> {
+async function deposit(w: WorkloadContext, n: number): Promise<void> {
   const isImpostor = n % 3 === 2
   const id = `d${isImpostor ? n - 1 : n}`
   const account = w.random.pick<'ada' | 'ben'>(['ada', 'ben'])
   const input = { id, account, cents: 100 + n }
   const first = await insist(w, () => w.client(till).deposit.outcome(input))
-  if (first?.kind !== 'done') return
+  if (first?.kind !== 'ok') return
   if (known.deposits.has(id)) known.disagreements += 1
   known.deposits.set(id, `${account} ${input.cents}`)
   const again = await insist(w, () => w.client(till).deposit.outcome(input))
-  if (again?.kind !== 'done' || again.value.number !== first.value.number) known.disagreements += 1
+  if (again?.kind !== 'ok' || again.value.number !== first.value.number) known.disagreements += 1
 }
 
-async function withdraw(w: Load, n: number): Promise<void> {
+async function withdraw(w: WorkloadContext, n: number): Promise<void> {
   const account = w.random.pick<'ada' | 'ben'>(['ada', 'ben'])
   const input = { id: `w${n}`, account, cents: 250 }
   await insist(w, () => w.client(till).withdraw.outcome(input))
 }
 
 /** Asks again only where it is certain that nothing was done. */
-async function tick(w: Load): Promise<void> {
+async function tick(w: WorkloadContext): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const { kind } = await w.client(till).tick.outcome({})
-    if (kind === 'done') known.ticks += 1
-    if (kind !== 'unsent') return
+    if (kind === 'ok') known.ticks += 1
+    if (kind !== 'failed') return
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('200ms')
   }
@@ -117,14 +117,14 @@ async function tick(w: Load): Promise<void> {
 
 /** Asks until there is an answer; a key that belongs to another is one, too. */
 async function insist<Op>(
-  w: Load,
+  w: WorkloadContext,
   ask: () => Promise<Outcome<Op>>,
 ): Promise<Outcome<Op> | undefined> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const outcome = await ask()
-    if (outcome.kind === 'done' || outcome.kind === 'refused') return outcome
-    if ('error' in outcome && outcome.error.code === 'HF_KEY_REUSED') return outcome
+    if (outcome.kind === 'ok' || outcome.kind === 'refused') return outcome
+    if ('error' in outcome && outcome.error.code === 'HF_IDEMPOTENCY_KEY_MISMATCH') return outcome
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('1s')
   }

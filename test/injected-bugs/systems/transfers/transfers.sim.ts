@@ -6,16 +6,16 @@ import type { Scenario } from 'holdfast-dev/sim'
 let failed = 0
 
 export const scenario: Scenario = {
-  services: {
+  programs: {
     bank: {
       entry: new URL('bank.ts', import.meta.url),
       schema: new URL('transfers.sql', import.meta.url),
     },
   },
   faults: [],
-  load: async (w) => {
+  workload: async (w) => {
     failed = 0
-    await w.many(20, async (n) => {
+    await w.concurrently(20, async (n) => {
       const [from, to] = n % 2 === 0 ? ['ada', 'ben'] : ['ben', 'ada']
       const answer = await w.request('bank', {
         method: 'POST',
@@ -25,7 +25,7 @@ export const scenario: Scenario = {
       if (answer.status !== 200) failed += 1
     })
   },
-  settled: {
+  finally: {
     'every transfer is made in good weather': () => failed === 0,
   },
 }

@@ -3,15 +3,15 @@
  *
  * A saga by hand, as it is often written: its state is the key under which each step is known.
  */
-import { after, command, contract, edge, service, sql, system } from 'holdfast'
+import { withPrepare, command, contract, edge, service, sql, system } from 'holdfast'
 import { z } from 'zod'
 
 const Trip = z.object({ id: z.string() })
-const rule = { key: (trip: z.infer<typeof Trip>) => trip.id }
+const rule = { idempotencyKey: (trip: z.infer<typeof Trip>) => trip.id }
 
 export const purse = contract('purse', {
   pay: command({ input: Trip, ...rule }),
-  refund: command({ input: Trip, key: ({ id }) => id }),
+  refund: command({ input: Trip, idempotencyKey: ({ id }) => id }),
 })
 
 export const seats = contract('seats', {
@@ -27,7 +27,7 @@ const SEATS = 3
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const purseService = service(purse, database, {
-  handle: {
+  handlers: {
     pay: async ({ tx }) => {
       await tx.query('update purse set cents = cents - $1', [CENTS])
     },
@@ -38,7 +38,7 @@ const purseService = service(purse, database, {
 })
 
 const seatsService = service(seats, database, {
-  handle: {
+  handlers: {
     take: async ({ tx, input, refuse }) => {
       await tx.query('lock table seat in exclusive mode')
       const { rows } = await tx.query('select 1 from seat')
@@ -53,19 +53,19 @@ const [toPurse, toSeats] = [edge(purse, { deadline: '2s' }), edge(seats, { deadl
 
 const tripsService = service(trips, database, {
   uses: [toPurse, toSeats],
-  handle: {
-    book: after(
+  handlers: {
+    book: withPrepare(
       async ({ input, call }) => {
         await call(toPurse.pay, input)
         const seat = await call.outcome(toSeats.take, input)
-        if (seat.kind === 'done') return true
+        if (seat.kind === 'ok') return true
         if (seat.kind !== 'refused') throw seat.error
         await call(toPurse.refund, input)
         return false
       },
-      async ({ tx, input, asked }) => {
-        await tx.query('insert into booked (id, seated) values ($1, $2)', [input.id, asked])
-        return { isSeated: asked }
+      async ({ tx, input, prepared }) => {
+        await tx.query('insert into booked (id, seated) values ($1, $2)', [input.id, prepared])
+        return { isSeated: prepared }
       },
     ),
   },

@@ -1,16 +1,16 @@
 /**
  * Six travellers and three seats.
  */
-import type { Load, Scenario } from 'holdfast-dev/sim'
+import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { trips } from './system.ts'
 
 const TRAVELLERS = 6
 const TRIES_MAX = 500
 
 export const scenario: Scenario = {
-  load: async (w) => w.many(TRAVELLERS, (n) => book(w, n)),
+  workload: async (w) => w.concurrently(TRAVELLERS, (n) => book(w, n)),
 
-  settled: {
+  finally: {
     'a seat is paid for, and nothing else is': async ({ sql }) => {
       const [purse] = await sql('purse')`select (1000 - cents) / 100 as paid from purse`
       const [seats] = await sql('seats')`select count(*)::int as taken from seat`
@@ -24,11 +24,11 @@ export const scenario: Scenario = {
   },
 }
 
-async function book(w: Load, n: number): Promise<void> {
+async function book(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another.
     const { kind } = await w.client(trips).book.outcome({ id: `t${n}` })
-    if (kind === 'done') return
+    if (kind === 'ok') return
     // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
     await w.sleep('200ms')
   }

@@ -1,7 +1,7 @@
 import type { Scenario } from 'holdfast-dev/sim'
 
 export const scenario: Scenario = {
-  services: { shop: { entry: new URL('./server.ts', import.meta.url) } },
+  programs: { shop: { entry: new URL('./server.ts', import.meta.url) } },
   faults: [],
-  load: (w) => w.many(2, (n) => w.request('shop', { path: n === 0 ? '/items/1' : '/item/1' })),
+  workload: (w) => w.concurrently(2, (n) => w.request('shop', { path: n === 0 ? '/items/1' : '/item/1' })),
 }

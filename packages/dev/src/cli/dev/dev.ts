@@ -1,9 +1,11 @@
 /**
- * `holdfast dev`: all services of a system on this machine, one line for each call and event.
+ * Implements `holdfast dev`, which runs all services of a system locally and prints one line per
+ * call and event.
  *
- * Exit codes: 0 it was drained; 1 an arrow was taken that is declared nowhere.
+ * Ctrl-C starts a graceful shutdown that finishes the accepted requests. A second Ctrl-C exits
+ * immediately.
  *
- * Ctrl-C drains: what was accepted is finished. A second Ctrl-C does not wait.
+ * Exit codes: 0 after a graceful shutdown; 1 if an undeclared edge was used.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,71 +15,71 @@ import {
   type RunningSystem,
   plural,
   type System,
-  type Observe,
+  type TelemetryListener,
   nodeClock,
   loadSystem,
   paint,
   print,
   printJson,
-  factRecord,
+  toLogRecord,
 } from 'holdfast/internal'
-import type { Ghost } from '../../map/index.ts'
-import { factLine } from './format-event.ts'
-import { ghostWatch } from './undeclared-edges.ts'
-import { logFiles } from './log-files.ts'
+import type { UndeclaredEdge } from '../../map/index.ts'
+import { formatEvent } from './format-event.ts'
+import { watchUndeclaredEdges } from './undeclared-edges.ts'
+import { openLogFiles } from './log-files.ts'
 import { type NetworkAccess, watchNetworkAccess } from './network-watch.ts'
-import { startStandIns } from './stubs.ts'
-import { onWish } from '../signals.ts'
+import { startStubs } from './stubs.ts'
+import { onSignal } from '../signals.ts'
 
-/** Runs until SIGINT or SIGTERM. */
+/** Runs the system until SIGINT or SIGTERM. */
 export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
   // Before the system is loaded, because a module may keep a reference to `fetch`.
   const stopWatching = watchNetworkAccess((access) => reportNetwork(access, options.json === true))
   const system = await loadSystem(folder)
-  const declared = readConfig(process.env, system)
-  const logs = logFiles(declared.directory)
-  const ghosts = ghostWatch(system, (ghost) => reportGhost(ghost, options.json === true))
-  const observe = observer(options.json === true, (fact) => {
-    logs.write(fact)
-    ghosts(fact)
+  const config = readConfig(process.env, system)
+  const logs = openLogFiles(config.directory)
+  const checkEdges = watchUndeclaredEdges(system, (edge) => reportUndeclaredEdge(edge, options.json === true))
+  const onTelemetry = createTelemetryPrinter(options.json === true, (event) => {
+    logs.write(event)
+    checkEdges(event)
   })
-  const isFirst = !existsSync(join(declared.directory, 'db')) && declared.databaseUrl === undefined
-  if (isFirst && options.json !== true)
-    print(paint('dim', 'making embedded databases, which takes some seconds the first time'))
-  const standIns = await startStandIns(system, declared, observe)
+  const isFirstRun = !existsSync(join(config.directory, 'db')) && config.databaseUrl === undefined
+  if (isFirstRun && options.json !== true)
+    print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
+  const stubs = await startStubs(system, config, onTelemetry)
   try {
-    const environment = { ...process.env, ...standIns.variables }
-    const running = await serve(system, { environment, observe, guardPgPools: true })
-    announce(system, running, {
-      tookMs: nodeClock.monotonicMs() - startedMs,
+    const environment = { ...process.env, ...stubs.variables }
+    const running = await serve(system, { environment, onTelemetry, guardPgPools: true })
+    printBanner(system, running, {
+      durationMs: nodeClock.monotonicMs() - startedMs,
       logs: logs.folder,
       asJson: options.json === true,
     })
-    await stopRequested()
+    await waitForSignal()
     await running.drain()
   } finally {
     stopWatching()
-    standIns.stop()
+    stubs.stop()
     logs.close()
   }
 }
 
-function observer(asJson: boolean, log: Observe): Observe {
-  return (fact) => {
-    log(fact)
-    if (asJson) return printJson(factRecord(fact))
-    const line = factLine(fact, nodeClock.wallMs())
+function createTelemetryPrinter(asJson: boolean, log: TelemetryListener): TelemetryListener {
+  return (event) => {
+    log(event)
+    if (asJson) return printJson(toLogRecord(event))
+    const line = formatEvent(event, nodeClock.wallMs())
     if (line !== undefined) print(line)
   }
 }
 
-/** It goes on, for a machine at work is not stopped by its drawing; but it does not end well. */
-function reportGhost({ name, count }: Ghost, asJson: boolean): void {
+/** Reports an undeclared edge. The system keeps running, but the command will exit with 1. */
+function reportUndeclaredEdge({ name, count }: UndeclaredEdge, asJson: boolean): void {
   process.exitCode = 1
-  if (asJson) return printJson({ ghost: name, count })
-  const mark = paint('red', '✗ ghost', process.stderr)
-  print(`${mark}  ${name} was taken and is declared nowhere: list it in \`uses\``, process.stderr)
+  if (asJson) return printJson({ undeclaredEdge: name, count })
+  const mark = paint('red', '✗ undeclared edge', process.stderr)
+  print(`${mark}  ${name} was used but is not declared. Add it to \`uses\`.`, process.stderr)
 }
 
 function reportNetwork(access: NetworkAccess, asJson: boolean): void {
@@ -86,24 +88,24 @@ function reportNetwork(access: NetworkAccess, asJson: boolean): void {
   const mark = paint('red', '✗ network access inside a transaction', process.stderr)
   const where = line === undefined ? '' : ` (${line})`
   const fix =
-    'A rollback cannot undo it and a retry repeats it. Move it to `ask`, or emit an event.'
+    'A rollback cannot undo it and a retry repeats it. Move it to the prepare phase (`withPrepare`), or emit an event.'
   print(`${mark}  ${operation} used ${api}${where}. ${fix}`, process.stderr)
 }
 
-function announce(
+function printBanner(
   system: System,
   running: RunningSystem,
   {
-    tookMs,
+    durationMs,
     logs,
     asJson,
-  }: { readonly tookMs: number; readonly logs: string; readonly asJson: boolean },
+  }: { readonly durationMs: number; readonly logs: string; readonly asJson: boolean },
 ): void {
   const { origin, services } = running
-  if (asJson) return printJson({ ready: true, origin, services, tookMs: Math.round(tookMs) })
+  if (asJson) return printJson({ ready: true, origin, services, durationMs: Math.round(durationMs) })
   const events = system.eventEdges.length
   const calls = system.services.reduce((sum, each) => sum + each.uses.length, 0)
-  const seconds = (tookMs / 1_000).toFixed(1)
+  const seconds = (durationMs / 1_000).toFixed(1)
   print('')
   print(
     `  ${paint('bold', system.name)}  ${plural(services.length, 'service')}, ${plural(calls, 'call edge')}, ${plural(events, 'event edge')}` +
@@ -111,12 +113,12 @@ function announce(
   )
   print(`  ➜  public     ${origin}`)
   for (const each of services) print(`     ${each.name.padEnd(10)} ${each.origin}`)
-  print(`     ${paint('dim', `Ctrl-C drains; facts are kept in ${logs}`)}`)
+  print(`     ${paint('dim', `Press Ctrl-C to stop. Logs are in ${logs}`)}`)
   print('')
 }
 
-async function stopRequested(): Promise<void> {
+async function waitForSignal(): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>()
-  onWish(['SIGINT', 'SIGTERM'], resolve)
+  onSignal(['SIGINT', 'SIGTERM'], resolve)
   return promise
 }

@@ -1,8 +1,8 @@
 /**
- * Preloaded into a stand-in: ends it when the process that started it is gone, even by `kill -9`.
+ * Preloaded into each stub process to make it exit when its parent dies, even by `kill -9`.
  */
 process.stdin.on('end', () => process.exit(0))
 process.stdin.on('error', () => process.exit(0))
-// Without keeping it alive: a program that closes its server has ended.
+// Standard input must not keep the process alive after the stub has closed its server.
 process.stdin.resume()
 process.stdin.unref()

@@ -1,82 +1,88 @@
 /**
- * One line for each fact: time, service, arrow, what, how it ended.
+ * Formats a telemetry event as one log line with the time, service, symbol, operation and outcome.
  *
- * The arrows: `→` calls somebody, `←` was called, `⇢` emitted, `⇠` consumed, `✗` needs a look. A word
- * always stands beside the colour.
+ * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed
+ * and `✗` failure. Color is never the only indication of an outcome.
  */
-import { escapeText, unreachable, type Fact, isoMoment, paint, thrownText } from 'holdfast/internal'
+import { escapeText, unreachable, type TelemetryEvent, formatTimestamp, paint, formatError } from 'holdfast/internal'
 
-/** The line for a fact, or `undefined` for one that only the log files hold. */
-export function factLine(fact: Fact, wallMs: number): string | undefined {
-  const told = tell(escapeFields(fact))
-  if (told === undefined) return undefined
-  const time = isoMoment(wallMs).slice(11, 23)
-  return `${paint('dim', time)} ${paint('cyan', fact.service.padEnd(10))} ${told}`
+/**
+ * Returns the line for an event, or `undefined` if that type of event appears only in the log
+ * files.
+ */
+export function formatEvent(event: TelemetryEvent, wallMs: number): string | undefined {
+  const description = describeEvent(escapeFields(event))
+  if (description === undefined) return undefined
+  const time = formatTimestamp(wallMs).slice(11, 23)
+  return `${paint('dim', time)} ${paint('cyan', event.service.padEnd(10))} ${description}`
 }
 
-/** Ids, keys and error texts can come from clients and external services. */
-function escapeFields(fact: Fact): Fact {
-  const escaped = Object.entries(fact).flatMap(([name, value]: [string, unknown]) =>
+/**
+ * Escapes string fields, because IDs, keys and error messages can come from clients and external
+ * services.
+ */
+function escapeFields(event: TelemetryEvent): TelemetryEvent {
+  const escaped = Object.entries(event).flatMap(([name, value]: [string, unknown]) =>
     typeof value === 'string' ? [[name, escapeText(value)] as const] : [],
   )
-  return { ...fact, ...Object.fromEntries(escaped) }
+  return { ...event, ...Object.fromEntries(escaped) }
 }
 
-function tell(fact: Fact): string | undefined {
-  switch (fact.fact) {
-    case 'served':
-      return served(fact)
-    case 'called':
-      return `→ ${fact.edge.padEnd(30)} ${ended(fact.ended)} ${ms(fact.tookMs)}${tries(fact.attempts)}${code(fact.code)}${fact.degraded === undefined ? '' : paint('yellow', `  ${fact.degraded}`)}`
-    case 'emitted':
-      return `⇢ ${fact.event.padEnd(30)} ${paint('dim', `${short(fact.id)} to ${fact.edges.length || 'no'} subscriber${fact.edges.length === 1 ? '' : 's'}`)}`
-    case 'consumed':
-      return `⇠ ${fact.event.padEnd(30)} ${fact.duplicate ? paint('yellow', 'duplicate') : paint('green', 'done')} ${ms(fact.tookMs)} ${paint('dim', short(fact.id))}`
-    case 'undelivered':
-      return undelivered(fact)
-    case 'failed':
-      return `✗ ${fact.work.padEnd(30)} ${paint('red', 'failed')}${code(fact.code)}  ${thrownText(fact.error)}`
+function describeEvent(event: TelemetryEvent): string | undefined {
+  switch (event.type) {
+    case 'request.completed':
+      return describeRequest(event)
+    case 'call.completed':
+      return `→ ${event.edge.padEnd(30)} ${formatOutcome(event.outcome)} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}${formatCode(event.code)}${event.degraded === undefined ? '' : paint('yellow', `  ${event.degraded}`)}`
+    case 'event.emitted':
+      return `⇢ ${event.event.padEnd(30)} ${paint('dim', `${shortenId(event.id)} to ${event.edges.length || 'no'} subscriber${event.edges.length === 1 ? '' : 's'}`)}`
+    case 'event.consumed':
+      return `⇠ ${event.event.padEnd(30)} ${event.duplicate ? paint('yellow', 'duplicate') : paint('green', 'ok')} ${formatMs(event.durationMs)} ${paint('dim', shortenId(event.id))}`
+    case 'event.delivery_failed':
+      return describeDeliveryFailure(event)
+    case 'error':
+      return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
     case 'lifecycle':
-      return `${paint('bold', fact.phase)}  ${paint('dim', fact.detail)}`
-    case 'delivered':
+      return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
+    case 'event.delivered':
     case 'lease':
       return undefined
     default:
-      return unreachable(fact)
+      return unreachable(event)
   }
 }
 
-function served(fact: Extract<Fact, { readonly fact: 'served' }>): string {
-  const colour = fact.status < 400 ? 'green' : fact.status < 500 ? 'yellow' : 'red'
-  const note = fact.replayed ? paint('dim', '  replayed by its key') : code(fact.code)
-  return `← ${fact.operation.padEnd(30)} ${paint(colour, String(fact.status))} ${ms(fact.tookMs)}${note}`
+function describeRequest(event: Extract<TelemetryEvent, { readonly type: 'request.completed' }>): string {
+  const color = event.status < 400 ? 'green' : event.status < 500 ? 'yellow' : 'red'
+  const note = event.replayed ? paint('dim', '  idempotent replay') : formatCode(event.code)
+  return `← ${event.operation.padEnd(30)} ${paint(color, String(event.status))} ${formatMs(event.durationMs)}${note}`
 }
 
-function undelivered(fact: Extract<Fact, { readonly fact: 'undelivered' }>): string {
+function describeDeliveryFailure(event: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>): string {
   const next =
-    fact.retryInMs === undefined
-      ? paint('red', 'dead: holdfast dead list')
-      : `again in ${ms(fact.retryInMs).trim()}`
-  return `✗ ${`${fact.edge} ${fact.event}`.padEnd(30)} ${paint('yellow', 'undelivered')}  try ${fact.attempts}, ${next}  ${fact.error.slice(0, 120)}`
+    event.retryInMs === undefined
+      ? paint('red', 'dead-lettered (see holdfast dead-letters list)')
+      : `retrying in ${formatMs(event.retryInMs).trim()}`
+  return `✗ ${`${event.edge} ${event.event}`.padEnd(30)} ${paint('yellow', 'delivery failed')}  attempt ${event.attempts}, ${next}  ${event.error.slice(0, 120)}`
 }
 
-function ended(how: Extract<Fact, { readonly fact: 'called' }>['ended']): string {
-  const colours = { done: 'green', refused: 'yellow', unsent: 'red', unknown: 'red' } as const
-  return paint(colours[how], how)
+function formatOutcome(outcome: Extract<TelemetryEvent, { readonly type: 'call.completed' }>['outcome']): string {
+  const colors = { ok: 'green', refused: 'yellow', failed: 'red', unknown: 'red' } as const
+  return paint(colors[outcome], outcome)
 }
 
-function ms(value: number): string {
+function formatMs(value: number): string {
   return `${value < 10 ? value.toFixed(1) : Math.round(value)} ms`.padStart(8)
 }
 
-function tries(attempts: number): string {
+function formatAttempts(attempts: number): string {
   return attempts > 1 ? `  ${attempts} attempts` : ''
 }
 
-function code(value: string | undefined): string {
+function formatCode(value: string | undefined): string {
   return value === undefined ? '' : `  ${paint('yellow', value)}`
 }
 
-function short(id: string): string {
+function shortenId(id: string): string {
   return `#${id.slice(-6)}`
 }

@@ -1,18 +1,19 @@
 /**
- * Finds out whether a port can be listened on, before a child process tries to.
+ * Checks that a port is available before a child process tries to listen on it.
  */
 import { createServer } from 'node:net'
-import { unopened } from 'holdfast/internal'
+import { toListenError } from 'holdfast/internal'
 
 /**
- * The port itself, or one that the system chose for 0.
+ * Returns `port` if it is available, or a port chosen by the operating system if `port` is 0.
  *
- * @throws HF_PORT_IN_USE (effect none) if somebody listens there; HF_CONFIG_INVALID if nobody can.
+ * @throws HF_PORT_IN_USE (effect none) if the port is taken, or HF_CONFIG_INVALID if the address
+ *   cannot be bound.
  */
-export async function freePort(host: string, port: number): Promise<number> {
+export async function findFreePort(host: string, port: number): Promise<number> {
   const { promise, resolve, reject } = Promise.withResolvers<number>()
   const probe = createServer()
-  probe.once('error', (cause) => reject(unopened(host, port, cause)))
+  probe.once('error', (cause) => reject(toListenError(host, port, cause)))
   probe.listen(port, host, () => {
     const address = probe.address()
     probe.close(() =>

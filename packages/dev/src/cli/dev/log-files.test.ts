@@ -11,40 +11,40 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { Fact } from '../../../../holdfast/src/telemetry/index.ts'
-import { logFiles } from './log-files.ts'
+import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
+import { openLogFiles } from './log-files.ts'
 
-test('each fact is one line at once, also where what was thrown is no JSON; J2: a lost log stops nobody', () => {
+test('writes each event immediately, even if its error is not JSON; J2: an unwritable log does not throw', () => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
-  const turning: Record<string, unknown> = { cents: 5n }
-  turning['self'] = turning
+  const circular: Record<string, unknown> = { cents: 5n }
+  circular['self'] = circular
   try {
-    const logs = logFiles(home)
-    logs.write(failedWith(new Error('no funds')))
-    logs.write(failedWith(turning))
+    const logs = openLogFiles(home)
+    logs.write(errorEvent(new Error('no funds')))
+    logs.write(errorEvent(circular))
     const text = readFileSync(join(home, 'logs', 'payments.jsonl'), 'utf8')
     mkdirSync(join(home, 'logs', 'orders.jsonl'))
-    logs.write({ ...failedWith('lost'), service: 'orders' })
+    logs.write({ ...errorEvent('lost'), service: 'orders' })
     logs.close()
 
     const [first, second] = text.split('\n').map((line) => JSON.parse(line || 'null') as Line)
-    assert.deepEqual([first?.level, first?.fact, first?.error.message], [40, 'failed', 'no funds'])
+    assert.deepEqual([first?.level, first?.type, first?.error.message], [40, 'error', 'no funds'])
     assert.match(JSON.stringify(second?.error), /cents: 5n/)
   } finally {
     rmSync(home, { recursive: true })
   }
 })
 
-test('J1: a log that earlier runs have filled is replaced after the first line of this one', () => {
+test('J1: a log filled by earlier runs is rotated after the first write', () => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
   const full = join(home, 'logs', 'payments.jsonl')
   try {
-    const logs = logFiles(home)
+    const logs = openLogFiles(home)
     writeFileSync(full, '')
     truncateSync(full, 32 * 1024 * 1024)
 
-    logs.write(failedWith('no funds'))
-    logs.write(failedWith('no card'))
+    logs.write(errorEvent('no funds'))
+    logs.write(errorEvent('no card'))
     logs.close()
 
     assert.ok(existsSync(join(home, 'logs', 'payments.old.jsonl')))
@@ -56,11 +56,11 @@ test('J1: a log that earlier runs have filled is replaced after the first line o
 
 interface Line {
   readonly level: number
-  readonly fact: string
+  readonly type: string
   readonly error: { readonly message: string }
 }
 
-function failedWith(error: unknown): Fact {
+function errorEvent(error: unknown): TelemetryEvent {
   const code = 'HF_HANDLER_FAILED'
-  return { fact: 'failed', service: 'payments', work: 'payments.charge', code, error, traceId: '0' }
+  return { type: 'error', service: 'payments', operation: 'payments.charge', code, error, traceId: '0' }
 }

@@ -1,43 +1,47 @@
 /**
- * The log: every fact as one line of JSON in `<directory>/logs/<service>.jsonl`.
+ * Writes each telemetry event as one line of JSON to `<directory>/logs/<service>.jsonl`.
  *
  * Invariants:
- *   J1. A service's log takes at most two files of LOG_BYTES_MAX; the older one is replaced.
- *   J2. Losing the log (a full disk) never stops the service.
+ *   J1. A service's log uses at most two files of `LOG_BYTES_MAX` each. Rotation replaces the older
+ *       file.
+ *   J2. A failure to write the log, such as a full disk, never stops the service.
  */
 import { closeSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import {
   escapeText,
   HoldfastError,
-  type Fact,
-  isoMoment,
+  type TelemetryEvent,
+  formatTimestamp,
   nodeClock,
-  factRecord,
+  toLogRecord,
 } from 'holdfast/internal'
-import { ownFolder } from '../state-dir.ts'
+import { ensureStateFolder } from '../state-dir.ts'
 
 const LOG_BYTES_MAX = 32 * 1024 * 1024
-const CHECKED_EVERY_LINES = 1_000
+const SIZE_CHECK_INTERVAL_LINES = 1_000
 
-/** Writes facts to files, one for each service. */
+/** Writes telemetry events to one file per service. */
 export interface LogFiles {
   readonly folder: string
-  write(fact: Fact): void
+  write(event: TelemetryEvent): void
   close(): void
 }
 
-/** Opens the logs under `directory`. @throws HF_CONFIG_INVALID (effect none) if it cannot be written. */
-export function logFiles(directory: string): LogFiles {
-  const folder = folderIn(directory)
+/**
+ * Opens the logs under `directory`. @throws HF_CONFIG_INVALID (effect none) if the directory is not
+ * writable.
+ */
+export function openLogFiles(directory: string): LogFiles {
+  const folder = ensureLogFolder(directory)
   const open = new Map<string, LogFile>()
   return {
     folder,
-    write(fact) {
-      let file = open.get(fact.service)
+    write(event) {
+      let file = open.get(event.service)
       if (file === undefined)
-        open.set(fact.service, (file = new LogFile(join(folder, `${fact.service}.jsonl`))))
-      file.write(fact)
+        open.set(event.service, (file = new LogFile(join(folder, `${event.service}.jsonl`))))
+      file.write(event)
     },
     close() {
       for (const file of open.values()) file.close()
@@ -45,19 +49,19 @@ export function logFiles(directory: string): LogFiles {
   }
 }
 
-function folderIn(directory: string): string {
+function ensureLogFolder(directory: string): string {
   try {
-    return ownFolder(directory, 'logs')
+    return ensureStateFolder(directory, 'logs')
   } catch (cause) {
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `databases and logs go to ${resolve(directory)}, where nothing can be written`,
-      fix: 'Name another directory in HOLDFAST_DIR, or allow this user to write there.',
+      detail: `cannot write to ${resolve(directory)}, the directory for databases and logs`,
+      fix: 'Set HOLDFAST_DIR to another directory, or give this user write permission.',
       cause,
     })
   }
 }
 
-/** Written at once: the last facts before a crash are the ones that are looked for. */
+/** One log file. Writes are synchronous, because the last events before a crash matter most. */
 class LogFile {
   readonly #path: string
   #file: number | undefined
@@ -65,18 +69,19 @@ class LogFile {
 
   constructor(path: string) {
     this.#path = path
-    this.#file = opened(path)
+    this.#file = tryOpen(path)
   }
 
-  write(fact: Fact): void {
+  write(event: TelemetryEvent): void {
     if (this.#file === undefined) return
     try {
-      writeSync(this.#file, lineOf(fact))
+      writeSync(this.#file, serializeEvent(event))
       this.#lines += 1
-      // From the first line on: under `node --watch` no run may be long enough for another look.
-      if (this.#lines % CHECKED_EVERY_LINES === 1) this.#rotateIfFull(this.#file)
+      // Check on the first line too, because under `node --watch` a run may never reach the next
+      // check.
+      if (this.#lines % SIZE_CHECK_INTERVAL_LINES === 1) this.#rotateIfFull(this.#file)
     } catch {
-      // J2: the line is lost, and the next one may find room again.
+      // J2: drop this line. The next write may succeed.
     }
   }
 
@@ -89,23 +94,26 @@ class LogFile {
     if (fstatSync(file).size < LOG_BYTES_MAX) return
     renameSync(this.#path, this.#path.replace(/\.jsonl$/, '.old.jsonl'))
     this.close()
-    this.#file = opened(this.#path)
+    this.#file = tryOpen(this.#path)
   }
 }
 
-function opened(path: string): number | undefined {
+function tryOpen(path: string): number | undefined {
   try {
     return openSync(path, 'a')
   } catch {
-    // J2: a service without a log is better than none.
+    // J2: run without a log.
     return undefined
   }
 }
 
-/** With the levels that log viewers know: 40 is a warning, 30 is information. */
-function lineOf(fact: Fact): string {
-  const level = fact.fact === 'failed' || fact.fact === 'undelivered' ? 40 : 30
-  const time = isoMoment(nodeClock.wallMs())
+/**
+ * Serializes an event with the numeric levels that log viewers recognize: 40 for warning and 30 for
+ * info.
+ */
+function serializeEvent(event: TelemetryEvent): string {
+  const level = event.type === 'error' || event.type === 'event.delivery_failed' ? 40 : 30
+  const time = formatTimestamp(nodeClock.wallMs())
   // JSON leaves C1 controls and bidirectional overrides as they are.
-  return `${escapeText(JSON.stringify({ level, time, ...factRecord(fact) }))}\n`
+  return `${escapeText(JSON.stringify({ level, time, ...toLogRecord(event) }))}\n`
 }

@@ -10,7 +10,7 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Socket } from 'node:net'
-import { currentContext, isOwn, placeOf, currentTransaction } from 'holdfast/internal'
+import { currentContext, isFrameworkFrame, findUserLocation, currentTransaction } from 'holdfast/internal'
 
 /** One use of the network inside a transaction. */
 export interface NetworkAccess {
@@ -30,7 +30,7 @@ const CHANNELS: Readonly<Record<string, string>> = {
   'udp.socket': 'a UDP socket',
 }
 
-/** Distinct source lines that are reported. */
+/** The maximum number of distinct source lines that are reported. */
 const REPORTS_MAX = 1_000
 
 const FRAMES_MAX = 60
@@ -60,17 +60,17 @@ function createCheck(report: (access: NetworkAccess) => void): (api: string) => 
   const transactions = new WeakSet<object>()
   return (api) => {
     const transaction = currentTransaction()
-    const operation = currentContext()?.work
+    const operation = currentContext()?.operation
     if (transaction === undefined || operation === undefined) return
     const frames = callerFrames()
-    const [nearest] = frames.filter((frame) => !frame.includes('/node_modules/') || isOwn(frame))
+    const [nearest] = frames.filter((frame) => !frame.includes('/node_modules/') || isFrameworkFrame(frame))
     // The database driver and Holdfast's own clients are always called from its adapters.
-    if (nearest !== undefined && isOwn(nearest) && nearest.includes('/adapters/')) return
-    const isUserCode = nearest !== undefined && !isOwn(nearest)
+    if (nearest !== undefined && isFrameworkFrame(nearest) && nearest.includes('/adapters/')) return
+    const isUserCode = nearest !== undefined && !isFrameworkFrame(nearest)
     // One request also opens a socket and writes to it, by then without the user's code on the stack.
     if (!isUserCode && (api === 'a socket' || transactions.has(transaction))) return
     transactions.add(transaction)
-    const line = placeOf(frames.join('\n'))
+    const line = findUserLocation(frames.join('\n'))
     const key = `${operation} ${line}`
     if (reported.has(key) || reported.size >= REPORTS_MAX) return
     reported.add(key)

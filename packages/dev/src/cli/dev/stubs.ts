@@ -1,91 +1,93 @@
 /**
- * Stand-ins: programs that play the foreign services while we develop.
+ * Runs the stubs that replace external services during `holdfast dev`.
  *
- * Each is a child process on a port behind the services' own. It is started again when it dies, at
- * most once a second, and it dies with us: its standard input is a pipe that breaks when we are gone,
- * however we went. Not before: Ctrl-C in a terminal does not reach it, for what is drained still calls it.
+ * Each stub is a child process that listens on a port after those of the services. A stub that
+ * exits is restarted, at most once per second. Its standard input is a pipe from this process, so
+ * it exits when this process ends for any reason. Ctrl-C does not reach it, because draining
+ * requests may still call it.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import {
-  originOf,
+  formatOrigin,
   type Config,
-  shout,
-  type Foreign,
+  toEnvName,
+  type ExternalService,
   type System,
-  type Observe,
+  type TelemetryListener,
   nodeTimers,
 } from 'holdfast/internal'
-import { freePort } from './free-port.ts'
+import { findFreePort } from './free-port.ts'
 
-/** The stand-ins that run. */
-export interface StandIns {
-  /** `HOLDFAST_URL_<NAME>` for each of them. */
+/** The running stubs. */
+export interface RunningStubs {
+  /** The `HOLDFAST_URL_<NAME>` variable for each stub. */
   readonly variables: Readonly<Record<string, string>>
   stop(): void
 }
 
 const RESTART_AFTER_MS = 1_000
 
-/** Starts a stand-in for each foreign service that has one and was not given an origin. */
-export async function startStandIns(
+/** Starts the stub of each external service that has one and has no configured URL. */
+export async function startStubs(
   system: System,
   config: Config,
-  observe: Observe,
-): Promise<StandIns> {
+  onTelemetry: TelemetryListener,
+): Promise<RunningStubs> {
   const variables: Record<string, string> = {}
   const starts: (() => () => void)[] = []
-  for (const [index, foreign] of system.foreign.entries()) {
-    if (foreign.standIn === undefined || config.places.has(foreign.name)) continue
-    // oxlint-disable-next-line no-await-in-loop -- one port after the other, so that they stay in order.
-    const port = await freePort(
+  for (const [index, external] of system.external.entries()) {
+    if (external.stub === undefined || config.endpoints.has(external.name)) continue
+    // oxlint-disable-next-line no-await-in-loop -- ports are assigned in order.
+    const port = await findFreePort(
       config.internalHost,
       config.port === 0 ? 0 : config.port + system.services.length + 1 + index,
     )
-    variables[`HOLDFAST_URL_${shout(foreign.name)}`] = originOf(config.internalHost, port)
-    const program = fileURLToPath(foreign.standIn)
-    starts.push(() => keepRunning(foreign, program, port, config, observe))
+    variables[`HOLDFAST_URL_${toEnvName(external.name)}`] = formatOrigin(config.internalHost, port)
+    const program = fileURLToPath(external.stub)
+    starts.push(() => supervise(external, program, port, config, onTelemetry))
   }
-  // Only once there is a port for each: nobody would end those that had been started.
+  // Start only after every port is known. If a port check threw later, nothing would stop the
+  // earlier stubs.
   const stops = starts.map((start) => start())
   return { variables, stop: () => stops.forEach((stop) => stop()) }
 }
 
-function keepRunning(
-  { name }: Foreign,
+function supervise(
+  { name }: ExternalService,
   program: string,
   port: number,
   { internalHost: host, directory }: Config,
-  observe: Observe,
+  onTelemetry: TelemetryListener,
 ): () => void {
   let child: ChildProcess | undefined
   let cancelRestart: (() => void) | undefined
   let stopped = false
   const run = (): void => {
-    const leash = new URL('exit-with-parent.ts', import.meta.url).href.replace(
+    const preload = new URL('exit-with-parent.ts', import.meta.url).href.replace(
       /\.ts$/,
       import.meta.filename.slice(-3),
     )
-    child = spawn(process.execPath, [...process.execArgv, '--import', leash, program], {
+    child = spawn(process.execPath, [...process.execArgv, '--import', preload, program], {
       env: { ...process.env, PORT: String(port), HOST: host, HOLDFAST_DIR: directory },
       stdio: ['pipe', 'ignore', 'inherit'],
-      // A group of its own, which the terminal does not signal.
+      // A separate process group does not receive the terminal's signals.
       detached: true,
     })
-    observe({
-      fact: 'lifecycle',
+    onTelemetry({
+      type: 'lifecycle',
       service: name,
       phase: 'starting',
-      detail: `stand-in on port ${port}`,
+      detail: `stub on port ${port}`,
     })
     child.on('error', () => undefined)
     child.on('exit', (code, signal) => {
       if (stopped) return
-      observe({
-        fact: 'lifecycle',
+      onTelemetry({
+        type: 'lifecycle',
         service: name,
         phase: 'stopped',
-        detail: `stand-in ended (${signal ?? code})`,
+        detail: `stub exited (${signal ?? code})`,
       })
       cancelRestart = nodeTimers.after(RESTART_AFTER_MS, run)
     })

@@ -1,59 +1,59 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Fact } from '../../../../holdfast/src/telemetry/index.ts'
-import { planned } from '../../../../../test/support/map-systems.ts'
-import { ghostWatch } from './undeclared-edges.ts'
+import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
+import { buildSystem } from '../../../../../test/support/map-systems.ts'
+import { watchUndeclaredEdges } from './undeclared-edges.ts'
 
-const system = planned({ web: { calls: { orders: {} } }, orders: {}, mail: { hears: ['orders'] } })
+const system = buildSystem({ web: { calls: { orders: {} } }, orders: {}, mail: { subscribesTo: ['orders'] } })
 
-function told(facts: readonly Fact[]): readonly string[] {
+function reportedEdges(events: readonly TelemetryEvent[]): readonly string[] {
   const names: string[] = []
-  const watch = ghostWatch(system, ({ name }) => names.push(name))
-  for (const each of facts) watch(each)
+  const watch = watchUndeclaredEdges(system, ({ name }) => names.push(name))
+  for (const each of events) watch(each)
   return names
 }
 
-function called(edge: string): Fact {
+function callEvent(edge: string): TelemetryEvent {
   const [service = ''] = edge.split('>')
   const code = 'HF_CALL_UNDECLARED'
-  const ended = 'unsent'
+  const outcome = 'failed'
   return {
-    fact: 'called',
+    type: 'call.completed',
     service,
     edge,
-    ended,
+    outcome,
     code,
     degraded: undefined,
     attempts: 0,
-    tookMs: 0,
+    durationMs: 0,
     traceId: '0',
   }
 }
 
-function served(caller: string): Fact {
+function requestEvent(caller: string): TelemetryEvent {
   return {
-    fact: 'served',
+    type: 'request.completed',
     service: 'orders',
     operation: 'orders.ask',
     caller,
     status: 200,
     code: undefined,
     replayed: false,
-    tookMs: 1,
+    durationMs: 1,
     traceId: '0',
   }
 }
 
-test('a call over an edge that nobody declared is told once, however often it is made', () => {
-  assert.deepEqual(told([called('orders>bank.pay'), called('orders>bank.pay')]), [
+test('an undeclared edge is reported once, however often it is used', () => {
+  assert.deepEqual(reportedEdges([callEvent('orders>bank.pay'), callEvent('orders>bank.pay')]), [
     'orders>bank.pay',
   ])
 })
 
-test('what caller and callee both tell of is one ghost', () => {
-  assert.deepEqual(told([called('mail>orders.ask'), served('mail')]), ['mail>orders.ask'])
+test('an undeclared edge seen by both the caller and the callee is reported once', () => {
+  assert.deepEqual(reportedEdges([callEvent('mail>orders.ask'), requestEvent('mail')]), ['mail>orders.ask'])
 })
 
-test('what is declared, and who asks from outside, is nothing to tell of', () => {
-  assert.deepEqual(told([called('web>orders.ask'), served('web'), served('anonymous')]), [])
+test('declared edges and external clients are not reported', () => {
+  assert.deepEqual(reportedEdges([callEvent('web>orders.ask'), requestEvent('web'), requestEvent('anonymous')]), [])
 })

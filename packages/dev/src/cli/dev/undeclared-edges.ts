@@ -1,33 +1,33 @@
 /**
- * Watches a running system for ghosts: arrows that are taken and declared nowhere, each told once.
+ * Detects edges that a running system uses but does not declare.
  */
-import { type Ghost, ghostsIn, graphOf, Witness } from '../../map/index.ts'
-import type { System, Fact, Observe } from 'holdfast/internal'
+import { type UndeclaredEdge, findUndeclaredEdges, buildGraph, TelemetryAggregator } from '../../map/index.ts'
+import type { System, TelemetryEvent, TelemetryListener } from 'holdfast/internal'
 
-/** Arrows that are told apart; the names of callers come from the network. */
-const ARROWS_MAX = 10_000
+/** Bounds the set of tracked edges, because caller names come from the network. */
+const EDGES_MAX = 10_000
 
-/** Hears the facts of a system, and says each ghost when it is first seen. */
-export function ghostWatch(system: System, say: (ghost: Ghost) => void): Observe {
-  const graph = graphOf(system)
+/** Returns a telemetry listener that calls `report` once for each undeclared edge. */
+export function watchUndeclaredEdges(system: System, report: (undeclared: UndeclaredEdge) => void): TelemetryListener {
+  const graph = buildGraph(system)
   const known = new Set<string>()
   const isNew = (name: string): boolean => {
-    if (known.has(name) || known.size >= ARROWS_MAX) return false
+    if (known.has(name) || known.size >= EDGES_MAX) return false
     known.add(name)
     return true
   }
-  return (fact) => {
-    const arrow = arrowOf(fact)
-    if (arrow === undefined || !isNew(`${fact.fact} ${arrow}`)) return
-    const witness = new Witness()
-    witness.see(fact)
-    for (const ghost of ghostsIn(graph, witness.observation()))
-      if (isNew(`ghost ${ghost.name}`)) say(ghost)
+  return (event) => {
+    const edge = edgeName(event)
+    if (edge === undefined || !isNew(`${event.type} ${edge}`)) return
+    const aggregator = new TelemetryAggregator()
+    aggregator.record(event)
+    for (const undeclared of findUndeclaredEdges(graph, aggregator.observation()))
+      if (isNew(`undeclared ${undeclared.name}`)) report(undeclared)
   }
 }
 
-function arrowOf(fact: Fact): string | undefined {
-  if (fact.fact === 'called') return fact.edge
-  if (fact.fact === 'served') return `${fact.caller}>${fact.operation}`
-  return fact.fact === 'consumed' ? `${fact.edge}.${fact.event}` : undefined
+function edgeName(event: TelemetryEvent): string | undefined {
+  if (event.type === 'call.completed') return event.edge
+  if (event.type === 'request.completed') return `${event.caller}>${event.operation}`
+  return event.type === 'event.consumed' ? `${event.edge}.${event.event}` : undefined
 }

@@ -1,37 +1,41 @@
 /**
- * `holdfast map --diff REV`: the arrows and numbers that differ since a revision.
+ * Implements `holdfast map --diff REV`, which shows how edges and their figures have changed since
+ * a revision.
  *
- * Both maps are drawn under the same assumptions and without what was observed: nobody watched the old one.
+ * Both maps use the same assumptions and no observed data, because there is none for the old
+ * revision.
  */
-import { differencesOf, differenceTable, graphOf, mapOf, type MapOptions } from '../../map/index.ts'
+import { diffMaps, differenceTable, buildGraph, buildMap, type MapOptions } from '../../map/index.ts'
 import { type System, loadSystem, print, printJson } from 'holdfast/internal'
 import { atRevision } from '../project/revision.ts'
 
-/** Prints what differs between a system and that of the folder at a revision. */
+/**
+ * Prints the differences between the current system and the one in the same folder at a revision.
+ */
 export async function printDifferences(
   folder: string,
   { diff, json }: { readonly diff: string; readonly json?: boolean },
-  { system, assumed }: { readonly system: System; readonly assumed: MapOptions },
+  { system, assumptions }: { readonly system: System; readonly assumptions: MapOptions },
 ): Promise<void> {
   const before = await atRevision(folder, diff, async (old) => {
-    const was = await loadSystem(old)
-    return mapOf(was, knownThere(was, assumed))
+    const oldSystem = await loadSystem(old)
+    return buildMap(oldSystem, restrictAssumptions(oldSystem, assumptions))
   })
-  const differences = differencesOf(before, mapOf(system, assumed))
+  const differences = diffMaps(before, buildMap(system, assumptions))
   if (json) printJson({ since: diff, differences })
   else print(differenceTable(differences, diff))
 }
 
-/** What is assumed now is assumed then, of whatever was there. */
-function knownThere(system: System, assumed: MapOptions): MapOptions {
-  const { services, stores } = graphOf(system)
-  const there = new Set([...services, ...stores].map(({ name }) => name))
-  const known = (all: Readonly<Record<string, number>> = {}): Readonly<Record<string, number>> =>
-    Object.fromEntries(Object.entries(all).filter(([name]) => there.has(name)))
+/** Restricts the assumptions to the services and stores that exist in `system`. */
+function restrictAssumptions(system: System, assumptions: MapOptions): MapOptions {
+  const { services, stores } = buildGraph(system)
+  const names = new Set([...services, ...stores].map(({ name }) => name))
+  const restrict = (all: Readonly<Record<string, number>> = {}): Readonly<Record<string, number>> =>
+    Object.fromEntries(Object.entries(all).filter(([name]) => names.has(name)))
   return {
-    ...assumed,
-    availability: known(assumed.availability),
-    capacityPerSecond: known(assumed.capacityPerSecond),
-    instances: known(assumed.instances),
+    ...assumptions,
+    availability: restrict(assumptions.availability),
+    capacityPerSecond: restrict(assumptions.capacityPerSecond),
+    instances: restrict(assumptions.instances),
   }
 }

@@ -1,13 +1,13 @@
 /**
- * `holdfast map`: draws a system, and refuses one that is over its limits.
+ * Implements `holdfast map`, which renders a system and checks it against thresholds.
  *
- * Exit codes: 0 the map is drawn and every gate holds; 1 a gate is broken or the map found an error;
- * 2 the command line or the declaration is wrong; 3 a file of traces cannot be read. A gate's verdict
- * goes to standard error, so that what is printed can be piped.
+ * Exit codes: 0 if every threshold is met; 1 if a threshold is exceeded or a lint reports an error;
+ * 2 if the command line or a declaration is invalid; 3 if a trace file cannot be read. Threshold
+ * failures go to standard error, so that the map can be piped.
  */
 import { dirname } from 'node:path'
 import {
-  natsPromises,
+  natsGuarantees,
   REDIS_STREAMS,
   readConfig,
   type System,
@@ -15,88 +15,89 @@ import {
   paint,
   print,
   printJson,
-  save,
+  writeOutputFile,
 } from 'holdfast/internal'
 import {
   type Breach,
-  breachesOf,
-  findingText,
-  jsonOf,
-  mapOf,
+  checkThresholds,
+  formatFinding,
+  toJson,
+  buildMap,
   type MapOptions,
-  mermaidOf,
+  renderMermaid,
   type Observation,
   type SystemMap,
-  svgOf,
-  textOf,
+  renderSvg,
+  renderText,
   type Tone,
 } from '../../map/index.ts'
 import { printDifferences } from './diff.ts'
-import { observedInLogs, observedInWorlds } from './observed.ts'
-import { assumptionsOf, limitsOf, type MapCommandOptions, refuseIdle } from './options.ts'
+import { observeLogs, observeSimulatedRuns } from './observed.ts'
+import { parseAssumptions, parseThresholds, type MapCommandOptions, assertCompatibleOptions } from './options.ts'
 import { printTraces } from './traces.ts'
-import { wholeNumber } from '../parse-integer.ts'
+import { parseInteger } from '../parse-integer.ts'
 
-/** Prints the map, and exits with 1 if a limit is broken or the declaration has an error. */
+/** Prints the map, and exits with 1 if a threshold is exceeded or a declaration has an error. */
 export async function map(path: string, options: MapCommandOptions): Promise<void> {
-  refuseIdle(options)
-  if (options.fromOtlp !== undefined) return printTraces(options.fromOtlp, options, coloured)
-  const limits = limitsOf(options)
-  // Where a folder has several scenarios, the one to simulate is named.
+  assertCompatibleOptions(options)
+  if (options.fromOtlp !== undefined) return printTraces(options.fromOtlp, options, colorize)
+  const limits = parseThresholds(options)
+  // The path may be a scenario file, to select one of several in a folder.
   const folder = /\.sim\.\w+$/.test(path) ? dirname(path) : path
   const system = await loadSystem(folder)
-  const observation = await observationOf(path, system, options)
-  const assumed = { ...assumptionsOf(options), ...brokerOf(system) }
-  const drawn = mapOf(system, {
-    ...assumed,
+  const observation = await loadObservation(path, system, options)
+  const assumptions = { ...parseAssumptions(options), ...configuredBroker(system) }
+  const systemMap = buildMap(system, {
+    ...assumptions,
     ...(observation === undefined ? {} : { observation }),
   })
-  const breaches = breachesOf(drawn, limits)
-  if (options.diff === undefined) await draw(drawn, breaches, options)
-  else await printDifferences(folder, { ...options, diff: options.diff }, { system, assumed })
+  const breaches = checkThresholds(systemMap, limits)
+  if (options.diff === undefined) await printMap(systemMap, breaches, options)
+  else await printDifferences(folder, { ...options, diff: options.diff }, { system, assumptions })
   for (const breach of breaches) {
     const mark = paint('red', '✗', process.stderr)
-    print(`${mark} ${breach.gate}  ${breach.path}: ${breach.says}`, process.stderr)
+    print(`${mark} ${breach.threshold}  ${breach.entryPoint}: ${breach.message}`, process.stderr)
   }
-  const errors = drawn.findings.filter(({ severity }) => severity === 'error')
-  // The text has them already; other languages are for programs, and a person wants to know, too.
+  const errors = systemMap.findings.filter(({ severity }) => severity === 'error')
+  // The text format already includes the errors. The other formats are for programs, so print them
+  // for the user too.
   if (options.json ?? options.mermaid ?? (options.svg ?? options.diff) !== undefined)
-    for (const each of errors) print(findingText(each), process.stderr)
+    for (const each of errors) print(formatFinding(each), process.stderr)
   if (breaches.length + errors.length > 0) process.exitCode = 1
 }
 
-/** The broker that the services would use in this environment. */
-function brokerOf(system: System): Pick<MapOptions, 'broker'> {
+/** Returns the guarantees of the broker that the current environment configures. */
+function configuredBroker(system: System): Pick<MapOptions, 'broker'> {
   const { nats, redisUrl } = readConfig(process.env, system)
   if (redisUrl !== undefined) return { broker: REDIS_STREAMS }
-  return nats === undefined ? {} : { broker: natsPromises(nats.replicas) }
+  return nats === undefined ? {} : { broker: natsGuarantees(nats.replicas) }
 }
 
-/** What the arrows are held against, if anything. */
-async function observationOf(
+/** Loads the observed traffic to compare with the declared edges, if any was requested. */
+async function loadObservation(
   folder: string,
   system: System,
   { observed, simulate }: MapCommandOptions,
 ): Promise<Observation | undefined> {
-  if (observed !== undefined) return observedInLogs(observed)
+  if (observed !== undefined) return observeLogs(observed)
   if (simulate === undefined) return undefined
-  return observedInWorlds(folder, system, wholeNumber('--simulate', simulate, 100_000))
+  return observeSimulatedRuns(folder, system, parseInteger('--simulate', simulate, 100_000))
 }
 
-async function draw(
-  drawn: SystemMap,
+async function printMap(
+  systemMap: SystemMap,
   breaches: readonly Breach[],
   options: MapCommandOptions,
 ): Promise<void> {
   const { svg, team } = options
-  if (svg !== undefined) await save(svg, svgOf(drawn, team === undefined ? {} : { team }))
-  if (options.json) return printJson({ ...Object(jsonOf(drawn)), breaches })
-  if (options.mermaid) return print(mermaidOf(drawn).trimEnd())
+  if (svg !== undefined) await writeOutputFile(svg, renderSvg(systemMap, team === undefined ? {} : { team }))
+  if (options.json) return printJson({ ...Object(toJson(systemMap)), breaches })
+  if (options.mermaid) return print(renderMermaid(systemMap).trimEnd())
   if (svg !== undefined) return print(svg)
-  for (const line of textOf(drawn, coloured)) print(line)
+  for (const line of renderText(systemMap, colorize)) print(line)
 }
 
-const COLOURS = {
+const COLORS = {
   heading: 'bold',
   call: 'cyan',
   event: 'yellow',
@@ -106,6 +107,6 @@ const COLOURS = {
   note: 'dim',
 } as const satisfies Readonly<Record<Tone, Parameters<typeof paint>[0]>>
 
-function coloured(tone: Tone, text: string): string {
-  return paint(COLOURS[tone], text)
+function colorize(tone: Tone, text: string): string {
+  return paint(COLORS[tone], text)
 }

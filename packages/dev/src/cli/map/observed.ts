@@ -1,76 +1,85 @@
 /**
- * What the map may be held against: the logs of a running system, or the simulation of this one.
+ * Loads observed traffic for the map, from the logs of a running system or from a simulation.
  */
 import { readFile } from 'node:fs/promises'
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { HoldfastError, type System, print } from 'holdfast/internal'
-import { type AnyFact, type Observation, Witness } from '../../map/index.ts'
-import { observed } from '../../sim/index.ts'
-import { loadSubject } from '../sim/load-target.ts'
+import { type AnyTelemetryEvent, type Observation, TelemetryAggregator } from '../../map/index.ts'
+import { observeSimulation } from '../../sim/index.ts'
+import { loadTarget } from '../sim/load-target.ts'
 
-/** The facts of log files, as `holdfast dev` writes them: one JSON object a line. */
-export async function observedInLogs(files: readonly string[]): Promise<Observation> {
-  const witness = new Witness()
+/**
+ * Aggregates the telemetry events in log files written by `holdfast dev`, which have one JSON
+ * object per line.
+ */
+export async function observeLogs(files: readonly string[]): Promise<Observation> {
+  const aggregator = new TelemetryAggregator()
   for (const file of files) {
-    // One file at a time: they may be large, and only one has to fit in memory.
+    // Read one file at a time, so that only one has to fit in memory.
     // oxlint-disable-next-line no-await-in-loop
-    const lines = (await contentsOf(file)).split('\n').filter((line) => line !== '')
-    const facts = lines.flatMap((line) => factIn(line) ?? [])
-    if (lines.length > 0 && facts.length === 0) {
+    const lines = (await readLog(file)).split('\n').filter((line) => line !== '')
+    const events = lines.flatMap((line) => parseEvent(line) ?? [])
+    if (lines.length > 0 && events.length === 0) {
       throw new HoldfastError('HF_USAGE', {
-        detail: `${file} has ${lines.length} lines and none of them is a fact of a service`,
-        fix: `${NAME_A_LOG} Traces of any other system are read by --from-otlp.`,
+        detail: `${file} has ${lines.length} lines, but none of them is a Holdfast telemetry event`,
+        fix: `${LOG_FILE_FIX} For OpenTelemetry traces, use --from-otlp.`,
       })
     }
-    for (const fact of facts) witness.see(fact)
+    for (const event of events) aggregator.record(event)
   }
-  return witness.observation()
+  return aggregator.observation()
 }
 
-const NAME_A_LOG = 'Name a log of a running system, such as .holdfast/logs/orders.jsonl.'
+const LOG_FILE_FIX = 'Pass a log written by a running system, such as .holdfast/logs/orders.jsonl.'
 
-async function contentsOf(file: string): Promise<string> {
+async function readLog(file: string): Promise<string> {
   try {
     return await readFile(file, 'utf8')
   } catch (cause) {
     throw new HoldfastError('HF_USAGE', {
       detail: `${file} cannot be read`,
-      fix: NAME_A_LOG,
+      fix: LOG_FILE_FIX,
       cause,
     })
   }
 }
 
-/** The fact of a line; a line that was torn by a crash holds none. */
-function factIn(line: string): AnyFact | undefined {
+/**
+ * Parses one line. Returns `undefined` if it is not an event, for example because a crash truncated
+ * it.
+ */
+function parseEvent(line: string): AnyTelemetryEvent | undefined {
   try {
     const value: unknown = JSON.parse(line)
-    return isFact(value) ? value : undefined
+    return isTelemetryEvent(value) ? value : undefined
   } catch {
     return undefined
   }
 }
 
-function isFact(value: unknown): value is AnyFact {
+function isTelemetryEvent(value: unknown): value is AnyTelemetryEvent {
   return (
-    typeof value === 'object' && value !== null && 'fact' in value && typeof value.fact === 'string'
+    typeof value === 'object' && value !== null && 'type' in value && typeof value.type === 'string'
   )
 }
 
-/** The facts of simulated worlds. What was violated there is told, for the map shows it anyway. */
-export async function observedInWorlds(
+/**
+ * Aggregates the telemetry events of simulated runs. Violations produce a warning, because those
+ * runs are included in the map.
+ */
+export async function observeSimulatedRuns(
   folder: string,
   system: System,
   seeds: number,
 ): Promise<Observation> {
-  const { scenario } = await loadSubject(folder)
+  const { scenario } = await loadTarget(folder)
   const options = { ...scenario, seeds, postgres: openPgliteMemory }
-  const { observation, result } = await observed(system, options)
+  const { observation, result } = await observeSimulation(system, options)
   const { violations } = result
   if (violations.length > 0) {
     const seed = violations[0]?.seed ?? 0
     print(
-      `${violations.length} of ${result.seeds} worlds had a violation; \`holdfast replay ${seed} ${folder}\` shows the first`,
+      `${violations.length} of ${result.seeds} seeds failed. To see the first failure, run \`holdfast replay ${seed} ${folder}\`.`,
       process.stderr,
     )
   }

@@ -1,10 +1,10 @@
 /**
- * The command line of `holdfast map`, as the map and its gates want it.
+ * Validates the options of `holdfast map` and converts them to assumptions and thresholds.
  */
 import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
 import type { Limits, MapOptions } from '../../map/index.ts'
 
-/** As written. */
+/** The options as they appear on the command line. */
 export interface MapCommandOptions {
   readonly json?: boolean
   readonly mermaid?: boolean
@@ -12,7 +12,7 @@ export interface MapCommandOptions {
   readonly team?: string
   readonly diff?: string
   readonly fromOtlp?: string
-  readonly assume?: readonly string[]
+  readonly availability?: readonly string[]
   readonly rate?: string
   readonly capacity?: readonly string[]
   readonly instances?: readonly string[]
@@ -24,104 +24,114 @@ export interface MapCommandOptions {
   readonly requireAvailability?: string
 }
 
-/** What traces have beside themselves. */
-const OF_TRACES: ReadonlySet<string> = new Set(['fromOtlp', 'json', 'svg'])
+/** The options that can be used with `--from-otlp`. */
+const OTLP_OPTIONS: ReadonlySet<string> = new Set(['fromOtlp', 'json', 'svg'])
 
-/** How one map is shown, where `--diff` compares two. */
-const OF_ONE_MAP: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team'])
+/** The options that render a single map, and so cannot be used with `--diff`. */
+const SINGLE_MAP_OPTIONS: ReadonlySet<string> = new Set(['mermaid', 'svg', 'team'])
 
-/** @throws HF_USAGE (effect none) if an option would be passed over: a gate that nobody holds looks like one. */
-export function refuseIdle(options: MapCommandOptions): void {
+/**
+ * Rejects options that would be ignored, because an ignored threshold would look like one that was
+ * met.
+ *
+ * @throws HF_USAGE (effect none) naming the option.
+ */
+export function assertCompatibleOptions(options: MapCommandOptions): void {
   const { fromOtlp, diff, svg, team } = options
-  const isIdle = (name: string): boolean =>
-    fromOtlp === undefined ? OF_ONE_MAP.has(name) : !OF_TRACES.has(name)
-  const idle = Object.keys(options).find(isIdle)
-  if (fromOtlp !== undefined && idle !== undefined) {
+  const isIgnored = (name: string): boolean =>
+    fromOtlp === undefined ? SINGLE_MAP_OPTIONS.has(name) : !OTLP_OPTIONS.has(name)
+  const ignored = Object.keys(options).find(isIgnored)
+  if (fromOtlp !== undefined && ignored !== undefined) {
     throw new HoldfastError('HF_USAGE', {
-      detail: `${written(idle)} is about what is declared, and traces declare nothing`,
-      fix: 'Beside --from-otlp stand --json and --svg.',
+      detail: `${toFlag(ignored)} cannot be used with --from-otlp, because it needs a declared system`,
+      fix: 'Only --json and --svg can be used with --from-otlp.',
     })
   }
-  if (diff !== undefined && idle !== undefined) {
+  if (diff !== undefined && ignored !== undefined) {
     throw new HoldfastError('HF_USAGE', {
-      detail: `${written(idle)} shows one map, and --diff says what differs between two`,
-      fix: `Run \`holdfast map\` once with ${written(idle)}, and once with --diff.`,
+      detail: `${toFlag(ignored)} cannot be used with --diff, because it renders a single map`,
+      fix: `Run \`holdfast map\` once with ${toFlag(ignored)}, and once with --diff.`,
     })
   }
   if (team === undefined || svg !== undefined) return
-  const detail = '--team says what is drawn, and nothing is'
+  const detail = '--team applies only to the SVG diagram'
   throw new HoldfastError('HF_USAGE', { detail, fix: 'Add --svg map.svg.' })
 }
 
-/** An option as the user wrote it. */
-function written(name: string): string {
+/** Converts `maxDepth` to `--max-depth`. */
+function toFlag(name: string): string {
   return `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
 }
 
-/** The limits that were named. @throws HF_USAGE (effect none) naming the option and its bounds. */
-export function limitsOf(options: MapCommandOptions): Limits {
+/**
+ * Parses the threshold options. @throws HF_USAGE (effect none) with the option's name and range.
+ */
+export function parseThresholds(options: MapCommandOptions): Limits {
   const { maxAmplification, maxLatency, maxDepth, requireAvailability } = options
   return {
     ...(maxAmplification === undefined
       ? {}
-      : { amplificationMax: number('--max-amplification', maxAmplification, 1e12) }),
-    ...(maxLatency === undefined ? {} : { latencyMsMax: latencyMs(maxLatency) }),
-    ...(maxDepth === undefined ? {} : { depthMax: number('--max-depth', maxDepth, 1_000) }),
+      : { amplificationMax: parseNumber('--max-amplification', maxAmplification, 1e12) }),
+    ...(maxLatency === undefined ? {} : { latencyMsMax: parseLatencyMs(maxLatency) }),
+    ...(maxDepth === undefined ? {} : { depthMax: parseNumber('--max-depth', maxDepth, 1_000) }),
     ...(requireAvailability === undefined
       ? {}
-      : { availabilityMin: number('--require-availability', requireAvailability, 100) / 100 }),
+      : { availabilityMin: parseNumber('--require-availability', requireAvailability, 100) / 100 }),
   }
 }
 
-/** What was said that no declaration says. @throws HF_USAGE (effect none), as above. */
-export function assumptionsOf(options: MapCommandOptions): MapOptions {
-  const { assume = [], rate, capacity = [], instances = [] } = options
-  const shares = assume.map((text) => namedNumber('--assume', text, 100))
-  const everywhere = shares.findLast(({ name }) => name === undefined)
+/**
+ * Parses the availability, rate, capacity and instance options. @throws HF_USAGE (effect none) for
+ * an invalid value.
+ */
+export function parseAssumptions(options: MapCommandOptions): MapOptions {
+  const { availability: assume = [], rate, capacity = [], instances = [] } = options
+  const percentages = assume.map((text) => parseNamedNumber('--availability', text, 100))
+  const fallback = percentages.findLast(({ name }) => name === undefined)
   return {
-    availability: byName(shares.map(({ name, value }) => ({ name, value: value / 100 }))),
-    ...(everywhere === undefined ? {} : { availabilityDefault: everywhere.value / 100 }),
-    ...(rate === undefined ? {} : { ratePerSecond: number('--rate', rate, 1e9) }),
+    availability: byName(percentages.map(({ name, value }) => ({ name, value: value / 100 }))),
+    ...(fallback === undefined ? {} : { availabilityDefault: fallback.value / 100 }),
+    ...(rate === undefined ? {} : { ratePerSecond: parseNumber('--rate', rate, 1e9) }),
     capacityPerSecond: byName(
-      capacity.map((text) => alwaysNamed('--capacity', namedNumber('--capacity', text, 1e9))),
+      capacity.map((text) => requireName('--capacity', parseNamedNumber('--capacity', text, 1e9))),
     ),
     instances: byName(
-      instances.map((text) => alwaysNamed('--instances', namedNumber('--instances', text, 1e6))),
+      instances.map((text) => requireName('--instances', parseNamedNumber('--instances', text, 1e6))),
     ),
   }
 }
 
-interface Named {
+interface NamedNumber {
   readonly name: string | undefined
   readonly value: number
 }
 
-/** `99.9`, or `provider=99.5`. */
-function namedNumber(option: string, text: string, max: number): Named {
+/** Parses `99.9` or `provider=99.5`. */
+function parseNamedNumber(option: string, text: string, max: number): NamedNumber {
   const [left = '', right] = text.split('=')
   return {
     name: right === undefined ? undefined : left,
-    value: number(option, right ?? left, max),
+    value: parseNumber(option, right ?? left, max),
   }
 }
 
-function alwaysNamed(option: string, each: Named): Named {
+function requireName(option: string, each: NamedNumber): NamedNumber {
   if (each.name !== undefined) return each
   throw new HoldfastError('HF_USAGE', {
-    detail: `${option} ${each.value} names no service`,
-    fix: `Write ${option} orders=${each.value}.`,
+    detail: `${option} ${each.value} is missing a service name`,
+    fix: `For example: ${option} orders=${each.value}`,
   })
 }
 
-function byName(all: readonly Named[]): Readonly<Record<string, number>> {
+function byName(all: readonly NamedNumber[]): Readonly<Record<string, number>> {
   return Object.fromEntries(
     all.flatMap(({ name, value }) => (name === undefined ? [] : [[name, value]])),
   )
 }
 
-function latencyMs(text: string): number {
+function parseLatencyMs(text: string): number {
   try {
-    // `durationMs` checks what the type says.
+    // `durationMs` validates the text at run time.
     return durationMs(text as Duration)
   } catch (cause) {
     throw new HoldfastError('HF_USAGE', {
@@ -131,7 +141,7 @@ function latencyMs(text: string): number {
   }
 }
 
-function number(option: string, text: string, max: number): number {
+function parseNumber(option: string, text: string, max: number): number {
   const value = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN
   if (value >= 0 && value <= max) return value
   throw new HoldfastError('HF_USAGE', {

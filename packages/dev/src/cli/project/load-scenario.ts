@@ -2,30 +2,36 @@
  * Finds and loads the simulation scenario (`*.sim.ts`) of the user's project.
  */
 import { HoldfastError, findFile, importUserModule } from 'holdfast/internal'
-import { refuseMisspelt, type Scenario } from '../../sim/index.ts'
+import { validateScenario, type Scenario } from '../../sim/index.ts'
 
 /**
- * The file of a folder's scenario, a `*.sim.ts`.
+ * Returns the path of the `*.sim.ts` file in a folder.
  *
- * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is none, HF_USAGE (effect none) if there are several.
+ * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is none, or HF_USAGE (effect none) if there
+ *   are several.
  */
-export async function scenarioFile(folder: string): Promise<string> {
+export async function findScenarioFile(folder: string): Promise<string> {
   return findFile(folder, (name) => /\.sim\.(ts|js|mjs)$/.test(name), '*.sim.ts')
 }
 
-/** The scenario of this file. @throws HF_SYSTEM_NOT_FOUND if it exports none, HF_CONFIG_INVALID if a word is misspelt */
-export async function scenarioIn(file: string): Promise<Scenario> {
+/**
+ * Imports a file and returns the scenario that it exports.
+ *
+ * @throws HF_SYSTEM_NOT_FOUND if it exports no scenario, or HF_CONFIG_INVALID if the scenario has
+ *   an unknown option.
+ */
+export async function loadScenario(file: string): Promise<Scenario> {
   const { scenario } = await importUserModule(file)
   if (isScenario(scenario)) {
-    refuseMisspelt(scenario)
+    validateScenario(scenario)
     return scenario
   }
   throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-    detail: `${file} exports no scenario`,
-    fix: `Export one: export const scenario = { load: (w) => …, settled: { … } }`,
+    detail: `${file} does not export a scenario`,
+    fix: `Add: export const scenario = { workload: (w) => …, finally: { … } }`,
   })
 }
 
 function isScenario(value: unknown): value is Scenario {
-  return typeof value === 'object' && value !== null && 'load' in value
+  return typeof value === 'object' && value !== null && 'workload' in value
 }

@@ -1,5 +1,5 @@
 /**
- * What a checkout of an old revision leaves alone, and that it leaves nothing behind.
+ * Tests that checking out a revision does not modify the repository and is always cleaned up.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -9,12 +9,12 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { atRevision } from './revision.ts'
 
-suite('an old revision', () => {
+suite('checking out a revision', () => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-revision-test-')))
   const file = join(root, 'price.txt')
   const git = (...args: readonly string[]): string => {
-    const who = ['-c', 'user.name=a', '-c', 'user.email=a@b']
-    return execFileSync('git', ['-C', root, ...who, ...args], { encoding: 'utf8' }).trim()
+    const identity = ['-c', 'user.name=a', '-c', 'user.email=a@b']
+    return execFileSync('git', ['-C', root, ...identity, ...args], { encoding: 'utf8' }).trim()
   }
 
   before(() => {
@@ -28,15 +28,15 @@ suite('an old revision', () => {
 
   after(() => rmSync(root, { recursive: true }))
 
-  test('V1: in a hook of git, what is about to be committed stays as it is', async () => {
+  test('V1: inside a git hook, staged changes are not modified', async () => {
     const hook = { GIT_DIR: join(root, '.git'), GIT_INDEX_FILE: join(root, '.git/index') }
     Object.assign(process.env, hook)
     try {
-      const then = await atRevision(root, 'HEAD', async (folder) =>
+      const contents = await atRevision(root, 'HEAD', async (folder) =>
         readFileSync(join(folder, 'price.txt'), 'utf8'),
       )
 
-      assert.equal(then, 'old')
+      assert.equal(contents, 'old')
     } finally {
       for (const name of Object.keys(hook)) Reflect.deleteProperty(process.env, name)
     }
@@ -44,7 +44,7 @@ suite('an old revision', () => {
   })
 
   for (const [how, end, status] of [
-    ['ends itself', 'process.exit(7)', 7],
+    ['calls process.exit', 'process.exit(7)', 7],
     ['is interrupted', `process.kill(process.pid, 'SIGINT'), setInterval(() => {}, 1000)`, 130],
   ] as const)
     test(`V2: a process that ${how} leaves no checkout behind`, () => {
@@ -53,9 +53,9 @@ suite('an old revision', () => {
         await atRevision(${JSON.stringify(root)}, 'HEAD', async () => { ${end}; await new Promise(() => {}) })`
       const flags = ['--conditions=holdfast-src', '--input-type=module', '--eval', program]
 
-      const ended = spawnSync(process.execPath, flags, { encoding: 'utf8' })
+      const child = spawnSync(process.execPath, flags, { encoding: 'utf8' })
 
-      assert.equal(ended.status, status, ended.stderr)
+      assert.equal(child.status, status, child.stderr)
       assert.equal(git('worktree', 'list').split('\n').length, 1)
     })
 })

@@ -1,12 +1,13 @@
 /**
- * A folder as it was at another revision: checked out beside the tree, used, and removed again.
+ * Checks out another git revision of a folder in a temporary worktree, and removes it after use.
  *
  * Invariants:
- *   V1. The user's tree, index and branches are not touched, also where a hook of git runs this, and no hook of
- *       the repository runs.
- *   V2. The copy is removed, whatever `use` does, and also if the process is told to end or ends itself.
- *   V3. Packages are those that are installed now; a package of the repository itself (a workspace) is
- *       taken from the revision, or the old contracts would be the new ones.
+ *   V1. The user's working tree, index and branches are not modified, even when this runs inside a
+ *       git hook. None of the repository's hooks run.
+ *   V2. The worktree is removed whatever `use` does, even if the process receives a signal or calls
+ *       `process.exit`.
+ *   V3. Dependencies resolve to the currently installed packages. Workspace packages come from the
+ *       revision, because otherwise the old code would import the new contracts.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { rmSync, statSync } from 'node:fs'
@@ -18,11 +19,14 @@ import { HoldfastError } from 'holdfast/internal'
 
 const run = promisify(execFile)
 
-/** A checkout that takes longer than this is not worth waiting for. */
+/** The timeout for each git command. */
 const GIT_MS_MAX = 120_000
 
-/** A hook is told in these whose tree and index it works on: git would write the old files into that index. */
-const OF_A_HOOK = {
+/**
+ * Git sets these variables for hooks. They are cleared so that the checkout does not write old
+ * files to the user's index.
+ */
+const CLEARED_HOOK_VARIABLES = {
   GIT_DIR: undefined,
   GIT_COMMON_DIR: undefined,
   GIT_WORK_TREE: undefined,
@@ -30,91 +34,100 @@ const OF_A_HOOK = {
 }
 
 /**
- * Uses `folder` as it was at a revision.
+ * Calls `use` with a temporary copy of `folder` at a revision.
  *
- * @throws HF_USAGE (effect none) if the folder is in no repository, or there is no such revision.
+ * @throws HF_USAGE (effect none) if the folder is not in a git repository or the revision does not
+ *   exist.
  */
 export async function atRevision<Result>(
   folder: string,
   revision: string,
   use: (folder: string) => Promise<Result>,
 ): Promise<Result> {
-  const here = await realpath(folder).catch(refuse(`the folder ${folder} cannot be read`))
-  const root = await git(here, ['rev-parse', '--show-toplevel']).catch(
-    refuse(`${folder} is in no git repository, so it has no revisions`),
+  const realFolder = await realpath(folder).catch(throwUsageError(`the folder ${folder} cannot be read`))
+  const root = await git(realFolder, ['rev-parse', '--show-toplevel']).catch(
+    throwUsageError(`${folder} is not in a git repository`),
   )
-  const commit = await git(here, ['rev-parse', '--verify', `${revision}^{commit}`]).catch(
-    refuse(`'${revision}' is no revision of this repository`),
+  const commit = await git(realFolder, ['rev-parse', '--verify', `${revision}^{commit}`]).catch(
+    throwUsageError(`revision '${revision}' does not exist in this repository`),
   )
-  const room = await realpath(await mkdtemp(join(tmpdir(), 'holdfast-revision-')))
-  const tree = join(room, 'tree')
+  const tempFolder = await realpath(await mkdtemp(join(tmpdir(), 'holdfast-revision-')))
+  const tree = join(tempFolder, 'tree')
   const remove = (): void => {
-    // A checkout that failed half-way is no worktree yet; what is left of it is removed below.
-    spawnSync('git', inFolder(root, ['worktree', 'remove', '--force', tree]), gitOptions())
-    rmSync(room, { recursive: true, force: true })
+    // This fails if the checkout did not finish. `rmSync` then removes the partial copy.
+    spawnSync('git', gitArguments(root, ['worktree', 'remove', '--force', tree]), gitOptions())
+    rmSync(tempFolder, { recursive: true, force: true })
   }
-  process.once('exit', remove).on('SIGINT', endIfAlone).on('SIGTERM', endIfAlone)
+  process.once('exit', remove).on('SIGINT', exitIfOnlyListener).on('SIGTERM', exitIfOnlyListener)
   try {
     await git(root, ['worktree', 'add', '--detach', '--quiet', tree, commit])
-    await linkPackages(root, tree, here)
-    return await use(join(tree, relative(root, here)))
+    await linkPackages(root, tree, realFolder)
+    return await use(join(tree, relative(root, realFolder)))
   } finally {
-    process.off('exit', remove).off('SIGINT', endIfAlone).off('SIGTERM', endIfAlone)
+    process.off('exit', remove).off('SIGINT', exitIfOnlyListener).off('SIGTERM', exitIfOnlyListener)
     remove()
   }
 }
 
-/** Node ends without an `exit` if nobody hears a signal; who else hears it ends the work, which leads back here. */
-function endIfAlone(signal: 'SIGINT' | 'SIGTERM'): void {
+/**
+ * Exits on a signal, so that the `exit` listener runs; Node.js skips it when a signal kills the
+ * process. If the signal has another listener, that one stops the work, and `atRevision` then
+ * cleans up normally.
+ */
+function exitIfOnlyListener(signal: 'SIGINT' | 'SIGTERM'): void {
   if (process.listenerCount(signal) === 1) process.exit(128 + constants.signals[signal])
 }
 
-/** The same for what a user names with `--with`. @throws HF_USAGE (effect none) as above */
+/**
+ * Calls `use` with a copy of `folder` at the version passed to `--previous-version`.
+ *
+ * @throws HF_USAGE (effect none) if the version is not `git:REVISION`, and as `atRevision` does.
+ */
 export async function withVersion<Result>(
   folder: string,
   version: string,
   use: (folder: string) => Promise<Result>,
 ): Promise<Result> {
   if (version.startsWith('git:') && version.length > 4) {
-    // A scenario or a program may be named, too: what it is about lies beside it.
+    // The path may be a scenario or a program file. The sources are then in its folder.
     const isFile = statSync(folder, { throwIfNoEntry: false })?.isFile() === true
     return atRevision(isFile ? dirname(folder) : folder, version.slice(4), use)
   }
   throw new HoldfastError('HF_USAGE', {
-    detail: `--with is git: and a branch, tag or commit, such as git:main, not '${version}'`,
+    detail: `--previous-version must be git: followed by a branch, tag or commit, such as git:main, not '${version}'`,
   })
 }
 
 async function git(folder: string, args: readonly string[]): Promise<string> {
-  const { stdout } = await run('git', inFolder(folder, args), gitOptions())
+  const { stdout } = await run('git', gitArguments(folder, args), gitOptions())
   return stdout.trim()
 }
 
-function inFolder(folder: string, args: readonly string[]): readonly string[] {
+function gitArguments(folder: string, args: readonly string[]): readonly string[] {
   return ['-C', folder, '-c', 'core.hooksPath=/dev/null', ...args]
 }
 
 function gitOptions(): { readonly timeout: number; readonly env: NodeJS.ProcessEnv } {
-  return { timeout: GIT_MS_MAX, env: { ...process.env, ...OF_A_HOOK } }
+  return { timeout: GIT_MS_MAX, env: { ...process.env, ...CLEARED_HOOK_VARIABLES } }
 }
 
 /**
- * Every `node_modules` that is found from the folder or from a workspace, in the same places of the
- * copy. The set grows while it is walked, by each workspace once.
+ * Mirrors every `node_modules` that is visible from the folder or from a workspace package into the
+ * worktree. Each workspace that is found is added to the set during iteration, once.
  */
-async function linkPackages(root: string, tree: string, here: string): Promise<void> {
-  const steps = relative(root, here).split(sep).filter(Boolean)
-  const places = new Set(['', ...steps.map((_, index) => join(...steps.slice(0, index + 1)))])
-  for (const place of places) {
-    // One after the other: each may add places to the set.
+async function linkPackages(root: string, tree: string, realFolder: string): Promise<void> {
+  const segments = relative(root, realFolder).split(sep).filter(Boolean)
+  const directories = new Set(['', ...segments.map((_, index) => join(...segments.slice(0, index + 1)))])
+  for (const directory of directories) {
+    // Sequential, because each step may add directories to the set.
     // oxlint-disable-next-line no-await-in-loop
     await linkEach(
-      join(root, place, 'node_modules'),
-      join(tree, place, 'node_modules'),
+      join(root, directory, 'node_modules'),
+      join(tree, directory, 'node_modules'),
       (target) => {
-        const workspace = workspaceAt(root, target)
+        const workspace = findWorkspace(root, target)
         if (workspace === undefined) return target
-        places.add(workspace)
+        directories.add(workspace)
         return join(tree, workspace)
       },
     )
@@ -137,18 +150,21 @@ async function linkEach(
   )
 }
 
-/** The place of a package of the repository itself; `undefined` for one that was installed. */
-function workspaceAt(root: string, target: string): string | undefined {
-  const place = relative(root, target)
-  const isOutside = place.startsWith('..') || place.split(sep).includes('node_modules')
-  return isOutside ? undefined : place
+/**
+ * Returns the path of a workspace package relative to the root, or `undefined` for an installed
+ * package.
+ */
+function findWorkspace(root: string, target: string): string | undefined {
+  const directory = relative(root, target)
+  const isOutside = directory.startsWith('..') || directory.split(sep).includes('node_modules')
+  return isOutside ? undefined : directory
 }
 
-function refuse(detail: string): (cause: unknown) => never {
+function throwUsageError(detail: string): (cause: unknown) => never {
   return (cause) => {
     throw new HoldfastError('HF_USAGE', {
       detail,
-      fix: 'Name a folder inside a git repository, and a branch, tag or commit of it.',
+      fix: 'Use a folder inside a git repository, and an existing branch, tag or commit.',
       cause,
     })
   }

@@ -9,16 +9,16 @@
  *   F2. Once one violation has not reproduced, only violations that were confirmed individually are reported.
  */
 import { HoldfastError } from 'holdfast/internal'
-import { isAlike, simplest, type Violation, writeToken } from '../../sim/index.ts'
-import { inFreshProcess } from './workers.ts'
+import { isSameCheck, selectSimplestViolation, type Violation, formatReproToken } from '../../sim/index.ts'
+import { runInFreshProcess } from './workers.ts'
 
-/** Seeds and packages that an error message lists. */
+/** The maximum number of seeds, checks or packages that an error message lists. */
 const LISTED_MAX = 10
 
-/** The scenario, as a worker finds it. */
+/** The paths from which a worker loads the scenario. */
 export interface ScenarioPath {
   readonly path: string
-  readonly olderPath?: string | undefined
+  readonly previousPath?: string | undefined
 }
 
 /** The result of confirming violations. */
@@ -28,22 +28,22 @@ export interface Confirmation {
   readonly leak: HoldfastError | undefined
 }
 
-/** The argument of `holdfast replay` that repeats the whole run of a violation. */
+/** Returns the `holdfast replay` argument that repeats the whole run of a violation. */
 export function unshrunkToken({ seed, plan }: Violation): string {
   if (plan === undefined) return String(seed)
   const whole = { faults: plan, halvings: {}, clients: undefined, operations: undefined }
-  return writeToken(seed, whole, 'planned')
+  return formatReproToken(seed, whole, 'planned')
 }
 
 /** Runs what `holdfast replay TOKEN` runs, and returns whether the same check fails. */
 export async function reproduce(
-  { path, olderPath }: ScenarioPath,
+  { path, previousPath }: ScenarioPath,
   violation: Violation,
   token: string,
 ): Promise<{ readonly isReproduced: boolean; readonly sharedPackages: readonly string[] }> {
-  const { results, sharedPackages } = await inFreshProcess({ path, olderPath, token })
+  const { results, sharedPackages } = await runInFreshProcess({ path, previousPath, token })
   const found = results.flatMap(({ violations }) => violations)
-  return { isReproduced: found.some((each) => isAlike(each, violation)), sharedPackages }
+  return { isReproduced: found.some((each) => isSameCheck(each, violation)), sharedPackages }
 }
 
 /** Reruns at most two violations of each check, each in its own process. */
@@ -56,8 +56,8 @@ export async function confirm(
   const packages = new Set<string>()
   const byCheck = Map.groupBy(violations, ({ kind, check }) => `${kind} ${check}`)
   for (const group of byCheck.values()) {
-    // The simplest is the one that will be shrunk. The first had the fewest seeds before it.
-    for (const violation of new Set([simplest(group), group[0]])) {
+    // Try the simplest, which will be shrunk, and the first, which had the fewest seeds before it.
+    for (const violation of new Set([selectSimplestViolation(group), group[0]])) {
       if (violation === undefined) continue
       // oxlint-disable-next-line no-await-in-loop -- one extra process at a time.
       const rerun = await reproduce(scenario, violation, unshrunkToken(violation))

@@ -1,23 +1,24 @@
 /**
- * The corpus: seeds that once showed something new, so that the next hunt begins where this one ended.
+ * The fuzzing corpus: seeds that added coverage, saved so that the next fuzzing run starts with
+ * them.
  *
- * New is a fault at a place where it had never struck, or a sentence of `sometimes` that had never been
- * true. A few dozen seeds then cover in a minute what an hour had found.
+ * A seed adds coverage if it injects a fault at a new target or satisfies a `sometimes` condition
+ * for the first time. A few dozen such seeds reproduce an hour's coverage in a minute.
  *
  * Invariants:
- *   C1. A seed is kept only if it adds something to all that were kept before it.
+ *   C1. A seed is saved only if it covers something that no earlier seed covered.
  */
 import { appendFile, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { SeedResult } from '../../sim/index.ts'
-import { FOUND_FOLDER, keep } from './regressions.ts'
+import { RESULTS_FOLDER, trySave } from './regressions.ts'
 
-const FILE = join(FOUND_FOLDER, 'corpus.txt')
+const FILE = join(RESULTS_FOLDER, 'corpus.txt')
 
-/** Seeds of one scenario that are kept at most. */
+/** The maximum number of saved seeds per scenario. */
 const SEEDS_MAX = 200
 
-/** The seeds that are kept for a scenario, and what they cover. */
+/** The saved seeds of one scenario and the coverage that they provide. */
 export class Corpus {
   readonly #scenario: string
   readonly #seeds: number[]
@@ -28,7 +29,7 @@ export class Corpus {
     this.#seeds = [...seeds]
   }
 
-  /** What earlier hunts kept. Nothing counts as covered until its seed has run again. */
+  /** Loads the seeds saved by earlier runs. Their coverage counts only once they have run again. */
   static async open(scenario: string): Promise<Corpus> {
     const text = await readFile(FILE, 'utf8').catch(() => '')
     const lines = text.split('\n').map((line) => line.split(',').map((part) => part.trim()))
@@ -43,25 +44,25 @@ export class Corpus {
     return this.#seeds
   }
 
-  /** Takes in what seeds showed, and keeps each of them that showed something new (C1). */
+  /** Records the coverage of finished seeds, and saves each seed that added some (C1). */
   async add(finished: ReadonlyMap<number, SeedResult>): Promise<void> {
-    const lines = [...finished].flatMap(([seed, result]) => this.#linesOf(seed, result))
-    if (lines.length > 0) await keep(async () => appendFile(FILE, lines.join('')))
+    const lines = [...finished].flatMap(([seed, result]) => this.#record(seed, result))
+    if (lines.length > 0) await trySave(async () => appendFile(FILE, lines.join('')))
   }
 
-  #linesOf(seed: number, result: SeedResult): readonly string[] {
-    const fresh = shownBy(result).filter((each) => !this.#covered.has(each))
-    for (const each of fresh) this.#covered.add(each)
-    const [first] = fresh
+  #record(seed: number, result: SeedResult): readonly string[] {
+    const added = coverageKeys(result).filter((each) => !this.#covered.has(each))
+    for (const each of added) this.#covered.add(each)
+    const [first] = added
     const isKnown = this.#seeds.includes(seed)
     if (first === undefined || isKnown || this.#seeds.length >= SEEDS_MAX) return []
     this.#seeds.push(seed)
-    const more = fresh.length === 1 ? '' : ` and ${fresh.length - 1} more`
+    const more = added.length === 1 ? '' : ` and ${added.length - 1} more`
     return [`${this.#scenario}, ${seed}, ${first}${more}\n`]
   }
 }
 
-function shownBy({ faultsFired, operationsStruck, reached }: SeedResult): readonly string[] {
-  const struck = faultsFired.map((fault) => fault.replace(/#\d+$/, ''))
-  return [...new Set([...struck, ...operationsStruck, ...reached])]
+function coverageKeys({ faultsFired, operationsFaulted, reached }: SeedResult): readonly string[] {
+  const faults = faultsFired.map((fault) => fault.replace(/#\d+$/, ''))
+  return [...new Set([...faults, ...operationsFaulted, ...reached])]
 }

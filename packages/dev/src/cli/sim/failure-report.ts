@@ -1,106 +1,111 @@
 /**
- * What becomes of the first violation: it is shrunk, told in three sentences, drawn, and written down.
+ * Builds the failure report: shrinks the simplest violation, explains it, writes its diagram and
+ * saves its seed.
  */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { openPgliteMemory } from '../../pglite/index.ts'
 import type { System } from 'holdfast/internal'
 import {
-  drawn,
-  ofCode,
-  pictured,
+  renderReport,
+  appendCodeHash,
+  selectDiagramSteps,
   type Scenario,
   shrinkSimplest,
-  simplest,
-  type SimulateWith,
-  storyOf,
+  selectSimplestViolation,
+  type SimulateOptionsWithEngine,
+  summarizeFailure,
   type Violation,
 } from '../../sim/index.ts'
-import { printOfCode } from './source-hash.ts'
+import { hashSources } from './source-hash.ts'
 import { type Confirmation, reproduce, type ScenarioPath, unshrunkToken } from './confirm.ts'
-import { FOUND_FOLDER, keep, remember } from './regressions.ts'
+import { RESULTS_FOLDER, trySave, saveRegressionSeed } from './regressions.ts'
 
-/** A violation after shrinking. */
-export interface Told {
+/** A violation after shrinking, with its explanation. */
+export interface FailureReport {
   readonly violation: Violation
   readonly token: string
   readonly faults: readonly string[]
-  /** True if each of the faults was shown to be needed. Otherwise fewer may be enough. */
+  /** True if every remaining fault was shown to be necessary. Otherwise fewer may be enough. */
   readonly isMinimal: boolean
-  readonly story: readonly string[]
-  /** The HTML file; `undefined` if it could not be written. */
+  readonly summary: readonly string[]
+  /** The path of the HTML report, or `undefined` if it was not written. */
   readonly file: string | undefined
 }
 
-/** The scenario in these worlds, over PGlite. */
-export function withEngine(scenario: Scenario, seeds: readonly number[]): SimulateWith {
+/** Returns the options that simulate a scenario with these seeds on PGlite. */
+export function toSimulateOptions(scenario: Scenario, seeds: readonly number[]): SimulateOptionsWithEngine {
   return { ...scenario, seeds, postgres: openPgliteMemory }
 }
 
-/** What was hunted. */
-interface Hunted extends ScenarioPath {
+/** The system and scenario that were simulated. */
+interface SimTarget extends ScenarioPath {
   readonly system: System
   readonly scenario: Scenario
-  /** Where its sources lie. */
+  /** The folder that contains the sources. */
   readonly folder: string
-  /** The version that took part, if any did. */
+  /** The value of `--previous-version`, if it was given. */
   readonly version: string | undefined
 }
 
-/** The command that runs a shrunk seed again. */
-export function replayOf(
+/** Returns the command that replays a repro token. */
+export function formatReplayCommand(
   token: string,
-  { path, version }: Pick<Hunted, 'path' | 'version'>,
+  { path, version }: Pick<SimTarget, 'path' | 'version'>,
 ): string {
-  return `holdfast replay ${token} ${path}${version === undefined ? '' : ` --with ${version}`}`
+  return `holdfast replay ${token} ${path}${version === undefined ? '' : ` --previous-version ${version}`}`
 }
 
-/** Explains the simplest of the confirmed violations. The token it returns has failed in a fresh process. */
-export async function toldOf(
-  { system, scenario, folder, ...named }: Hunted,
+/**
+ * Explains the simplest confirmed violation. The returned repro token has failed in a fresh
+ * process.
+ */
+export async function buildFailureReport(
+  { system, scenario, folder, ...source }: SimTarget,
   { violations, leak }: Confirmation,
-): Promise<Told | undefined> {
-  const listed = simplest(violations)
-  if (listed === undefined) return undefined
-  const { plan } = listed
+): Promise<FailureReport | undefined> {
+  const chosen = selectSimplestViolation(violations)
+  if (chosen === undefined) return undefined
+  const { plan } = chosen
   const options = {
-    ...withEngine(scenario, [listed.seed]),
+    ...toSimulateOptions(scenario, [chosen.seed]),
     ...(plan === undefined ? {} : { plan }),
   }
-  const rememberSeed = async ({ seed, check }: Violation, token: string): Promise<void> => {
-    // Without the plan or the older version, the seed would pass.
-    if (plan === undefined && scenario.older === undefined)
-      await remember({ folder, scenario: system.name, seed, token, check })
+  const saveSeed = async ({ seed, check }: Violation, token: string): Promise<void> => {
+    // A seed that needs a fault plan or a previous version would pass on its own, so it is not
+    // saved.
+    if (plan === undefined && scenario.previousVersion === undefined)
+      await saveRegressionSeed({ folder, scenario: system.name, seed, token, check })
   }
   // The shrinker runs many seeds in this process, so leaking state would mislead it.
-  const shrunk = leak === undefined ? await shrinkSimplest(system, options, listed) : undefined
-  const rerun = shrunk && (await reproduce(named, shrunk.violation, shrunk.token))
+  const shrunk = leak === undefined ? await shrinkSimplest(system, options, chosen) : undefined
+  const rerun = shrunk && (await reproduce(source, shrunk.violation, shrunk.token))
   if (shrunk === undefined || rerun?.isReproduced !== true) {
-    const told = unshrunk(listed)
-    await keep(async () => rememberSeed(listed, told.token))
-    return told
+    const report = buildUnshrunkReport(chosen)
+    await trySave(async () => saveSeed(chosen, report.token))
+    return report
   }
   const { faults, isMinimal, violation } = shrunk
-  const token = ofCode(shrunk.token, await printOfCode(folder))
+  const token = appendCodeHash(shrunk.token, await hashSources(folder))
   const { seed, check } = violation
-  const story = storyOf(shrunk)
-  const file = join(FOUND_FOLDER, `${seed}.html`)
+  const summary = summarizeFailure(shrunk)
+  const file = join(RESULTS_FOLDER, `${seed}.html`)
   const title = `${system.name}: ${check}`
-  const isKept = await keep(async () => {
-    const again = replayOf(token, named)
-    await writeFile(file, drawn({ title, story, again, ...pictured(shrunk) }))
-    await rememberSeed(violation, token)
+  const isSaved = await trySave(async () => {
+    const replayCommand = formatReplayCommand(token, source)
+    await writeFile(file, renderReport({ title, summary, replayCommand, ...selectDiagramSteps(shrunk) }))
+    await saveSeed(violation, token)
   })
-  return { violation, token, faults, isMinimal, story, file: isKept ? file : undefined }
+  return { violation, token, faults, isMinimal, summary, file: isSaved ? file : undefined }
 }
 
-function unshrunk(violation: Violation): Told {
+function buildUnshrunkReport(violation: Violation): FailureReport {
   const { check, detail, faults } = violation
-  const story = [
-    `“${check}” failed, also in a fresh process: ${detail}`,
+  const summary = [
+    `“${check}” failed, and failed again in a fresh process: ${detail}`,
     'The run was not shrunk, because repeated runs in one process differ from a run in a fresh process.',
-    'If a package keeps state between runs, add it to `isolated` in the scenario.',
+    'If a package keeps state between runs, add it to `isolatedPackages` in the scenario.',
   ]
   const token = unshrunkToken(violation)
-  return { violation, token, faults, isMinimal: faults.length === 0, story, file: undefined }
+  return { violation, token, faults, isMinimal: faults.length === 0, summary, file: undefined }
 }

@@ -1,12 +1,13 @@
 /**
- * `holdfast sim --hunt 10m`: seed after seed until the time is over, or until Ctrl-C.
+ * Implements `holdfast sim --duration`, which runs new seeds until the time limit or Ctrl-C.
  *
- * Seeds that failed before run first, then those of the corpus, then new ones: from anywhere on, unless the
- * first was named, or each night would try the worlds of the last one. The summary covers whatever was
- * finished, however the hunt ended.
+ * Seeds that failed before run first, then the corpus, then new seeds. New seeds start at a random
+ * number unless `--seed` is given, so that nightly runs do not repeat each other. The summary
+ * covers every finished seed, however the run ended.
  *
  * Invariants:
- *   H1. Memory is bounded: results are added up round by round, and only violations are kept whole.
+ *   H1. Memory is bounded: results are merged after each round, and only violations are retained in
+ *       full.
  */
 import {
   type Duration,
@@ -19,33 +20,36 @@ import {
   nodeTimers,
   randomInteger,
 } from 'holdfast/internal'
-import { merged, type Scenario, type SimulationResult, summarized } from '../../sim/index.ts'
+import { mergeSummaries, type Scenario, type SimulationResult, summarize } from '../../sim/index.ts'
 import { Corpus } from './corpus.ts'
-import { interruptible } from './interruptible.ts'
-import { nameFromHere, regressionSeeds } from './regressions.ts'
+import { runInterruptibly } from './interruptible.ts'
+import { qualifyName, loadRegressionSeeds } from './regressions.ts'
 import { Progress } from './progress.ts'
-import { inWorkers, resultsOf } from './workers.ts'
+import { runInWorkers, resultsOf } from './workers.ts'
 
-/** Seeds of one round, for each worker: as many as a worker runs in its life. */
+/** The number of seeds per worker in one round. Each round starts new workers. */
 const SEEDS_PER_WORKER = 200
 
-/** A night. */
-const HUNT_MS_MAX = 86_400_000
+/** The longest allowed duration: 24 hours. */
+const DURATION_MS_MAX = 86_400_000
 
-/** Where a hunt begins by itself: below this, which leaves a night of seeds above it. */
-const FIRST_MAX = 2 ** 31
+/**
+ * The upper bound of a random first seed, which leaves enough valid seeds above it for the longest
+ * run.
+ */
+const FIRST_SEED_MAX = 2 ** 31
 
-/** What a hunt came to. */
-export interface Hunted {
+/** The outcome of a search for failures. */
+export interface SearchOutcome {
   readonly result: SimulationResult
-  /** What ended it early, if a worker stalled or died. */
+  /** The error that ended the search early, if a worker stalled or died. */
   readonly failure: unknown
 }
 
-/** What is hunted, and from which seed on. */
-export interface Quarry {
+/** The system to fuzz and the seed to start from. */
+export interface FuzzTarget {
   readonly path: string
-  readonly olderPath?: string | undefined
+  readonly previousPath?: string | undefined
   readonly folder: string
   readonly system: System
   readonly scenario: Scenario
@@ -53,17 +57,17 @@ export interface Quarry {
   readonly workers: number
 }
 
-/** Hunts for so long. */
-export async function huntFor(quarry: Quarry, text: string): Promise<Hunted> {
+/** Runs seeds for the duration in `text`, such as `10m`. */
+export async function fuzz(target: FuzzTarget, text: string): Promise<SearchOutcome> {
   const startedMs = nodeClock.monotonicMs()
-  const limitMs = lengthOf(text)
+  const limitMs = parseDurationLimit(text)
   const elapsedMs = (): number => nodeClock.monotonicMs() - startedMs
-  const left = (): string => `${Math.max(0, (limitMs - elapsedMs()) / 1_000).toFixed(0)} s left`
-  const progress = new Progress(left)
-  return interruptible(async (stop) => {
+  const formatRemaining = (): string => `${Math.max(0, (limitMs - elapsedMs()) / 1_000).toFixed(0)} s left`
+  const progress = new Progress(formatRemaining)
+  return runInterruptibly(async (stop) => {
     const cancel = nodeTimers.after(limitMs, () => stop.abort())
     try {
-      const { result, failure } = await rounds(quarry, stop.signal, progress)
+      const { result, failure } = await runRounds(target, stop.signal, progress)
       return { result: { ...result, wallMs: elapsedMs() }, failure }
     } finally {
       progress.end()
@@ -72,25 +76,25 @@ export async function huntFor(quarry: Quarry, text: string): Promise<Hunted> {
   })
 }
 
-async function rounds(
-  { path, olderPath, folder, system, scenario, first, workers }: Quarry,
+async function runRounds(
+  { path, previousPath, folder, system, scenario, first, workers }: FuzzTarget,
   signal: AbortSignal,
-  { heard: onProgress }: Progress,
-): Promise<Hunted> {
-  const corpus = await Corpus.open(nameFromHere(folder, system.name))
-  const before = await regressionSeeds(folder, system.name)
-  let seeds: readonly number[] = [...new Set([...before, ...corpus.seeds])]
-  let next = first ?? 1 + randomInteger(nodeRandom, FIRST_MAX)
-  let result = summarized([], scenario, 0)
+  { record: onProgress }: Progress,
+): Promise<SearchOutcome> {
+  const corpus = await Corpus.open(qualifyName(folder, system.name))
+  const regressions = await loadRegressionSeeds(folder, system.name)
+  let seeds: readonly number[] = [...new Set([...regressions, ...corpus.seeds])]
+  let next = first ?? 1 + randomInteger(nodeRandom, FIRST_SEED_MAX)
+  let result = summarize([], scenario, 0)
   let failure: unknown
   while (!signal.aborted && failure === undefined) {
     if (seeds.length > 0) {
-      // oxlint-disable-next-line no-await-in-loop -- a round at a time (H1).
-      const round = await inWorkers({ path, olderPath, seeds, workers, signal, onProgress })
+      // oxlint-disable-next-line no-await-in-loop -- one round at a time (H1).
+      const round = await runInWorkers({ path, previousPath, seeds, workers, signal, onProgress })
       // oxlint-disable-next-line no-await-in-loop -- as above.
       await corpus.add(new Map(round.each))
-      const sum = summarized(resultsOf(round), scenario, 0)
-      result = result.seeds === 0 ? sum : merged(result, sum)
+      const roundResult = summarize(resultsOf(round), scenario, 0)
+      result = result.seeds === 0 ? roundResult : mergeSummaries(result, roundResult)
       failure = round.failure
     }
     seeds = Array.from({ length: workers * SEEDS_PER_WORKER }, (_, index) => next + index)
@@ -99,18 +103,21 @@ async function rounds(
   return { result, failure }
 }
 
-/** @throws HF_USAGE (effect none) if the text is no duration up to a day. */
-function lengthOf(text: string): number {
+/**
+ * Parses `--duration`. @throws HF_USAGE (effect none) unless the text is a duration of at most 24
+ * hours.
+ */
+function parseDurationLimit(text: string): number {
   const limitMs = readDuration(text)
-  if (limitMs !== undefined && limitMs > 0 && limitMs <= HUNT_MS_MAX) return limitMs
+  if (limitMs !== undefined && limitMs > 0 && limitMs <= DURATION_MS_MAX) return limitMs
   throw new HoldfastError('HF_USAGE', {
-    detail: `--hunt is a duration up to 24h such as 90s or 10m, not '${text}'`,
+    detail: `--duration must be a duration of at most 24h, such as 90s or 10m, not '${text}'`,
   })
 }
 
 function readDuration(text: string): number | undefined {
   try {
-    // What is not a duration is refused there.
+    // `durationMs` validates the text at run time.
     return durationMs(text as Duration)
   } catch (error) {
     if (isHoldfastError(error)) return undefined

@@ -1,14 +1,18 @@
 /**
- * Work that Ctrl-C ends early: what was finished is told, and the exit code says that it was not all.
+ * Lets Ctrl-C stop a simulation early. The finished seeds are still reported.
  *
- * `holdfast sim && deploy` must not deploy because somebody lost patience with the first half.
+ * The exit code is then nonzero, so that `holdfast sim && deploy` does not deploy after a partial
+ * run.
  */
-import { INTERRUPTED, onWish } from '../signals.ts'
+import { INTERRUPTED, onSignal } from '../signals.ts'
 
-/** Runs `work`, which is to end once `stop` aborts. Whoever finds something worse sets another exit code later. */
-export async function interruptible<T>(work: (stop: AbortController) => Promise<T>): Promise<T> {
+/**
+ * Runs `work`, which must return soon after `stop` aborts. Ctrl-C sets exit code 130, which the
+ * caller may override.
+ */
+export async function runInterruptibly<T>(work: (stop: AbortController) => Promise<T>): Promise<T> {
   const stop = new AbortController()
-  const stopListening = onWish(['SIGINT'], () => {
+  const stopListening = onSignal(['SIGINT'], () => {
     process.exitCode = INTERRUPTED
     stop.abort()
   })

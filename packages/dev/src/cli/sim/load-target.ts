@@ -1,5 +1,5 @@
 /**
- * Finds what is to be simulated: a declared system, or plain programs and the scenario beside them.
+ * Loads the target of a simulation: a declared system or unmodified programs, and their scenario.
  */
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
@@ -10,91 +10,95 @@ import {
   system,
   type System,
   loadSystem,
-  systemFile,
+  findSystemFile,
 } from 'holdfast/internal'
 import { type Scenario, watchWait } from '../../sim/index.ts'
-import { firstPlainScenario, firstScenario } from './scenario-template.ts'
-import { scenarioFile, scenarioIn } from '../project/load-scenario.ts'
+import { programScenarioTemplate, systemScenarioTemplate } from './scenario-template.ts'
+import { findScenarioFile, loadScenario } from '../project/load-scenario.ts'
 
-/** What is simulated, and what is asked of it. */
-export interface Subject {
+/** A system and the scenario to run against it. */
+export interface LoadedTarget {
   readonly system: System
   readonly scenario: Scenario
-  /** Where its scenario lies. */
+  /** The folder that contains the scenario. */
   readonly folder: string
 }
 
 /**
- * The subject that a path means: a folder with a `system.ts` or only a `*.sim.ts`, a `*.sim.ts`, or a
- * program with one beside it.
+ * Loads the target at `path`, which is a folder that contains a `*.sim.ts` file (with or without a
+ * `system.ts`), a `*.sim.ts` file, or a program with such a file next to it.
  *
- * `olderPath` is the folder of an older version of the system, which takes part.
+ * `previousPath` is the folder of a previous version of the system, which runs alongside the
+ * current one.
  *
- * @throws HF_SYSTEM_NOT_FOUND (effect none) with a scenario to begin with, if there is none; HF_USAGE (effect
- *   none) if a folder has several.
+ * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is no scenario; the error includes a template.
+ *   HF_USAGE (effect none) if the folder has several scenarios.
  */
-export async function loadSubject(path: string, olderPath?: string): Promise<Subject> {
+export async function loadTarget(path: string, previousPath?: string): Promise<LoadedTarget> {
   guardPools()
-  const subject = await watchWait(`the top-level code of ${path} and its imports`, async () =>
-    subjectAt(path),
+  const target = await watchWait(`the top-level code of ${path} and its imports`, async () =>
+    loadFromPath(path),
   )
-  if (olderPath === undefined) return subject
-  const older = await watchWait('the top-level code of the older version', async () =>
-    loadSystem(olderPath),
+  if (previousPath === undefined) return target
+  const previousVersion = await watchWait('the top-level code of the previous version', async () =>
+    loadSystem(previousPath),
   )
-  return { ...subject, scenario: { ...subject.scenario, older } }
+  return { ...target, scenario: { ...target.scenario, previousVersion } }
 }
 
-async function subjectAt(path: string): Promise<Subject> {
+async function loadFromPath(path: string): Promise<LoadedTarget> {
   const isFile = await stat(path).then(
     (found) => found.isFile(),
     () => false,
   )
-  if (isFile) return subjectOfFile(resolve(path))
-  // What cannot be read is named by whoever needs it.
+  if (isFile) return loadFromFile(resolve(path))
+  // `loadSystem` below reports a folder that cannot be read.
   const names = await readdir(path).catch((): string[] => [])
-  if (names.some(isScenario)) return subjectOf(await scenarioFile(path), basename(resolve(path)))
+  if (names.some(isScenarioFile)) return loadFromScenario(await findScenarioFile(path), basename(resolve(path)))
   const declared = await loadSystem(path)
-  throw unasked(`${declared.name}.sim.ts`, declared.name, firstScenario(declared))
+  throw missingScenarioError(`${declared.name}.sim.ts`, declared.name, systemScenarioTemplate(declared))
 }
 
-const isScenario = (name: string): boolean => /\.sim\.(?:ts|js|mjs)$/.test(name)
+const isScenarioFile = (name: string): boolean => /\.sim\.(?:ts|js|mjs)$/.test(name)
 
-/** A scenario is about the system beside it; without one, about the plain services that it lists. */
-async function subjectOf(file: string, name: string): Promise<Subject> {
+/**
+ * A scenario applies to the system in its folder or, if there is none, to the programs that it
+ * lists.
+ */
+async function loadFromScenario(file: string, name: string): Promise<LoadedTarget> {
   const folder = dirname(file)
-  const scenario = await scenarioIn(file)
+  const scenario = await loadScenario(file)
   const isDeclared = (await readdir(folder)).some((each) => /^system\.(?:ts|js|mjs)$/.test(each))
-  if (!isDeclared && scenario.services !== undefined)
+  if (!isDeclared && scenario.programs !== undefined)
     return { folder, scenario, system: system(name, { services: [] }) }
   const declared = await loadSystem(folder)
-  const modules = pathToFileURL(await systemFile(folder))
+  const modules = pathToFileURL(await findSystemFile(folder))
   return { system: declared, scenario: { modules, ...scenario }, folder }
 }
 
-async function subjectOfFile(file: string): Promise<Subject> {
+async function loadFromFile(file: string): Promise<LoadedTarget> {
   const folder = dirname(file)
   const extension = extname(file)
   const name = basename(file, extension).replace(/\.sim$/, '')
-  if (isScenario(file)) return subjectOf(file, name)
-  const own = `${name}.sim${extension}`
+  if (isScenarioFile(file)) return loadFromScenario(file, name)
+  const scenarioName = `${name}.sim${extension}`
   const names = await readdir(folder)
-  if (names.includes(own)) return subjectOf(join(folder, own), name)
-  const [other, ...more] = names.filter(isScenario)
+  if (names.includes(scenarioName)) return loadFromScenario(join(folder, scenarioName), name)
+  const [other, ...more] = names.filter(isScenarioFile)
   if (other !== undefined && more.length === 0) {
-    const beside = join(folder, other)
-    const services = Object.values((await scenarioIn(beside)).services ?? {})
-    if (services.some(({ entry }) => entry.href === pathToFileURL(file).href))
-      return subjectOf(beside, basename(folder))
+    const sibling = join(folder, other)
+    const programs = Object.values((await loadScenario(sibling)).programs ?? {})
+    if (programs.some(({ entry }) => entry.href === pathToFileURL(file).href))
+      return loadFromScenario(sibling, basename(folder))
   }
   const schema = ['schema.sql', 'migrations'].find((each) => names.includes(each))
-  throw unasked(own, basename(file), firstPlainScenario(name, basename(file), schema))
+  throw missingScenarioError(scenarioName, basename(file), programScenarioTemplate(name, basename(file), schema))
 }
 
-/** Nobody has said yet what the program is asked. `begin` is a scenario to begin with. */
-function unasked(wanted: string, program: string, begin: string): HoldfastError {
+/** Creates the error for a missing scenario, with a template to start from. */
+function missingScenarioError(fileName: string, program: string, template: string): HoldfastError {
   return new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-    detail: `nothing says what ${program} is asked and what must be true of it: there is no ${wanted}`,
-    fix: `Write ${wanted} beside it. To begin with:\n\n${begin}`,
+    detail: `${program} has no simulation scenario: there is no ${fileName}`,
+    fix: `Create ${fileName} in the same folder to define the workload and the invariants. You can start from this template:\n\n${template}`,
   })
 }

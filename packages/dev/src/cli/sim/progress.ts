@@ -1,36 +1,36 @@
 /**
- * How far a hunt has come: on a terminal one line that is written over and over, elsewhere a line now
- * and then, so that a log stays short.
+ * Prints the progress of a simulation. On a terminal it updates one line in place. Otherwise it
+ * prints a line every 10 seconds, to keep logs short.
  */
 import type { SeedResult } from '../../sim/index.ts'
 import { nodeClock, paint, print } from 'holdfast/internal'
 
-/** Before the first line where nobody watches, and between two of them, in ms. */
-const LINE_MS = 10_000
+/** The interval between lines when standard error is not a terminal. */
+const LINE_INTERVAL_MS = 10_000
 
-/** Says `20 s left`, as far as that is known. */
-export type Left = (progress: { readonly done: number; readonly perSecond: number }) => string
+/** Formats the estimated remaining time, such as `20 s left`. */
+export type RemainingTimeFormatter = (progress: { readonly done: number; readonly perSecond: number }) => string
 
-/** What is left until so many seeds are done. */
-export function untilAll(seeds: number): Left {
+/** Estimates the remaining time for a fixed number of seeds. */
+export function estimateRemaining(seeds: number): RemainingTimeFormatter {
   return ({ done, perSecond }) => `${((seeds - done) / perSecond).toFixed(0)} s left`
 }
 
-/** The progress of one hunt. */
+/** The progress display of one simulation command. */
 export class Progress {
-  readonly #left: Left
+  readonly #formatRemaining: RemainingTimeFormatter
   readonly #startedMs = nodeClock.monotonicMs()
   readonly #covered = new Set<string>()
   #done = 0
   #failed = 0
-  #lineAtMs = LINE_MS
+  #nextLineAtMs = LINE_INTERVAL_MS
 
-  constructor(left: Left) {
-    this.#left = left
+  constructor(formatRemaining: RemainingTimeFormatter) {
+    this.#formatRemaining = formatRemaining
   }
 
-  /** Takes in what is finished. */
-  readonly heard = (results: readonly SeedResult[]): void => {
+  /** Records finished seeds and updates the display. */
+  readonly record = (results: readonly SeedResult[]): void => {
     this.#done += results.length
     for (const { violations, faultsFired } of results) {
       this.#failed += violations.length > 0 ? 1 : 0
@@ -39,7 +39,7 @@ export class Progress {
     this.#show()
   }
 
-  /** Takes the line away. */
+  /** Clears the progress line. */
   end(): void {
     if (process.stderr.isTTY) process.stderr.write('\r\u001B[K')
   }
@@ -49,15 +49,15 @@ export class Progress {
     const perSecond = this.#done / Math.max(nowMs / 1_000, 0.001)
     const parts = [
       `${this.#done} seeds`,
-      `${perSecond.toFixed(1)} a second`,
+      `${perSecond.toFixed(1)} seeds/s`,
       `${this.#covered.size} faults covered`,
       this.#failed === 0 ? 'none failed' : paint('red', `${this.#failed} failed`, process.stderr),
-      this.#left({ done: this.#done, perSecond }),
+      this.#formatRemaining({ done: this.#done, perSecond }),
     ]
     const line = parts.join(', ')
     if (process.stderr.isTTY) process.stderr.write(`\r\u001B[K${line}`)
-    else if (nowMs >= this.#lineAtMs) {
-      this.#lineAtMs = nowMs + LINE_MS
+    else if (nowMs >= this.#nextLineAtMs) {
+      this.#nextLineAtMs = nowMs + LINE_INTERVAL_MS
       print(line, process.stderr)
     }
   }

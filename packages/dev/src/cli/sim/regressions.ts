@@ -1,56 +1,64 @@
 /**
- * Seeds that failed once: they are written down, and run first from then on.
+ * Saves seeds that have failed, so that later simulations run them first.
  *
- * One a line, `scenario, seed, token, what it found`, in `seeds.txt` beside the scenario (kept with the
- * sources, by hand) and in `.holdfast/sim/seeds.txt` (written by the hunt that found them).
+ * Each line has the form `scenario, seed, token, failed check`. Seeds are read from `seeds.txt`
+ * next to the scenario, which the user maintains and commits, and from `.holdfast/sim/seeds.txt`,
+ * which `holdfast sim` writes.
  *
- * Invariant K1: that a hunt can write nothing down is said, and neither stops it nor hides what it found.
+ * Invariant K1: a failure to save results prints a warning. It neither stops the simulation nor
+ * hides a violation.
  */
 import { appendFile, readFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { paint, print } from 'holdfast/internal'
-import { ownFolder } from '../state-dir.ts'
+import { ensureStateFolder } from '../state-dir.ts'
 
-const OWN = '.holdfast'
-const SIM = 'sim'
+const STATE_DIRECTORY = '.holdfast'
+const SIM_FOLDER = 'sim'
 
-/** Where a hunt leaves what it found. */
-export const FOUND_FOLDER: string = join(OWN, SIM)
+/** The folder where `holdfast sim` saves seeds and reports. */
+export const RESULTS_FOLDER: string = join(STATE_DIRECTORY, SIM_FOLDER)
 
-/** Writes something into that folder, if that can be done (K1). */
-export async function keep(write: () => Promise<void>): Promise<boolean> {
+/**
+ * Creates the results folder and calls `write`. If either fails, prints a warning and returns false
+ * (K1).
+ */
+export async function trySave(write: () => Promise<void>): Promise<boolean> {
   try {
-    ownFolder(OWN, SIM)
+    ensureStateFolder(STATE_DIRECTORY, SIM_FOLDER)
     await write()
     return true
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const reason = cause instanceof Error ? cause.message : String(cause)
     const mark = paint('yellow', '!', process.stderr)
-    print(`${mark} what was found is not kept in ${FOUND_FOLDER}: ${why}`, process.stderr)
+    print(`${mark} could not save the results in ${RESULTS_FOLDER}: ${reason}`, process.stderr)
     return false
   }
 }
 
-/** Seeds that are remembered at most: the latest. */
+/** The maximum number of regression seeds to run. The most recent ones are used. */
 const SEEDS_MAX = 100
 
-/** `examples/bank/bank`: a scenario among all that were hunted from here, of which several may be called `app`. */
-export function nameFromHere(folder: string, scenario: string): string {
+/**
+ * Qualifies a scenario's name with its folder, as in `examples/bank/bank`, because names such as
+ * `app` are not unique.
+ */
+export function qualifyName(folder: string, scenario: string): string {
   return join(relative('.', folder), scenario)
 }
 
-/** The seeds of this scenario that failed before, oldest first, each once. */
-export async function regressionSeeds(
+/** Returns the distinct seeds of this scenario that failed before, oldest first. */
+export async function loadRegressionSeeds(
   folder: string,
   scenario: string,
 ): Promise<readonly number[]> {
-  const long = nameFromHere(folder, scenario)
-  const beside = await seedsIn(join(folder, 'seeds.txt'), [scenario, long])
-  const found = await seedsIn(join(FOUND_FOLDER, 'seeds.txt'), [long])
-  return [...new Set([...beside, ...found])].slice(-SEEDS_MAX)
+  const qualified = qualifyName(folder, scenario)
+  const committed = await readSeeds(join(folder, 'seeds.txt'), [scenario, qualified])
+  const saved = await readSeeds(join(RESULTS_FOLDER, 'seeds.txt'), [qualified])
+  return [...new Set([...committed, ...saved])].slice(-SEEDS_MAX)
 }
 
-async function seedsIn(file: string, names: readonly string[]): Promise<readonly number[]> {
+async function readSeeds(file: string, names: readonly string[]): Promise<readonly number[]> {
   const text = await readFile(file, 'utf8').catch(() => '')
   return text
     .split('\n')
@@ -59,8 +67,8 @@ async function seedsIn(file: string, names: readonly string[]): Promise<readonly
     .map(([, seed]) => Number(seed))
 }
 
-/** Writes a failing seed down, once, into the folder that is there. */
-export async function remember(found: {
+/** Saves a failing seed unless it is already listed. The results folder must exist. */
+export async function saveRegressionSeed(found: {
   readonly folder: string
   readonly scenario: string
   readonly seed: number
@@ -68,8 +76,8 @@ export async function remember(found: {
   readonly check: string
 }): Promise<void> {
   const { seed, token, check } = found
-  const scenario = nameFromHere(found.folder, found.scenario)
-  const file = join(FOUND_FOLDER, 'seeds.txt')
+  const scenario = qualifyName(found.folder, found.scenario)
+  const file = join(RESULTS_FOLDER, 'seeds.txt')
   const known = await readFile(file, 'utf8').catch(() => '')
   const line = `${scenario}, ${seed}, ${token}, ${check}\n`
   if (!known.includes(`${scenario}, ${seed}, `)) await appendFile(file, line)

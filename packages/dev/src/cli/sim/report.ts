@@ -1,98 +1,100 @@
 /**
- * What `holdfast sim` prints for people: the numbers, the failure explained, and what was never tried.
+ * Prints the human-readable output of `holdfast sim`: statistics, coverage and the failure report.
  */
 import { plural, paint, print } from 'holdfast/internal'
-import type { SimulationResult, Struck, Violation } from '../../sim/index.ts'
-import { replayOf, type Told } from './failure-report.ts'
+import type { SimulationResult, FaultCoverage, Violation } from '../../sim/index.ts'
+import { formatReplayCommand, type FailureReport } from './failure-report.ts'
 
-/** Seeds that are named of one sentence. */
+/** The maximum number of seeds listed for one failed check. */
 const LISTED_MAX = 6
 
-/** Places that a fault never struck, listed. */
-const UNTRIED_MAX = 6
+/** The maximum number of targets listed as not covered. */
+const UNCOVERED_MAX = 6
 
-/** Operations whose outcomes are listed. */
+/** The maximum number of operations whose outcomes are listed. */
 const OPERATIONS_MAX = 40
 
-/** What was hunted, as the user named it. */
-interface Named {
+/** The command-line arguments that the replay command has to repeat. */
+interface ReplayArguments {
   readonly folder: string
-  /** The version that took part: without it, a token runs another world. */
+  /**
+   * The value of `--previous-version`. Without it, the repro token would replay a different run.
+   */
   readonly version: string | undefined
 }
 
-/** Prints what a hunt found. */
-export function printHunt(result: SimulationResult): void {
-  const { seeds, simulatedMs, wallMs, events, traceHash, violations, moments } = result
+/** Prints the statistics, the coverage and the failed checks of a simulation. */
+export function printSummary(result: SimulationResult): void {
+  const { seeds, simulatedMs, wallMs, events, traceHash, violations, injectionPoints } = result
   const rate = (seeds / (wallMs / 1_000)).toFixed(1)
-  const simulated = `${(simulatedMs / 1_000).toFixed(0)} simulated s in ${(wallMs / 1_000).toFixed(1)} s`
-  print(`${seeds} seeds, ${simulated} (${rate} seeds/s), ${events} events, trace ${traceHash}`)
-  if (moments !== undefined)
-    print(`${paint('dim', 'moments')} ${moments.tried} of ${moments.all} tried`)
+  const simulated = `${(simulatedMs / 1_000).toFixed(0)} s simulated in ${(wallMs / 1_000).toFixed(1)} s`
+  print(`${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps, trace hash ${traceHash}`)
+  if (injectionPoints !== undefined)
+    print(`${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`)
   printCoverage(result)
-  const broken = Map.groupBy(violations, ({ check }) => check)
-  for (const [check, all] of broken) print(brokenText(check, all))
+  const byCheck = Map.groupBy(violations, ({ check }) => check)
+  for (const [check, all] of byCheck) print(formatFailedCheck(check, all))
 }
 
-/** Prints the violation that was explained, and in one line what came of it all. */
+/** Prints the failure report, if there is one, and then the overall result in one line. */
 export function printVerdict(
   { seeds, violations }: SimulationResult,
-  named: Named,
-  told: Told | undefined,
+  replayArguments: ReplayArguments,
+  report: FailureReport | undefined,
 ): void {
-  if (told !== undefined) printTold(told, named)
+  if (report !== undefined) printFailureReport(report, replayArguments)
   const failed = new Set(violations.map(({ seed }) => seed)).size
   if (seeds === 0)
-    print(paint('yellow', 'no seed was finished, which says nothing: take more time'))
+    print(paint('yellow', 'inconclusive: no seed finished. Allow more time.'))
   else if (violations.some(({ kind }) => kind === 'no-result'))
     print(paint('red', 'failed: the workload is missing results'))
   else if (failed === 0) print(paint('green', 'no violation'))
   else print(paint('red', `${plural(failed, 'seed')} failed`))
 }
 
-/** One sentence that was not true, in which seeds, and what was seen in the first. */
-function brokenText(check: string, all: readonly Violation[]): string {
+/** Formats a failed check with the seeds in which it failed and the detail of the first failure. */
+function formatFailedCheck(check: string, all: readonly Violation[]): string {
   if (all[0]?.kind === 'no-result') return `${paint('red', '✗')} ${check}  ${all[0].detail}`
   const seeds = [...new Set(all.map(({ seed }) => String(seed)))]
   const where = paint(
     'dim',
-    `${plural(seeds.length, 'seed')}: ${seeds.slice(0, LISTED_MAX).join(', ')}${seeds.length > LISTED_MAX ? ', …' : ''}`,
+    `failed in ${plural(seeds.length, 'seed')} (${seeds.slice(0, LISTED_MAX).join(', ')}${seeds.length > LISTED_MAX ? ', …' : ''})`,
   )
   return `${paint('red', '✗')} ${check}  ${where}  ${all[0]?.detail}`
 }
 
-function printTold(
-  { violation, token, faults, isMinimal, story, file }: Told,
-  { folder, version }: Named,
+function printFailureReport(
+  { violation, token, faults, isMinimal, summary, file }: FailureReport,
+  { folder, version }: ReplayArguments,
 ): void {
-  const share = `${faults.length} of ${violation.faults.length} faults`
-  const some = isMinimal ? `${share} needed` : `reproduces with ${share}, not fully shrunk`
-  const needed = faults.length === 0 ? 'no fault needed' : some
+  const ratio = `${faults.length} of ${violation.faults.length} faults`
+  const withFaults = isMinimal ? `${ratio} needed` : `reproduces with ${ratio}, not fully shrunk`
+  const needed = faults.length === 0 ? 'no fault needed' : withFaults
   print(`\n${paint('red', 'FAIL')}  “${violation.check}”  seed ${violation.seed}  ${needed}`)
-  for (const sentence of story) print(`  ${sentence}`)
-  print(`  again    ${replayOf(token, { path: folder, version })}`)
-  print(file === undefined ? '' : `  picture  ${file}\n`)
+  for (const line of summary) print(`  ${line}`)
+  print(`  replay   ${formatReplayCommand(token, { path: folder, version })}`)
+  print(file === undefined ? '' : `  diagram  ${file}\n`)
 }
 
 function printCoverage({
   coverage,
   unreached,
-  whyNot,
+  unreachedReasons,
   faultsFired,
   outcomes,
 }: SimulationResult): void {
   printOutcomes(outcomes)
-  print(`${paint('dim', 'faults')}  ${timesText(Object.entries(faultsFired)) || 'none fired'}`)
-  const untried = coverage.flatMap(untriedOf)
-  for (const line of untried.slice(0, UNTRIED_MAX)) print(`${paint('dim', 'untried')} ${line}`)
-  const left = untried.length - UNTRIED_MAX
-  if (left > 0)
-    print(`${paint('dim', 'untried')} and so at ${plural(left, 'other place')} (--json has all)`)
-  for (const sentence of unreached)
-    print(`${paint('yellow', 'never true')}  ${sentence}  ${whyNot[sentence] ?? ''}`.trimEnd())
+  print(`${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`)
+  const uncovered = coverage.flatMap(formatUncovered)
+  for (const line of uncovered.slice(0, UNCOVERED_MAX)) print(`${paint('dim', 'not covered')}  ${line}`)
+  const omitted = uncovered.length - UNCOVERED_MAX
+  if (omitted > 0)
+    print(`${paint('dim', 'not covered')}  and ${plural(omitted, 'more target')} (use --json to list all)`)
+  for (const condition of unreached)
+    print(`${paint('yellow', 'never satisfied')}  ${condition}  ${unreachedReasons[condition] ?? ''}`.trimEnd())
 }
 
-function timesText(counts: readonly (readonly [name: string, times: number])[]): string {
+function formatCounts(counts: readonly (readonly [name: string, times: number])[]): string {
   return counts.map(([name, times]) => `${name} ${times}×`).join('  ')
 }
 
@@ -101,17 +103,20 @@ function printOutcomes(outcomes: SimulationResult['outcomes']): void {
   const width = Math.max(...rows.map(([operation]) => operation.length))
   for (const [operation, counts] of rows) {
     const sorted = Object.entries(counts).toSorted(([, a], [, b]) => b - a)
-    print(`${paint('dim', 'outcome')} ${operation.padEnd(width)}  ${timesText(sorted)}`)
+    print(`${paint('dim', 'outcomes')}  ${operation.padEnd(width)}  ${formatCounts(sorted)}`)
   }
-  const left = Object.keys(outcomes).length - rows.length
-  if (left > 0)
-    print(`${paint('dim', 'outcome')} and ${plural(left, 'more operation')} (--json has all)`)
+  const omitted = Object.keys(outcomes).length - rows.length
+  if (omitted > 0)
+    print(`${paint('dim', 'outcomes')}  and ${plural(omitted, 'more operation')} (use --json to list all)`)
 }
 
-/** `payments.charge: lost-answer`: the kinds of fault that never struck a place. */
-function untriedOf({ place, faults }: Struck): readonly string[] {
+/**
+ * Lists the kinds of fault that were never injected at a target, as in `payments.charge never had
+ * response-loss`.
+ */
+function formatUncovered({ target, faults }: FaultCoverage): readonly string[] {
   const kinds = Object.keys(faults)
-  const spared = kinds.filter((kind) => faults[kind] === 0)
-  if (spared.length === 0) return []
-  return [`${place}: ${spared.length === kinds.length ? 'all kinds' : spared.join(', ')}`]
+  const missing = kinds.filter((kind) => faults[kind] === 0)
+  if (missing.length === 0) return []
+  return [`${target} was never tested with ${missing.length === kinds.length ? 'any fault' : missing.join(', ')}`]
 }

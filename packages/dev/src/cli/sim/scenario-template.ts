@@ -1,10 +1,11 @@
 /**
- * The scenario that whoever has none begins with: it runs as it is, and shows where everything goes.
+ * Generates starter scenarios for projects that have none. Each template runs as it is and shows
+ * where the parts go.
  */
 import type { System } from 'holdfast/internal'
 
-/** For a declared system: it asks for the first thing that can be asked for. */
-export function firstScenario({ services }: System): string {
+/** Returns a template for a declared system. Its workload calls the first command or query. */
+export function systemScenarioTemplate({ services }: System): string {
   const [first] = services.flatMap(({ contract }) =>
     Object.values(contract['~contract'].operations).filter(({ kind }) => kind !== 'event'),
   )
@@ -13,13 +14,13 @@ export function firstScenario({ services }: System): string {
     "import type { Scenario } from 'holdfast-dev/sim'",
     '',
     'export const scenario: Scenario = {',
-    '  load: (w) =>',
-    '    w.many(20, async (n) => {',
-    `      const body = { n } // what ${contract}.${name} takes`,
+    '  workload: (w) =>',
+    '    w.concurrently(20, async (n) => {',
+    `      const body = { n } // the input of ${contract}.${name}`,
     `      await w.request('${contract}', { method: 'POST', path: '/${contract}/${name}', body })`,
-    `      // or, typed: await w.client(${contract}).${name}(body)`,
+    `      // Or, with types: await w.client(${contract}).${name}(body)`,
     '    }),',
-    '  settled: {',
+    '  finally: {',
     "    // 'nothing is charged twice': async ({ sql }) =>",
     `    //   (await sql('${contract}')\`select id from charges group by id having count(*) > 1\`).length === 0,`,
     '  },',
@@ -27,21 +28,24 @@ export function firstScenario({ services }: System): string {
   ].join('\n')
 }
 
-/** For a program that knows nothing of Holdfast; `schema` is where its tables are, if that is known. */
-export function firstPlainScenario(name: string, file: string, schema?: string): string {
+/**
+ * Returns a template for a program that does not use Holdfast. `schema` is the path of its SQL
+ * schema, if known.
+ */
+export function programScenarioTemplate(name: string, file: string, schema?: string): string {
   return [
     "import type { Scenario } from 'holdfast-dev/sim'",
     '',
     'export const scenario: Scenario = {',
-    '  services: {',
+    '  programs: {',
     `    '${name}': {`,
     `      entry: new URL('./${file}', import.meta.url),`,
     `      ${schema === undefined ? '// ' : ''}schema: new URL('./${schema ?? 'schema.sql'}', import.meta.url),`,
-    "      // env: { PAYMENTS_URL: 'http://payments' }, // the name of another entry here",
+    "      // env: { PAYMENTS_URL: 'http://payments' }, // the host is the name of another program",
     '    },',
     '  },',
-    '  load: (w) =>',
-    '    w.many(20, async (n) => {',
+    '  workload: (w) =>',
+    '    w.concurrently(20, async (n) => {',
     `      await w.request('${name}', { method: 'POST', path: '/', body: { n } })`,
     '    }),',
     '  // always: {',

@@ -1,13 +1,14 @@
 /**
- * Eight letters that say which code was simulated: a token is worth something only for the same.
+ * Computes an eight-character hash of the simulated sources, because a repro token is valid only
+ * for the same code.
  *
- * Intuition: a revision of git would say too little, for a bug is hunted before it is committed. So the
- * sources themselves are hashed, as they lie on the disk.
+ * The files on disk are hashed. A git revision would not be enough, because simulations usually run
+ * on uncommitted changes.
  *
  * Invariants:
- *   Q1. Two folders with the same sources under the same names have one print, wherever they lie.
- *   Q2. Packages, hidden folders, what is no source and what this user may not read do not count. At most
- *       `FILES_MAX` files do.
+ *   Q1. Two folders with the same file names and contents have the same hash, wherever they are.
+ *   Q2. Packages, hidden files, unreadable files and files that are not source code are ignored. At
+ *       most `FILES_MAX` files are hashed.
  */
 import { createHash } from 'node:crypto'
 import { readdir, readFile } from 'node:fs/promises'
@@ -16,11 +17,11 @@ import { join } from 'node:path'
 const SOURCE = /\.(?:[cm]?[jt]s|sql|json)$/
 const FILES_MAX = 5_000
 
-/** The print of the sources in a folder and those below it. */
-export async function printOfCode(folder: string): Promise<string> {
+/** Returns the hash of the source files in a folder and its subfolders. */
+export async function hashSources(folder: string): Promise<string> {
   const hash = createHash('sha256')
-  for (const name of (await sourcesIn(folder, '')).slice(0, FILES_MAX)) {
-    // One file at a time, in the order of the names: the hash is of all of them.
+  for (const name of (await listSources(folder, '')).slice(0, FILES_MAX)) {
+    // Read the files in name order, so that the hash is stable.
     // oxlint-disable-next-line no-await-in-loop
     const source = await readFile(join(folder, name), 'utf8').catch(() => undefined)
     if (source !== undefined) hash.update(`${name} ${source.length}\n${source}`)
@@ -28,13 +29,13 @@ export async function printOfCode(folder: string): Promise<string> {
   return hash.digest('hex').slice(0, 8)
 }
 
-async function sourcesIn(folder: string, below: string): Promise<readonly string[]> {
-  const entries = await readdir(join(folder, below), { withFileTypes: true }).catch(() => [])
+async function listSources(folder: string, subfolder: string): Promise<readonly string[]> {
+  const entries = await readdir(join(folder, subfolder), { withFileTypes: true }).catch(() => [])
   const found = entries
     .filter(({ name }) => !name.startsWith('.') && name !== 'node_modules')
     .map(async (entry) => {
-      const name = below === '' ? entry.name : `${below}/${entry.name}`
-      if (entry.isDirectory()) return sourcesIn(folder, name)
+      const name = subfolder === '' ? entry.name : `${subfolder}/${entry.name}`
+      if (entry.isDirectory()) return listSources(folder, name)
       return entry.isFile() && SOURCE.test(name) ? [name] : []
     })
   return (await Promise.all(found)).flat().toSorted()

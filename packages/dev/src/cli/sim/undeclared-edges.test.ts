@@ -2,49 +2,49 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, edge, query, type Service, service, sql, system } from 'holdfast'
 import { z } from 'zod'
-import { ghostsOf } from './undeclared-edges.ts'
+import { findUndeclaredEdgesInSimulation } from './undeclared-edges.ts'
 
 const look = query({ input: z.object({}), output: z.object({}) })
 const [orders, payments] = [contract('orders', {}), contract('payments', { look })]
-const nothing = sql({
+const database = sql({
   migrations: new URL('../../../../../examples/bank/migrations/', import.meta.url),
 })
-const paymentsService = service(payments, nothing, { handle: { look: () => ({}) } })
-const alone = service(orders, nothing, { handle: {} })
-const arrow = service(orders, nothing, { uses: [edge(payments, { deadline: '1s' })], handle: {} })
+const paymentsService = service(payments, database, { handlers: { look: () => ({}) } })
+const withoutEdge = service(orders, database, { handlers: {} })
+const withEdge = service(orders, database, { uses: [edge(payments, { deadline: '1s' })], handlers: {} })
 
-function shopOf(ordersService: Service): ReturnType<typeof system> {
+function createShop(ordersService: Service): ReturnType<typeof system> {
   return system('shop', { services: [ordersService, paymentsService] })
 }
 
-/** A hunt in which these places were seen. */
-function seen(...places: readonly string[]): {
+/** Returns a simulation result whose coverage lists these targets. */
+function resultCovering(...targets: readonly string[]): {
   readonly coverage: readonly {
-    readonly place: string
+    readonly target: string
     readonly faults: Readonly<Record<string, number>>
   }[]
 } {
-  return { coverage: places.map((place) => ({ place, faults: {} })) }
+  return { coverage: targets.map((target) => ({ target, faults: {} })) }
 }
 
-test('an arrow that was taken and is declared nowhere is told, and no number is made up', () => {
-  const ghosts = ghostsOf({ system: shopOf(alone) }, seen('orders>payments', 'client>orders'))
+test('an undeclared edge is reported without a request count', () => {
+  const findings = findUndeclaredEdgesInSimulation({ system: createShop(withoutEdge) }, resultCovering('orders>payments', 'client>orders'))
 
   assert.deepEqual(
-    ghosts.map(({ says }) => says),
+    findings.map(({ message }) => message),
     ['orders>payments was taken and is declared nowhere'],
   )
 })
 
-test('a declared arrow, an operation, a database and a broker are no ghosts', () => {
-  const declared = seen('orders>payments', 'payments.look', 'db:orders', 'broker:orders>payments')
+test('declared edges, operations, databases and brokers are not reported', () => {
+  const declared = resultCovering('orders>payments', 'payments.look', 'db:orders', 'broker:orders>payments')
 
-  assert.deepEqual(ghostsOf({ system: shopOf(arrow) }, declared), [])
-  assert.deepEqual(ghostsOf({ system: shopOf(alone) }, seen('broker:orders>payments')), [])
+  assert.deepEqual(findUndeclaredEdgesInSimulation({ system: createShop(withEdge) }, declared), [])
+  assert.deepEqual(findUndeclaredEdgesInSimulation({ system: createShop(withoutEdge) }, resultCovering('broker:orders>payments')), [])
 })
 
-test('what only the older version of a system declares is no ghost beside it', () => {
-  const both = { system: shopOf(alone), older: shopOf(arrow) }
+test('an edge that only the previous version declares is not reported', () => {
+  const both = { system: createShop(withoutEdge), previous: createShop(withEdge) }
 
-  assert.deepEqual(ghostsOf(both, seen('orders>payments')), [])
+  assert.deepEqual(findUndeclaredEdgesInSimulation(both, resultCovering('orders>payments')), [])
 })

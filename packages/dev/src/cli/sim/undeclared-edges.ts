@@ -1,29 +1,35 @@
 /**
- * Ghosts of a hunt: arrows that were taken in its worlds and are declared nowhere, as `holdfast map
- * --simulate` finds them.
+ * Finds edges that a simulation used but the system does not declare, as `holdfast map --simulate`
+ * does.
  *
- * The network of a simulated world sees each request, also a plain `fetch` in a handler. It counts none
- * of them, so a ghost of a hunt has no number.
+ * The simulated network sees every request, including a plain `fetch` in a handler. It does not
+ * count requests, so these findings have no count.
  */
-import { type Finding, mapOf, Witness } from '../../map/index.ts'
+import { type Finding, buildMap, TelemetryAggregator } from '../../map/index.ts'
 import type { System } from 'holdfast/internal'
 import type { SimulationResult } from '../../sim/index.ts'
 
-/** What the map has to say against arrows that a hunt took. An older version that takes part has its own. */
-export function ghostsOf(
-  { system, older }: { readonly system: System; readonly older?: System | undefined },
+/**
+ * Returns a finding for each edge that was used but is declared by neither the system nor its
+ * previous version.
+ */
+export function findUndeclaredEdgesInSimulation(
+  { system, previous }: { readonly system: System; readonly previous?: System | undefined },
   { coverage }: Pick<SimulationResult, 'coverage'>,
 ): readonly Finding[] {
-  const taken = coverage.map(({ place }) => place).filter(isArrow)
-  const links = new Map(taken.map((arrow) => [arrow, 0] as const))
-  const observation = { ...new Witness().observation(), links }
-  const ghosts = (each: System): readonly Finding[] =>
-    mapOf(each, { observation }).findings.filter(({ code }) => code === 'ghost')
-  const beside = older && new Set(ghosts(older).map(({ at }) => at))
-  return ghosts(system).filter(({ at }) => beside === undefined || beside.has(at))
+  const used = coverage.map(({ target }) => target).filter(isEdge)
+  const links = new Map(used.map((edge) => [edge, 0] as const))
+  const observation = { ...new TelemetryAggregator().observation(), links }
+  const findUndeclared = (each: System): readonly Finding[] =>
+    buildMap(each, { observation }).findings.filter(({ code }) => code === 'undeclared-edge')
+  const undeclaredBefore = previous && new Set(findUndeclared(previous).map(({ location }) => location))
+  return findUndeclared(system).filter(({ location }) => undeclaredBefore === undefined || undeclaredBefore.has(location))
 }
 
-/** `orders>payments`, and neither an operation nor what a broker carries. */
-function isArrow(place: string): boolean {
-  return /^[^<>.:]+>[^<>.:]+$/.test(place)
+/**
+ * Returns true for an edge such as `orders>payments`, and false for an operation, a database or a
+ * broker edge.
+ */
+function isEdge(target: string): boolean {
+  return /^[^<>.:]+>[^<>.:]+$/.test(target)
 }

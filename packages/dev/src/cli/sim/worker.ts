@@ -1,52 +1,53 @@
 /**
- * One of the processes of `holdfast sim`: runs the seeds it is given, until it is told no more.
+ * The entry point of a `holdfast sim` worker process, which runs the seeds that its parent sends
+ * until it is disconnected.
  */
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { type HoldfastError, isHoldfastError } from 'holdfast/internal'
 import { onFatalStall, type SeedResult, sharedPackages, simulateEach } from '../../sim/index.ts'
-import { loadSubject } from './load-target.ts'
-import { whatToRun } from './replay.ts'
+import { loadTarget } from './load-target.ts'
+import { parseReplayArgument } from './replay.ts'
 
 /** A request to a worker: the scenario, and either seeds or one argument of `holdfast replay`. */
-export type Order = {
+export type WorkerRequest = {
   readonly path: string
-  /** Where an older version of it lies, which takes part. */
-  readonly olderPath?: string | undefined
+  /** The folder in which the previous version is checked out. */
+  readonly previousPath?: string | undefined
 } & ({ readonly seeds: readonly number[] } | { readonly token: string })
 
-/** What it answers. */
-export type Report =
+/** A worker's response to a request. */
+export type WorkerResponse =
   | {
-      readonly is: 'done'
+      readonly status: 'done'
       readonly results: readonly SeedResult[]
-      /** What its memory holds, garbage and databases included. */
-      readonly heldBytes: number
+      /** The worker's memory use, including garbage and databases. */
+      readonly memoryBytes: number
       readonly sharedPackages: readonly string[]
     }
-  | { readonly is: 'failed'; readonly why: string }
-  | { readonly is: 'stalled'; readonly why: string; readonly fix: string }
+  | { readonly status: 'failed'; readonly message: string }
+  | { readonly status: 'stalled'; readonly message: string; readonly fix: string }
 
 if (import.meta.main) {
-  onFatalStall((error) => process.send?.(stalled(error)))
-  process.on('message', (order: Order) => void run(order).then((report) => process.send?.(report)))
-  // Ctrl-C reaches the whole group of processes; the parent decides what becomes of its workers.
+  onFatalStall((error) => process.send?.(toStalledResponse(error)))
+  process.on('message', (request: WorkerRequest) => void run(request).then((response) => process.send?.(response)))
+  // Ctrl-C reaches the whole process group, but the parent decides when its workers stop.
   process.on('SIGINT', () => undefined)
   process.once('disconnect', () => process.exit())
 }
 
-async function run(order: Order): Promise<Report> {
+async function run(request: WorkerRequest): Promise<WorkerResponse> {
   try {
-    const { system, scenario } = await loadSubject(order.path, order.olderPath)
-    const what = 'token' in order ? whatToRun(order.token) : { seeds: order.seeds }
-    const results = await simulateEach(system, { ...scenario, ...what, postgres: openPgliteMemory })
+    const { system, scenario } = await loadTarget(request.path, request.previousPath)
+    const runOptions = 'token' in request ? parseReplayArgument(request.token) : { seeds: request.seeds }
+    const results = await simulateEach(system, { ...scenario, ...runOptions, postgres: openPgliteMemory })
     const { heapUsed, external } = process.memoryUsage()
-    return { is: 'done', results, heldBytes: heapUsed + external, sharedPackages: sharedPackages() }
+    return { status: 'done', results, memoryBytes: heapUsed + external, sharedPackages: sharedPackages() }
   } catch (error) {
-    if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED') return stalled(error)
-    return { is: 'failed', why: error instanceof Error ? error.message : String(error) }
+    if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED') return toStalledResponse(error)
+    return { status: 'failed', message: error instanceof Error ? error.message : String(error) }
   }
 }
 
-function stalled({ detail, fix }: HoldfastError): Report {
-  return { is: 'stalled', why: detail, fix }
+function toStalledResponse({ detail, fix }: HoldfastError): WorkerResponse {
+  return { status: 'stalled', message: detail, fix }
 }

@@ -1,122 +1,127 @@
 /**
- * Seeds over processes: each worker gets a few at a time, and the results come back in their order.
+ * Distributes seeds over worker processes in small batches, and returns the results in seed order.
  *
  * Invariants:
- *   R1. The result does not depend on how many workers there are, nor on which of them was faster.
- *   R2. A worker is replaced once it has grown by `GROWTH_BYTES_MAX`: what user code leaves in memory never
- *       grows for long. Not earlier, because a new one is slow for its first hundred seeds.
- *   R3. When `signal` aborts, or a worker stalls or dies, the others stop, and what is finished is the result.
+ *   R1. The result does not depend on the number of workers or on their speed.
+ *   R2. A worker is replaced once its memory has grown by `GROWTH_BYTES_MAX`, which bounds leaks in
+ *       user code. It is not replaced earlier, because a new worker is slow for its first hundred
+ *       seeds.
+ *   R3. When `signal` aborts, or a worker stalls or dies, the other workers stop and the finished
+ *       seeds are returned.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { assert, HoldfastError } from 'holdfast/internal'
 import type { SeedResult } from '../../sim/index.ts'
-import type { Order, Report } from './worker.ts'
+import type { WorkerRequest, WorkerResponse } from './worker.ts'
 
-/** Seeds that a worker gets at a time, at most: some seconds of work. */
-const SEEDS_AT_ONCE_MAX = 5
+/** The maximum number of seeds in a batch, which is a few seconds of work. */
+const BATCH_SIZE_MAX = 5
 
-/** Several times what is only garbage between two orders. */
+/** Several times the garbage that normally accumulates between two batches. */
 const GROWTH_BYTES_MAX = 512 * 1024 * 1024
 
 const WORKER_FILE = fileURLToPath(
   new URL(`./worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url),
 )
 
-/** What came of the seeds. */
-export interface Finished {
-  /** In the order of the seeds, of which one may have run several times. */
+/** The results of the seeds that finished. */
+export interface FinishedSeeds {
+  /** The results in the order of the requested seeds. A seed may appear more than once. */
   readonly each: readonly (readonly [seed: number, result: SeedResult])[]
-  /** What a worker ended with, if that is why some are missing. */
+  /** The error of the worker that failed, if that is why some results are missing. */
   readonly failure: unknown
 }
 
-/** Runs the seeds in so many processes. `onProgress` hears how many are done, and of their violations. */
-export async function inWorkers(options: {
+/**
+ * Runs the seeds in `workers` processes. Calls `onProgress` with the results of each finished
+ * batch.
+ */
+export async function runInWorkers(options: {
   readonly path: string
-  readonly olderPath?: string | undefined
+  readonly previousPath?: string | undefined
   readonly seeds: readonly number[]
   readonly workers: number
   readonly signal: AbortSignal
   readonly onProgress: (results: readonly SeedResult[]) => void
-}): Promise<Finished> {
-  const { path, olderPath } = options
-  const parts = partsOf(options.seeds, options.workers)
-  const finished: Finished['each'][] = parts.map(() => [])
-  const broken = new AbortController()
-  const signal = AbortSignal.any([options.signal, broken.signal])
+}): Promise<FinishedSeeds> {
+  const { path, previousPath } = options
+  const batches = splitIntoBatches(options.seeds, options.workers)
+  const finished: FinishedSeeds['each'][] = batches.map(() => [])
+  const onFailure = new AbortController()
+  const signal = AbortSignal.any([options.signal, onFailure.signal])
   let next = 0
   const work = async (): Promise<void> => {
     const worker = new Worker()
     try {
-      while (next < parts.length && !signal.aborted) {
-        const part = next++
-        const seeds = parts[part] ?? []
-        // oxlint-disable-next-line no-await-in-loop -- a worker does one part after another.
-        const results = (await worker.run({ path, olderPath, seeds }, signal))?.results
+      while (next < batches.length && !signal.aborted) {
+        const batchIndex = next++
+        const seeds = batches[batchIndex] ?? []
+        // oxlint-disable-next-line no-await-in-loop -- a worker runs one batch at a time.
+        const results = (await worker.run({ path, previousPath, seeds }, signal))?.results
         if (results === undefined) return
-        finished[part] = results.map((result, index) => [seeds[index] ?? 0, result])
+        finished[batchIndex] = results.map((result, index) => [seeds[index] ?? 0, result])
         options.onProgress(results)
       }
     } catch (error) {
-      broken.abort(error)
+      onFailure.abort(error)
     } finally {
       worker.end()
     }
   }
   await Promise.all(Array.from({ length: options.workers }, work))
-  return { each: finished.flat(), failure: broken.signal.reason }
+  return { each: finished.flat(), failure: onFailure.signal.reason }
 }
 
-type Done = Extract<Report, { readonly is: 'done' }>
+type DoneResponse = Extract<WorkerResponse, { readonly status: 'done' }>
 
-/** Runs one order in a process that runs nothing else. */
-export async function inFreshProcess(order: Order): Promise<Done> {
+/** Runs one request in a process that runs nothing else. */
+export async function runInFreshProcess(request: WorkerRequest): Promise<DoneResponse> {
   const worker = new Worker()
   try {
-    const done = await worker.run(order, new AbortController().signal)
-    assert(done !== undefined, 'an order that is never aborted has a result')
+    const done = await worker.run(request, new AbortController().signal)
+    assert(done !== undefined, 'a request that is never aborted has a response')
     return done
   } finally {
     worker.end()
   }
 }
 
-/** The results alone. */
-export function resultsOf({ each }: Pick<Finished, 'each'>): readonly SeedResult[] {
+/** Returns the results without their seeds. */
+export function resultsOf({ each }: Pick<FinishedSeeds, 'each'>): readonly SeedResult[] {
   return each.map(([, result]) => result)
 }
 
-/** Parts for all workers: a few seeds are not the work of one. */
-function partsOf(seeds: readonly number[], workers: number): readonly (readonly number[])[] {
-  const share = Math.floor(seeds.length / workers)
-  const size = Math.min(SEEDS_AT_ONCE_MAX, Math.max(1, share))
-  return Array.from({ length: Math.ceil(seeds.length / size) }, (_, part) =>
-    seeds.slice(part * size, (part + 1) * size),
+/** Splits the seeds into batches that are small enough to give every worker some. */
+function splitIntoBatches(seeds: readonly number[], workers: number): readonly (readonly number[])[] {
+  const seedsPerWorker = Math.floor(seeds.length / workers)
+  const size = Math.min(BATCH_SIZE_MAX, Math.max(1, seedsPerWorker))
+  return Array.from({ length: Math.ceil(seeds.length / size) }, (_, batchIndex) =>
+    seeds.slice(batchIndex * size, (batchIndex + 1) * size),
   )
 }
 
-/** One process at a time. */
+/** A worker process that is started on demand and replaced when it grows too large. */
 class Worker {
   #process: ChildProcess | undefined
-  /** What it held after its first seeds, with its databases. */
-  #bytesAtFirst: number | undefined
+  /** The memory use after the first batch, which includes the databases. */
+  #baselineBytes: number | undefined
 
-  /** The results; `undefined` if the signal aborted first. */
-  async run(order: Order, signal: AbortSignal): Promise<Done | undefined> {
-    this.#process ??= fork(WORKER_FILE, { serialization: 'json', execArgv: ownFlags() })
-    const report = await answerOf(this.#process, order, signal)
-    if (report === undefined) return undefined
-    if (report.is === 'done') {
-      this.#bytesAtFirst ??= report.heldBytes
-      if (report.heldBytes - this.#bytesAtFirst > GROWTH_BYTES_MAX) this.end()
-      return report
+  /** Returns the worker's response, or `undefined` if the signal aborted first. */
+  async run(request: WorkerRequest, signal: AbortSignal): Promise<DoneResponse | undefined> {
+    this.#process ??= fork(WORKER_FILE, { serialization: 'json', execArgv: workerFlags() })
+    const response = await sendRequest(this.#process, request, signal)
+    if (response === undefined) return undefined
+    if (response.status === 'done') {
+      this.#baselineBytes ??= response.memoryBytes
+      if (response.memoryBytes - this.#baselineBytes > GROWTH_BYTES_MAX) this.end()
+      return response
     }
-    if (report.is === 'stalled')
-      throw new HoldfastError('HF_SIM_STALLED', { detail: report.why, fix: report.fix })
+    if (response.status === 'stalled')
+      throw new HoldfastError('HF_SIM_STALLED', { detail: response.message, fix: response.fix })
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `a simulation worker failed: ${report.why}`,
-      fix: 'Run it with --workers 1 to see the whole error.',
+      detail: `a simulation worker failed: ${response.message}`,
+      fix: 'Run the command with --workers 1 to see the full error.',
     })
   }
 
@@ -124,24 +129,24 @@ class Worker {
     // User code may handle SIGTERM, and a worker has nothing to clean up.
     this.#process?.kill('SIGKILL')
     this.#process = undefined
-    this.#bytesAtFirst = undefined
+    this.#baselineBytes = undefined
   }
 }
 
-async function answerOf(
+async function sendRequest(
   worker: ChildProcess,
-  order: Order,
+  request: WorkerRequest,
   signal: AbortSignal,
-): Promise<Report | undefined> {
-  const { promise, resolve } = Promise.withResolvers<Report | undefined>()
-  const onMessage = (report: Report): void => resolve(report)
-  const onExit = (code: number | null, by: string | null): void =>
-    resolve({ is: 'failed', why: `it ended with ${code ?? by ?? 'nothing'}` })
+): Promise<WorkerResponse | undefined> {
+  const { promise, resolve } = Promise.withResolvers<WorkerResponse | undefined>()
+  const onMessage = (response: WorkerResponse): void => resolve(response)
+  const onExit = (code: number | null, exitSignal: string | null): void =>
+    resolve({ status: 'failed', message: `it exited with ${code ?? exitSignal ?? 'no exit code'}` })
   const onAbort = (): void => resolve(undefined)
   worker.on('message', onMessage).once('exit', onExit)
   signal.addEventListener('abort', onAbort)
   try {
-    worker.send(order)
+    worker.send(request)
     return await promise
   } finally {
     worker.off('message', onMessage).off('exit', onExit)
@@ -149,7 +154,10 @@ async function answerOf(
   }
 }
 
-/** This process's flags, without those of a test run: a worker of a test is not a test. */
-function ownFlags(): string[] {
+/**
+ * Returns this process's Node.js flags without the test runner's, so that a worker started by a
+ * test does not run as one.
+ */
+function workerFlags(): string[] {
   return process.execArgv.filter((flag) => !flag.startsWith('--test'))
 }

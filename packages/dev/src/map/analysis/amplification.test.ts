@@ -1,21 +1,22 @@
 /**
- * The numbers are worked out by hand: 3 · 3 · 3 for three layers of three attempts, and for the
- * example of a web that calls orders (3 attempts), which asks inventory twice (3 each), which asks
- * pricing (3): 3 · 2 · 3 · 3 = 54 requests, 2 · 1.1³ = 2.662 with a budget of 10 %, 2 · 3 = 6 with a
- * stamp.
+ * Tests for retry amplification, with expected values computed by hand.
+ *
+ * Three layers of three attempts give 3 · 3 · 3 requests. In the example, web calls orders, which
+ * calls inventory twice, which calls pricing, all with three attempts. That gives 3 · 2 · 3 · 3 =
+ * 54 requests, 2 · 1.1³ = 2.662 with a 10% retry budget, and 2 · 3 = 6 with retry suppression.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { chain, planned } from '../../../../../test/support/map-systems.ts'
+import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { heaviestWay, type Load, loadsFrom } from './amplification.ts'
 import { at } from '../at.ts'
 import { type Calling, callingOf } from './call-graph.ts'
-import { type Causes, type Graph, graphOf } from '../graph.ts'
-import type { ArrowPolicy } from '../edge-policy.ts'
-import { mapOf } from '../system-map.ts'
+import { type Causes, type Graph, buildGraph } from '../graph.ts'
+import type { EdgePolicySummary } from '../edge-policy.ts'
+import { buildMap } from '../system-map.ts'
 
-function withPolicy(graph: Graph, change: Partial<ArrowPolicy>): Calling {
+function withPolicy(graph: Graph, change: Partial<EdgePolicySummary>): Calling {
   const handlers = graph.handlers.map((handler) => ({
     ...handler,
     calls: handler.calls.map(({ arrow, times }) => ({
@@ -32,54 +33,54 @@ function load(calling: Calling, from: string, to: string): Load | undefined {
   return loadsFrom(calling, place(from)).get(place(to))
 }
 
-const example = planned(chain(['web', 'orders', 'inventory', 'pricing'], { retry: 3 }))
+const example = buildSystem(chain(['web', 'orders', 'inventory', 'pricing'], { maxAttempts: 3 }))
 const causes: Causes = { 'orders.ask': { calls: { 'orders>inventory.ask': 2 } } }
 
-test('three layers of three attempts make 27 requests of one; with budget and stamp 1.33 and 3', () => {
-  const map = mapOf(planned(chain(['web', 'a', 'b', 'c'], { retry: 3 })))
+test('three layers of three attempts turn one request into 27, or 1.33 with retry budgets, or 3 with retry suppression', () => {
+  const map = buildMap(buildSystem(chain(['web', 'a', 'b', 'c'], { maxAttempts: 3 })))
   const path = map.paths.find(({ name }) => name === 'web.ask')
 
   assert.equal(path?.amplification.product, 27)
   assert.equal(path?.amplification.bounded.toFixed(3), '1.331')
   assert.equal(path?.amplification.down, 3)
-  assert.deepEqual(path?.amplification.way, ['web.ask', 'a.ask', 'b.ask', 'c.ask'])
+  assert.deepEqual(path?.amplification.path, ['web.ask', 'a.ask', 'b.ask', 'c.ask'])
   assert.equal(path?.depth.calls, 3)
 })
 
 test('the example makes 54 requests without protection', () => {
   const naive = { budgetRatio: undefined, isStamped: false }
-  const found = load(withPolicy(graphOf(example, causes), naive), 'web', 'pricing')
+  const found = load(withPolicy(buildGraph(example, causes), naive), 'web', 'pricing')
 
   assert.deepEqual([found?.base, found?.product, found?.bounded, found?.down], [2, 54, 54, 54])
 })
 
-test('the example makes 2.66 requests with a budget of 10 % on each edge', () => {
-  const calling = withPolicy(graphOf(example, causes), { budgetRatio: 0.1 })
+test('the example makes 2.66 requests with a 10% retry budget on each edge', () => {
+  const calling = withPolicy(buildGraph(example, causes), { budgetRatio: 0.1 })
 
   assert.equal(load(calling, 'web', 'pricing')?.bounded.toFixed(3), '2.662')
 })
 
-test('the example makes 6 requests with a stamp, while pricing is down', () => {
-  const calling = withPolicy(graphOf(example, causes), { isStamped: true })
+test('the example makes 6 requests with retry suppression while pricing is down', () => {
+  const calling = withPolicy(buildGraph(example, causes), { isStamped: true })
 
   assert.equal(load(calling, 'web', 'pricing')?.down, 6)
 })
 
-test('M3: in a loop and behind it all is unbounded', () => {
+test('M3: the load in a cycle and downstream of it is unbounded', () => {
   const plan = {
     web: { calls: { a: {} } },
     a: { calls: { b: {} } },
     b: { calls: { a: {}, c: {} } },
     c: {},
   }
-  const calling = callingOf(graphOf(planned(plan)))
+  const calling = callingOf(buildGraph(buildSystem(plan)))
 
   for (const name of ['a', 'b', 'c']) assert.equal(load(calling, 'web', name)?.base, Infinity)
   assert.equal(load(calling, 'b', 'b')?.product, Infinity)
   assert.equal(load(calling, 'web', 'web')?.base, 1)
 })
 
-/** Services that call only those after them, each pair with an arrow or without. */
+/** Generates acyclic graphs, in which each service may call any later service. */
 const graphs = fc
   .record({
     count: fc.integer({ min: 2, max: 6 }),
@@ -91,14 +92,14 @@ const graphs = fc
     const plan = names.map((name, index) => {
       const calls = names.slice(index + 1).flatMap((to) => {
         const retry = arrows[next++] ?? 0
-        return retry === 1 || retry === 2 || retry === 3 ? [[to, { retry }] as const] : []
+        return retry === 1 || retry === 2 || retry === 3 ? [[to, { maxAttempts: retry }] as const] : []
       })
       return [name, { calls: Object.fromEntries(calls) }] as const
     })
-    return graphOf(planned(Object.fromEntries(plan)))
+    return buildGraph(buildSystem(Object.fromEntries(plan)))
   })
 
-/** The product over every path, followed one by one. */
+/** Computes `product` by following every path separately. */
 function byPaths(graph: Graph, from: string, to: string): number {
   const calls = graph.handlers.find(({ name }) => name === from)?.calls ?? []
   return calls.reduce(
@@ -108,7 +109,7 @@ function byPaths(graph: Graph, from: string, to: string): number {
   )
 }
 
-test('M1: walking the order once gives the same as following every path', () => {
+test('M1: one pass in topological order gives the same result as following every path', () => {
   fc.assert(
     fc.property(graphs, (graph) => {
       const calling = callingOf(graph)
@@ -125,7 +126,7 @@ test('M1: walking the order once gives the same as following every path', () => 
   )
 })
 
-test('M1: budgets and stamps only take requests away', () => {
+test('M1: retry budgets and retry suppression never add requests', () => {
   const changes = fc.record({
     budgetRatio: fc.option(fc.double({ min: 0, max: 3, noNaN: true }), { nil: undefined }),
     isStamped: fc.boolean(),

@@ -1,43 +1,45 @@
 /**
- * Amplification: how many requests one request may become.
+ * Retry amplification: how many downstream requests one incoming request can cause.
  *
- * Intuition: each layer that tries three times multiplies by three what the layer above it sends, so
- * three layers make 27 requests of one, and they do it when the lowest layer is down and can bear it
- * least. A budget replaces the factor 3 by 1.1; a stamp ("I gave up, do not try again") lets only the
- * last layer multiply.
+ * Each layer that makes three attempts triples the load from the layer above. Three such layers
+ * turn one request into 27, and they do so when the lowest layer is already failing. A retry budget
+ * reduces the factor from 3 to 1.1. Retry suppression, in which a caller that gives up marks its
+ * error as not retryable, lets only the last layer multiply.
  *
- * For a handler v that is called over the arrows u→v, `times` per run of u:
+ * For a handler v that is called over edges u→v with A attempts, `times` times per execution of u:
  *
- *   base      Σ base(u) · times                 nothing fails
- *   product   Σ product(u) · times · A          everything fails, only the attempts bound it
- *   bounded   Σ bounded(u) · times · min(A, 1 + ratio)   many requests, in the long run
- *   down      Σ base(u) · times · A             v stays down and every arrow to it is stamped
+ *   base      Σ base(u) · times                          nothing fails
+ *   product   Σ product(u) · times · A                   everything fails; only A limits it
+ *   bounded   Σ bounded(u) · times · min(A, 1 + ratio)   long-run average with retry budgets
+ *   down      Σ base(u) · times · A                      v is down; retries are suppressed
  *
  * Invariants:
  *   M1. base ≤ bounded ≤ product, and base ≤ down ≤ product.
- *   M2. Without budgets bounded = product; without stamps down = product.
- *   M3. In a loop and behind it all is unbounded: Infinity is said, not a large number.
- *   M4. `product` bounds a single request; `bounded` bounds what many add up to, each, beyond the
- *       retries that a full jar holds. It is the first that a gate judges: a jar may be full.
- *   M5. A stamp bounds failures of which it is known that nothing happened again; `bounded` does not
- *       count on it, since an answer that was lost carried no stamp.
+ *   M2. Without retry budgets, bounded = product. Without retry suppression, down = product.
+ *   M3. In a cycle and downstream of it, every value is Infinity rather than a large number.
+ *   M4. `product` limits a single request. `bounded` limits the average over many requests, apart
+ *       from the retries that a full budget allows at once. Thresholds check `product`, because the
+ *       budget may be full.
+ *   M5. `bounded` does not rely on retry suppression, because a lost response cannot carry the
+ *       mark.
  *
- * Source: Google, "Site Reliability Engineering", ch. 21 and 22; Finagle's RetryBudget.
+ * Based on Google, "Site Reliability Engineering", chapters 21 and 22, and on Finagle's
+ * RetryBudget.
  */
 import { at } from '../at.ts'
 import type { Calling, Step } from './call-graph.ts'
 
-/** The requests that reach a handler for one request at the root. */
+/** The number of requests that reach a handler for each request at the root. */
 export interface Load {
-  /** Requests if nothing fails. */
+  /** The number of requests if nothing fails. */
   readonly base: number
-  /** Requests if everything fails and only the attempts bound it. */
+  /** The number of requests if everything fails and only the attempt limits apply. */
   readonly product: number
-  /** Requests at most, by attempts and budgets. */
+  /** The long-run maximum under both attempt limits and retry budgets. */
   readonly bounded: number
-  /** Requests while this handler stays down and says so. */
+  /** The number of requests while this handler is down and its callers report that. */
   readonly down: number
-  /** The caller that sends most of them; `undefined` at the root and in a loop. */
+  /** The caller that sends the most requests. It is `undefined` at the root and in a cycle. */
   readonly heaviest: { readonly caller: number; readonly product: number } | undefined
 }
 
@@ -49,7 +51,7 @@ function same(count: number): Load {
   return { base: count, product: count, bounded: count, down: count, heaviest: undefined }
 }
 
-/** The requests that one request at `root` causes at each handler that it reaches, by position. */
+/** Returns the load that one request at `root` puts on each handler that it reaches, by index. */
 export function loadsFrom(calling: Calling, root: number): ReadonlyMap<number, Load> {
   const { handlers, steps, loopOf } = calling
   const loads = new Map<number, Load>()
@@ -69,7 +71,7 @@ export function loadsFrom(calling: Calling, root: number): ReadonlyMap<number, L
       else flood(loop)
     }
     passed += 1
-    // Most paths are short, and would else look at every handler of a large system.
+    // Most paths are short, so stop early instead of scanning every handler of a large system.
     if (passed === loads.size) break
   }
   return loads
@@ -88,7 +90,7 @@ function added(load: Load, from: Load, caller: number, { times, arrow }: Step): 
   }
 }
 
-/** The way from the root to a handler on which most of its requests come. */
+/** Returns the path from the root to `target` that carries the most requests. */
 export function heaviestWay(loads: ReadonlyMap<number, Load>, target: number): readonly number[] {
   const way = [target]
   for (let each = loads.get(target); each?.heaviest !== undefined;) {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { attemptsThatFit } from './attempts.ts'
-import type { ArrowPolicy } from '../edge-policy.ts'
+import type { EdgePolicySummary } from '../edge-policy.ts'
 
-function policy(deadlineMs: number, attemptsMax: number): ArrowPolicy {
+function policy(deadlineMs: number, attemptsMax: number): EdgePolicySummary {
   return {
     deadlineMs,
     attemptsMax,
@@ -14,11 +14,11 @@ function policy(deadlineMs: number, attemptsMax: number): ArrowPolicy {
   }
 }
 
-test('two seconds have room for two attempts that are waited for, and for three that fail at once', () => {
+test('a 2 s deadline fits two attempts that time out, or three that fail immediately', () => {
   assert.deepEqual(attemptsThatFit(policy(2_000, 3)), { slow: 2, fast: 3 })
 })
 
-test('five attempts in 100 ms are a wish: the waits alone take 100, 200, 400 and 800 ms', () => {
+test('backoffs of up to 100, 200, 400 and 800 ms limit how many of five attempts fit', () => {
   assert.deepEqual(attemptsThatFit(policy(100, 5)), { slow: 1, fast: 1 })
   assert.deepEqual(attemptsThatFit(policy(1_501, 5)), { slow: 2, fast: 5 })
   assert.deepEqual(attemptsThatFit(policy(750, 5)), { slow: 2, fast: 4 })

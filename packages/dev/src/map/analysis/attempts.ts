@@ -1,32 +1,34 @@
 /**
- * Attempts that fit: how many of the declared attempts the deadline has room for.
+ * Computes how many of an edge's declared attempts fit within its deadline.
  *
- * Intuition: five attempts in 100 ms are a wish. The first attempt gets 60 % of the time and each
- * later one all that is left, so after two that were waited out there is no third; attempts that fail
- * at once cost only the waits between them.
+ * The first attempt gets 60% of the deadline and each later attempt gets all of the remaining time,
+ * so there is no third attempt after two timeouts. Attempts that fail immediately cost only the
+ * backoff between them.
  *
  * Invariants:
  *   F1. 1 ≤ slow ≤ fast ≤ attemptsMax.
- *   F2. `fast` attempts begin within the deadline even if every wait is its longest.
- *   F3. `slow` never exceeds 2: the second attempt may use up the deadline.
+ *   F2. `fast` attempts start within the deadline, even if every backoff has its maximum length.
+ *   F3. `slow` never exceeds 2, because the second attempt may use the rest of the deadline.
  */
-import { backoffMsMax, FIRST_SHARE } from 'holdfast/internal'
-import type { ArrowPolicy } from '../edge-policy.ts'
+import { backoffMsMax, FIRST_ATTEMPT_RATIO } from 'holdfast/internal'
+import type { EdgePolicySummary } from '../edge-policy.ts'
 
-/** How many attempts there is time for. */
+/** The number of attempts that fit within a deadline. */
 export interface AttemptsThatFit {
-  /** If each attempt is waited for as long as it may take. */
+  /** The number of attempts if each one times out. */
   readonly slow: number
-  /** If each attempt fails at once, and each wait is its longest. */
+  /**
+   * The number of attempts if each one fails immediately and every backoff has its maximum length.
+   */
   readonly fast: number
 }
 
-/** A retry is not begun with less time left than this, in ms. */
+/** A retry does not start with less than this much time remaining. */
 const RETRY_MS_MIN = 1
 
-/** The attempts that a deadline has room for. */
-export function attemptsThatFit({ deadlineMs, attemptsMax }: ArrowPolicy): AttemptsThatFit {
-  const leftMs = Math.floor(deadlineMs * (1 - FIRST_SHARE))
+/** Returns the number of attempts that fit within the policy's deadline. */
+export function attemptsThatFit({ deadlineMs, attemptsMax }: EdgePolicySummary): AttemptsThatFit {
+  const leftMs = Math.floor(deadlineMs * (1 - FIRST_ATTEMPT_RATIO))
   const hasSecond = attemptsMax > 1 && leftMs >= backoffMsMax(1) + RETRY_MS_MIN
   let fast = 1
   let waitedMs = 0

@@ -1,16 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chain, type Plan, planned } from '../../../../../test/support/map-systems.ts'
-import { mapOf, type MapOptions } from '../system-map.ts'
+import { chain, type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
+import { buildMap, type MapOptions } from '../system-map.ts'
 import type { Path } from '../path.ts'
 
-/** Stores are left out of the sum here unless they are its point. */
+/**
+ * Makes the databases of the given services always available, so that they do not affect the
+ * result.
+ */
 const soundStores = (names: readonly string[]): MapOptions => ({
   availability: Object.fromEntries(names.map((each) => [`db(${each})`, 1])),
 })
 
 function path(plan: Plan, name: string, options?: MapOptions): Path {
-  const found = mapOf(planned(plan), options).paths.find((each) => each.name === name)
+  const found = buildMap(buildSystem(plan), options).paths.find((each) => each.name === name)
   assert.ok(found !== undefined, `there is a path ${name}`)
   return found
 }
@@ -19,16 +22,16 @@ function near(actual: number, expected: number): void {
   assert.ok(Math.abs(actual - expected) < 1e-12, `${actual} is not ${expected}`)
 }
 
-test('five services in a row at 99.9 % are up 99.501 % of the time', () => {
+test('a chain of five services at 99.9% is available 99.501% of the time', () => {
   const names = ['a', 'b', 'c', 'd', 'e']
   const { availability } = path(chain(names), 'a.ask', soundStores(names))
 
   near(availability.withFallbacks.low, 0.999 ** 5)
 })
 
-test('an event takes a dependency off the path, and it stands behind the outbox', () => {
+test('a service that is reached through an event is asynchronous and does not affect availability', () => {
   const called = path({ a: { calls: { b: {} } }, b: {} }, 'a.ask')
-  const heard = path({ a: { hears: ['b'] }, b: { hears: ['a'], route: 'GET /b' } }, 'b<a.told')
+  const heard = path({ a: { subscribesTo: ['b'] }, b: { subscribesTo: ['a'], route: 'GET /b' } }, 'b<a.told')
 
   near(called.availability.withFallbacks.low, 0.999 ** 4)
   near(heard.availability.withFallbacks.low, 0.999 ** 2)
@@ -36,7 +39,7 @@ test('an event takes a dependency off the path, and it stands behind the outbox'
   assert.deepEqual(heard.behind, ['a'])
 })
 
-test('a diamond over one database counts it once, where a product along the arrows counts it twice', () => {
+test('a database that is reached over two branches of a diamond is counted once', () => {
   const calls = { left: {}, right: {} }
   const plan: Plan = {
     web: { calls },
@@ -51,7 +54,7 @@ test('a diamond over one database counts it once, where a product along the arro
   assert.equal(availability.needs[0], 'db(base)')
 })
 
-test('V1: a fallback takes a dependency off the path, and both numbers are told', () => {
+test('V1: a fallback removes a dependency, and availability is reported with and without it', () => {
   const plan: Plan = { web: { calls: { a: { hasFallback: true }, b: {} } }, a: {}, b: {} }
   const { availability } = path(plan, 'web.ask')
 
@@ -60,24 +63,24 @@ test('V1: a fallback takes a dependency off the path, and both numbers are told'
   assert.ok(!availability.needs.includes('a'))
 })
 
-test('a cycle of calls does not hang the sum', () => {
+test('the calculation terminates on a cycle of calls', () => {
   const plan: Plan = { a: { calls: { b: {} }, route: 'GET /a' }, b: { calls: { a: {} } } }
 
   near(path(plan, 'a.ask').availability.withFallbacks.low, 0.999 ** 4)
   assert.equal(path(plan, 'a.ask').depth.calls, Infinity)
 })
 
-test('an assumption about something that is not there is refused with what is', () => {
+test('an option with an unknown name or an invalid value throws an error that names it', () => {
   assert.throws(
-    () => mapOf(planned(chain(['a', 'b'])), { availability: { c: 0.5 } }),
-    /'c' is no service and no store of it/,
+    () => buildMap(buildSystem(chain(['a', 'b'])), { availability: { c: 0.5 } }),
+    /'c' is not a service or database in this system/,
   )
   assert.throws(
-    () => mapOf(planned(chain(['a', 'b'])), { availabilityDefault: 99.9 }),
-    /the availability of 'default' is 99\.9, not above 0 and up to 1/,
+    () => buildMap(buildSystem(chain(['a', 'b'])), { availabilityDefault: 99.9 }),
+    /the availability of 'default' must be greater than 0 and at most 1, but is 99\.9/,
   )
   assert.throws(
-    () => mapOf(planned(chain(['a', 'b'])), { workMs: { 'c.ask': 5 } }),
-    /'c\.ask' is no handler of it/,
+    () => buildMap(buildSystem(chain(['a', 'b'])), { workMs: { 'c.ask': 5 } }),
+    /'c\.ask' is not a handler in this system/,
   )
 })

@@ -1,34 +1,42 @@
 /**
- * Availability of a way in: the chance that everything works that its answer waits for.
+ * Availability of an entry point: the probability that everything its response waits for is
+ * working.
  *
- * Intuition: a handler works if its service is up, the service's database is up, and everything that
- * it calls works. An event is committed with the answer and delivered later, so whoever hears it is
- * not in the product: that is what taking a dependency off the path means. A fallback takes one off,
- * too, at the price of an answer that is marked as degraded.
+ * A handler works if its service and its database are up and everything that it calls works.
+ * Subscribers are not counted, because an event is committed with the handler's transaction and
+ * delivered later. A fallback also removes a dependency, at the cost of a response that is marked
+ * as degraded.
  *
  * Invariants:
- *   V1. with fallbacks ≥ without.
- *   V2. Retries are not counted: they help against failures that are independent, and the long ones
- *       are not. The true value is not below the printed one for that reason.
+ *   V1. Availability with fallbacks ≥ availability without them.
+ *   V2. Retries are not counted. They help with independent failures, but not with long outages.
+ *       Leaving them out can only underestimate availability.
  */
 import { get } from '../at.ts'
 import type { Graph } from '../graph.ts'
 import { type Part, type Reliability, reliabilityOf } from './reliability.ts'
 
-/** The availability that is taken for a service, foreign service or store about which nothing is said. */
+/**
+ * The availability assumed for a service, external service or database that has none configured.
+ */
 export const AVAILABILITY_DEFAULT = 0.999
 
-/** The share of time in which `name` is up: a service, a foreign one, or a store (`db(orders)`). */
+/**
+ * Returns the fraction of time that a service, external service or database (`db(orders)`) is up.
+ */
 export type Availability = (name: string) => number
 
-/** The chance that a handler can answer. `needs` are its single points of failure, the worst first. */
+/**
+ * The probability that a handler can respond. `needs` lists its single points of failure, least
+ * available first.
+ */
 export interface PathAvailability {
   readonly withFallbacks: Reliability
   readonly withoutFallbacks: Reliability
   readonly needs: readonly string[]
 }
 
-/** Answers for any handler of the graph, by its name. */
+/** Returns a function that computes the availability of any handler in the graph from its name. */
 export function availabilityIn(
   graph: Graph,
   availability: Availability,
@@ -53,7 +61,10 @@ export function availabilityIn(
   }
 }
 
-/** Each handler as a part that needs its service, its store, and those callees that `isNeeded` keeps. */
+/**
+ * Models each handler as a component that needs its service, its database, and the callees selected
+ * by `isNeeded`.
+ */
 function handlerParts(
   { services, handlers }: Graph,
   positions: ReadonlyMap<string, number>,

@@ -1,38 +1,38 @@
 /**
- * Who waits for whom: the handlers of a graph as numbers, callers before callees.
+ * The call graph: the handlers of a system in topological order, with callers before callees.
  *
- * All arithmetic walks this order once instead of following paths, whose number grows exponentially:
- * a thousand services with five thousand arrows cost five thousand steps.
+ * Each analysis visits the handlers once in this order instead of following paths, whose number
+ * grows exponentially. A system with 1,000 services and 5,000 edges takes 5,000 steps.
  *
  * Invariants:
- *   N1. Outside a cycle, a caller stands before everything that it calls.
- *   N2. A handler is in `loopOf` exactly if it can, by calls alone, come back to itself; the members
- *       of a loop stand together.
+ *   N1. Outside a cycle, a caller comes before all of its callees.
+ *   N2. A handler is in `cycleOf` if and only if a chain of calls leads back to it. The members of
+ *       a cycle are adjacent in the order.
  */
 import { stronglyConnectedComponents } from '../../check/index.ts'
 import { at, get } from '../at.ts'
 import type { Graph, HandlerNode, Use } from '../graph.ts'
 
-/** One call of one handler. */
+/** A call from one handler to another. */
 export interface Step extends Use {
-  /** The position of the handler that answers. */
+  /** The index of the callee. */
   readonly to: number
 }
 
-/** What each handler calls, by its position. */
+/** The calls of each handler, by index. */
 type Steps = readonly (readonly Step[])[]
 
-/** The handlers in the order of calling. */
+/** The handlers in topological order, with their calls and cycles. */
 export interface Calling {
   readonly handlers: readonly HandlerNode[]
   readonly steps: Steps
-  /** For each handler that can wait for itself, all that can wait for it and it for them. */
+  /** For each handler in a cycle, all handlers in its strongly connected component. */
   readonly loopOf: ReadonlyMap<number, readonly number[]>
-  /** For each loop one shortest way around. */
+  /** One shortest cycle for each strongly connected component that has any. */
   readonly rings: readonly (readonly number[])[]
 }
 
-/** The handlers of a graph, callers first. */
+/** Builds the call graph of a system. */
 export function callingOf(graph: Graph): Calling {
   const targets = targetsOf(graph.handlers)
   const groups = stronglyConnectedComponents(targets).toReversed()
@@ -56,7 +56,7 @@ export function callingOf(graph: Graph): Calling {
   }
 }
 
-/** The positions of the handlers behind each handler's calls. */
+/** Returns the indexes of each handler's callees. */
 function targetsOf(handlers: readonly HandlerNode[]): number[][] {
   const positions = new Map(handlers.map(({ name }, index) => [name, index]))
   return handlers.map(({ calls }) =>
@@ -68,7 +68,7 @@ function callsItself(steps: Steps, place: number): boolean {
   return at(steps, place).some(({ to }) => to === place)
 }
 
-/** The shortest way from a place that lies on a cycle back to itself, by breadth-first search. */
+/** Finds the shortest cycle through `start` by breadth-first search. `start` must be in a cycle. */
 function shortestRing(steps: Steps, start: number): readonly number[] {
   const cameFrom = new Map<number, number>()
   const queue = [start]

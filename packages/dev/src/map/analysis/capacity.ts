@@ -1,11 +1,15 @@
 /**
- * Capacity by Little's law: what is in the air is how much arrives times how long it stays.
+ * Capacity calculations. By Little's law, the number of calls in flight is the arrival rate times
+ * the duration of a call.
  *
- * Source: Little, "A proof for the queuing formula L = λW" (1961). It holds for any distribution, as
- * long as what comes in also goes out.
+ * Based on Little, "A proof for the queuing formula L = λW" (1961). The law holds for any
+ * distribution, as long as every call eventually completes.
  */
 
-/** The calls in the air at once, if `ratePerSecond` begin and each takes `holdMs`. */
+/**
+ * Returns the number of calls in flight if `ratePerSecond` calls start each second and each takes
+ * `holdMs`.
+ */
 export function inFlight({
   ratePerSecond,
   holdMs,
@@ -17,8 +21,9 @@ export function inFlight({
 }
 
 /**
- * How many times the worst load of retries fits into a capacity. At 1 and more, retries alone cannot
- * keep the callee down after the cause is gone; below 1 it needs a budget or must shed.
+ * Returns the ratio of capacity to the worst-case load, including retries. At 1 or more, retries
+ * alone cannot keep the callee overloaded after the original cause is gone. Below 1, it needs a
+ * retry budget or must shed load.
  */
 export function stabilityMargin({
   capacityPerSecond,

@@ -1,18 +1,20 @@
 /**
- * Synchronous depth: how many calls stand on each other's shoulders at most.
+ * Synchronous call depth: the length of the longest chain of nested calls below each handler.
  *
  * Invariants:
- *   H1. A handler that calls nobody has depth 0; a caller is one deeper than its deepest callee.
- *   H2. A handler that reaches a loop has unbounded depth.
+ *   H1. A handler that makes no calls has depth 0. A caller's depth is that of its deepest callee
+ *       plus 1.
+ *   H2. A handler that reaches a cycle has unbounded depth.
  */
 import { at } from '../at.ts'
 import type { Calling } from './call-graph.ts'
 
-/** The depth below each handler, by its position. */
+/** Returns the call depth of each handler, by index. */
 export function depthsOf({ handlers, steps, loopOf }: Calling): readonly number[] {
   const depths: number[] = []
   for (let place = handlers.length - 1; place >= 0; place -= 1) {
-    // The members of a loop are not all known yet when its last one is reached, and need not be.
+    // A handler in a cycle may have callees that are not computed yet, but its depth does not
+    // depend on them.
     depths[place] = loopOf.has(place)
       ? Infinity
       : at(steps, place).reduce((deepest, { to }) => Math.max(deepest, at(depths, to) + 1), 0)

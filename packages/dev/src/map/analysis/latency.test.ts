@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { chain, planned } from '../../../../../test/support/map-systems.ts'
+import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { callLatency } from './latency.ts'
-import type { ArrowPolicy } from '../edge-policy.ts'
-import { mapOf, type MapOptions, type SystemMap } from '../system-map.ts'
+import type { EdgePolicySummary } from '../edge-policy.ts'
+import { buildMap, type MapOptions, type SystemMap } from '../system-map.ts'
 
-function policy(deadlineMs: number, attemptsMax: number): ArrowPolicy {
+function policy(deadlineMs: number, attemptsMax: number): EdgePolicySummary {
   return {
     deadlineMs,
     attemptsMax,
@@ -34,18 +34,18 @@ function waits(map: SystemMap, name: string): { enforcedMs: number; unenforcedMs
   return { enforcedMs, unenforcedMs }
 }
 
-test('three attempts of 2 s end within 2 s, and would take 6.3 s if the 2 s held for each', () => {
+test('three attempts end within a 2 s deadline, but would take 6.3 s with a timeout per attempt', () => {
   const found = callLatency(policy(2_000, 3), both(Infinity))
 
   assert.deepEqual(found, { enforcedMs: 2_000, unenforcedMs: 6_300 })
 })
 
-test('a callee that answers within 10 ms costs its attempts and the waits between them', () => {
-  // 10 + 100 + 10 + 200 + 10, and the deadline is far away.
+test('a call to a callee that responds within 10 ms takes at most its attempts plus the backoff', () => {
+  // 10 + 100 + 10 + 200 + 10, which is well within the deadline.
   assert.equal(callLatency(policy(2_000, 3), both(10)).enforcedMs, 330)
 })
 
-test('L1: what is enforced is at most the deadline, and at most what is not enforced', () => {
+test('L1: the enforced latency exceeds neither the deadline nor the unenforced latency', () => {
   fc.assert(
     fc.property(policies, times, (each, calleeMs) => {
       const { enforcedMs, unenforcedMs } = callLatency(each, both(calleeMs))
@@ -74,40 +74,40 @@ test('L2: a longer deadline, another attempt or a slower callee never makes a ca
   )
 })
 
-test('L3: ten sequential calls cost the sum of ten', () => {
+test('L3: the latencies of ten sequential calls add up', () => {
   const targets = Array.from({ length: 10 }, (_, index) => `s${index}`)
   const calls = Object.fromEntries(
-    targets.map((each) => [each, { deadline: '200ms', retry: 1 } as const]),
+    targets.map((each) => [each, { deadline: '200ms', maxAttempts: 1 } as const]),
   )
-  const map = mapOf(
-    planned({ web: { calls }, ...Object.fromEntries(targets.map((each) => [each, {}])) }),
+  const map = buildMap(
+    buildSystem({ web: { calls }, ...Object.fromEntries(targets.map((each) => [each, {}])) }),
   )
 
   assert.deepEqual(waits(map, 'web.ask'), both(2_000))
 })
 
-test('ten calls on top of each other cost the work of ten, where the work is known', () => {
+test('ten nested calls take the sum of their work, if its duration is known', () => {
   const names = Array.from({ length: 11 }, (_, index) => `s${index}`)
   const options: MapOptions = {
     workMs: Object.fromEntries(names.map((each) => [`${each}.ask`, 100])),
   }
-  const map = mapOf(planned(chain(names, { deadline: '3s', retry: 1 })), options)
+  const map = buildMap(buildSystem(chain(names, { deadline: '3s', maxAttempts: 1 })), options)
 
   assert.deepEqual(waits(map, 's0.ask'), both(1_000))
 })
 
-test('three layers of three attempts of 1 s end within 1 s, not within 3.3 s', () => {
-  const map = mapOf(planned(chain(['web', 'a', 'b', 'c'], { deadline: '1s', retry: 3 })))
+test('three layers of three attempts with a 1 s deadline end within 1 s instead of 3.3 s', () => {
+  const map = buildMap(buildSystem(chain(['web', 'a', 'b', 'c'], { deadline: '1s', maxAttempts: 3 })))
 
   assert.deepEqual(waits(map, 'web.ask'), { enforcedMs: 1_000, unenforcedMs: 3_300 })
 })
 
-test('a delivery ends within 10 s, whatever the handler may ask for', () => {
+test('an event delivery ends within 10 s, even if its handler makes a call with a longer deadline', () => {
   const plan = {
     orders: {},
     payments: { hears: ['orders'], asksWhenItHears: true, calls: { bank: { deadline: '30s' } } },
     bank: {},
   } as const
 
-  assert.equal(waits(mapOf(planned(plan)), 'payments<orders.told').enforcedMs, 10_000)
+  assert.equal(waits(buildMap(buildSystem(plan)), 'payments<orders.told').enforcedMs, 10_000)
 })

@@ -1,38 +1,38 @@
 /**
- * Worst-case latency: how long a handler may wait for its neighbours.
+ * Worst-case latency: how long a handler may wait for its dependencies.
  *
- * Intuition: a call never outlasts its deadline, all attempts and waits included, so a handler waits
- * at most for the sum of the deadlines of its calls. Most clients read the same two numbers as "three
- * attempts of two seconds each": that sum stands beside it, to see what the deadline is worth.
+ * A call never outlasts its deadline, including all attempts and backoff, so a handler waits at
+ * most for the sum of the deadlines of its calls. Most other clients apply the timeout to each
+ * attempt instead. That result is computed too, to show what the overall deadline saves.
  *
- * For an edge with deadline D and A attempts, and a callee that answers within W:
+ * For an edge with deadline D and A attempts, and a callee that responds within W:
  *
- *   enforced    T = min(D, Σ min(aᵢ, W) + Σ Bᵢ)     a₁ = 0.6 D, aᵢ = what is left; Bᵢ longest waits
- *   unenforced  U = A · min(D, W) + Σ Bᵢ            D per attempt, nobody hands down what is left
- *   handler     W = work + Σ times · T              calls one after the other
+ *   enforced    T = min(D, Σ min(aᵢ, W) + Σ Bᵢ)   a₁ = 0.6 D, aᵢ = remaining time, Bᵢ = max backoff
+ *   unenforced  U = A · min(D, W) + Σ Bᵢ          D per attempt, without deadline propagation
+ *   handler     W = work + Σ times · T            calls are sequential
  *
- * Where the time of the work itself is unknown, W is unbounded and T = D: nothing is guessed.
+ * If the duration of the callee's own work is unknown, W is unbounded and T = D.
  *
  * Invariants:
  *   L1. enforced ≤ D, and enforced ≤ unenforced.
- *   L2. Both grow with D, with A and with W.
- *   L3. A handler waits for the sum of its calls: ten in a row cost the sum of ten.
+ *   L2. Neither value decreases when D, A or W increases.
+ *   L3. A handler waits for the sum of the latencies of its calls.
  */
-import { backoffMsMax, FIRST_SHARE } from 'holdfast/internal'
+import { backoffMsMax, FIRST_ATTEMPT_RATIO } from 'holdfast/internal'
 import { at } from '../at.ts'
 import type { Calling, Step } from './call-graph.ts'
-import type { ArrowPolicy } from '../edge-policy.ts'
+import type { EdgePolicySummary } from '../edge-policy.ts'
 
-/** Two answers to "how long at worst?", in ms. */
+/** The worst-case latency, with and without an overall deadline. */
 export interface Latency {
-  /** What the code guarantees. */
+  /** The limit that Holdfast enforces. */
   readonly enforcedMs: number
-  /** What the same declaration would allow if its deadline held for each attempt alone. */
+  /** The worst case if the deadline applied to each attempt separately. */
   readonly unenforcedMs: number
 }
 
-/** How long one call may take, to a callee that answers within `callee`. */
-export function callLatency(policy: ArrowPolicy, callee: Latency): Latency {
+/** Returns the worst-case latency of one call to a callee that responds within `callee`. */
+export function callLatency(policy: EdgePolicySummary, callee: Latency): Latency {
   return {
     enforcedMs: enforcedMs(policy, callee.enforcedMs),
     unenforcedMs:
@@ -41,31 +41,33 @@ export function callLatency(policy: ArrowPolicy, callee: Latency): Latency {
   }
 }
 
-function enforcedMs({ deadlineMs, attemptsMax }: ArrowPolicy, calleeMs: number): number {
-  let tookMs = 0
-  for (let attempt = 1; attempt <= attemptsMax && tookMs < deadlineMs; attempt += 1) {
+function enforcedMs({ deadlineMs, attemptsMax }: EdgePolicySummary, calleeMs: number): number {
+  let durationMs = 0
+  for (let attempt = 1; attempt <= attemptsMax && durationMs < deadlineMs; attempt += 1) {
     const isFirstOfSeveral = attempt === 1 && attemptsMax > 1
-    const attemptMs = isFirstOfSeveral ? deadlineMs * FIRST_SHARE : deadlineMs - tookMs
-    tookMs += Math.min(attemptMs, calleeMs)
-    if (attempt < attemptsMax) tookMs += backoffMsMax(attempt)
+    const attemptMs = isFirstOfSeveral ? deadlineMs * FIRST_ATTEMPT_RATIO : deadlineMs - durationMs
+    durationMs += Math.min(attemptMs, calleeMs)
+    if (attempt < attemptsMax) durationMs += backoffMsMax(attempt)
   }
-  return Math.min(deadlineMs, tookMs)
+  return Math.min(deadlineMs, durationMs)
 }
 
-/** The longest waits between so many attempts, added up. */
+/** Returns the maximum total backoff between the given number of attempts. */
 function waitsMs(attempts: number): number {
   let sumMs = 0
   for (let retry = 1; retry < attempts; retry += 1) sumMs += backoffMsMax(retry)
   return sumMs
 }
 
-/** How long the work of a handler takes by itself, in ms; `undefined` if nobody said. */
+/**
+ * Returns the duration of a handler's own work in milliseconds, or `undefined` if it is unknown.
+ */
 export type WorkMs = (handler: string) => number | undefined
 
-/** How long each handler may wait for its neighbours, by its position. */
+/** Returns how long each handler may wait for its dependencies, by index. */
 export function waitsOf(calling: Calling, workMs: WorkMs): readonly Latency[] {
   const waits: Latency[] = []
-  // Callees stand behind their callers, so they are known when their callers are reached.
+  // Callees come after their callers, so iterating backward computes them first.
   for (let place = calling.handlers.length - 1; place >= 0; place -= 1) {
     waits[place] = sum(
       at(calling.steps, place).map((step) => stepLatency(calling, waits, step, workMs)),
@@ -74,7 +76,7 @@ export function waitsOf(calling: Calling, workMs: WorkMs): readonly Latency[] {
   return waits
 }
 
-/** How long the calls of one step may take, each after the other. */
+/** Returns the worst-case latency of the calls in one step, made sequentially. */
 export function stepLatency(
   { handlers, loopOf }: Calling,
   waits: readonly Latency[],

@@ -1,13 +1,14 @@
 /**
- * Demand: what arrives at each service if every way in is used at a given rate, and how much room is left.
+ * Computes the request rate and headroom of each service, given a request rate at every entry
+ * point.
  *
- * Intuition: the calls that one request causes are known from the graph, so a rate at the doors is a
- * rate everywhere. What must be in the air to carry it follows by Little's law; whether retries alone
- * could keep a service down follows from the room above the load that they make.
+ * The graph says which calls one request causes, so the rate at the entry points determines the
+ * rate everywhere. Little's law then gives the number of calls in flight. The headroom shows
+ * whether retries alone could keep a service overloaded.
  *
  * Invariants:
- *   D1. worst ≥ rate: retries only add.
- *   D2. Behind a loop both are unbounded.
+ *   D1. worstPerSecond ≥ ratePerSecond, because retries only add load.
+ *   D2. Downstream of a cycle, both are unbounded.
  */
 import { loadsFrom } from './amplification.ts'
 import { at, get } from '../at.ts'
@@ -15,26 +16,32 @@ import type { Calling } from './call-graph.ts'
 import { stabilityMargin } from './capacity.ts'
 import type { Path } from '../path.ts'
 
-/** What arrives at one service. */
+/** The load on one service. */
 export interface Demand {
   readonly service: string
-  /** Requests a second if nothing fails. */
+  /** The requests per second if nothing fails. */
   readonly ratePerSecond: number
-  /** Requests a second at most in the long run, retries included. */
+  /** The long-run maximum of requests per second, including retries. */
   readonly worstPerSecond: number
-  /** Requests a second that it can answer, if somebody said so. */
+  /** The requests per second that the service can handle, if configured. */
   readonly capacityPerSecond: number | undefined
-  /** How many times the worst load fits into the capacity. */
+  /** The ratio of the capacity to `worstPerSecond`. */
   readonly margin: number | undefined
 }
 
-/** Demand by service, and how often each arrow is taken for one request on every way in. */
+/**
+ * The load on each service, and the number of calls on each edge when every entry point receives
+ * one request.
+ */
 export interface Demands {
   readonly services: readonly Demand[]
   readonly taken: ReadonlyMap<string, number>
 }
 
-/** What `ratePerSecond` requests on every way in ask of each service. */
+/**
+ * Computes the load on each service when every entry point receives `ratePerSecond` requests per
+ * second.
+ */
 export function demandsOf(
   calling: Calling,
   paths: readonly Path[],

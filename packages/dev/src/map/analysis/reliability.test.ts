@@ -11,7 +11,7 @@ function near(actual: number, expected: number): void {
   assert.ok(Math.abs(actual - expected) < 1e-9, `${actual} is not ${expected}`)
 }
 
-test('five services in a row at 99.9 % are up 99.501 % of the time', () => {
+test('a chain of five services at 99.9% is available 99.501% of the time', () => {
   const parts = [needs([1], [2], [3], [4], [5]), ...Array.from({ length: 5 }, () => up(0.999))]
 
   near(reliabilityOf(parts, 0).low, 0.999 ** 5)
@@ -30,8 +30,8 @@ test('a database that two services share is counted once', () => {
   assert.deepEqual(new Set(certain), new Set([0, 1, 2, 3, 4, 5]))
 })
 
-test('two ways that share a database are not two databases', () => {
-  // Either left or right answers, and both need the database at 90 %.
+test('two alternatives that share a database are not independent', () => {
+  // The root needs either left or right, and both need the database, which is 90% available.
   const parts = [needs([1, 2]), needs([3], [5]), needs([4], [5]), up(0.99), up(0.99), up(0.9)]
   const naive = 1 - (1 - 0.99 * 0.9) ** 2
 
@@ -41,7 +41,7 @@ test('two ways that share a database are not two databases', () => {
   assert.ok(naive > low + 0.05)
 })
 
-/** Parts that need only later ones, with choices of up to three. */
+/** Generates components that need only later ones, with up to three alternatives per need. */
 const systems = fc.integer({ min: 2, max: 9 }).chain((count) =>
   fc.tuple(
     ...Array.from({ length: count }, (_, index) =>
@@ -62,7 +62,7 @@ const systems = fc.integer({ min: 2, max: 9 }).chain((count) =>
   ),
 )
 
-/** All 2ⁿ states, one by one. */
+/** Computes the reliability by enumerating all 2ⁿ states. */
 function enumerated(parts: readonly Part[]): number {
   let sum = 0
   for (let state = 0; state < 2 ** parts.length; state += 1) {
@@ -79,7 +79,7 @@ function enumerated(parts: readonly Part[]): number {
   return sum
 }
 
-test('R1: the result is what all states, one by one, add up to', () => {
+test('R1: the result equals the sum over all states', () => {
   fc.assert(
     fc.property(systems, (parts) => {
       const { low, high } = reliabilityOf(parts, 0)
@@ -91,7 +91,7 @@ test('R1: the result is what all states, one by one, add up to', () => {
   )
 })
 
-test('what is certain stops the whole by stopping', () => {
+test('the system fails whenever a required component fails', () => {
   fc.assert(
     fc.property(systems, (parts) => {
       for (const each of reliabilityOf(parts, 0).certain)
@@ -104,7 +104,7 @@ test('what is certain stops the whole by stopping', () => {
   )
 })
 
-test('R3: a better part never makes the whole worse', () => {
+test('R3: improving a component never lowers the result', () => {
   fc.assert(
     fc.property(systems, fc.nat(), (parts, which) => {
       const index = which % parts.length
@@ -116,13 +116,16 @@ test('R3: a better part never makes the whole worse', () => {
   )
 })
 
-/** A ladder: of each two neighbours among `count` parts one must be up. */
+/**
+ * Builds a row of `count` components in which at least one of every two adjacent components must be
+ * up.
+ */
 function ladder(count: number): readonly Part[] {
   const choices = Array.from({ length: count - 1 }, (_, index) => [1 + index, 2 + index])
   return [needs(...choices), ...Array.from({ length: count }, () => up(0.9))]
 }
 
-/** The chance that no two neighbours are down, rung by rung. */
+/** Computes the probability that no two adjacent components are down, using a recurrence. */
 function ladderChance(count: number): number {
   let [lastUp, lastDown] = [0.9, 0.1]
   for (let rung = 1; rung < count; rung += 1) {
@@ -133,15 +136,15 @@ function ladderChance(count: number): number {
   return lastUp + lastDown
 }
 
-test('R1: 20 parts that are tangled are worked out exactly', () => {
-  // The two at the ends of the ladder are needed once, so they are not shared.
+test('R1: the result is exact with 20 shared components', () => {
+  // The first and last components are needed only once, so they are not shared.
   const { low, high } = reliabilityOf(ladder(SHARED_MAX + 2), 0)
 
   near(low, ladderChance(SHARED_MAX + 2))
   assert.equal(low, high)
 })
 
-test('R1: choices that have nothing in common may be many', () => {
+test('R1: the result is exact for any number of independent choices', () => {
   const root = needs(...Array.from({ length: 40 }, (_, index) => [1 + 2 * index, 2 + 2 * index]))
   const { low, high } = reliabilityOf([root, ...Array.from({ length: 80 }, () => up(0.9))], 0)
 
@@ -149,7 +152,7 @@ test('R1: choices that have nothing in common may be many', () => {
   assert.equal(low, high)
 })
 
-test('R2: beyond that the interval holds the true value, for about 95 of 100 seeds', () => {
+test('R2: with more shared components, the interval contains the true value for about 95% of seeds', () => {
   const parts = ladder(SHARED_MAX + 5)
   const truth = ladderChance(SHARED_MAX + 5)
 
@@ -157,6 +160,6 @@ test('R2: beyond that the interval holds the true value, for about 95 of 100 see
     ({ low, high }) => low <= truth && truth <= high && low < high && high - low < 0.02,
   )
 
-  assert.ok(hits.length >= 17, `${hits.length} of 20 intervals hold ${truth}`)
+  assert.ok(hits.length >= 17, `${hits.length} of 20 intervals contain ${truth}`)
   assert.deepEqual(reliabilityOf(parts, 0, 7), reliabilityOf(parts, 0, 7))
 })

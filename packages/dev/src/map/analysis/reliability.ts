@@ -1,55 +1,61 @@
 /**
- * Reliability: the probability that a thing works, whose parts need each other and may be shared.
+ * Reliability of a system whose components depend on each other and may be shared.
  *
- * Intuition: multiplying along the arrows counts a database twice that two services need, as if it
- * could be up for one and down for the other. So what is certainly needed is multiplied once. What
- * stands behind a choice (this, or else that) and is shared is fixed, up and then down, and the two
- * answers are weighed: R = Σ P(S = s) · R given s. Choices that have no part in common are worked out
- * apart. With more than 20 shared parts among those that do, that takes longer than anybody waits, and
- * throwing dice, with the interval that dice leave, takes its place.
+ * Multiplying availabilities along the edges would count a database twice if two services need it,
+ * as if it could be up for one and down for the other. Instead, each component that is always
+ * required is multiplied in once. A shared component behind a choice of alternatives is handled by
+ * conditioning on its state, first up and then down: R = Σ P(S = s) · (R given s). Choices with no
+ * component in common are computed separately. Conditioning takes exponential time, so a group with
+ * more than 20 shared components is estimated by Monte Carlo sampling, with a confidence interval.
  *
  * Invariants:
- *   R1. With at most SHARED_MAX shared parts in each group of choices the result is exact: low = high.
- *   R2. Otherwise the true value lies within [low, high] in 95 of 100 seeds.
- *   R3. A part that is better, or an alternative more, never makes the whole worse.
+ *   R1. With at most SHARED_MAX shared components in each group of choices, the result is exact:
+ *       low = high.
+ *   R2. Otherwise, the true value lies within [low, high] for 95% of seeds.
+ *   R3. Improving a component or adding an alternative never lowers the result.
  *
- * Source: Shannon's expansion, as in fault tree analysis; the interval is Wilson's (1927).
+ * Based on Shannon expansion, as used in fault tree analysis. The interval is the Wilson score
+ * interval (1927).
  */
 import { assert } from 'holdfast/internal'
 import { at } from '../at.ts'
 import { diceFrom } from '../prng.ts'
 
-/** A part: it works if it is up itself and each of its needs is met. */
+/** A component, which works if it is up and each of its needs is met. */
 export interface Part {
-  /** Probability that it is up itself, independent of all others. */
+  /** The probability that the component itself is up, independently of all others. */
   readonly availability: number
-  /** Each need is met if at least one of its alternatives, by position, works. */
+  /** Each need lists the indexes of its alternatives, and is met if at least one of them works. */
   readonly needs: readonly (readonly number[])[]
 }
 
 /** The alternatives of one need. */
 type Choice = readonly number[]
 
-/** A probability, and how well it is known. */
+/** A probability as a 95% confidence interval. The bounds are equal if the value is exact. */
 export interface Chance {
   readonly low: number
   readonly high: number
 }
 
-/** The chance of a part, and what fails with certainty when it does. */
+/** The probability that a component works, and the components that it always requires. */
 export interface Reliability extends Chance {
-  /** Positions without which it cannot work, itself included: its single points of failure. */
+  /** The indexes of the component's single points of failure, including itself. */
   readonly certain: readonly number[]
 }
 
-/** Shared parts behind choices up to which the result is exact: 2²⁰ cases. */
+/**
+ * The largest number of shared components for which the result is exact. This requires 2²⁰ cases.
+ */
 export const SHARED_MAX = 20
 
 const SAMPLES = 20_000
-/** The 97.5 % quantile of the normal distribution. */
+/** The 97.5% quantile of the normal distribution. */
 const Z = 1.959_964
 
-/** The reliability of the part at `root`. Choices must not lead back to themselves: that is asserted. */
+/**
+ * Computes the reliability of the component at `root`. Asserts that choices do not form a cycle.
+ */
 export function reliabilityOf(parts: readonly Part[], root: number, seed = 1): Reliability {
   const { certain, choices } = certainParts(parts, root)
   const base = [...certain].reduce((product, each) => product * at(parts, each).availability, 1)
@@ -57,7 +63,7 @@ export function reliabilityOf(parts: readonly Part[], root: number, seed = 1): R
   return { low: base * rest.low, high: base * rest.high, certain: [...certain] }
 }
 
-/** What the root needs without any choice, and the choices that are left. */
+/** Returns the components that the root always requires, and the choices that remain. */
 function certainParts(
   parts: readonly Part[],
   root: number,
@@ -72,7 +78,7 @@ function certainParts(
   return { certain, choices: open.filter((need) => !need.some((each) => certain.has(each))) }
 }
 
-/** The chance that every choice is met, given that the certain parts work. */
+/** Returns the probability that every choice is met, given that the required components work. */
 function choiceChance(
   parts: readonly Part[],
   choices: readonly Choice[],
@@ -90,7 +96,10 @@ function choiceChance(
   )
 }
 
-/** Choices in groups that have no part in common, so that their chances may be multiplied. */
+/**
+ * Splits choices into groups with no component in common, so that their probabilities can be
+ * multiplied.
+ */
 function independent(parts: readonly Part[], choices: readonly Choice[]): readonly Choice[][] {
   let groups: { readonly reach: ReadonlySet<number>; readonly choices: Choice[] }[] = []
   for (const choice of choices) {
@@ -105,7 +114,7 @@ function independent(parts: readonly Part[], choices: readonly Choice[]): readon
   return groups.map((group) => group.choices)
 }
 
-/** The parts that may fail among those that a choice leads to. */
+/** Returns the components that are reachable from a choice and can fail. */
 function reachOf(parts: readonly Part[], choice: Choice): ReadonlySet<number> {
   const reach = new Set(choice)
   for (const each of reach) for (const next of at(parts, each).needs.flat()) reach.add(next)
@@ -124,13 +133,13 @@ function groupChance(parts: readonly Part[], choices: readonly Choice[], seed: n
 
 const SURE: Part = { availability: 1, needs: [] }
 
-/** The parts below `root`, each after all that it needs. */
+/** Returns the components reachable from `root`, each after everything that it needs. */
 function calleesFirst(parts: readonly Part[], root: number): readonly number[] {
   const found = new Set<number>()
   const open = new Set<number>()
   const visit = (each: number): void => {
     if (found.has(each)) return
-    assert(!open.has(each), 'parts do not need themselves')
+    assert(!open.has(each), 'component dependencies have no cycles')
     open.add(each)
     for (const need of at(parts, each).needs) need.forEach(visit)
     found.add(each)
@@ -139,7 +148,7 @@ function calleesFirst(parts: readonly Part[], root: number): readonly number[] {
   return [...found]
 }
 
-/** The parts with a chance of their own that are needed in more than one place, deepest first. */
+/** Returns the components that can fail and are needed more than once, deepest first. */
 function sharedIn(parts: readonly Part[], order: readonly number[]): readonly number[] {
   const places = new Map<number, number>()
   for (const each of order)
@@ -152,7 +161,10 @@ function isSure({ availability, needs }: Part): boolean {
   return availability === 1 && needs.length === 0
 }
 
-/** Fixes the parts of `ahead` one after the other; the last of them is the one that is asked for. */
+/**
+ * Conditions on each component of `pending` in turn, and returns the probability that the last one
+ * works.
+ */
 function conditioned(
   parts: readonly Part[],
   ahead: readonly number[],
@@ -172,7 +184,10 @@ function conditioned(
   return ifUp + ifDown
 }
 
-/** The chance of a part below which nothing is shared but what is fixed: a product over a tree. */
+/**
+ * Returns the probability that a component works. All shared components below it must be in
+ * `fixed`, so that the rest form a tree.
+ */
 function treeChance(
   parts: readonly Part[],
   each: number,
@@ -188,7 +203,7 @@ function treeChance(
   }, availability)
 }
 
-/** Throws dice, and says how far off they may be. */
+/** Estimates the probability by Monte Carlo sampling, and returns its confidence interval. */
 function sampled(parts: readonly Part[], order: readonly number[], seed: number): Chance {
   const dice = diceFrom(seed)
   const works: boolean[] = []

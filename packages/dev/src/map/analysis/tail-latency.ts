@@ -1,13 +1,16 @@
 /**
- * The tail of a fan-out: how many requests meet at least one slow answer.
+ * Tail latency of a fan-out: the fraction of requests that include at least one slow call.
  *
- * Intuition: one call in a hundred is slow. A request that makes one call meets it in 1 % of cases; a
- * request that makes a hundred, in 63 %. The tail of the part becomes the middle of the whole.
+ * If 1% of calls are slow, then 1% of requests that make one call are slow, but 63% of requests
+ * that make 100 calls are.
  *
- * Source: Dean and Barroso, "The Tail at Scale" (2013).
+ * Based on Dean and Barroso, "The Tail at Scale" (2013).
  */
 
-/** The share of requests with a slow call, if each of `calls` is slow with probability `slowShare`. */
+/**
+ * Returns the fraction of requests with a slow call, if each of `calls` calls is slow with
+ * probability `slowRatio`.
+ */
 export function tailShare(calls: number, slowShare = 0.01): number {
   return 1 - (1 - slowShare) ** calls
 }

@@ -1,5 +1,6 @@
 /**
- * What a change of a contract breaks. Each change stands beside its harmless sibling.
+ * Tests for the detection of breaking contract changes. Each breaking change is paired with a
+ * similar compatible one.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,22 +15,25 @@ import {
   sql,
   system,
   type System,
-  when,
+  subscribe,
 } from '../../../../holdfast/src/model/index.ts'
 import type { Operations } from '../../../../holdfast/src/model/contract.ts'
-import { breaksBetween } from './compatibility.ts'
+import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { schemaGaps } from './schema-compatibility.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
-/** A shop of which only the operations change; `web` has an edge to it and hears `sold`. */
+/**
+ * Builds a system in which `shop` has the given operations, and `web` calls it and subscribes to
+ * `sold`.
+ */
 function shop(operations: Operations): System {
   const named = contract('shop', operations)
   const { '~contract': promised } = named
   const sold = promised.operations['sold']
-  const hears = sold?.kind === 'event' ? [when(sold, () => undefined)] : []
-  // The operations are made up for each test, so no handler can be typed for them.
+  const hears = sold?.kind === 'event' ? [subscribe(sold, () => undefined)] : []
+  // The operations differ in each test, so the handlers cannot be typed.
   const handle = Object.fromEntries(
     Object.entries(operations).flatMap(([name, { kind }]) =>
       kind === 'event' ? [] : [[name, () => undefined]],
@@ -37,24 +41,24 @@ function shop(operations: Operations): System {
   )
   return system('shop', {
     services: [
-      service(named, db, { handle: handle as never }),
+      service(named, db, { handlers: handle as never }),
       service(contract('web', {}), db, {
-        handle: {},
+        handlers: {},
         uses: [edge(named, { deadline: '1s' })],
-        when: hears,
+        subscriptions: hears,
       }),
     ],
   })
 }
 
-/** The breaks as lines: kind, and what happened. */
+/** Returns each breaking change as `kind: message`. */
 function said(before: Operations, after: Operations): readonly string[] {
-  return breaksBetween(shop(before), shop(after)).map(({ kind, says }) => `${kind}: ${says}`)
+  return findBreakingChanges(shop(before), shop(after)).map(({ kind, message }) => `${kind}: ${message}`)
 }
 
 const Order = z.object({ id: z.string(), note: z.string().max(20).optional() })
 const buy = (input: z.ZodObject, output: z.ZodType = Order): Operations => ({
-  buy: command({ input, output, key: 'from-caller' }),
+  buy: command({ input, output, idempotencyKey: 'from-caller' }),
 })
 
 function statuses(...all: readonly [string, ...string[]]): Operations {
@@ -69,11 +73,11 @@ function refusing(refuses: Readonly<Record<string, z.ZodType>>): Operations {
   return { buy: command({ input: Order, refuses }) }
 }
 
-function keyed(key: ((input: { readonly id: string }) => string) | 'from-caller'): Operations {
-  return { buy: command({ input: z.object({ id: z.string() }), key }) }
+function keyed(idempotencyKey: ((input: { readonly id: string }) => string) | 'from-caller'): Operations {
+  return { buy: command({ input: z.object({ id: z.string() }), idempotencyKey }) }
 }
 
-/** A key whose text is long and ends so. */
+/** Returns a key function with a long source text that ends in `end`. */
 function longRule(end: string): (input: { readonly id: string }) => string {
   return Object.assign((input: { readonly id: string }) => input.id, {
     toString: () => 'x'.repeat(300) + end,
@@ -84,76 +88,76 @@ function unionOf(...all: readonly [z.ZodObject, ...z.ZodObject[]]): JsonObject {
   return z.toJSONSchema(z.union(all))
 }
 
-test('an input may widen: a new optional field, a wider bound', () => {
+test('adding an optional input field or widening a bound is compatible', () => {
   const wider = Order.extend({ gift: z.boolean().optional(), note: z.string().max(99).optional() })
 
   assert.deepEqual(said(buy(Order), buy(wider)), [])
 })
 
-test('an input that asks for more is named with its field', () => {
+test('a narrowed input is reported for each field', () => {
   const narrower = z.object({ id: z.int(), note: z.string().max(9).optional(), cents: z.int() })
 
   assert.deepEqual(said(buy(Order), buy(narrower)), [
-    'input-narrowed: the input field `cents` is required now',
-    'input-narrowed: the input field `id` is not accepted as before: string, not integer',
-    'input-narrowed: the input field `note` is not accepted as before: maxLength 20, not 9',
+    'input-narrowed: the input field `cents` is now required',
+    'input-narrowed: the input field `id` rejects previously valid values: string, not integer',
+    'input-narrowed: the input field `note` rejects previously valid values: maxLength 20, not 9',
   ])
 })
 
-test('a lower bound may fall and not rise, and a format is one bound', () => {
+test('a minimum may be lowered but not raised, and a new format is reported once', () => {
   const atLeast = (min: number): Operations => buy(z.object({ n: z.int().min(min) }))
   const [text, uuid] = [z.object({ id: z.string() }), z.object({ id: z.uuid() })]
 
   assert.deepEqual(said(atLeast(5), atLeast(2)), [])
   assert.deepEqual(said(atLeast(2), atLeast(5)), [
-    'input-narrowed: the input field `n` is not accepted as before: minimum 2, not 5',
+    'input-narrowed: the input field `n` rejects previously valid values: minimum 2, not 5',
   ])
   assert.deepEqual(said(buy(text), buy(uuid)), [
-    'input-narrowed: the input field `id` is not accepted as before: format none, not "uuid"',
+    'input-narrowed: the input field `id` rejects previously valid values: format none, not "uuid"',
   ])
 })
 
-test('a strict input that loses a field accepts it no more, and an open one ignores it', () => {
+test('removing an input field is breaking only if the object is strict', () => {
   const less = z.object({ id: z.string() })
 
   assert.deepEqual(said(buy(Order), buy(less)), [])
   assert.deepEqual(said(buy(Order), buy(less.strict())), [
-    'input-narrowed: the input field `note` is not accepted any more',
+    'input-narrowed: the input field `note` is no longer accepted',
   ])
 })
 
-test('what stands in lists and records is compared, too', () => {
+test('array items and record values are compared', () => {
   assert.deepEqual(said(many(z.int()), many(z.number())), [])
   assert.deepEqual(said(many(z.number()), many(z.int())), [
-    'input-narrowed: the input field `list[]` is not accepted as before: number, not integer',
-    'input-narrowed: the input field `record.*` is not accepted as before: number, not integer',
+    'input-narrowed: the input field `list[]` rejects previously valid values: number, not integer',
+    'input-narrowed: the input field `record.*` rejects previously valid values: number, not integer',
   ])
 })
 
-test('a field that was filled in and must be sent now is required', () => {
+test('removing a default makes an input field required', () => {
   const [filled, sent] = [z.boolean().default(false), z.boolean()]
 
   assert.deepEqual(said(buy(Order.extend({ gift: filled })), buy(Order.extend({ gift: sent }))), [
-    'input-narrowed: the input field `gift` is required now',
+    'input-narrowed: the input field `gift` is now required',
   ])
 })
 
-test('a service that is gone breaks whoever called it', () => {
+test('removing a service breaks its callers', () => {
   const before = shop({ get: query({ input: Order, output: Order }) })
-  const [found] = breaksBetween(before, system('empty', { services: [] }))
+  const [found] = findBreakingChanges(before, system('empty', { services: [] }))
 
   assert.deepEqual(
-    [found?.kind, found?.at, found?.breaks],
+    [found?.kind, found?.location, found?.affected],
     ['contract-removed', 'shop.get', ['web']],
   )
 })
 
-test('an answer may say more, and not less', () => {
+test('a response may gain fields but not lose them', () => {
   const more = Order.extend({ cents: z.int() })
 
   assert.deepEqual(said(buy(Order, Order), buy(Order, more)), [])
   assert.deepEqual(said(buy(Order, more), buy(Order, Order)), [
-    'output-widened: `cents` of the answer is not always there any more',
+    'output-widened: `cents` of the response may now be missing',
   ])
 })
 
@@ -162,27 +166,27 @@ test('a new default is compatible in an input, but an old caller does not apply 
 
   assert.deepEqual(said(buy(Order), buy(defaulted)), [])
   assert.deepEqual(said(buy(Order, Order.extend({ gift: z.boolean() })), buy(Order, defaulted)), [
-    'output-widened: `gift` of the answer is not always there any more',
+    'output-widened: `gift` of the response may now be missing',
   ])
 })
 
-test('a status that no old caller knows is a break, and one that is never sent is none', () => {
+test('adding an enum value to a response is breaking, and removing one is not', () => {
   assert.deepEqual(said(statuses('paid'), statuses('paid', 'lost')), [
-    'output-widened: `status` of the answer may be what nobody expects: "lost"',
+    'output-widened: `status` of the response may have a value that old consumers reject: "lost"',
   ])
   assert.deepEqual(said(statuses('paid', 'lost'), statuses('paid')), [])
 })
 
-test('a new refusal is a break, and one that is gone is none', () => {
+test('adding a refusal is breaking, and removing one is not', () => {
   const broke = z.object({ reason: z.string() })
 
   assert.deepEqual(said(refusing({}), refusing({ broke })), [
-    'refusal-added: the refusal `broke` is new',
+    'refusal-added: the refusal `broke` was added',
   ])
   assert.deepEqual(said(refusing({ broke }), refusing({})), [])
 })
 
-test('another key, another kind and another route are breaks', () => {
+test('changing the key, the kind or the route of an operation is breaking', () => {
   const at = (route: `GET /${string}`): Operations => ({
     get: query({ input: Order, output: Order, http: { route } }),
   })
@@ -193,41 +197,41 @@ test('another key, another kind and another route are breaks', () => {
       keyed((i) => i.id),
       keyed('from-caller'),
     ).join(),
-    /^key-changed: .* is the caller's$/,
+    /^key-changed: .* to the caller's key$/,
   )
   assert.match(said(at('GET /a'), at('GET /b')).join(), /^route-changed: .*`GET \/a`.*`GET \/b`/)
   assert.deepEqual(said({ buy: command({ input }) }, { buy: query({ input, output: Order }) }), [
-    'kind-changed: it was a command and is a query',
+    'kind-changed: the command is now a query',
   ])
 })
 
-test('a narrower copy of a shared schema is a break for who sends, and none for who is answered', () => {
+test('narrowing a shared schema is breaking in an input, but not in an output', () => {
   const Cents = z.int().min(0).meta({ id: 'Cents' })
   const [any, some] = [z.object({ cents: Cents }), z.object({ cents: Cents.min(100) })]
 
   assert.deepEqual(said(buy(any), buy(some)), [
-    'input-narrowed: the input field `cents` is not accepted as before: minimum 0, not 100',
+    'input-narrowed: the input field `cents` rejects previously valid values: minimum 0, not 100',
   ])
   assert.deepEqual(said(buy(Order, any), buy(Order, some)), [])
 })
 
-test('a strict reader does not expect a new field, and is told so in words', () => {
+test('adding a field to a strict response is breaking', () => {
   const [less, more] = [z.strictObject({}), z.strictObject({ cents: z.int() })]
 
   assert.deepEqual(said(buy(Order, less), buy(Order, more)), [
-    'output-widened: `cents` of the answer may be what nobody expects: a value, not none',
+    'output-widened: `cents` of the response may have a value that old consumers reject: no value is allowed here',
   ])
 })
 
-test('two long keys that part late are two keys', () => {
+test('long key functions are compared in full, although they are shown truncated', () => {
   assert.deepEqual(said(keyed(longRule('a')), keyed(longRule('a'))), [])
   assert.match(
     said(keyed(longRule('a')), keyed(longRule('b'))).join(),
-    /^key-changed: the key was `x{199}…` and is another further on$/,
+    /^key-changed: the key changed from `x{199}…` to a function that differs after the part shown$/,
   )
 })
 
-test('each break names whom it hits', () => {
+test('each breaking change lists the affected consumers', () => {
   const before: Operations = {
     get: query({ input: Order, output: Order, http: { route: 'GET /orders' } }),
     sold: event({ payload: Order }),
@@ -236,17 +240,17 @@ test('each break names whom it hits', () => {
   const moved = query({ input: Order, output: Order, http: { route: 'GET /orders', status: 203 } })
 
   const found = [
-    ...breaksBetween(shop(before), shop({})),
-    ...breaksBetween(shop(before), shop({ ...before, get: moved })),
+    ...findBreakingChanges(shop(before), shop({})),
+    ...findBreakingChanges(shop(before), shop({ ...before, get: moved })),
   ]
 
   assert.deepEqual(
-    found.map(({ kind, at, breaks }) => [kind, at, ...breaks]),
+    found.map(({ kind, location, affected }) => [kind, location, ...affected]),
     [
-      ['operation-removed', 'shop.get', 'web', 'the public'],
+      ['operation-removed', 'shop.get', 'web', 'external clients'],
       ['operation-removed', 'shop.sold', 'web'],
       ['operation-removed', 'shop.lost'],
-      ['route-changed', 'shop.get', 'the public'],
+      ['route-changed', 'shop.get', 'external clients'],
     ],
   )
 })
@@ -255,23 +259,23 @@ function told(payload: z.ZodType, options: Omit<Parameters<typeof event>[0], 'pa
   return { sold: event({ payload, ...options }) }
 }
 
-test('K4: an event travels as it was emitted, so a new default breaks who reads it as before', () => {
+test('K4: a new default in an event breaks old subscribers, because events are sent as emitted', () => {
   const [sent, filled] = [
     z.object({ priority: z.int() }),
     z.object({ priority: z.int().default(0) }),
   ]
 
   assert.deepEqual(said(told(sent), told(filled)), [
-    'payload-widened: `priority` of the event is not always there any more',
+    'payload-widened: `priority` of the event may now be missing',
   ])
 })
 
-test('K4: a field that events under way lack needs a new version, with an upcaster', () => {
+test('K4: a new required field in an event needs a new version with an upcaster', () => {
   const [less, more] = [z.object({ id: z.string() }), z.object({ id: z.string(), cents: z.int() })]
   const upcast = { 1: (old: unknown) => ({ ...Object(old), cents: 0 }) }
 
   assert.deepEqual(said(told(less), told(more)), [
-    'payload-narrowed: `cents` of the event is required now, and events under way may lack it',
+    'payload-narrowed: `cents` of the event is now required, but events in flight may lack it',
   ])
   assert.deepEqual(said(told(less), told(more, { version: 2 })), [
     'payload-narrowed: events of version 1 may still arrive, and version 2 has no upcaster for them',
@@ -279,15 +283,15 @@ test('K4: a field that events under way lack needs a new version, with an upcast
   assert.deepEqual(said(told(less), told(more, { version: 2, upcast })), [])
 })
 
-test('a shape that has no JSON form is reported, not passed over', () => {
+test('a schema without a JSON form is reported as unclear', () => {
   const tagged = buy(z.object({ tags: z.set(z.string()) }), z.object({}))
 
   assert.deepEqual(said(tagged, tagged), [
-    'unclear: a shape of input has no JSON Schema (zod), so it was not compared',
+    'unclear: the input schema was not compared, because zod cannot convert it to JSON Schema',
   ])
 })
 
-test('K3: what cannot be compared is a gap, and a recursive shape ends', () => {
+test('K3: keywords that cannot be compared are a mismatch, and comparing recursive schemas terminates', () => {
   const Tree = z.object({
     name: z.string(),
     get children() {
@@ -313,7 +317,7 @@ function money(max: number): z.ZodType {
   return z.int().max(max).meta({ id: 'Money' })
 }
 
-test('S4: a variant that is given up proves nothing for the next one', () => {
+test('S4: a rejected union variant does not affect the next one', () => {
   const before = z.object({ amount: money(100) })
   const capped = money(10)
   const after = z.union([
@@ -326,7 +330,7 @@ test('S4: a variant that is given up proves nothing for the next one', () => {
   ])
 })
 
-test('S4: what fitted only because it led back to what does not fit is compared again', () => {
+test('S4: a result that relied on an incompatible recursive reference is recomputed', () => {
   const [node, leaf] = [{ $ref: '#/$defs/node' }, { $ref: '#/$defs/leaf' }]
   const sized = (maximum: number): JsonObject => ({
     node: { type: 'object', properties: { leaf, size: { type: 'integer', maximum } } },
@@ -344,7 +348,7 @@ test('S4: what fitted only because it led back to what does not fit is compared 
   )
 })
 
-test('a variant of a union is compared with the variant that has its tag', () => {
+test('a union variant is compared with the variant that has the same discriminator', () => {
   const card = z.object({ by: z.literal('card'), number: z.string() })
   const cash = z.object({ by: z.literal('cash') })
   assert.deepEqual(schemaGaps(unionOf(card), unionOf(card, cash)), [])

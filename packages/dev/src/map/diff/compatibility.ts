@@ -1,26 +1,29 @@
 /**
- * What a change of contracts breaks, and whom: callers and subscribers that run the old contract
- * against providers that run the new one, as they do in the middle of every deployment.
+ * Finds breaking changes between two versions of a system's contracts, and the services that they
+ * affect.
  *
- * Promise: a change is called harmless only if everything that an old caller may send is accepted, and
- * everything that a new provider may answer is understood.
+ * During every deployment, callers and subscribers with the old contract run against providers with
+ * the new one. A change is compatible only if the new provider accepts everything that an old
+ * caller may send, and an old caller understands every response of the new provider.
  *
  * Invariants:
- *   K1. Inputs may only widen; answers and refusals may only narrow.
- *   K2. A refusal is part of the answer: one more is one that no old caller knows.
- *   K3. A shape that cannot be compared is reported as `unclear`, never passed over.
- *   K4. An event travels as it was emitted, not as its schema reads it, and one that was emitted by the old
- *       contract may still arrive at the new one: within a version its payload may neither widen nor narrow,
- *       and a new version needs an upcaster from the old one. What that makes of it is code, and not judged.
+ *   K1. Inputs may only widen. Outputs and refusals may only narrow.
+ *   K2. A refusal is part of the response, so adding one breaks old callers.
+ *   K3. A schema that cannot be compared is reported as `unclear`, and is never skipped.
+ *   K4. An event is sent as it was emitted, before its schema parses it, and an event emitted under
+ *       the old contract may arrive after the deployment. Within a version, its payload may
+ *       therefore neither widen nor narrow. A new version needs an upcaster from the old one. The
+ *       upcaster's output is not checked.
  *
- * An edge does not say which operations its owner calls, so it counts as a use of all of them.
- * Foreign contracts are not compared: what they say is what we expect of others.
+ * An edge does not say which operations its service calls, so it counts as using all of them. The
+ * contracts of external services are not compared, because they only describe what this system
+ * expects.
  */
 import type { Contract, Operation, Schema, System } from 'holdfast/internal'
 import { jsonSchemaOf, type Side } from '../json-schema.ts'
 import { type Gap, schemaGaps } from './schema-compatibility.ts'
 
-/** What was changed. `unclear` may be harmless; nobody can tell. */
+/** The type of a breaking change. `unclear` means that compatibility could not be determined. */
 export type BreakKind =
   | 'contract-removed'
   | 'operation-removed'
@@ -35,47 +38,56 @@ export type BreakKind =
   | 'route-changed'
   | 'unclear'
 
-/** One change that somebody may notice. */
-export interface Break {
+/** A contract change that may break callers or subscribers. */
+export interface BreakingChange {
   readonly kind: BreakKind
-  /** `orders.place`. */
-  readonly at: string
-  readonly says: string
-  /** Services that rely on it, and `the public` for a route; empty if nobody in the system does. */
-  readonly breaks: readonly string[]
+  /** The operation or event, such as `orders.place`. */
+  readonly location: string
+  readonly message: string
+  /**
+   * The services that depend on the operation, plus `external clients` if it has a public route. It
+   * is empty if nothing in the system depends on it.
+   */
+  readonly affected: readonly string[]
 }
 
-/** A break before it is known whom it hits. */
-type Change = Omit<Break, 'breaks' | 'at'> & { readonly isPublicOnly?: true }
+/** A breaking change without its location and affected services. */
+type Change = Omit<BreakingChange, 'affected' | 'location'> & { readonly isPublicOnly?: true }
 
-/** The breaks between two versions of a system, contract by contract. */
-export function breaksBetween(before: System, after: System): readonly Break[] {
+/** Returns the breaking changes between two versions of a system, grouped by contract. */
+export function findBreakingChanges(before: System, after: System): readonly BreakingChange[] {
   const now = new Map(after.services.map(({ name, contract }) => [name, contract]))
   return before.services.flatMap(({ name, contract }) => {
     const promised = operationsOf(now.get(name))
     return Object.values(operationsOf(contract)).flatMap((old) => {
       const changes = now.has(name) ? changesOf(old, promised[old.name]) : [gone]
-      return distinct(changes).map(({ isPublicOnly, kind, says }): Break => {
-        const at = `${name}.${old.name}`
-        return { kind, at, says, breaks: isPublicOnly ? [PUBLIC] : usersOf(before, old) }
+      return distinct(changes).map(({ isPublicOnly, kind, message }): BreakingChange => {
+        const location = `${name}.${old.name}`
+        return { kind, location, message, affected: isPublicOnly ? [PUBLIC] : usersOf(before, old) }
       })
     })
   })
 }
 
-const PUBLIC = 'the public'
-const gone: Change = { kind: 'contract-removed', says: 'its service is not in the system any more' }
+const PUBLIC = 'external clients'
+const gone: Change = { kind: 'contract-removed', message: 'the service was removed from the system' }
 
-/** A shape that stands at several places, or is compared both ways, says the same more than once. */
+/**
+ * Removes duplicates, which occur when a schema is used in several places or is compared in both
+ * directions.
+ */
 function distinct(changes: readonly Change[]): readonly Change[] {
-  return [...new Map(changes.map((each) => [`${each.kind} ${each.says}`, each])).values()]
+  return [...new Map(changes.map((each) => [`${each.kind} ${each.message}`, each])).values()]
 }
 
 function operationsOf(contract: Contract | undefined): Readonly<Record<string, Operation>> {
   return contract?.['~contract'].operations ?? {}
 }
 
-/** Who relied on an operation: owners of an edge or of a subscription, and the public of a route. */
+/**
+ * Returns the services with an edge or a subscription to an operation, plus external clients if it
+ * has a public route.
+ */
 function usersOf({ services }: System, operation: Operation): readonly string[] {
   const { contract, name } = operation
   if (operation.kind === 'event') {
@@ -93,35 +105,35 @@ function usersOf({ services }: System, operation: Operation): readonly string[] 
 
 function changesOf(old: Operation, now: Operation | undefined): readonly Change[] {
   if (now === undefined)
-    return [{ kind: 'operation-removed', says: `the ${old.kind} is not promised any more` }]
+    return [{ kind: 'operation-removed', message: `the ${old.kind} was removed from the contract` }]
   if (old.kind === 'event' && now.kind === 'event')
-    return [...payloadChanges(old, now), ...keyChanges(old, now)]
+    return [...payloadChanges(old, now), ...keyChanges(old.orderingKey, now.orderingKey)]
   if (old.kind === 'event' || now.kind === 'event' || old.kind !== now.kind)
-    return [{ kind: 'kind-changed', says: `it was a ${old.kind} and is a ${now.kind}` }]
+    return [{ kind: 'kind-changed', message: `the ${old.kind} is now ${now.kind === 'event' ? 'an' : 'a'} ${now.kind}` }]
   return [
     ...inputChanges(old.input, now.input),
     ...outputChanges(old.output, now.output),
     ...refusalChanges(old, now),
-    ...(old.kind === 'command' && now.kind === 'command' ? keyChanges(old, now) : []),
+    ...(old.kind === 'command' && now.kind === 'command' ? keyChanges(old.idempotencyKey, now.idempotencyKey) : []),
     ...routeChanges(old, now),
   ]
 }
 
 type Asked = Extract<Operation, { readonly kind: 'command' | 'query' }>
 type Told = Extract<Operation, { readonly kind: 'event' }>
-type Keyed = Extract<Operation, { readonly kind: 'command' | 'event' }>
+type KeyRule = Extract<Operation, { readonly kind: 'command' }>['idempotencyKey']
 
 function inputChanges(old: Schema, now: Schema): readonly Change[] {
   return shapeChanges([old, 'input'], [now, 'input'], 'input-narrowed', (gap) => {
     const field = gap.at === '' ? 'the input' : `the input field \`${gap.at}\``
-    if (gap.kind === 'missing') return `${field} is required now`
-    if (gap.kind === 'unknown-field') return `${field} is not accepted any more`
-    return `${field} is not accepted as before: ${gap.detail}`
+    if (gap.kind === 'missing') return `${field} is now required`
+    if (gap.kind === 'unknown-field') return `${field} is no longer accepted`
+    return `${field} rejects previously valid values: ${gap.detail}`
   })
 }
 
 function outputChanges(old: Schema, now: Schema): readonly Change[] {
-  return answerChanges([old, now], 'output-widened', 'the answer')
+  return answerChanges([old, now], 'output-widened', 'the response')
 }
 
 /** The new provider sends its schema's input, and the caller parses it with the old schema. */
@@ -135,16 +147,19 @@ function answerChanges(
 
 function readText({ at, kind, detail }: Gap, what: string): string {
   const field = at === '' ? what : `\`${at}\` of ${what}`
-  if (kind === 'missing') return `${field} is not always there any more`
-  return `${field} may be what nobody expects: ${detail}`
+  if (kind === 'missing') return `${field} may now be missing`
+  return `${field} may have a value that old consumers reject: ${detail}`
 }
 
-/** Old readers wait for what a newer version says, and new ones bring up to date what an older one said. */
+/**
+ * Across versions, old subscribers postpone events of a newer version, and new subscribers upcast
+ * events of an older one.
+ */
 function payloadChanges(old: Told, now: Told): readonly Change[] {
   if (old.version in now.upcast) return []
   if (old.version !== now.version) {
-    const says = `events of version ${old.version} may still arrive, and version ${now.version} has no upcaster for them`
-    return [{ kind: 'payload-narrowed', says }]
+    const message = `events of version ${old.version} may still arrive, and version ${now.version} has no upcaster for them`
+    return [{ kind: 'payload-narrowed', message }]
   }
   const [was, is]: readonly [Sided, Sided] = [
     [old.payload, 'input'],
@@ -154,8 +169,8 @@ function payloadChanges(old: Told, now: Told): readonly Change[] {
     ...shapeChanges(is, was, 'payload-widened', (gap) => readText(gap, 'the event')),
     ...shapeChanges(was, is, 'payload-narrowed', ({ at, kind, detail }) => {
       const field = at === '' ? 'the event' : `\`${at}\` of the event`
-      if (kind === 'missing') return `${field} is required now, and events under way may lack it`
-      return `${field} is not read as before, and events under way may have it: ${detail}`
+      if (kind === 'missing') return `${field} is now required, but events in flight may lack it`
+      return `${field} rejects values that events in flight may have: ${detail}`
     }),
   ]
 }
@@ -164,7 +179,7 @@ function refusalChanges(old: Asked, now: Asked): readonly Change[] {
   return Object.entries(now.refuses).flatMap(([code, shape]): readonly Change[] => {
     const known = Object.hasOwn(old.refuses, code) ? old.refuses[code] : undefined
     if (known === undefined)
-      return [{ kind: 'refusal-added', says: `the refusal \`${code}\` is new` }]
+      return [{ kind: 'refusal-added', message: `the refusal \`${code}\` was added` }]
     return answerChanges([known, shape], 'refusal-widened', `the refusal \`${code}\``)
   })
 }
@@ -181,38 +196,41 @@ function shapeChanges(
   if (from === undefined || to === undefined) {
     const which = from === undefined ? written : accepted
     const { vendor } = which[0]['~standard']
-    const says = `a shape of ${kind.split('-', 1)[0]} has no JSON Schema (${vendor}), so it was not compared`
-    return [{ kind: 'unclear', says }]
+    const message = `the ${kind.split('-', 1)[0]} schema was not compared, because ${vendor} cannot convert it to JSON Schema`
+    return [{ kind: 'unclear', message }]
   }
   return schemaGaps(from, to).map((gap) =>
     gap.kind === 'unclear'
-      ? { kind: 'unclear', says: `${gap.detail} of ${gap.at || 'the shape'} cannot be compared` }
-      : { kind, says: say(gap) },
+      ? { kind: 'unclear', message: `${gap.detail} in ${gap.at || 'the schema'} cannot be compared` }
+      : { kind, message: say(gap) },
   )
 }
 
-/** Characters of a key's rule that are shown. */
+/** The maximum number of characters of a key function that a message shows. */
 const RULE_MAX = 200
 
-/** Two keys are one intent or two; a caller that repeats across the change may act twice. */
-function keyChanges({ key: old }: Keyed, { key: now }: Keyed): readonly Change[] {
+/**
+ * If the key function changes, a request that is retried across the deployment may take effect
+ * twice.
+ */
+function keyChanges(old: KeyRule, now: KeyRule): readonly Change[] {
   const [was, is] = [ruleText(old), ruleText(now)]
   if (was === is) return []
   const [before, after] = [shortened(was), shortened(is)]
-  const says =
+  const message =
     before === after
-      ? `the key was ${before} and is another further on`
-      : `the key was ${before} and is ${after}`
-  return [{ kind: 'key-changed', says }]
+      ? `the key changed from ${before} to a function that differs after the part shown`
+      : `the key changed from ${before} to ${after}`
+  return [{ kind: 'key-changed', message }]
 }
 
-function ruleText(rule: Keyed['key']): string {
+function ruleText(rule: KeyRule): string {
   if (rule === undefined) return 'none'
-  if (rule === 'from-caller') return "the caller's"
+  if (rule === 'from-caller') return "the caller's key"
   return `\`${rule.toString().replaceAll(/\s+/g, ' ')}\``
 }
 
-/** A long rule is cut for people only, after it was compared. */
+/** Truncates a long key function for display. The comparison uses the full text. */
 function shortened(rule: string): string {
   return rule.length <= RULE_MAX ? rule : `${rule.slice(0, RULE_MAX)}…\``
 }
@@ -220,8 +238,8 @@ function shortened(rule: string): string {
 function routeChanges({ http: old }: Asked, { http: now }: Asked): readonly Change[] {
   if (old === undefined) return []
   const status = (each: typeof now): number => each?.status ?? 200
-  const was = `\`${old.route}\` with ${status(old)}`
-  const is = now === undefined ? 'none' : `\`${now.route}\` with ${status(now)}`
+  const was = `\`${old.route}\` with status ${status(old)}`
+  const is = now === undefined ? 'none' : `\`${now.route}\` with status ${status(now)}`
   if (was === is) return []
-  return [{ kind: 'route-changed', says: `the route was ${was} and is ${is}`, isPublicOnly: true }]
+  return [{ kind: 'route-changed', message: `the route changed from ${was} to ${is}`, isPublicOnly: true }]
 }

@@ -1,27 +1,29 @@
 /**
- * What changed between two maps of one system: arrows, stores and paths, with their numbers before and
- * after.
+ * Compares two maps of the same system, and lists the services, databases, edges, paths and
+ * findings that were added, removed or changed.
  *
- * Promise: two maps that print the same have no difference. Assumptions and observations are none.
+ * Two maps that print the same text have no differences. Assumptions and observations are not
+ * compared.
  */
-import { callPromise, entryPromise, eventPromise } from '../render/edge-label.ts'
-import { findingText } from '../render/text.ts'
+import { describeCall, describeEntryPoint, describeEvent } from '../render/edge-label.ts'
+import { formatFinding } from '../render/text.ts'
 import type { HandlerNode } from '../graph.ts'
 import type { Path } from '../path.ts'
-import type { CallNumbers, SystemMap } from '../system-map.ts'
-import { countText, durationText, shareText } from 'holdfast/internal'
+import type { SystemMap } from '../system-map.ts'
+import { formatCount, formatDuration, formatPercent } from 'holdfast/internal'
+import type { CallNumbers } from '../metrics.ts'
 
-/** One thing that is new, gone, or has other numbers. */
+/** An item on the map that was added, removed or changed. */
 export interface Difference {
   readonly change: 'added' | 'removed' | 'changed'
   readonly kind: 'service' | 'store' | 'call' | 'event' | 'path' | 'finding'
   readonly name: string
-  /** What the map says of it, as far as it differs; empty if it was not there. */
+  /** The old values of the attributes that differ. It is empty for an added item. */
   readonly before: readonly string[]
   readonly after: readonly string[]
 }
 
-/** What a map says of each thing: its kind and name, and its facts by their label. */
+/** The items on a map, keyed by kind and name. */
 type Sayings = ReadonlyMap<string, Saying>
 
 interface Saying {
@@ -30,8 +32,8 @@ interface Saying {
   readonly facts: Readonly<Record<string, string>>
 }
 
-/** The differences between two maps, services first and findings last. */
-export function differencesOf(before: SystemMap, after: SystemMap): readonly Difference[] {
+/** Returns the differences between two maps, with services first and findings last. */
+export function diffMaps(before: SystemMap, after: SystemMap): readonly Difference[] {
   const [was, is] = [sayingsOf(before), sayingsOf(after)]
   const keys = new Set([...was.keys(), ...is.keys()])
   const all = [...keys].flatMap((key) => differenceOf(was.get(key), is.get(key)))
@@ -69,7 +71,7 @@ function sayingsOf({ graph, calls, paths, findings, broker }: SystemMap): Saying
   const handlers = new Map(graph.handlers.map((each) => [each.name, each]))
   const sayings: readonly Saying[] = [
     ...graph.services.map(({ name, isForeign, store }): Saying => {
-      const owned = isForeign ? 'foreign' : `owns ${store ?? 'no store'}`
+      const owned = isForeign ? 'external' : `owns ${store ?? 'no database'}`
       return { kind: 'service', name, facts: { '': owned } }
     }),
     ...graph.stores.map(({ name, owners }): Saying => {
@@ -80,18 +82,21 @@ function sayingsOf({ graph, calls, paths, findings, broker }: SystemMap): Saying
       return callSaying(each, handlers.get(`${target}.${operation}`))
     }),
     ...graph.events.map((each): Saying => {
-      return { kind: 'event', name: each.name, facts: { '': eventPromise(each, broker) } }
+      return { kind: 'event', name: each.name, facts: { '': describeEvent(each, broker) } }
     }),
     ...paths.map((each) => pathSaying(each, handlers.get(each.name))),
     ...findings.map((each): Saying => {
-      const name = `${each.code} at ${each.at}`
-      return { kind: 'finding', name, facts: { '': findingText(each) } }
+      const name = `${each.code} at ${each.location}`
+      return { kind: 'finding', name, facts: { '': formatFinding(each) } }
     }),
   ]
   return numbered(sayings)
 }
 
-/** Two edges from one service to one other have arrows of one name: the second is called `… (2)`. */
+/**
+ * Indexes items by kind and name. Two edges to the same target produce the same name, so the second
+ * gets the suffix `(2)`.
+ */
 function numbered(sayings: readonly Saying[]): Sayings {
   const groups = Map.groupBy(sayings, ({ kind, name }) => `${kind} ${name}`)
   const all = [...groups].flatMap(([key, sharing]) =>
@@ -110,13 +115,13 @@ function callSaying(numbers: CallNumbers, callee: HandlerNode | undefined): Sayi
     kind: 'call',
     name: arrow.name,
     facts: {
-      '': `${arrow.kind}, ${callPromise(numbers, callee?.key)}`,
-      'waits at most': durationText(enforcedMs),
-      'if deadlines held per attempt': durationText(unenforcedMs),
-      'repeatable:': arrow.isRepeatable ? 'yes' : 'no',
+      '': `${arrow.kind}, ${describeCall(numbers, callee?.key)}`,
+      'waits at most': formatDuration(enforcedMs),
+      'with per-attempt timeouts': formatDuration(unenforcedMs),
+      'idempotent:': arrow.isRepeatable ? 'yes' : 'no',
       'fallback:': hasFallback ? 'a declared value' : 'none',
-      'budget:': budgetRatio === undefined ? 'none' : shareText(budgetRatio),
-      'stamp:': isStamped ? 'yes' : 'no',
+      'budget:': budgetRatio === undefined ? 'none' : formatPercent(budgetRatio),
+      'suppresses retries:': isStamped ? 'yes' : 'no',
     },
   }
 }
@@ -128,15 +133,15 @@ function pathSaying(path: Path, handler: HandlerNode | undefined): Saying {
     kind: 'path',
     name,
     facts: {
-      '': handler === undefined ? entrance : `${entrance}; ${entryPromise(handler)}`,
-      'waits at most': durationText(waits.enforcedMs),
-      amplification: countText(amplification.product),
-      'amplification of many requests, each': countText(amplification.bounded),
-      depth: countText(depth.calls),
-      available: shareText(withFallbacks.low),
-      'available without fallbacks': shareText(withoutFallbacks.low),
+      '': handler === undefined ? entrance : `${entrance}; ${describeEntryPoint(handler)}`,
+      'waits at most': formatDuration(waits.enforcedMs),
+      amplification: formatCount(amplification.product),
+      'average amplification': formatCount(amplification.bounded),
+      depth: formatCount(depth.calls),
+      available: formatPercent(withFallbacks.low),
+      'available without fallbacks': formatPercent(withoutFallbacks.low),
       needs: needs.join(', '),
-      'behind the outbox:': behind.join(', ') || 'nobody',
+      'asynchronous:': behind.join(', ') || 'none',
     },
   }
 }

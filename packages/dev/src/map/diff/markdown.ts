@@ -1,19 +1,19 @@
 /**
- * Differences and breaks as Markdown, for the description of a pull request.
+ * Renders map differences and breaking changes as Markdown, for a pull request description.
  *
  * Invariants:
- *   T1. No name ends its cell or its table: `|` and line ends are escaped.
+ *   T1. A name cannot break the table: `|` is escaped and line breaks become spaces.
  */
-import type { Break } from './compatibility.ts'
+import type { BreakingChange } from './compatibility.ts'
 import type { Difference } from './diff.ts'
 import { plural } from 'holdfast/internal'
 
 const SIGNS = { added: '+', removed: '−', changed: '~' } as const
 
-/** The differences of two maps as a table, or a sentence if there are none. */
+/** Renders the differences between two maps as a table, or as a short message if there are none. */
 export function differenceTable(all: readonly Difference[], revision: string): string {
-  const heading = `### The map since ${cell(revision)}`
-  if (all.length === 0) return `${heading}\n\nNo arrow and no number differs.`
+  const heading = `### Map changes since ${cell(revision)}`
+  if (all.length === 0) return `${heading}\n\nNo changes.`
   const rows = all.map(({ change, kind, name, before, after }) => [
     SIGNS[change],
     kind,
@@ -21,7 +21,7 @@ export function differenceTable(all: readonly Difference[], revision: string): s
     before.join('<br>'),
     after.join('<br>'),
   ])
-  return [heading, '', ...table(['', '', 'what', 'before', 'after'], rows), '', counted(all)].join(
+  return [heading, '', ...table(['', '', 'name', 'before', 'after'], rows), '', counted(all)].join(
     '\n',
   )
 }
@@ -32,23 +32,23 @@ function counted(all: readonly Difference[]): string {
   return `${of('added')} added, ${of('removed')} removed, ${of('changed')} changed.`
 }
 
-/** The breaks of a change of contracts as a table, or a sentence if there are none. */
-export function breakTable(all: readonly Break[], revision: string): string {
-  const heading = `### The contracts since ${cell(revision)}`
-  if (all.length === 0) return `${heading}\n\nWhoever relied on them still can.`
-  const rows = all.map(({ kind, at, says, breaks }) => [
+/** Renders breaking contract changes as a table, or as a short message if there are none. */
+export function breakTable(all: readonly BreakingChange[], revision: string): string {
+  const heading = `### Contract changes since ${cell(revision)}`
+  if (all.length === 0) return `${heading}\n\nNo breaking changes.`
+  const rows = all.map(({ kind, location, message, affected }) => [
     kind,
-    `\`${at}\``,
-    says,
-    breaks.length === 0 ? 'nobody in this system' : breaks.join(', '),
+    `\`${location}\``,
+    message,
+    affected.length === 0 ? 'no service in this system' : affected.join(', '),
   ])
-  const felt = all.filter(({ breaks }) => breaks.length > 0).length
+  const felt = all.filter(({ affected }) => affected.length > 0).length
   return [
     heading,
     '',
-    ...table(['change', 'where', 'what happened', 'breaks'], rows),
+    ...table(['change', 'location', 'description', 'affects'], rows),
     '',
-    `${plural(all.length, 'change')}; somebody notices ${felt}.`,
+    `${plural(all.length, 'breaking change')}, ${felt} with affected consumers.`,
   ].join('\n')
 }
 

@@ -1,13 +1,16 @@
 /**
- * Shapes as zod writes them: what is written on the left must be accepted on the right, or is a gap. Each
- * pair is held against each other both ways, since only one of them is harmless.
+ * Tests schema compatibility with the JSON Schema that Zod generates. Each pair is compared in both
+ * directions, because usually only one of them is compatible.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { schemaGaps } from './schema-compatibility.ts'
 
-/** The gaps as lines, where `value` is written as one schema and read by another. */
+/**
+ * Returns the mismatches as strings, for a field `value` that is written with one schema and read
+ * with another.
+ */
 function gaps(written: z.ZodType, accepted: z.ZodType): readonly string[] {
   const [from, to] = [written, accepted].map((value) =>
     z.toJSONSchema(z.object({ value }), { io: 'input' }),
@@ -19,7 +22,7 @@ function sku(max: number): z.ZodString {
   return z.string().max(max).meta({ id: 'shop/Sku' })
 }
 
-test('what stands beside a reference narrows what it leads to', () => {
+test('keywords next to a reference narrow its target', () => {
   const Cents = z.int().min(0).meta({ id: 'Cents' })
 
   assert.deepEqual(gaps(Cents, Cents.min(100)), ['bound value: minimum 0, not 100'])
@@ -27,7 +30,7 @@ test('what stands beside a reference narrows what it leads to', () => {
   assert.deepEqual(gaps(Cents.min(100), Cents.min(100).describe('at least a euro')), [])
 })
 
-test('S2: fields on both sides of a reference are not taken for one of the two', () => {
+test('S2: a keyword that appears both next to a reference and in its target is unclear', () => {
   const fields = { $defs: { Base: { required: ['id'] } }, $ref: '#/$defs/Base', required: ['name'] }
 
   assert.deepEqual(schemaGaps({ required: ['name'] }, fields), [
@@ -35,7 +38,7 @@ test('S2: fields on both sides of a reference are not taken for one of the two',
   ])
 })
 
-test('S5: the same words are the same only as long as what they refer to still fits', () => {
+test('S5: identical keywords are compatible only if the schemas that they reference are', () => {
   const holders: readonly ((inner: z.ZodString) => z.ZodType)[] = [
     (inner) => z.record(inner, z.int()),
     (inner) => z.tuple([inner]),
@@ -51,7 +54,7 @@ test('S5: the same words are the same only as long as what they refer to still f
   }
 })
 
-test('S2: below a negation, what still fits may fit no more', () => {
+test('S2: a reference under a negation is unclear', () => {
   const [short, long] = [5, 9].map((maxLength) => ({
     $defs: { Sku: { type: 'string', maxLength } },
     not: { $ref: '#/$defs/Sku' },
@@ -62,7 +65,7 @@ test('S2: below a negation, what still fits may fit no more', () => {
   ])
 })
 
-test('the end of a range may be said with its own number or without', () => {
+test('inclusive and exclusive bounds are compared with each other', () => {
   assert.deepEqual(gaps(z.int().positive(), z.int()), [])
   assert.deepEqual(gaps(z.int().negative(), z.int()), [])
   assert.deepEqual(gaps(z.int().min(0), z.int().positive()), [
@@ -74,7 +77,7 @@ test('the end of a range may be said with its own number or without', () => {
   ])
 })
 
-test('integers above 0 are those from 1, and other numbers are not', () => {
+test('"greater than 0" equals "at least 1" for integers, but not for other numbers', () => {
   const [above, from] = [z.int().gt(0).lt(9), z.int().min(1).max(8)]
 
   assert.deepEqual([...gaps(above, from), ...gaps(from, above)], [])
@@ -83,7 +86,7 @@ test('integers above 0 are those from 1, and other numbers are not', () => {
   ])
 })
 
-test('a closed tuple fits itself, whatever changes beside it', () => {
+test('an unchanged closed tuple is compatible when other fields change', () => {
   const at = z.tuple([z.number(), z.number()])
   const [noted, plain] = [z.object({ at, note: z.string() }), z.object({ at })]
 
@@ -91,17 +94,17 @@ test('a closed tuple fits itself, whatever changes beside it', () => {
   assert.deepEqual(gaps(plain, noted), ['missing value.note: '])
 })
 
-test('a closed tuple takes no more than it lists', () => {
+test('a closed tuple rejects additional items', () => {
   const [open, closed] = [z.tuple([z.number()], z.string()), z.tuple([z.number()])]
 
   assert.deepEqual(gaps(closed, open), [])
   assert.deepEqual(gaps(open, closed), [
     'bound value: maxItems none, not 1',
-    'unknown-field value[]: a value, not none',
+    'unknown-field value[]: no value is allowed here',
   ])
 })
 
-test('a list of types is a list of variants', () => {
+test('a list of types is treated as a union', () => {
   const [plain, described] = [z.string(), z.string().describe('as printed')]
 
   assert.deepEqual(gaps(plain.nullable(), described.nullable()), [])

@@ -1,35 +1,41 @@
 /**
- * Whether everything that one shape allows is accepted by another.
+ * Checks whether a reader's JSON Schema accepts every value that a writer's JSON Schema allows.
  *
- * Intuition: a change is harmless if the reader accepts all that the writer may write. So the question
- * is never "what differs?" but "which value is written and not accepted?", field by field.
+ * A change is compatible if the reader accepts everything that the writer may send. The check
+ * therefore looks, field by field, for values that would be rejected, rather than for differences
+ * between the schemas.
  *
  * Invariants:
- *   S1. Shapes that are the same have no gap.
- *   S2. What cannot be compared is a gap: nothing is called compatible in doubt. But a field that the
- *       written shape does not name is taken to be absent, or no field could ever be added.
- *   S3. At most `GAPS_MAX` gaps are found.
- *   S4. A shape that refers to itself fits if nothing but itself could be in its way. Whatever was found to
- *       fit on that ground is compared again if the ground is lost: a variant that is given up proves nothing
- *       for the next one.
- *   S5. The same words have no gap only if what they refer to has none.
+ *   S1. Identical schemas have no mismatches.
+ *   S2. Anything that cannot be compared is a mismatch. The exception is a field that the writer's
+ *       schema does not list, which is assumed to be absent. Otherwise no field could ever be
+ *       added.
+ *   S3. At most `MISMATCHES_MAX` mismatches are returned.
+ *   S4. A recursive pair of schemas is assumed to be compatible while it is being compared. If it
+ *       is not, results that relied on the assumption are discarded, so a rejected union variant
+ *       does not affect the next one.
+ *   S5. Identical keywords are compatible only if the schemas that they reference are compatible.
  *
- * Source: JSON Schema 2020-12; containment is undecidable in general, so the keywords are listed.
+ * Based on JSON Schema 2020-12. Containment is undecidable in general, so only the listed keywords
+ * are compared.
  */
 import { isObject, type JsonObject, referred, sameJson } from '../json-schema.ts'
 
-/** One place at which a value may be written that is not accepted. */
+/** A location where the writer may send a value that the reader rejects. */
 export interface Gap {
-  /** `lines[].quantity`; empty for the value as a whole. */
+  /** The field path, such as `lines[].quantity`. It is empty for the root value. */
   readonly at: string
   readonly kind: 'missing' | 'unknown-field' | 'type' | 'value' | 'bound' | 'unclear'
-  /** `string, not integer`, or `minimum 1`. */
+  /** For example, `string, not integer` or `minimum 0, not 1`. */
   readonly detail: string
 }
 
 const GAPS_MAX = 50
 
-/** The gaps between what is written and what is accepted; none if all is. */
+/**
+ * Returns the mismatches between the writer's and the reader's schemas. The result is empty if they
+ * are compatible.
+ */
 export function schemaGaps(written: JsonObject, accepted: JsonObject): readonly Gap[] {
   if (sameJson(written, accepted)) return []
   const known = new Map<string, readonly Gap[]>()
@@ -39,7 +45,10 @@ export function schemaGaps(written: JsonObject, accepted: JsonObject): readonly 
 interface Comparison {
   readonly written: JsonObject
   readonly accepted: JsonObject
-  /** The gaps of each pair behind a reference; none while it is being compared. */
+  /**
+   * The mismatches of each referenced pair of schemas. The entry is empty while the pair is being
+   * compared.
+   */
   readonly known: Map<string, readonly Gap[]>
 }
 
@@ -49,9 +58,10 @@ function gaps(
   fromAccepted: unknown,
   at: string,
 ): readonly Gap[] {
-  // `false` allows nothing, as behind the last place of a closed tuple.
+  // The schema `false` allows no value. It appears, for example, after the last item of a closed
+  // tuple.
   if (fromWritten === false) return []
-  if (fromAccepted === false) return [{ at, kind: 'unknown-field', detail: 'a value, not none' }]
+  if (fromAccepted === false) return [{ at, kind: 'unknown-field', detail: 'no value is allowed here' }]
   const written = resolved(whole.written, fromWritten)
   const accepted = resolved(whole.accepted, fromAccepted)
   if (written === undefined || accepted === undefined) return [unclear(at, 'a reference')]
@@ -60,7 +70,7 @@ function gaps(
   return sharedGaps(whole, written, accepted).map((gap) => ({ ...gap, at: joined(at, gap.at) }))
 }
 
-/** The gaps of a pair that is referred to, which is compared once for all its places. */
+/** Compares a referenced pair of schemas once, and caches the result for its other locations. */
 function sharedGaps(whole: Comparison, written: JsonObject, accepted: JsonObject): readonly Gap[] {
   const { known } = whole
   const pair = `${JSON.stringify(written)} ${JSON.stringify(accepted)}`
@@ -71,7 +81,7 @@ function sharedGaps(whole: Comparison, written: JsonObject, accepted: JsonObject
   const found = shapeGaps(whole, written, accepted, '').slice(0, GAPS_MAX)
   if (found.length === 0) return found
   known.set(pair, found)
-  // What fitted since then may have done so only because this pair seemed to.
+  // Pairs found compatible in the meantime may have relied on this pair being compatible (S4).
   for (const [each, its] of known) if (its.length === 0 && !earlier.has(each)) known.delete(each)
   return found
 }
@@ -97,15 +107,18 @@ function shapeGaps(
   ]
 }
 
-/** References in a row that are followed; more of them go round in a circle. */
+/** The maximum number of consecutive references to follow. A longer chain is treated as a cycle. */
 const HOPS_MAX = 16
 
-/** What a reference leads to and what stands beside it both hold. Of these, neither can stand for the other. */
+/**
+ * Keywords that cannot be merged by overriding if they appear both next to a `$ref` and in its
+ * target.
+ */
 const JOINT = ['properties', 'required', 'anyOf', 'oneOf']
 
 /**
- * The shape behind a `$ref` into its own document, with what stands beside it. That is narrower, keyword by
- * keyword: zod writes `Cents.min(100)` as a reference to `Cents` beside `minimum: 100`.
+ * Resolves a local `$ref` and merges in its sibling keywords, which are assumed to be narrower. For
+ * example, Zod writes `Cents.min(100)` as a reference to `Cents` with `minimum: 100` next to it.
  */
 function resolved(root: JsonObject, shape: unknown, hops = 0): JsonObject | undefined {
   if (shape === true || shape === undefined) return {}
@@ -123,13 +136,16 @@ function variantsOf({ anyOf, oneOf }: JsonObject): readonly unknown[] | undefine
   return Array.isArray(oneOf) ? oneOf : undefined
 }
 
-/** A list of types is a list of variants, each of which may fit another choice. */
+/**
+ * Splits a list of types into one schema per type, because each may match a different union
+ * variant.
+ */
 function typesApart(shape: JsonObject): readonly JsonObject[] {
   const { type } = shape
   return Array.isArray(type) ? type.map((each: unknown) => ({ ...shape, type: each })) : [shape]
 }
 
-/** One accepting variant is enough; with several that do not, the nearest one says why. */
+/** One matching variant is enough. If none matches, returns the mismatches of the closest one. */
 function choiceGaps(
   whole: Comparison,
   written: JsonObject,
@@ -138,10 +154,10 @@ function choiceGaps(
 ): readonly Gap[] {
   const tried = choices.map((each) => gaps(whole, written, each, at))
   const [nearest] = tried.toSorted((a, b) => distance(a) - distance(b))
-  return nearest ?? [unclear(at, 'no variant')]
+  return nearest ?? [unclear(at, 'an empty union')]
 }
 
-/** A variant of another type, or with another tag, is farther away than one with many small gaps. */
+/** A variant with a different type or discriminator ranks below one with many small mismatches. */
 function distance(all: readonly Gap[]): number {
   const isFar = all.some(({ kind }) => kind === 'type' || kind === 'value')
   return all.length + (isFar ? GAPS_MAX : 0)
@@ -188,7 +204,7 @@ function valueGaps(written: JsonObject, accepted: JsonObject, at: string): reado
   if (takes === undefined) return []
   const gives = valuesOf(written)
   const known = takes.map((each) => JSON.stringify(each)).join(', ')
-  if (gives === undefined) return [{ at, kind: 'value', detail: `other values than ${known}` }]
+  if (gives === undefined) return [{ at, kind: 'value', detail: `values other than ${known}` }]
   const lost = gives.filter((each) => !takes.some((one) => sameJson(one, each)))
   return lost.map((each) => ({ at, kind: 'value', detail: JSON.stringify(each) }))
 }
@@ -197,7 +213,7 @@ const LOWER = ['minimum', 'exclusiveMinimum', 'minLength', 'minItems', 'minPrope
 const UPPER = ['maximum', 'exclusiveMaximum', 'maxLength', 'maxItems', 'maxProperties']
 const EQUAL = ['pattern', 'format', 'multipleOf', 'uniqueItems', 'contentEncoding']
 
-/** The other word for the end of a range: one allows the number itself, the other does not. */
+/** Maps each inclusive bound to its exclusive counterpart, and the reverse. */
 const TWINS: Readonly<Record<string, string>> = {
   minimum: 'exclusiveMinimum',
   exclusiveMinimum: 'minimum',
@@ -205,10 +221,10 @@ const TWINS: Readonly<Record<string, string>> = {
   exclusiveMaximum: 'maximum',
 }
 
-/** Values that are listed were compared one by one; bounds then say nothing more about old ones. */
+/** Compares bounds and formats. Enumerated values were already compared individually. */
 function boundGaps(written: JsonObject, accepted: JsonObject, at: string): readonly Gap[] {
   const broken = [...LOWER, ...UPPER, ...EQUAL].filter((each) => !isKept(each, written, accepted))
-  // A format says what its pattern says; zod writes both, and one word is enough for a person.
+  // Zod writes both a format and its equivalent pattern, so report only the format.
   const named = broken.includes('format') ? broken.filter((each) => each !== 'pattern') : broken
   return named.map((keyword) => {
     const word = [keyword, TWINS[keyword] ?? ''].find((each) => each in written) ?? keyword
@@ -219,7 +235,10 @@ function boundGaps(written: JsonObject, accepted: JsonObject, at: string): reado
   })
 }
 
-/** True if all that is written is within a bound, whichever word it uses for its own. */
+/**
+ * Returns true if the writer stays within one of the reader's bounds, whether its own bound is
+ * inclusive or exclusive.
+ */
 function isKept(keyword: string, written: JsonObject, accepted: JsonObject): boolean {
   const [given, limit] = [written[keyword], accepted[keyword]]
   if (limit === undefined || sameJson(given, limit)) return true
@@ -229,7 +248,7 @@ function isKept(keyword: string, written: JsonObject, accepted: JsonObject): boo
   const twin = written[TWINS[keyword] ?? '']
   if (typeof twin !== 'number') return false
   if (keyword.startsWith('exclusive')) return sign * twin > sign * limit
-  // The first integer above 0 is 1.
+  // For integers, an exclusive minimum of 0 equals an inclusive minimum of 1.
   const nearest = written['type'] === 'integer' ? Math.floor(sign * twin) + 1 : sign * twin
   return nearest >= sign * limit
 }
@@ -257,7 +276,7 @@ function fieldGaps(
   ]
 }
 
-/** Records: what stands under any name. */
+/** Compares `additionalProperties`, which describes the values of a record. */
 function restGaps(
   whole: Comparison,
   written: JsonObject,
@@ -294,7 +313,10 @@ const UNCOMPARED = [
   'unevaluatedProperties',
 ]
 
-/** Keywords that are compared word by word, and by what their references lead to. */
+/**
+ * Checks the keywords that are not analyzed. They must be identical, and the schemas that they
+ * reference must be compatible.
+ */
 function unclearGaps(
   whole: Comparison,
   written: JsonObject,
@@ -304,7 +326,7 @@ function unclearGaps(
   return UNCOMPARED.flatMap((keyword) => {
     const said = { [keyword]: written[keyword] }
     const references = referencesIn(said)
-    // Below a negation, what is referred to would have to fit the other way round.
+    // Under a negation, a referenced schema would have to be compatible in the opposite direction.
     const isTurned = references.length > 0 && /"(?:not|if)":/.test(JSON.stringify(said))
     if (isTurned || !sameJson(said, { [keyword]: accepted[keyword] }))
       return [unclear(at, `\`${keyword}\``)]
@@ -328,7 +350,7 @@ function under(at: string, name: string): string {
   return at === '' ? name : `${at}.${name}`
 }
 
-/** A place inside a shape, seen from where the shape stands. */
+/** Appends a path within a schema to the path of that schema. */
 function joined(at: string, inner: string): string {
   return inner === '' || inner.startsWith('[]') ? at + inner : under(at, inner)
 }

@@ -1,22 +1,26 @@
 /**
- * Contradictions: where what was seen is not what was declared.
+ * Drift lints, which compare a system's observed behavior with its declarations.
  *
- * An arrow that was taken and is declared nowhere is a ghost. A declared bound that did not hold is
- * broken, and then either the declaration lies or the code that enforces it does. Where two edges have
- * arrows of one name, what was seen is held against the looser one.
+ * They report edges that were used but not declared, and declared limits that were exceeded. An
+ * exceeded limit means that either the declaration is not the one that ran, or the code that
+ * enforces it has a bug. If two edges have the same name, observations are compared with the more
+ * permissive one.
  */
-import { FIRST_SHARE, durationText, plural } from 'holdfast/internal'
+import { FIRST_ATTEMPT_RATIO, formatDuration, plural } from 'holdfast/internal'
 import type { Finding } from './finding.ts'
-import { type CallArrow, type EventArrow, type Graph, loosestByName } from '../graph.ts'
-import { ghostsIn } from '../observed/undeclared-edges.ts'
-import { isTaken, type Observation, type SeenCalls } from '../observed/aggregate.ts'
-import type { Numbers } from '../system-map.ts'
+import { type CallEdge, type EventEdge, type Graph, loosestByName } from '../graph.ts'
+import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
+import { wasUsed, type Observation, type ObservedCalls } from '../observed/aggregate.ts'
+import type { Numbers } from '../metrics.ts'
 
-/** A timer may fire late and a histogram rounds up; a bound is broken only beyond this. */
+/**
+ * Timers can fire late and histograms round up, so a deadline counts as exceeded only beyond this
+ * tolerance.
+ */
 const SLACK_MS = 50
 const SLACK_SHARE = 1.02
 
-/** What the observation says against the declaration. */
+/** Returns the findings from comparing an observation with the declarations. */
 export function contradictions({ graph }: Numbers, seen: Observation): readonly Finding[] {
   const arrows = [...loosestByName(graph.calls).values()]
   return [
@@ -31,49 +35,49 @@ export function contradictions({ graph }: Numbers, seen: Observation): readonly 
 }
 
 function ghosts(graph: Graph, observation: Observation): Finding[] {
-  return ghostsIn(graph, observation).map(({ name, count }) => ({
-    code: 'ghost',
+  return findUndeclaredEdges(graph, observation).map(({ name, count }) => ({
+    code: 'undeclared-edge',
     severity: 'error',
-    at: name,
-    way: [],
-    says: `${name} was taken${count > 0 ? ` ${plural(count, 'time')}` : ''} and is declared nowhere`,
-    fix: 'List the edge in `uses`, or the service in the system, so that it is drawn and bounded.',
+    location: name,
+    path: [],
+    message: `${name} was used${count > 0 ? ` ${plural(count, 'time')}` : ''} but is not declared`,
+    fix: 'Add the edge to `uses`, or add the service to the system, so that it appears on the map and has limits.',
   }))
 }
 
-function broken({ name, policy }: CallArrow, seen: SeenCalls): Finding[] {
+function broken({ name, policy }: CallEdge, seen: ObservedCalls): Finding[] {
   const { deadlineMs, attemptsMax } = policy
   const isLate = seen.p99Ms > deadlineMs * SLACK_SHARE + SLACK_MS
   const facts = [
     ...(isLate
-      ? [`p99 was ${durationText(seen.p99Ms)}, the deadline is ${durationText(deadlineMs)}`]
+      ? [`p99 latency was ${formatDuration(seen.p99Ms)}, but the deadline is ${formatDuration(deadlineMs)}`]
       : []),
     ...(seen.attemptsMax > attemptsMax
-      ? [`a call took ${seen.attemptsMax} attempts of ${attemptsMax}`]
+      ? [`a call made ${seen.attemptsMax} attempts, but the limit is ${attemptsMax}`]
       : []),
   ]
   return facts.map((says) => ({
-    code: 'bound-broken',
+    code: 'limit-exceeded',
     severity: 'error',
-    at: name,
-    way: [],
-    says,
-    fix: 'Check that what runs was built from this declaration; if it was, report a bug in Holdfast.',
+    location: name,
+    path: [],
+    message: says,
+    fix: 'Check that the running code was built from this declaration. If it was, report a bug in Holdfast.',
   }))
 }
 
-function tooShort({ name, policy }: CallArrow, { count, p50Ms }: SeenCalls): Finding[] {
+function tooShort({ name, policy }: CallEdge, { count, p50Ms }: ObservedCalls): Finding[] {
   const { deadlineMs, attemptsMax } = policy
-  const firstMs = deadlineMs * FIRST_SHARE
+  const firstMs = deadlineMs * FIRST_ATTEMPT_RATIO
   if (attemptsMax === 1 || count < 20 || p50Ms <= firstMs) return []
   return [
     {
       code: 'first-attempt-too-short',
       severity: 'warning',
-      at: name,
-      way: [],
-      says: `every second call took over ${durationText(p50Ms)}, and the first attempt is given up after ${durationText(firstMs)}`,
-      fix: 'Raise the deadline: as it stands, most calls are sent twice.',
+      location: name,
+      path: [],
+      message: `median latency was ${formatDuration(p50Ms)}, but the first attempt times out after ${formatDuration(firstMs)}`,
+      fix: 'Raise the deadline. Most calls are currently sent twice.',
     },
   ]
 }
@@ -84,22 +88,22 @@ function dead({ events }: Observation): Finding[] {
     .map(([name, seen]) => ({
       code: 'dead-letters',
       severity: 'warning',
-      at: name,
-      way: [],
-      says: `${plural(seen.dead, 'event')} could not be delivered and ${seen.dead === 1 ? 'was' : 'were'} given up`,
-      fix: 'See `holdfast dead list`; what comes after them under the same key waits.',
+      location: name,
+      path: [],
+      message: `${plural(seen.dead, 'event')} could not be delivered and ${seen.dead === 1 ? 'was' : 'were'} dead-lettered`,
+      fix: 'Run `holdfast dead-letters list`. Later events with the same ordering key are blocked.',
     }))
 }
 
-function unseen(arrows: readonly (CallArrow | EventArrow)[], observation: Observation): Finding[] {
+function unseen(arrows: readonly (CallEdge | EventEdge)[], observation: Observation): Finding[] {
   return arrows
-    .filter(({ name }) => !isTaken(observation, name))
+    .filter(({ name }) => !wasUsed(observation, name))
     .map(({ name }) => ({
-      code: 'never-seen',
+      code: 'unused-edge',
       severity: 'note',
-      at: name,
-      way: [],
-      says: `${name} is declared and was not taken while somebody looked`,
-      fix: 'Look for longer, or take it out if it is no longer needed.',
+      location: name,
+      path: [],
+      message: `${name} is declared but was not used during the observation`,
+      fix: 'Observe the system for longer, or remove the edge if it is no longer needed.',
     }))
 }

@@ -1,47 +1,56 @@
 /**
- * Findings: what is wrong with a declared system, each with its place, a sentence and a way out.
+ * The types of lint findings. A finding describes a problem in a system, its location, and how to
+ * fix it.
  */
 
-/** What is wrong. The codes are stable, and docs/reference/findings.md has a row for each. */
+/**
+ * Identifies the type of a finding. The codes are stable and are listed in
+ * docs/reference/findings.md.
+ */
 export type FindingCode =
   | 'cycle'
-  | 'shared-store'
+  | 'shared-database'
   | 'retry-without-key'
-  | 'deep'
-  | 'retries-multiply'
+  | 'deep-call-chain'
+  | 'retry-amplification'
   | 'attempts-do-not-fit'
   | 'deadline-outlives-caller'
-  | 'starved'
-  | 'edge-without-ask'
-  | 'central-point'
-  | 'event-unheard'
+  | 'deadline-overcommitted'
+  | 'unreachable-edge'
+  | 'single-point-of-failure'
+  | 'event-without-subscribers'
   | 'event-unordered'
   | 'route-shadowed'
-  | 'breaker-blind'
+  | 'breaker-window-too-short'
   | 'hedge-too-late'
   | 'attempt-too-short'
   | 'criticality-inversion'
   | 'bulkhead-too-small'
   | 'callee-must-shed'
-  | 'vulnerable'
+  | 'retry-storm-risk'
   | 'wide-fan-out'
-  | 'ghost'
-  | 'bound-broken'
+  | 'undeclared-edge'
+  | 'limit-exceeded'
   | 'first-attempt-too-short'
   | 'dead-letters'
-  | 'never-seen'
+  | 'unused-edge'
 
-/** An `error` cannot be run safely; a `warning` costs something; a `note` is worth knowing. */
+/**
+ * An `error` makes the system unsafe to run, a `warning` affects reliability or performance, and a
+ * `note` is informational.
+ */
 export type Severity = 'error' | 'warning' | 'note'
 
-/** One finding. */
+/** A problem that a lint found. */
 export interface Finding {
   readonly code: FindingCode
   readonly severity: Severity
-  /** The arrow, handler, store or event at fault. */
-  readonly at: string
-  /** The path at fault, as names of handlers; empty if it is not about a path. */
-  readonly way: readonly string[]
-  readonly says: string
+  /** The edge, handler, database or event that has the problem. */
+  readonly location: string
+  /**
+   * The names of the handlers on the affected path. It is empty if the finding is not about a path.
+   */
+  readonly path: readonly string[]
+  readonly message: string
   readonly fix: string
 }

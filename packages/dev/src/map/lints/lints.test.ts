@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chain, type Plan, planned } from '../../../../../test/support/map-systems.ts'
+import { chain, type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { at } from '../at.ts'
 import type { Finding, FindingCode } from './finding.ts'
-import { graphOf } from '../graph.ts'
+import { buildGraph } from '../graph.ts'
 import { callingOf } from '../analysis/call-graph.ts'
 import { lint } from './lints.ts'
-import { mapOf, type MapOptions } from '../system-map.ts'
+import { buildMap, type MapOptions } from '../system-map.ts'
 
 function found(plan: Plan, code: FindingCode, options: MapOptions = {}): readonly Finding[] {
-  return mapOf(planned(plan), options).findings.filter((each) => each.code === code)
+  return buildMap(buildSystem(plan), options).findings.filter((each) => each.code === code)
 }
 
 function one(plan: Plan, code: FindingCode, options: MapOptions = {}): Finding {
@@ -18,9 +18,9 @@ function one(plan: Plan, code: FindingCode, options: MapOptions = {}): Finding {
   return at(all, 0)
 }
 
-test('a chain of two with an event behind it has nothing wrong', () => {
-  const plan: Plan = { ...chain(['web', 'orders']), mail: { hears: ['orders'] } }
-  const { findings } = mapOf(planned({ ...plan, web: { ...plan['web'], hears: ['mail'] } }))
+test('a chain of two services with events has no errors or warnings', () => {
+  const plan: Plan = { ...chain(['web', 'orders']), mail: { subscribesTo: ['orders'] } }
+  const { findings } = buildMap(buildSystem({ ...plan, web: { ...plan['web'], subscribesTo: ['mail'] } }))
 
   assert.deepEqual(
     findings.filter(({ severity }) => severity !== 'note'),
@@ -28,7 +28,7 @@ test('a chain of two with an event behind it has nothing wrong', () => {
   )
 })
 
-test('a cycle of calls is an error that names the way around', () => {
+test('a cycle of calls is an error that lists its handlers', () => {
   const plan: Plan = {
     web: { calls: { a: {} } },
     a: { calls: { b: {} } },
@@ -38,75 +38,74 @@ test('a cycle of calls is an error that names the way around', () => {
   const cycle = one(plan, 'cycle')
 
   assert.equal(cycle.severity, 'error')
-  assert.equal(cycle.way.length, 3)
-  assert.deepEqual([...new Set(cycle.way)].toSorted(), ['a.ask', 'b.ask'])
-  assert.equal(cycle.way[0], cycle.way.at(-1))
+  assert.equal(cycle.path.length, 3)
+  assert.deepEqual([...new Set(cycle.path)].toSorted(), ['a.ask', 'b.ask'])
+  assert.equal(cycle.path[0], cycle.path.at(-1))
   assert.deepEqual(found({ ...plan, c: {}, b: {} }, 'cycle'), [])
 })
 
 test('a service that calls itself is a cycle', () => {
-  assert.deepEqual(one({ a: { calls: { a: {} } } }, 'cycle').way, ['a.ask', 'a.ask'])
+  assert.deepEqual(one({ a: { calls: { a: {} } } }, 'cycle').path, ['a.ask', 'a.ask'])
 })
 
-test('a cycle that goes over an event is none', () => {
-  const plan: Plan = { a: { calls: { b: {} }, hears: ['b'] }, b: {} }
+test('a loop that passes through an event is not a cycle', () => {
+  const plan: Plan = { a: { calls: { b: {} }, subscribesTo: ['b'] }, b: {} }
 
   assert.deepEqual(found(plan, 'cycle'), [])
 })
 
-test('two services that own one database are an error that names both', () => {
-  const shared = one({ a: { store: 'main' }, b: { store: 'main' }, c: {} }, 'shared-store')
+test('a shared database is an error that names both services', () => {
+  const shared = one({ a: { store: 'main' }, b: { store: 'main' }, c: {} }, 'shared-database')
 
-  assert.deepEqual(shared.way, ['a', 'b'])
-  assert.match(shared.says, /a and b declare one database/)
+  assert.deepEqual(shared.path, ['a', 'b'])
+  assert.match(shared.message, /a and b share a database/)
 })
 
-test('four calls on top of each other are a warning, seven an error, three neither', () => {
+test('a call depth of three is accepted, four is a warning, and seven is an error', () => {
   const names = Array.from({ length: 8 }, (_, index) => `s${index}`)
   const severities = (length: number): string[] =>
-    found(chain(names.slice(0, length), { retry: 1 }), 'deep').map(({ severity }) => severity)
+    found(chain(names.slice(0, length), { maxAttempts: 1 }), 'deep-call-chain').map(({ severity }) => severity)
 
   assert.deepEqual(severities(4), [])
   assert.deepEqual(severities(5), ['warning'])
   assert.deepEqual(severities(8), ['error'])
 })
 
-test('two layers that retry multiply, and the path is named; one layer does not', () => {
-  const multiplied = one(chain(['web', 'a', 'b'], { retry: 3 }), 'retries-multiply')
+test('retries in two layers are reported with their path, and retries in one layer are not', () => {
+  const multiplied = one(chain(['web', 'a', 'b'], { maxAttempts: 3 }), 'retry-amplification')
 
-  assert.match(multiplied.says, /one request may become 9 at b\.ask, and many become 1\.21 each/)
+  assert.match(multiplied.message, /one request can become 9 at b\.ask \(at most 1\.21 on average\)/)
   assert.equal(multiplied.severity, 'note')
-  assert.deepEqual(multiplied.way, ['web.ask', 'a.ask', 'b.ask'])
+  assert.deepEqual(multiplied.path, ['web.ask', 'a.ask', 'b.ask'])
   const outermost = {
-    ...chain(['web', 'a', 'b'], { retry: 1 }),
-    web: { calls: { a: { retry: 3 } } },
+    ...chain(['web', 'a', 'b'], { maxAttempts: 1 }),
+    web: { calls: { a: { maxAttempts: 3 } } },
   }
-  assert.deepEqual(found(outermost as Plan, 'retries-multiply'), [])
+  assert.deepEqual(found(outermost as Plan, 'retry-amplification'), [])
 })
 
-test('attempts for which there is no time are a warning', () => {
-  const plan = chain(['web', 'a'], { retry: 5, deadline: '100ms' })
+test('attempts that do not fit within the deadline are a warning', () => {
+  const plan = chain(['web', 'a'], { maxAttempts: 5, deadline: '100ms' })
 
-  assert.match(one(plan, 'attempts-do-not-fit').says, /100 ms has room for 1 of 5/)
+  assert.match(one(plan, 'attempts-do-not-fit').message, /100 ms deadline fits only 1 of 5/)
   assert.deepEqual(
-    found(chain(['web', 'a'], { retry: 5, deadline: '2s' }), 'attempts-do-not-fit'),
+    found(chain(['web', 'a'], { maxAttempts: 5, deadline: '2s' }), 'attempts-do-not-fit'),
     [],
   )
 })
 
-test('a deadline that its caller cannot wait for is a warning', () => {
+test("a deadline longer than the caller's is a warning", () => {
   const plan: Plan = {
     web: { calls: { a: { deadline: '1s' } } },
     a: { calls: { b: { deadline: '2s' } } },
     b: {},
   }
-  const { at: place, says } = one(plan, 'deadline-outlives-caller')
-
-  assert.equal(place, 'a>b.ask')
-  assert.match(says, /its 2 s cannot be used up: web>a\.ask gives a\.ask 1 s/)
+  const { location, message } = one(plan, 'deadline-outlives-caller')
+  assert.equal(location, 'a>b.ask')
+  assert.match(message, /the 2 s deadline cannot be fully used, because web>a\.ask gives a\.ask only 1 s/)
 })
 
-test('calls that together take longer than their caller waits are worth a note', () => {
+test("calls that together exceed the caller's deadline are a note", () => {
   const plan: Plan = {
     web: { calls: { a: { deadline: '1s' } } },
     a: { calls: { b: { deadline: '600ms' }, c: { deadline: '600ms' } } },
@@ -114,12 +113,12 @@ test('calls that together take longer than their caller waits are worth a note',
     c: {},
   }
 
-  assert.match(one(plan, 'starved').says, /its 2 calls may take 1\.2 s/)
-  assert.deepEqual(found(plan, 'starved', { causes: { 'a.ask': { calls: { 'a>b.ask': 1 } } } }), [])
+  assert.match(one(plan, 'deadline-overcommitted').message, /its 2 calls can take 1\.2 s/)
+  assert.deepEqual(found(plan, 'deadline-overcommitted', { causes: { 'a.ask': { calls: { 'a>b.ask': 1 } } } }), [])
 })
 
-test('a retry of what may act twice is an error, however it was declared', () => {
-  const map = mapOf(planned(chain(['web', 'a'], { retry: 3 })))
+test('retrying a call that is not idempotent is an error, even if the declaration was accepted', () => {
+  const map = buildMap(buildSystem(chain(['web', 'a'], { maxAttempts: 3 })))
   const calls = map.calls.map((each) => ({
     ...each,
     arrow: { ...each.arrow, isRepeatable: false },
@@ -134,33 +133,33 @@ test('an edge that no handler can use is a warning', () => {
   const plan: Plan = chain(['web', 'a'])
   const options: MapOptions = { causes: { 'web.ask': { calls: {} } } }
 
-  assert.equal(one(plan, 'edge-without-ask', options).at, 'web>a.ask')
-  assert.deepEqual(found(plan, 'edge-without-ask'), [])
+  assert.equal(one(plan, 'unreachable-edge', options).location, 'web>a.ask')
+  assert.deepEqual(found(plan, 'unreachable-edge'), [])
 })
 
-test('a service that all paths need is named, and with it its store', () => {
+test('a service that all paths depend on is reported, and so is its database', () => {
   const calls = { hub: {} }
-  const plan: Plan = { a: { calls }, b: { calls }, hub: { hears: ['a', 'b'] } }
+  const plan: Plan = { a: { calls }, b: { calls }, hub: { subscribesTo: ['a', 'b'] } }
 
   assert.deepEqual(
-    found(plan, 'central-point').map((each) => each.at),
+    found(plan, 'single-point-of-failure').map((each) => each.location),
     ['hub', 'db(hub)'],
   )
   const softened = { calls: { hub: { hasFallback: true } } }
-  assert.deepEqual(found({ a: softened, b: softened, hub: plan['hub'] ?? {} }, 'central-point'), [])
+  assert.deepEqual(found({ a: softened, b: softened, hub: plan['hub'] ?? {} }, 'single-point-of-failure'), [])
 })
 
-test('an event that nobody hears is worth a note', () => {
-  const plan: Plan = { a: { hears: ['b'] }, b: {} }
+test('an event without subscribers is a note', () => {
+  const plan: Plan = { a: { subscribesTo: ['b'] }, b: {} }
 
   assert.deepEqual(
-    found(plan, 'event-unheard').map((each) => each.at),
+    found(plan, 'event-without-subscribers').map((each) => each.location),
     ['a.told'],
   )
 })
 
-test('N1: callers stand before their callees', () => {
-  const { handlers, steps } = callingOf(graphOf(planned(chain(['c', 'b', 'a', 'd']))))
+test('N1: callers come before their callees', () => {
+  const { handlers, steps } = callingOf(buildGraph(buildSystem(chain(['c', 'b', 'a', 'd']))))
 
   for (const [place, each] of steps.entries()) for (const { to } of each) assert.ok(to > place)
   assert.deepEqual(
@@ -169,10 +168,10 @@ test('N1: callers stand before their callees', () => {
   )
 })
 
-test('of two services with one public route the second is named, whatever its parameters are called', () => {
+test('the second of two services with the same public route is reported, even if the parameter names differ', () => {
   const shop = { route: 'GET /orders/:id' } as const
-  const desk = { route: 'GET /orders/:orderId' } as const
+  const admin = { route: 'GET /orders/:orderId' } as const
 
-  assert.equal(one({ shop, desk }, 'route-shadowed').at, 'desk.ask')
-  assert.deepEqual(found({ shop, desk: { route: 'GET /desk' } }, 'route-shadowed'), [])
+  assert.equal(one({ shop, admin }, 'route-shadowed').location, 'admin.ask')
+  assert.deepEqual(found({ shop, admin: { route: 'GET /admin' } }, 'route-shadowed'), [])
 })

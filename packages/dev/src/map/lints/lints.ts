@@ -1,29 +1,29 @@
 /**
- * Lints: what a declaration says about itself that its author did not mean.
+ * Structural lints, which find likely mistakes in a system's declarations.
  *
- * Each lint is one function from the numbers to findings, and none knows of the others. They judge
- * what is declared; `drift.ts` judges what was seen.
+ * Each lint is an independent function from the system's metrics to findings. These lints check
+ * only the declarations. `drift.ts` compares them with observed behavior.
  */
 import {
   DEADLINE_MS_DEFAULT,
   DELIVERY_MS_MAX,
   routeShape,
-  countText,
-  durationText,
+  formatCount,
+  formatDuration,
   plural,
 } from 'holdfast/internal'
 import { at } from '../at.ts'
 import type { Calling } from '../analysis/call-graph.ts'
 import type { Finding } from './finding.ts'
-import { type CallArrow, type HandlerNode, loosestByName } from '../graph.ts'
+import { type CallEdge, type HandlerNode, loosestByName } from '../graph.ts'
 import type { Path } from '../path.ts'
-import type { CallNumbers, Numbers } from '../system-map.ts'
+import type { CallNumbers, Numbers } from '../metrics.ts'
 
-/** Calls on top of each other from which a path is deep, and from which it is an error. */
+/** The call depths at which a path gets a warning and an error. */
 const DEPTH_WARNING = 4
 const DEPTH_ERROR = 7
 
-/** Everything that the lints find, errors first. */
+/** Runs all structural lints and returns their findings. */
 export function lint(numbers: Numbers): readonly Finding[] {
   const { graph, calling, calls, paths } = numbers
   const arrows = loosestByName(graph.calls)
@@ -48,10 +48,10 @@ function cycles({ rings, handlers }: Calling): Finding[] {
     return {
       code: 'cycle',
       severity: 'error',
-      at: at(names, 0),
-      way,
-      says: `${way.join(' > ')}: each can wait for itself, so that nothing bounds the requests`,
-      fix: 'Replace one of the calls by an event, or say in `causes` that it is not made.',
+      location: at(names, 0),
+      path: way,
+      message: `${way.join(' > ')} is a cycle of synchronous calls, so the number of requests is unbounded`,
+      fix: 'Replace one of the calls with an event, or use `causes` to declare that it is never made.',
     }
   })
 }
@@ -60,12 +60,12 @@ function sharedStores({ graph }: Numbers): Finding[] {
   return graph.stores
     .filter(({ owners }) => owners.length > 1)
     .map(({ name, owners }) => ({
-      code: 'shared-store',
+      code: 'shared-database',
       severity: 'error',
-      at: name,
-      way: owners,
-      says: `${owners.join(' and ')} declare one database, so neither can change it alone`,
-      fix: 'Give each service its own migrations; let one of them ask or hear the other.',
+      location: name,
+      path: owners,
+      message: `${owners.join(' and ')} share a database, so they cannot change its schema independently`,
+      fix: 'Give each service its own migrations, and share data through calls or events.',
     }))
 }
 
@@ -76,10 +76,10 @@ function unkeyed({ arrow }: CallNumbers): Finding[] {
     {
       code: 'retry-without-key',
       severity: 'error',
-      at: name,
-      way: [],
-      says: `${name} is tried up to ${policy.attemptsMax} times, and each time may act again`,
-      fix: 'Give the command a `key` in its contract, or take the retry out.',
+      location: name,
+      path: [],
+      message: `${name} makes up to ${policy.attemptsMax} attempts without an idempotency key, so it may take effect more than once`,
+      fix: 'Add an `idempotencyKey` to the command in its contract, or set `maxAttempts: 1`.',
     },
   ]
 }
@@ -91,10 +91,10 @@ function misfits({ arrow, fit }: CallNumbers): Finding[] {
     {
       code: 'attempts-do-not-fit',
       severity: 'warning',
-      at: arrow.name,
-      way: [],
-      says: `${durationText(deadlineMs)} has room for ${fit.fast} of ${attemptsMax} attempts if the waits between them are long`,
-      fix: 'Raise the deadline, or declare as many attempts as fit.',
+      location: arrow.name,
+      path: [],
+      message: `with maximum backoff, the ${formatDuration(deadlineMs)} deadline fits only ${fit.fast} of ${attemptsMax} attempts`,
+      fix: 'Raise the deadline, or lower `maxAttempts`.',
     },
   ]
 }
@@ -103,40 +103,43 @@ function deep({ name, depth }: Path): Finding[] {
   if (depth.calls < DEPTH_WARNING || !Number.isFinite(depth.calls)) return []
   return [
     {
-      code: 'deep',
+      code: 'deep-call-chain',
       severity: depth.calls >= DEPTH_ERROR ? 'error' : 'warning',
-      at: name,
-      way: depth.way,
-      says: `it is ${plural(depth.calls, 'call')} deep: ${depth.way.join(' > ')}`,
-      fix: 'Let a handler in the middle hear an event instead of being asked.',
+      location: name,
+      path: depth.path,
+      message: `the call chain is ${plural(depth.calls, 'call')} deep: ${depth.path.join(' > ')}`,
+      fix: 'Replace a call in the middle of the chain with an event.',
     },
   ]
 }
 
-/** Two layers that retry multiply; a budget on each bounds what many requests add up to, not one. */
+/**
+ * Retries in several layers multiply. Retry budgets limit the average over many requests, but not a
+ * single request.
+ */
 function multiplied(
   { name, amplification }: Path,
-  arrows: ReadonlyMap<string, CallArrow>,
+  arrows: ReadonlyMap<string, CallEdge>,
 ): Finding[] {
-  const { way, bounded, product } = amplification
-  const retrying = way.slice(1).filter((callee, index) => {
-    const policy = arrows.get(`${serviceOf(at(way, index))}>${callee}`)?.policy
+  const { path, bounded, product } = amplification
+  const retrying = path.slice(1).filter((callee, index) => {
+    const policy = arrows.get(`${serviceOf(at(path, index))}>${callee}`)?.policy
     return policy !== undefined && policy.attemptsMax > 1
   })
   if (retrying.length < 2 || !Number.isFinite(product)) return []
   return [
     {
-      code: 'retries-multiply',
+      code: 'retry-amplification',
       severity: bounded < product ? 'note' : 'warning',
-      at: name,
-      way,
-      says: `${retrying.length} layers retry: one request may become ${countText(product)} at ${at(way, way.length - 1)}, and many become ${countText(bounded)} each`,
-      fix: 'Let one layer retry, best the one next to the failure: declare `retry: 1` on the others.',
+      location: name,
+      path,
+      message: `${retrying.length} layers retry, so one request can become ${formatCount(product)} at ${at(path, path.length - 1)} (at most ${formatCount(bounded)} on average)`,
+      fix: 'Retry in one layer only, preferably the one closest to the failure, and set `maxAttempts: 1` on the others.',
     },
   ]
 }
 
-function answers({ target, operation }: CallArrow): string {
+function answers({ target, operation }: CallEdge): string {
   return `${target}.${operation}`
 }
 
@@ -144,9 +147,9 @@ function serviceOf(handler: string): string {
   return handler.split(/[.<]/, 1)[0] ?? handler
 }
 
-/** A callee whose own calls may take longer than anybody waits for it. */
+/** Finds handlers whose calls can take longer than their own callers wait. */
 function starved({ graph, calls }: Numbers): Finding[] {
-  const tookMs = new Map(calls.map(({ arrow, enforcedMs }) => [arrow, enforcedMs]))
+  const durationMs = new Map(calls.map(({ arrow, enforcedMs }) => [arrow, enforcedMs]))
   const incoming = Map.groupBy(calls, ({ arrow }) => answers(arrow))
   return graph.handlers.flatMap((handler) => {
     const given = givenMs(handler, incoming.get(handler.name) ?? [])
@@ -154,15 +157,16 @@ function starved({ graph, calls }: Numbers): Finding[] {
     const longest = handler.calls.find(({ arrow }) => arrow.policy.deadlineMs > given.ms)
     if (longest !== undefined) return [outlives(handler, longest.arrow, given)]
     const sumMs = handler.calls.reduce(
-      // The loosest of several arrows, which `causes` names, has no number of its own.
-      (sum, { arrow, times }) => sum + times * (tookMs.get(arrow) ?? arrow.policy.deadlineMs),
+      // An edge that `causes` refers to may be merged from several, and then has no computed
+      // latency.
+      (sum, { arrow, times }) => sum + times * (durationMs.get(arrow) ?? arrow.policy.deadlineMs),
       0,
     )
     return sumMs > given.ms ? [starvedBy(handler, sumMs, given)] : []
   })
 }
 
-/** The least time that a handler is given, and by whom. */
+/** The shortest deadline that a handler runs under, and where it comes from. */
 interface Given {
   readonly ms: number
   readonly by: string
@@ -173,31 +177,31 @@ function givenMs(
   incoming: readonly CallNumbers[],
 ): Given | undefined {
   const all = incoming.map(({ arrow }) => ({ ms: arrow.policy.deadlineMs, by: arrow.name }))
-  if (kind === 'subscription') all.push({ ms: DELIVERY_MS_MAX, by: 'the delivery of an event' })
+  if (kind === 'subscription') all.push({ ms: DELIVERY_MS_MAX, by: 'event delivery' })
   if (route !== undefined)
-    all.push({ ms: DEADLINE_MS_DEFAULT, by: 'a caller that names no deadline' })
+    all.push({ ms: DEADLINE_MS_DEFAULT, by: 'a request without a deadline' })
   return all.toSorted((a, b) => a.ms - b.ms)[0]
 }
 
-function outlives(handler: HandlerNode, arrow: CallArrow, given: Given): Finding {
+function outlives(handler: HandlerNode, arrow: CallEdge, given: Given): Finding {
   return {
     code: 'deadline-outlives-caller',
     severity: 'warning',
-    at: arrow.name,
-    way: [handler.name, answers(arrow)],
-    says: `its ${durationText(arrow.policy.deadlineMs)} cannot be used up: ${given.by} gives ${handler.name} ${durationText(given.ms)}`,
-    fix: 'Declare a deadline below the one above it, so that an answer is left to give.',
+    location: arrow.name,
+    path: [handler.name, answers(arrow)],
+    message: `the ${formatDuration(arrow.policy.deadlineMs)} deadline cannot be fully used, because ${given.by} gives ${handler.name} only ${formatDuration(given.ms)}`,
+    fix: "Set a deadline shorter than the caller's, so that the handler has time to respond.",
   }
 }
 
 function starvedBy({ name, calls }: HandlerNode, sumMs: number, given: Given): Finding {
   return {
-    code: 'starved',
+    code: 'deadline-overcommitted',
     severity: 'note',
-    at: name,
-    way: [name],
-    says: `its ${plural(calls.length, 'call')} may take ${durationText(sumMs)} one after the other, and ${given.by} gives ${durationText(given.ms)}`,
-    fix: 'Shorten the deadlines, ask at the same time, or name in `causes` which calls it makes.',
+    location: name,
+    path: [name],
+    message: `its ${plural(calls.length, 'call')} can take ${formatDuration(sumMs)} in sequence, but ${given.by} allows only ${formatDuration(given.ms)}`,
+    fix: 'Shorten the deadlines, make the calls concurrently, or list the calls that it actually makes in `causes`.',
   }
 }
 
@@ -207,12 +211,12 @@ function unusable({ graph }: Numbers): Finding[] {
   )
   const lost = graph.calls.filter(({ source }) => !usable.has(source))
   return [...Map.groupBy(lost, ({ source }) => source)].map(([source, arrows]) => ({
-    code: 'edge-without-ask',
+    code: 'unreachable-edge',
     severity: 'warning',
-    at: at(arrows, 0).name,
-    way: [],
-    says: `${source} uses ${plural(arrows.length, 'operation')} of others, and none of its handlers has an \`ask\` to call them from`,
-    fix: 'Write the handler as `after(ask, run)`, or take the edge out of `uses`.',
+    location: at(arrows, 0).name,
+    path: [],
+    message: `${source} has edges to ${plural(arrows.length, 'operation')}, but none of its handlers has a prepare phase in which to make calls`,
+    fix: 'Write the handler as `withPrepare(prepare, run)`, or remove the edge from `uses`.',
   }))
 }
 
@@ -222,12 +226,12 @@ function central({ graph, paths }: Numbers): Finding[] {
   return [...graph.services, ...graph.stores]
     .filter(({ name }) => paths.every(({ availability }) => availability.needs.includes(name)))
     .map(({ name }) => ({
-      code: 'central-point',
+      code: 'single-point-of-failure',
       severity: 'warning',
-      at: name,
-      way: [],
-      says: `all ${paths.length} paths need ${name}: when it stops, everything stops`,
-      fix: 'Keep a copy where it is read, fed by its events, or declare a fallback.',
+      location: name,
+      path: [],
+      message: `all ${paths.length} paths depend on ${name}, so the whole system fails when it does`,
+      fix: 'Keep a local copy of its data, updated by its events, or declare a fallback.',
     }))
 }
 
@@ -237,12 +241,12 @@ function unheard({ graph }: Numbers): Finding[] {
   return [...emitted]
     .filter((each) => !heard.has(each))
     .map((name) => ({
-      code: 'event-unheard',
+      code: 'event-without-subscribers',
       severity: 'note',
-      at: name,
-      way: [],
-      says: `nobody in the system subscribes to ${name}`,
-      fix: 'Leave it if somebody outside will; otherwise take it out of the contract.',
+      location: name,
+      path: [],
+      message: `no service in the system subscribes to ${name}`,
+      fix: 'Remove the event from the contract, unless it has subscribers outside the system.',
     }))
 }
 
@@ -252,10 +256,10 @@ function unordered({ graph }: Numbers): Finding[] {
     .map(({ name, source, event }) => ({
       code: 'event-unordered',
       severity: 'note',
-      at: name,
-      way: [],
-      says: `${source}.${event} has no key, so it may arrive in any order`,
-      fix: 'Give the event a `key` in its contract if a later one may not overtake an earlier one.',
+      location: name,
+      path: [],
+      message: `${source}.${event} has no ordering key, so its events may arrive in any order`,
+      fix: 'If order matters, add an `orderingKey` to the event in its contract.',
     }))
 }
 
@@ -269,10 +273,10 @@ function shadowed({ graph }: Numbers): Finding[] {
       more.map(({ name, route }) => ({
         code: 'route-shadowed',
         severity: 'note',
-        at: name,
-        way: [],
-        says: `${first?.name} has the route ${route}, too: behind one door nobody reaches this one`,
-        fix: 'Give one of them another route, or each service a door of its own.',
+        location: name,
+        path: [],
+        message: `${first?.name} also has the route ${route}, so this handler is unreachable when both share a public port`,
+        fix: 'Change one of the routes, or give each service its own public port.',
       })),
   )
 }

@@ -1,35 +1,37 @@
 /**
- * The numbers are worked out by hand: two ways in at 100 a second that both reach the third service
- * are 200 a second there, 220 with retries; 200 a second that may stay 1 s are 200 in the air.
+ * Tests for the load lints, with expected values computed by hand.
+ *
+ * Two entry points at 100 requests per second send 200 per second to the service that both call, or
+ * 220 with retries. At up to 1 s each, that is 200 calls in flight.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chain, type Plan, planned } from '../../../../../test/support/map-systems.ts'
+import { chain, type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
 import type { FindingCode } from './finding.ts'
-import { mapOf, type MapOptions, type SystemMap } from '../system-map.ts'
-import { textOf } from '../render/text.ts'
+import { buildMap, type MapOptions, type SystemMap } from '../system-map.ts'
+import { renderText } from '../render/text.ts'
 
 const diamond: Plan = {
-  web: { calls: { stock: { retry: 3 } }, route: 'GET /web' },
-  app: { calls: { stock: { retry: 3 } }, route: 'GET /app' },
+  web: { calls: { stock: { maxAttempts: 3 } }, route: 'GET /web' },
+  app: { calls: { stock: { maxAttempts: 3 } }, route: 'GET /app' },
   stock: {},
 }
 
 function says(map: SystemMap, code: FindingCode): readonly string[] {
-  return map.findings.filter((each) => each.code === code).map((each) => each.says)
+  return map.findings.filter((each) => each.code === code).map((each) => each.message)
 }
 
 function drawn(options: MapOptions): SystemMap {
-  return mapOf(planned(diamond), options)
+  return buildMap(buildSystem(diamond), options)
 }
 
-/** So many services that all call one. */
+/** Builds a plan in which `count` services call the same service. */
 function callers(count: number): Plan {
   const names = Array.from({ length: count }, (_, index) => `c${index}`)
   return { ...Object.fromEntries(names.map((each) => [each, { calls: { stock: {} } }])), stock: {} }
 }
 
-/** One service that calls so many. */
+/** Builds a plan in which one service calls `count` others. */
 function fan(count: number): Plan {
   const names = Array.from({ length: count }, (_, index) => `s${index}`)
   return {
@@ -38,7 +40,7 @@ function fan(count: number): Plan {
   }
 }
 
-test('what arrives at a service is what arrives at the doors that lead to it, and retries', () => {
+test('the load on a service is the sum of its entry points plus retries', () => {
   const map = drawn({ ratePerSecond: 100, capacityPerSecond: { stock: 330 } })
   const stock = map.demands.find(({ service }) => service === 'stock')
 
@@ -46,50 +48,50 @@ test('what arrives at a service is what arrives at the doors that lead to it, an
   assert.ok(Math.abs(stock.worstPerSecond - 220) < 1e-9)
   assert.ok(Math.abs((stock.margin ?? 0) - 1.5) < 1e-9)
   assert.match(
-    textOf(map).join('\n'),
-    /stock +200 requests a second, 220 with retries; it answers 330: margin 1\.5/,
+    renderText(map).join('\n'),
+    /stock +200 requests\/s, 220 with retries; capacity 330, headroom 1\.5/,
   )
-  assert.deepEqual(says(map, 'vulnerable'), [])
+  assert.deepEqual(says(map, 'retry-storm-risk'), [])
 })
 
-test('where retries alone may bring more than a service answers, it is vulnerable', () => {
+test('a service is at risk of a retry storm if retries can exceed its capacity', () => {
   const map = drawn({ ratePerSecond: 100, capacityPerSecond: { stock: 210 } })
 
-  assert.deepEqual(says(map, 'vulnerable'), [
-    'up to 220 requests a second may come to stock, retries included, and it answers 210: only its admission keeps it up when something fails',
+  assert.deepEqual(says(map, 'retry-storm-risk'), [
+    'stock can receive 220 requests per second including retries, but its capacity is 210, so only admission control protects it during a failure',
   ])
 })
 
-test("by Little's law a bulkhead of 64 is too small for 100 calls in the air, and two processes are not", () => {
+test('a bulkhead of 64 is too small for 100 calls in flight with one instance, but not with two', () => {
   const one = drawn({ ratePerSecond: 100 })
   const two = drawn({ ratePerSecond: 100, instances: { web: 2, app: 2 } })
 
   assert.equal(says(one, 'bulkhead-too-small').length, 2)
   assert.match(
     says(one, 'bulkhead-too-small')[0] ?? '',
-    /100 calls may be in the air at worst, and the edge allows 64 to all processes of web/,
+    /up to 100 calls can be in flight, but the edge allows 64 across all instances of web/,
   )
   assert.deepEqual(says(two, 'bulkhead-too-small'), [])
 })
 
-test('seven callers may send more than one process takes in, and six may not', () => {
-  assert.deepEqual(says(mapOf(planned(callers(7))), 'callee-must-shed'), [
-    '7 callers may have 448 requests at stock at once, and it takes in 256: the rest is refused',
+test('seven callers oversubscribe one instance, and six do not', () => {
+  assert.deepEqual(says(buildMap(buildSystem(callers(7))), 'callee-must-shed'), [
+    '7 callers can send 448 concurrent requests to stock, which admits 256 and rejects the rest',
   ])
-  assert.deepEqual(says(mapOf(planned(callers(6))), 'callee-must-shed'), [])
+  assert.deepEqual(says(buildMap(buildSystem(callers(6))), 'callee-must-shed'), [])
 })
 
-test('eleven calls meet the slowest percent of one in ten requests, three do not', () => {
+test('a fan-out of eleven calls is reported, and a fan-out of three is not', () => {
   assert.match(
-    says(mapOf(planned(fan(11))), 'wide-fan-out')[0] ?? '',
-    /one request makes 11 calls, .* met by 10\.5 % of requests/,
+    says(buildMap(buildSystem(fan(11))), 'wide-fan-out')[0] ?? '',
+    /one request makes 11 calls, so 10\.5% of requests/,
   )
-  assert.deepEqual(says(mapOf(planned(fan(3))), 'wide-fan-out'), [])
+  assert.deepEqual(says(buildMap(buildSystem(fan(3))), 'wide-fan-out'), [])
 })
 
-test('D2: behind a loop the demand is unbounded, and said so', () => {
+test('D2: the load downstream of a cycle is reported as unbounded', () => {
   const loop: Plan = { ...chain(['a', 'b']), b: { calls: { a: {} }, route: 'GET /b' } }
-  const { demands } = mapOf(planned(loop), { ratePerSecond: 1, capacityPerSecond: { a: 5 } })
+  const { demands } = buildMap(buildSystem(loop), { ratePerSecond: 1, capacityPerSecond: { a: 5 } })
 
   assert.deepEqual(
     demands.map(({ ratePerSecond, margin }) => [ratePerSecond, margin]),
@@ -100,7 +102,7 @@ test('D2: behind a loop the demand is unbounded, and said so', () => {
   )
 })
 
-test('a capacity of nobody, and none at all, are refused by name', () => {
-  assert.throws(() => drawn({ capacityPerSecond: { shop: 1 } }), /'shop' is no service of it/)
-  assert.throws(() => drawn({ instances: { stock: 0 } }), /'stock' .* 0 is not above 0/)
+test('a capacity for an unknown service, or zero instances, throws an error that names the service', () => {
+  assert.throws(() => drawn({ capacityPerSecond: { shop: 1 } }), /'shop' is not a service in this system/)
+  assert.throws(() => drawn({ instances: { stock: 0 } }), /'stock' .* 0 is not greater than 0/)
 })

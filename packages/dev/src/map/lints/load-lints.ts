@@ -1,27 +1,31 @@
 /**
- * Lints of load: permits, processes and capacities that do not fit what arrives.
+ * Load lints, which find concurrency limits, instance counts and capacities that are too small for
+ * the load.
  *
- * Where nobody says how much arrives, only the sum of the permits can be judged.
+ * Without a request rate, only the sum of the concurrency limits and the fan-out can be checked.
  *
- * Source: Little's law for what is in the air; Bronson et al., "Metastable Failures in Distributed
- * Systems" (2021), for the load that keeps a service down after its cause is gone.
+ * Based on Little's law for calls in flight, and on Bronson et al., "Metastable Failures in
+ * Distributed Systems" (2021), for overload that persists after its cause is gone.
  */
-import { INSIDE_MAX, countText, plural } from 'holdfast/internal'
+import { REQUESTS_IN_FLIGHT_MAX, formatCount, plural } from 'holdfast/internal'
 import type { Finding } from './finding.ts'
-import type { CallArrow } from '../graph.ts'
+import type { CallEdge } from '../graph.ts'
 import type { Demand } from '../analysis/load.ts'
-import type { CallNumbers, Numbers } from '../system-map.ts'
+import type { CallNumbers, Numbers } from '../metrics.ts'
 
-/** Processes of a service. */
+/** Returns the number of instances of a service. */
 export type Instances = (service: string) => number
 
-/** A callee sees the permits of all its callers at once only if all of them are in trouble. */
+/**
+ * Callers rarely all reach their concurrency limits at once, so the sum may exceed the callee's
+ * limit by this factor.
+ */
 const CROWD_SHARE = 1.5
 
-/** Calls of one request from which the slow one is met by one request in ten. */
+/** A fan-out is reported if at least this fraction of requests includes a slow call. */
 const WIDE_SHARE = 0.1
 
-/** What the load says against the declaration. */
+/** Returns the findings about load and capacity. */
 export function loadLints(numbers: Numbers, instances: Instances): readonly Finding[] {
   return [
     ...numbers.calls.flatMap((each) => tight(each, instances)),
@@ -31,7 +35,7 @@ export function loadLints(numbers: Numbers, instances: Instances): readonly Find
   ]
 }
 
-/** Little's law against the bulkhead of the edge. */
+/** Compares the calls in flight, by Little's law, with the edge's bulkhead. */
 function tight({ arrow, inFlight }: CallNumbers, instances: Instances): Finding[] {
   const permits = arrow.resolved.edge.bulkhead.inFlightMax * instances(arrow.source)
   if (inFlight === undefined || inFlight <= permits) return []
@@ -39,15 +43,17 @@ function tight({ arrow, inFlight }: CallNumbers, instances: Instances): Finding[
     {
       code: 'bulkhead-too-small',
       severity: 'warning',
-      at: arrow.name,
-      way: [],
-      says: `at that rate ${countText(inFlight)} calls may be in the air at worst, and the edge allows ${permits} to all processes of ${arrow.source}`,
-      fix: 'Raise `concurrency`, lower the deadline, or run more processes; what does not fit is refused.',
+      location: arrow.name,
+      path: [],
+      message: `at this rate, up to ${formatCount(inFlight)} calls can be in flight, but the edge allows ${permits} across all instances of ${arrow.source}`,
+      fix: 'Raise `concurrency`, lower the deadline, or run more instances. Excess calls are rejected.',
     },
   ]
 }
 
-/** Callers that together may send more than the callee takes in. */
+/**
+ * Finds services whose callers can together send more concurrent requests than the service admits.
+ */
 function crowded({ graph }: Numbers, instances: Instances): Finding[] {
   const ours = new Set(graph.services.filter((each) => !each.isForeign).map(({ name }) => name))
   const byTarget = Map.groupBy(graph.calls, ({ target }) => target)
@@ -57,23 +63,26 @@ function crowded({ graph }: Numbers, instances: Instances): Finding[] {
       (sum, [source, own]) => sum + permitsOf(own) * instances(source),
       0,
     )
-    const room = INSIDE_MAX * instances(target)
+    const room = REQUESTS_IN_FLIGHT_MAX * instances(target)
     if (!ours.has(target) || permits <= room * CROWD_SHARE) return []
     return [
       {
         code: 'callee-must-shed',
         severity: 'note',
-        at: target,
-        way: callers.map(([source]) => source),
-        says: `${plural(callers.length, 'caller')} may have ${permits} requests at ${target} at once, and it takes in ${room}: the rest is refused`,
-        fix: 'Lower the `concurrency` of the callers, run more processes of it, or leave it: refusing is what protects it.',
+        location: target,
+        path: callers.map(([source]) => source),
+        message: `${plural(callers.length, 'caller')} can send ${permits} concurrent requests to ${target}, which admits ${room} and rejects the rest`,
+        fix: "Lower the callers' `concurrency`, or run more instances of the callee. No change is needed if load shedding is acceptable.",
       },
     ]
   })
 }
 
-/** What one process may have in the air over these arrows: all operations of an edge share its permits. */
-function permitsOf(arrows: readonly CallArrow[]): number {
+/**
+ * Returns the total concurrency limit of these edges for one instance. All operations of an edge
+ * share its limit.
+ */
+function permitsOf(arrows: readonly CallEdge[]): number {
   const edges = new Set(arrows.map(({ resolved }) => resolved.edge))
   return [...edges].reduce((sum, { bulkhead }) => sum + bulkhead.inFlightMax, 0)
 }
@@ -82,12 +91,12 @@ function vulnerable({ service, worstPerSecond, capacityPerSecond, margin }: Dema
   if (margin === undefined || capacityPerSecond === undefined || margin >= 1) return []
   return [
     {
-      code: 'vulnerable',
+      code: 'retry-storm-risk',
       severity: 'warning',
-      at: service,
-      way: [],
-      says: `up to ${countText(worstPerSecond)} requests a second may come to ${service}, retries included, and it answers ${countText(capacityPerSecond)}: only its admission keeps it up when something fails`,
-      fix: 'Give it more capacity, or let fewer layers above it retry.',
+      location: service,
+      path: [],
+      message: `${service} can receive ${formatCount(worstPerSecond)} requests per second including retries, but its capacity is ${formatCount(capacityPerSecond)}, so only admission control protects it during a failure`,
+      fix: 'Add capacity, or retry in fewer of the layers that call it.',
     },
   ]
 }
@@ -98,9 +107,9 @@ function wide({ paths }: Numbers): Finding[] {
     .map(({ name, fanOut }) => ({
       code: 'wide-fan-out',
       severity: 'note',
-      at: name,
-      way: [],
-      says: `one request makes ${countText(fanOut.calls)} calls, so the slowest 1 % of each is met by ${countText(100 * fanOut.tailShare)} % of requests`,
-      fix: 'Ask for many things in one call, keep a copy fed by events, or declare a hedge on the slowest.',
+      location: name,
+      path: [],
+      message: `one request makes ${formatCount(fanOut.calls)} calls, so ${formatCount(100 * fanOut.tailShare)}% of requests include a call that exceeds its p99 latency`,
+      fix: 'Batch the calls, keep a local copy of the data that is updated by events, or hedge the slowest call.',
     }))
 }

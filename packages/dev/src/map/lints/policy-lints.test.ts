@@ -1,48 +1,48 @@
 /**
- * Each lint of a policy is shown once where it speaks and once where it is silent.
+ * Tests each policy lint with one system that triggers it and one that does not.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chain, type Plan, planned } from '../../../../../test/support/map-systems.ts'
+import { chain, type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
 import type { Finding, FindingCode } from './finding.ts'
-import { mapOf, type MapOptions } from '../system-map.ts'
-import { textOf } from '../render/text.ts'
+import { buildMap, type MapOptions } from '../system-map.ts'
+import { renderText } from '../render/text.ts'
 
 function found(plan: Plan, code: FindingCode, options: MapOptions = {}): readonly Finding[] {
-  return mapOf(planned(plan), options).findings.filter((each) => each.code === code)
+  return buildMap(buildSystem(plan), options).findings.filter((each) => each.code === code)
 }
 
-test('a breaker that looks back less than two attempts hears of silence late', () => {
-  const [blind] = found(chain(['web', 'a'], { deadline: '9s' }), 'breaker-blind')
+test('a circuit breaker window shorter than two attempts is reported', () => {
+  const [blind] = found(chain(['web', 'a'], { deadline: '9s' }), 'breaker-window-too-short')
 
-  assert.match(blind?.says ?? '', /an attempt may take 5\.4 s, and its breaker looks back 10 s/)
-  assert.deepEqual(found(chain(['web', 'a'], { deadline: '8s' }), 'breaker-blind'), [])
+  assert.match(blind?.message ?? '', /an attempt can take 5\.4 s, but the circuit breaker window is only 10 s/)
+  assert.deepEqual(found(chain(['web', 'a'], { deadline: '8s' }), 'breaker-window-too-short'), [])
 })
 
-test('a hedge after the end of the first attempt is never sent', () => {
+test('a hedge delay that reaches the timeout of the first attempt is reported', () => {
   const late = chain(['web', 'a'], { deadline: '1s', hedge: '600ms' })
   const [finding] = found(late, 'hedge-too-late')
 
-  assert.match(finding?.says ?? '', /asked after 600 ms, and the first is given up after 600 ms/)
+  assert.match(finding?.message ?? '', /start after 600 ms and the first attempt times out after 600 ms/)
   assert.deepEqual(
     found(chain(['web', 'a'], { deadline: '1s', hedge: '80ms' }), 'hedge-too-late'),
     [],
   )
 })
 
-test('a hedge that no attempt is left for is not promised, and told', () => {
-  const map = mapOf(planned(chain(['web', 'a'], { deadline: '1s', hedge: '80ms', retry: 1 })))
+test('a hedge on an edge with one attempt is reported and left out of the edge label', () => {
+  const map = buildMap(buildSystem(chain(['web', 'a'], { deadline: '1s', hedge: '80ms', maxAttempts: 1 })))
   const findings = map.findings.filter(({ code }) => code === 'hedge-too-late')
 
-  assert.match(findings[0]?.says ?? '', /there is never a hedge/)
-  assert.doesNotMatch(textOf(map).join('\n'), /asked twice/)
+  assert.match(findings[0]?.message ?? '', /the hedge is never sent/)
+  assert.doesNotMatch(renderText(map).join('\n'), /hedged after/)
 })
 
-test('work that outlasts the first attempt is sent twice, and that is known beforehand', () => {
-  const plan = chain(['web', 'a'], { deadline: '1s', retry: 3 })
+test('a callee that takes longer than the timeout of the first attempt is reported', () => {
+  const plan = chain(['web', 'a'], { deadline: '1s', maxAttempts: 3 })
   const [finding] = found(plan, 'attempt-too-short', { workMs: { 'a.ask': 700 } })
 
-  assert.match(finding?.says ?? '', /a\.ask works for 700 ms, .* given up after 600 ms/)
+  assert.match(finding?.message ?? '', /a\.ask takes 700 ms, .* times out after 600 ms/)
   assert.deepEqual(found(plan, 'attempt-too-short', { workMs: { 'a.ask': 500 } }), [])
 })
 
@@ -50,11 +50,11 @@ function needing(call: NonNullable<Plan[string]['calls']>[string]): Plan {
   return { web: { calls: { a: {} }, route: 'GET /web' }, a: { calls: { b: call } }, b: {} }
 }
 
-test('what is important must not need what is refused first, unless there is a fallback', () => {
+test('a dependency on a call with lower criticality is reported, unless it has a fallback', () => {
   const [finding] = found(needing({ criticality: 'sheddable' }), 'criticality-inversion')
 
-  assert.equal(finding?.at, 'a>b.ask')
-  assert.match(finding.says, /a\.ask is asked as 'critical' .* asks for as 'sheddable'/)
+  assert.equal(finding?.location, 'a>b.ask')
+  assert.match(finding.message, /a\.ask is called as 'critical' but depends on a 'sheddable' call/)
   assert.deepEqual(found(needing({ criticality: 'critical-plus' }), 'criticality-inversion'), [])
   assert.deepEqual(
     found(needing({ criticality: 'sheddable', hasFallback: true }), 'criticality-inversion'),

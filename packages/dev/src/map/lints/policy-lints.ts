@@ -1,19 +1,20 @@
 /**
- * Lints of one policy: numbers of one edge that contradict each other, or those of their neighbours.
+ * Lints for edge policies: settings that conflict with each other or with those of adjacent edges.
  *
- * What the compiler, `edge()` or the machines of `policy` make impossible needs no lint; which of the
- * usual mistakes those are stands in docs/reference/findings.md.
+ * Mistakes that the compiler, `edge()` or the policy implementations already prevent need no lint.
+ * They are listed in docs/reference/findings.md.
  *
- * Source: the start-up checks of .NET's standard resilience handler (a window of at least two
- * attempts, hedges within the deadline); DAGOR for the importance that must not rise on the way.
+ * Based on the startup checks of .NET's standard resilience handler (the breaker window covers at
+ * least two attempts, and hedges start within the deadline), and on DAGOR for consistent priority
+ * along a call path.
  */
-import { BREAKER_WINDOW_MS, FIRST_SHARE, durationText } from 'holdfast/internal'
+import { BREAKER_WINDOW_MS, FIRST_ATTEMPT_RATIO, formatDuration } from 'holdfast/internal'
 import type { Finding } from './finding.ts'
-import type { CallArrow, HandlerNode } from '../graph.ts'
+import type { CallEdge, HandlerNode } from '../graph.ts'
 import type { WorkMs } from '../analysis/latency.ts'
-import type { CallNumbers, Numbers } from '../system-map.ts'
+import type { CallNumbers, Numbers } from '../metrics.ts'
 
-/** What the policies of single edges say against themselves. */
+/** Returns the findings about the policies of individual edges. */
 export function policyLints({ graph, calls }: Numbers, workMs: WorkMs): readonly Finding[] {
   return [
     ...calls.flatMap((each) => [...blind(each), ...lateHedge(each), ...tooShort(each, workMs)]),
@@ -21,44 +22,48 @@ export function policyLints({ graph, calls }: Numbers, workMs: WorkMs): readonly
   ]
 }
 
-/** How long the first attempt may take. */
-function attemptMs({ policy: { deadlineMs, attemptsMax } }: CallArrow): number {
-  return attemptsMax > 1 ? deadlineMs * FIRST_SHARE : deadlineMs
+/** Returns the timeout of the first attempt. */
+function attemptMs({ policy: { deadlineMs, attemptsMax } }: CallEdge): number {
+  return attemptsMax > 1 ? deadlineMs * FIRST_ATTEMPT_RATIO : deadlineMs
 }
 
-/** A breaker that hears of a failure when half of its window is over has hardly begun to count. */
+/**
+ * A circuit breaker cannot count enough failures if one timeout takes more than half of its window.
+ */
 function blind({ arrow }: CallNumbers): Finding[] {
   const longMs = attemptMs(arrow)
   if (arrow.resolved.breaker === undefined || 2 * longMs <= BREAKER_WINDOW_MS) return []
   return [
     {
-      code: 'breaker-blind',
+      code: 'breaker-window-too-short',
       severity: 'note',
-      at: arrow.name,
-      way: [],
-      says: `an attempt may take ${durationText(longMs)}, and its breaker looks back ${durationText(BREAKER_WINDOW_MS)}: it hears of a silent callee late`,
-      fix: 'Lower the deadline below half of the window, or declare `breaker: false`.',
+      location: arrow.name,
+      path: [],
+      message: `an attempt can take ${formatDuration(longMs)}, but the circuit breaker window is only ${formatDuration(BREAKER_WINDOW_MS)}, so the breaker is slow to detect an unresponsive callee`,
+      fix: 'Lower the deadline to less than half of the window, or set `breaker: false`.',
     },
   ]
 }
 
-/** A hedge is one of the attempts, and begins while the first is still under way. */
+/** A hedge counts as an attempt, and must start while the first attempt is still in flight. */
 function lateHedge({ arrow }: CallNumbers): Finding[] {
   const { hedge, attemptsMax } = arrow.resolved
-  const finding = { code: 'hedge-too-late', severity: 'warning', at: arrow.name, way: [] } as const
+  const finding = { code: 'hedge-too-late', severity: 'warning', location: arrow.name, path: [] } as const
   if (hedge !== undefined && attemptsMax === 1) {
-    const says =
-      'a second question would be a second attempt, and there is one: there is never a hedge'
-    return [{ ...finding, says, fix: 'Allow `retry: 2`, or take `hedge` out.' }]
+    const message =
+      'the hedge is never sent, because it counts as an attempt and only one attempt is allowed'
+    return [{ ...finding, message, fix: 'Set `maxAttempts: 2`, or remove `hedge`.' }]
   }
   const [delayMs, givenUpMs] = [hedge?.delayMs, attemptMs(arrow)]
   if (delayMs === undefined || delayMs < givenUpMs) return []
-  const says = `the second question would be asked after ${durationText(delayMs)}, and the first is given up after ${durationText(givenUpMs)}: there is never a hedge`
-  const fix = 'Shorten `hedge`, or let `hedge: true` follow what was measured.'
-  return [{ ...finding, says, fix }]
+  const message = `the hedge is never sent, because it would start after ${formatDuration(delayMs)} and the first attempt times out after ${formatDuration(givenUpMs)}`
+  const fix = 'Shorten the `hedge` delay, or set `hedge: true` to derive it from measured latency.'
+  return [{ ...finding, message, fix }]
 }
 
-/** Where the work of the callee is known to outlast an attempt, every call is a retry. */
+/**
+ * If the callee is known to take longer than the first attempt's timeout, every call is retried.
+ */
 function tooShort({ arrow }: CallNumbers, workMs: WorkMs): Finding[] {
   const callee = `${arrow.target}.${arrow.operation}`
   const takesMs = workMs(callee)
@@ -67,20 +72,22 @@ function tooShort({ arrow }: CallNumbers, workMs: WorkMs): Finding[] {
     {
       code: 'attempt-too-short',
       severity: 'warning',
-      at: arrow.name,
-      way: [],
-      says: `${callee} works for ${durationText(takesMs)}, and the first attempt is given up after ${durationText(attemptMs(arrow))}`,
-      fix: 'Raise the deadline: as it stands, the retry begins while the work is being done.',
+      location: arrow.name,
+      path: [],
+      message: `${callee} takes ${formatDuration(takesMs)}, but the first attempt times out after ${formatDuration(attemptMs(arrow))}`,
+      fix: 'Raise the deadline, so that the retry does not start while the callee is still working.',
     },
   ]
 }
 
 const LEVELS = ['sheddable', 'sheddable-plus', 'critical', 'critical-plus'] as const
-/** What a request claims that says nothing. */
+/** The criticality of a request that does not specify one. */
 const LEVEL_DEFAULT = LEVELS.indexOf('critical')
 
-/** Something important that cannot be done without something that is refused first. */
-function inversions(handlers: readonly HandlerNode[], calls: readonly CallArrow[]): Finding[] {
+/**
+ * Finds handlers that depend on a call with a lower criticality than their own, without a fallback.
+ */
+function inversions(handlers: readonly HandlerNode[], calls: readonly CallEdge[]): Finding[] {
   const incoming = Map.groupBy(calls, ({ target, operation }) => `${target}.${operation}`)
   return handlers.flatMap((handler) => {
     const claimed = (incoming.get(handler.name) ?? []).map(levelOf)
@@ -91,15 +98,15 @@ function inversions(handlers: readonly HandlerNode[], calls: readonly CallArrow[
       .map(({ arrow }): Finding => ({
         code: 'criticality-inversion',
         severity: 'warning',
-        at: arrow.name,
-        way: [handler.name, `${arrow.target}.${arrow.operation}`],
-        says: `${handler.name} is asked as '${LEVELS[level] ?? ''}' and needs an answer that it asks for as '${LEVELS[levelOf(arrow)] ?? ''}': under overload it fails with what is refused first`,
+        location: arrow.name,
+        path: [handler.name, `${arrow.target}.${arrow.operation}`],
+        message: `${handler.name} is called as '${LEVELS[level] ?? ''}' but depends on a '${LEVELS[levelOf(arrow)] ?? ''}' call, so it fails when that call is shed under overload`,
         fix: 'Raise the criticality of the edge, or give it a `fallback`.',
       }))
   })
 }
 
-function levelOf({ resolved }: CallArrow): number {
+function levelOf({ resolved }: CallEdge): number {
   const { criticality } = resolved.edge
   return criticality === undefined ? LEVEL_DEFAULT : LEVELS.indexOf(criticality)
 }

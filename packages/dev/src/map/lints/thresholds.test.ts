@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chain, planned } from '../../../../../test/support/map-systems.ts'
-import { breachesOf, type Limits } from './thresholds.ts'
-import { mapOf } from '../system-map.ts'
+import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
+import { checkThresholds, type Limits } from './thresholds.ts'
+import { buildMap } from '../system-map.ts'
 
-const map = mapOf(planned(chain(['web', 'a', 'b', 'c'], { retry: 3, deadline: '1s' })))
+const map = buildMap(buildSystem(chain(['web', 'a', 'b', 'c'], { maxAttempts: 3, deadline: '1s' })))
 
 function gates(limits: Limits): readonly string[] {
-  return breachesOf(map, limits).map(({ gate, path }) => `${gate} ${path}`)
+  return checkThresholds(map, limits).map(({ threshold, entryPoint }) => `${threshold} ${entryPoint}`)
 }
 
-test('a limit that is met exactly holds', () => {
+test('a value equal to its threshold is not a violation', () => {
   const limits = {
     amplificationMax: 27,
     latencyMsMax: 1_000,
@@ -22,26 +22,26 @@ test('a limit that is met exactly holds', () => {
   assert.deepEqual(gates({}), [])
 })
 
-test('a limit that is broken names the path, the number and the limit', () => {
+test('a violation reports the path, its value and the threshold', () => {
   assert.deepEqual(gates({ amplificationMax: 26 }), ['amplification web.ask'])
   assert.deepEqual(gates({ latencyMsMax: 999 }), ['latency web.ask'])
   assert.deepEqual(gates({ depthMax: 2 }), ['depth web.ask'])
   assert.deepEqual(gates({ availabilityMin: 0.9921 }), ['availability web.ask'])
 
-  const [loud] = breachesOf(map, { amplificationMax: 26 })
+  const [loud] = checkThresholds(map, { amplificationMax: 26 })
   assert.equal(
-    loud?.says,
-    'one request becomes 27, at most 26 may be: web.ask > a.ask > b.ask > c.ask',
+    loud?.message,
+    'one request can become 27 requests (limit 26): web.ask > a.ask > b.ask > c.ask',
   )
 })
 
-test('what is unbounded breaks every limit', () => {
-  const loop = mapOf(planned({ a: { calls: { b: {} }, route: 'GET /a' }, b: { calls: { a: {} } } }))
-  const breaches = breachesOf(loop, { amplificationMax: 1e12, depthMax: 1_000 })
+test('an unbounded value violates every threshold', () => {
+  const loop = buildMap(buildSystem({ a: { calls: { b: {} }, route: 'GET /a' }, b: { calls: { a: {} } } }))
+  const breaches = checkThresholds(loop, { amplificationMax: 1e12, depthMax: 1_000 })
 
   assert.deepEqual(
-    breaches.map(({ gate }) => gate),
+    breaches.map(({ threshold }) => threshold),
     ['amplification', 'depth'],
   )
-  assert.match(breaches[0]?.says ?? '', /becomes unbounded/)
+  assert.match(breaches[0]?.message ?? '', /can become unbounded/)
 })

@@ -1,36 +1,36 @@
 /**
- * Gates: limits that a system must keep, checked where a change can still be refused.
+ * Checks every path of a map against thresholds, so that CI can reject a change that violates them.
  *
  * Invariants:
- *   G1. A breach names the path at fault, the number and the limit.
- *   G2. What is unbounded breaks every limit; an availability that is only known within an interval
- *       is judged by its lower end.
- *   G3. Amplification is judged by what a single request may become: a retry budget bounds the sum of
- *       many, and a full jar lets one have all its attempts.
+ *   G1. A violation reports the path, its value and the threshold.
+ *   G2. An unbounded value violates every threshold. An availability that is estimated as an
+ *       interval is checked by its lower bound.
+ *   G3. Amplification is checked for a single request. A retry budget limits only the average over
+ *       many requests, and a full budget lets one request use all of its attempts.
  */
 import type { Path } from '../path.ts'
 import type { SystemMap } from '../system-map.ts'
-import { countText, durationText, listText, plural, shareText } from 'holdfast/internal'
+import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 
-/** The limits; what is absent is not checked. */
+/** The thresholds to check. Those that are omitted are not checked. */
 export interface Limits {
   readonly amplificationMax?: number
   readonly latencyMsMax?: number
   readonly depthMax?: number
-  /** A share: 0.999. */
+  /** A fraction, such as 0.999. */
   readonly availabilityMin?: number
 }
 
-/** A path that breaks a limit. */
+/** A path that violates a threshold. */
 export interface Breach {
-  readonly gate: 'amplification' | 'latency' | 'depth' | 'availability'
-  readonly path: string
-  readonly way: readonly string[]
-  readonly says: string
+  readonly threshold: 'amplification' | 'latency' | 'depth' | 'availability'
+  readonly entryPoint: string
+  readonly path: readonly string[]
+  readonly message: string
 }
 
-/** Every path that breaks a limit, the worst of each kind first. */
-export function breachesOf({ paths }: SystemMap, limits: Limits): readonly Breach[] {
+/** Returns all threshold violations, grouped by threshold, with the worst first in each group. */
+export function checkThresholds({ paths }: SystemMap, limits: Limits): readonly Breach[] {
   return [
     ...over(paths, limits.amplificationMax, ({ amplification }) => amplification.product, loud),
     ...over(paths, limits.latencyMsMax, ({ waits }) => waits.enforcedMs, slow),
@@ -52,20 +52,20 @@ function over(
     .map((path) => breach(path, limit))
 }
 
-function loud({ name, amplification: { product, way } }: Path, limit: number): Breach {
-  const says = `one request becomes ${countText(product)}, at most ${countText(limit)} may be: ${way.join(' > ')}`
-  return { gate: 'amplification', path: name, way, says }
+function loud({ name, amplification: { product, path } }: Path, limit: number): Breach {
+  const message = `one request can become ${formatCount(product)} requests (limit ${formatCount(limit)}): ${path.join(' > ')}`
+  return { threshold: 'amplification', entryPoint: name, path, message }
 }
 
-function slow({ name, waits: { enforcedMs, way } }: Path, limitMs: number): Breach {
-  const says = `it may wait ${durationText(enforcedMs)}, at most ${durationText(limitMs)} is allowed: ${way.join(' > ')}`
-  return { gate: 'latency', path: name, way, says }
+function slow({ name, waits: { enforcedMs, path } }: Path, limitMs: number): Breach {
+  const message = `worst-case latency is ${formatDuration(enforcedMs)} (limit ${formatDuration(limitMs)}): ${path.join(' > ')}`
+  return { threshold: 'latency', entryPoint: name, path, message }
 }
 
-function tall({ name, depth: { calls, way } }: Path, limit: number): Breach {
-  const height = Number.isFinite(calls) ? `${plural(calls, 'call')} deep` : 'without a bottom'
-  const says = `it is ${height}, at most ${limit} is allowed: ${way.join(' > ')}`
-  return { gate: 'depth', path: name, way, says }
+function tall({ name, depth: { calls, path } }: Path, limit: number): Breach {
+  const height = Number.isFinite(calls) ? `${plural(calls, 'call')} deep` : 'unbounded'
+  const message = `call depth is ${height} (limit ${limit}): ${path.join(' > ')}`
+  return { threshold: 'depth', entryPoint: name, path, message }
 }
 
 function under(paths: readonly Path[], least: number | undefined): readonly Breach[] {
@@ -74,9 +74,9 @@ function under(paths: readonly Path[], least: number | undefined): readonly Brea
     .filter(({ availability }) => availability.withFallbacks.low < least)
     .toSorted((a, b) => a.availability.withFallbacks.low - b.availability.withFallbacks.low)
     .map(({ name, availability: { withFallbacks, needs } }) => ({
-      gate: 'availability',
-      path: name,
-      way: needs,
-      says: `it is available ${shareText(withFallbacks.low)} of the time, at least ${shareText(least)} is required: ${listText(needs, ' x ')}`,
+      threshold: 'availability',
+      entryPoint: name,
+      path: needs,
+      message: `availability is ${formatPercent(withFallbacks.low)} (minimum ${formatPercent(least)}): ${formatList(needs, ' x ')}`,
     }))
 }

@@ -1,74 +1,74 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Fact } from '../../../../holdfast/src/telemetry/index.ts'
-import { chain, planned } from '../../../../../test/support/map-systems.ts'
+import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
+import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { Histogram } from './histogram.ts'
-import { type AnyFact, observationOf } from './aggregate.ts'
-import { mapOf, type SystemMap } from '../system-map.ts'
+import { type AnyTelemetryEvent, aggregateTelemetry } from './aggregate.ts'
+import { buildMap, type SystemMap } from '../system-map.ts'
 
-function called(edge: string, tookMs: number, attempts = 1): Fact {
+function callEvent(edge: string, durationMs: number, attempts = 1): TelemetryEvent {
   return {
-    fact: 'called',
+    type: 'call.completed',
     service: edge.split('>')[0] ?? '',
     edge,
-    ended: 'done',
+    outcome: 'ok',
     code: undefined,
     degraded: undefined,
     attempts,
-    tookMs,
+    durationMs,
     traceId: '0',
   }
 }
 
-function delivered(edge: string, event: string, lagMs: number): Fact {
+function delivered(edge: string, event: string, lagMs: number): TelemetryEvent {
   const [service = ''] = edge.split('>')
-  return { fact: 'delivered', service, edge, event, id: '1', key: 'k', attempts: 1, lagMs }
+  return { type: 'event.delivered', service, edge, event, id: '1', key: 'k', attempts: 1, lagMs }
 }
 
 const plan = {
-  ...chain(['web', 'orders'], { deadline: '1s', retry: 3 }),
+  ...chain(['web', 'orders'], { deadline: '1s', maxAttempts: 3 }),
   mail: { hears: ['orders'] },
 }
 
-function seen(...facts: readonly AnyFact[]): SystemMap {
-  return mapOf(planned(plan), { observation: observationOf(facts) })
+function mapWith(...telemetry: readonly AnyTelemetryEvent[]): SystemMap {
+  return buildMap(buildSystem(plan), { observation: aggregateTelemetry(telemetry) })
 }
 
 function codes({ findings }: SystemMap): readonly string[] {
   return findings
     .filter(({ severity }) => severity !== 'note')
-    .map(({ code, at }) => `${code} ${at}`)
+    .map(({ code, location }) => `${code} ${location}`)
 }
 
-test('facts become counts, spreads and attempts on their arrow', () => {
-  const facts = Array.from({ length: 100 }, (_, index) =>
-    called('web>orders.ask', index + 1, index < 10 ? 2 : 1),
+test('call events are aggregated into counts, percentiles and attempts per edge', () => {
+  const telemetry = Array.from({ length: 100 }, (_, index) =>
+    callEvent('web>orders.ask', index + 1, index < 10 ? 2 : 1),
   )
-  const found = observationOf(facts).calls.get('web>orders.ask')
+  const found = aggregateTelemetry(telemetry).calls.get('web>orders.ask')
 
   assert.equal(found?.count, 100)
   assert.equal(found?.attemptsMean, 1.1)
   assert.equal(found?.attemptsMax, 2)
-  assert.deepEqual(found?.ended, { done: 100 })
+  assert.deepEqual(found?.outcomes, { ok: 100 })
   assert.ok(found.p50Ms >= 50 && found.p50Ms <= 51 && found.p99Ms >= 99 && found.p99Ms <= 101)
 })
 
-test('a callee that had less to say has answered, and one that was replaced has not', () => {
+test('a fallback in the caller counts as degraded, but a degraded response from the callee does not', () => {
   const edge = 'web>orders.ask'
-  const less = { ...called(edge, 1), degraded: 'fallback' } as const
-  const replaced = { ...less, code: 'HF_CALL_TIMEOUT' } as const
+  const calleeDegraded = { ...callEvent(edge, 1), degraded: 'fallback' } as const
+  const callerFallback = { ...calleeDegraded, code: 'HF_CALL_TIMEOUT' } as const
 
-  assert.equal(observationOf([less, less, replaced]).calls.get(edge)?.degraded, 1)
+  assert.equal(aggregateTelemetry([calleeDegraded, calleeDegraded, callerFallback]).calls.get(edge)?.degraded, 1)
 })
 
-test('deliveries, duplicates and dead letters are counted on their event', () => {
+test('deliveries, duplicates and dead letters are counted per event edge', () => {
   const edge = 'orders>mail'
-  const found = observationOf([
+  const found = aggregateTelemetry([
     delivered(edge, 'orders.told', 40),
-    { fact: 'consumed', service: 'mail', edge, event: 'orders.told', duplicate: true },
-    { fact: 'undelivered', service: 'orders', edge, event: 'orders.told', attempts: 12 },
-    { fact: 'undelivered', service: 'orders', edge, event: 'orders.told', retryInMs: 5 },
+    { type: 'event.consumed', service: 'mail', edge, event: 'orders.told', duplicate: true },
+    { type: 'event.delivery_failed', service: 'orders', edge, event: 'orders.told', attempts: 12 },
+    { type: 'event.delivery_failed', service: 'orders', edge, event: 'orders.told', retryInMs: 5 },
   ]).events.get('orders>mail.told')
 
   assert.deepEqual(
@@ -77,18 +77,18 @@ test('deliveries, duplicates and dead letters are counted on their event', () =>
   )
 })
 
-test('the order of facts does not matter, and facts about other things are passed over', () => {
-  const facts = fc.array(
+test('the order of events does not matter, and unrelated events are skipped', () => {
+  const telemetry = fc.array(
     fc.oneof(
-      fc.integer({ min: 0, max: 9_999 }).map((ms) => called('a>b.c', ms)),
+      fc.integer({ min: 0, max: 9_999 }).map((ms) => callEvent('a>b.c', ms)),
       fc.integer({ min: 0, max: 9_999 }).map((ms) => delivered('a>b', 'a.told', ms)),
-      fc.constant({ fact: 'lease', name: 'relay' }),
-      fc.constant({ fact: 'called' }),
+      fc.constant({ type: 'lease', name: 'relay' }),
+      fc.constant({ type: 'call.completed' }),
     ),
   )
   fc.assert(
-    fc.property(facts, (all) => {
-      assert.deepEqual(observationOf(all), observationOf(all.toReversed()))
+    fc.property(telemetry, (all) => {
+      assert.deepEqual(aggregateTelemetry(all), aggregateTelemetry(all.toReversed()))
     }),
   )
 })
@@ -96,46 +96,46 @@ test('the order of facts does not matter, and facts about other things are passe
 test('Q1: a quantile is never below the true one and at most 2 % above', () => {
   const durations = fc.array(fc.double({ min: 0.01, max: 1e6, noNaN: true }), { minLength: 1 })
   fc.assert(
-    fc.property(durations, fc.constantFrom(0.01, 0.5, 0.99, 1), (all, share) => {
+    fc.property(durations, fc.constantFrom(0.01, 0.5, 0.99, 1), (all, fraction) => {
       const histogram = new Histogram()
       for (const each of all) histogram.add(each)
       const sorted = all.toSorted((a, b) => a - b)
-      const truth = sorted[Math.ceil(share * all.length) - 1] ?? Number.NaN
+      const exact = sorted[Math.ceil(fraction * all.length) - 1] ?? Number.NaN
 
-      const found = histogram.quantile(share)
+      const found = histogram.quantile(fraction)
 
-      assert.ok(found >= truth * (1 - 1e-9) && found <= truth * 1.02 * (1 + 1e-9))
+      assert.ok(found >= exact * (1 - 1e-9) && found <= exact * 1.02 * (1 + 1e-9))
     }),
   )
 })
 
-test('what was declared and seen, within its bounds, is no contradiction', () => {
-  assert.deepEqual(codes(seen(called('web>orders.ask', 400, 2))), [])
+test('a declared edge that stays within its limits produces no findings', () => {
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 400, 2))), [])
 })
 
-test('an arrow that was taken and is declared nowhere is a ghost', () => {
-  const map = seen(called('orders>bank.charge', 10), delivered('web>orders', 'web.told', 5))
+test('an observed edge that is not declared is reported', () => {
+  const map = mapWith(callEvent('orders>bank.charge', 10), delivered('web>orders', 'web.told', 5))
 
-  assert.deepEqual(codes(map), ['ghost orders>bank.charge', 'ghost web>orders.told'])
+  assert.deepEqual(codes(map), ['undeclared-edge orders>bank.charge', 'undeclared-edge web>orders.told'])
 })
 
-test('a bound that did not hold is broken', () => {
-  assert.deepEqual(codes(seen(called('web>orders.ask', 1_200))), ['bound-broken web>orders.ask'])
-  assert.deepEqual(codes(seen(called('web>orders.ask', 10, 4))), ['bound-broken web>orders.ask'])
-  assert.deepEqual(codes(seen(called('web>orders.ask', 1_010))), [])
+test('exceeding the deadline or the attempt limit is reported', () => {
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 1_200))), ['limit-exceeded web>orders.ask'])
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 10, 4))), ['limit-exceeded web>orders.ask'])
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 1_010))), [])
 })
 
-test('a first attempt that most calls outlast is a retry storm by design', () => {
-  const facts = Array.from({ length: 20 }, () => called('web>orders.ask', 700, 2))
+test('a first-attempt timeout that most calls exceed is reported', () => {
+  const telemetry = Array.from({ length: 20 }, () => callEvent('web>orders.ask', 700, 2))
 
-  assert.deepEqual(codes(seen(...facts)), ['first-attempt-too-short web>orders.ask'])
+  assert.deepEqual(codes(mapWith(...telemetry)), ['first-attempt-too-short web>orders.ask'])
 })
 
-test('what is declared and was not taken is noted', () => {
-  const { findings } = seen(called('web>orders.ask', 10))
+test('a declared edge that was never used is reported as a note', () => {
+  const { findings } = mapWith(callEvent('web>orders.ask', 10))
 
   assert.deepEqual(
-    findings.filter(({ code }) => code === 'never-seen').map(({ at }) => at),
+    findings.filter(({ code }) => code === 'unused-edge').map(({ location }) => location),
     ['orders>mail.told'],
   )
 })

@@ -1,81 +1,85 @@
 /**
- * What was seen: the facts of a running system, folded into numbers for each arrow and handler.
+ * Aggregates the telemetry events of a running system into statistics for each edge and handler.
  *
- * Promise: the same facts give the same observation, whatever their order. Facts that say nothing
- * about an arrow are passed over, so a log file with everything in it can be read.
+ * The result does not depend on the order of the events. Events that do not concern an edge are
+ * skipped, so a complete log file can be used as input.
  *
- * The facts are described here by their shape: the map knows what is declared, and stands beside
- * whoever states facts, not above.
+ * Events are typed structurally here so that the map does not depend on the runtime that emits
+ * them.
  *
  * Invariants:
- *   O1. At most NAMES_MAX arrows and handlers are kept; the rest is counted in `dropped`.
+ *   O1. Each collection holds at most NAMES_MAX edges or handlers. Events for any others are
+ *       counted in `dropped`.
  */
 import { escapeText } from 'holdfast/internal'
 import { Histogram } from './histogram.ts'
 
-/** Anything that says what it is: a fact of a running service, or a line of its log. */
-export interface AnyFact {
-  readonly fact: string
+/** A telemetry event or a parsed log line: any object with a `type`. */
+export interface AnyTelemetryEvent {
+  readonly type: string
   readonly [field: string]: unknown
 }
 
-/** How long something took. */
-export interface Spread {
+/** A summary of a latency distribution. */
+export interface Percentiles {
   readonly count: number
   readonly p50Ms: number
   readonly p99Ms: number
-  /** The longest. */
+  /** The maximum. */
   readonly worstMs: number
 }
 
-/** What was seen of a call arrow. */
-export interface SeenCalls extends Spread {
-  /** Calls by how they ended: done, refused, unsent, unknown. */
-  readonly ended: Readonly<Record<string, number>>
-  /** Of those that are done: how many got a declared or an old value, because the callee gave no better one. */
+/** The observed statistics of a call edge. */
+export interface ObservedCalls extends Percentiles {
+  /** Call counts by outcome: ok, refused, failed or unknown. */
+  readonly outcomes: Readonly<Record<string, number>>
+  /** The number of `ok` calls that returned a fallback or stale value because the callee failed. */
   readonly degraded: number
   readonly attemptsMean: number
   readonly attemptsMax: number
 }
 
-/** What was seen of an event arrow. The spread is the lag from commit to acknowledgement, if `count` is above 0. */
-export interface SeenEvents extends Spread {
+/**
+ * The observed statistics of an event edge. If `count` is above 0, the percentiles are the lag from
+ * commit to acknowledgement.
+ */
+export interface ObservedEvents extends Percentiles {
   readonly attemptsMax: number
-  /** Deliveries that failed, whatever came after them. */
+  /** The number of failed deliveries, including those that later succeeded. */
   readonly failed: number
   readonly duplicates: number
   readonly dead: number
 }
 
-/** What was seen, by the name of the arrow or handler. */
+/** Observed statistics, keyed by edge or handler name. */
 export interface Observation {
-  readonly calls: ReadonlyMap<string, SeenCalls>
-  readonly events: ReadonlyMap<string, SeenEvents>
-  readonly handlers: ReadonlyMap<string, Spread>
-  /** How often who asked whom for what, as the callee told it: `orders>payments.charge`. */
-  readonly asked: ReadonlyMap<string, number>
-  /** How often a request crossed the network between two services, where somebody watched it. */
+  readonly calls: ReadonlyMap<string, ObservedCalls>
+  readonly events: ReadonlyMap<string, ObservedEvents>
+  readonly handlers: ReadonlyMap<string, Percentiles>
+  /** Request counts as reported by the callee, keyed by edge: `orders>payments.charge`. */
+  readonly served: ReadonlyMap<string, number>
+  /** Request counts between pairs of services, if the network was monitored. */
   readonly links: ReadonlyMap<string, number>
   readonly dropped: number
 }
 
-/** True if somebody told of the arrow: who took it, or who stood at its end. */
-export function isTaken({ calls, events, asked }: Observation, name: string): boolean {
-  return calls.has(name) || events.has(name) || asked.has(name)
+/** Returns true if either end of the edge reported using it. */
+export function wasUsed({ calls, events, served }: Observation, name: string): boolean {
+  return calls.has(name) || events.has(name) || served.has(name)
 }
 
-/** The observation that the facts add up to. */
-export function observationOf(facts: Iterable<AnyFact>): Observation {
-  const witness = new Witness()
-  for (const each of facts) witness.see(each)
-  return witness.observation()
+/** Aggregates telemetry events into an observation. */
+export function aggregateTelemetry(telemetry: Iterable<AnyTelemetryEvent>): Observation {
+  const aggregator = new TelemetryAggregator()
+  for (const each of telemetry) aggregator.record(each)
+  return aggregator.observation()
 }
 
 const NAMES_MAX = 20_000
 
-class Tally {
-  readonly took = new Histogram()
-  readonly ended = new Map<string, number>()
+class EdgeStats {
+  readonly durations = new Histogram()
+  readonly outcomes = new Map<string, number>()
   attempts = 0
   attemptsMax = 0
   degraded = 0
@@ -83,138 +87,141 @@ class Tally {
   duplicates = 0
   dead = 0
 
-  spread(): Spread {
-    const { took } = this
-    const [p50Ms, p99Ms] = [took.quantile(0.5), took.quantile(0.99)]
-    return { count: took.count, p50Ms, p99Ms, worstMs: took.worst }
+  percentiles(): Percentiles {
+    const { durations } = this
+    const [p50Ms, p99Ms] = [durations.quantile(0.5), durations.quantile(0.99)]
+    return { count: durations.count, p50Ms, p99Ms, worstMs: durations.maxMs }
   }
 }
 
-/** Takes facts one by one, for whoever watches a system while it runs. */
-export class Witness {
-  readonly #tallies = {
-    calls: new Map<string, Tally>(),
-    events: new Map<string, Tally>(),
-    handlers: new Map<string, Tally>(),
+/** Aggregates telemetry events incrementally while a system runs. */
+export class TelemetryAggregator {
+  readonly #stats = {
+    calls: new Map<string, EdgeStats>(),
+    events: new Map<string, EdgeStats>(),
+    handlers: new Map<string, EdgeStats>(),
   }
-  readonly #asked = new Map<string, number>()
+  readonly #servedCounts = new Map<string, number>()
   readonly #links = new Map<string, number>()
   #dropped = 0
 
-  /** Takes one fact. */
-  see(fact: AnyFact): void {
-    switch (fact.fact) {
-      case 'called':
-        return this.#called(fact)
-      case 'served':
-        return this.#served(fact)
-      case 'delivered':
-      case 'consumed':
-      case 'undelivered':
-        return this.#carried(fact)
+  /** Records one telemetry event. */
+  record(record: AnyTelemetryEvent): void {
+    switch (record.type) {
+      case 'call.completed':
+        return this.#recordCall(record)
+      case 'request.completed':
+        return this.#recordRequest(record)
+      case 'event.delivered':
+      case 'event.consumed':
+      case 'event.delivery_failed':
+        return this.#recordDelivery(record)
       default:
     }
   }
 
-  /** Takes what the network saw: a request from one service to another, whatever it was for. */
-  crossed(link: string): void {
+  /** Records a network request from one service to another, whose operation is not known. */
+  recordLink(link: string): void {
     this.#count(this.#links, link, 1)
   }
 
-  /** What was seen until now. */
+  /** Returns the statistics collected so far. */
   observation(): Observation {
-    const { calls, events, handlers } = this.#tallies
+    const { calls, events, handlers } = this.#stats
     return {
-      calls: mapped(calls, (each) => ({
-        ...each.spread(),
-        ended: Object.fromEntries(each.ended),
+      calls: mapValues(calls, (each) => ({
+        ...each.percentiles(),
+        outcomes: Object.fromEntries(each.outcomes),
         degraded: each.degraded,
-        attemptsMean: each.attempts / each.took.count,
+        attemptsMean: each.attempts / each.durations.count,
         attemptsMax: each.attemptsMax,
       })),
-      events: mapped(events, (each) => ({
-        ...each.spread(),
+      events: mapValues(events, (each) => ({
+        ...each.percentiles(),
         attemptsMax: each.attemptsMax,
         failed: each.failed,
         duplicates: each.duplicates,
         dead: each.dead,
       })),
-      handlers: mapped(handlers, (each) => each.spread()),
-      asked: new Map(this.#asked),
+      handlers: mapValues(handlers, (each) => each.percentiles()),
+      served: new Map(this.#servedCounts),
       links: new Map(this.#links),
       dropped: this.#dropped,
     }
   }
 
-  #called(fact: AnyFact): void {
-    const tally = this.#tally('calls', text(fact, 'edge'))
-    if (tally === undefined) return
-    const [attempts, ended] = [number(fact, 'attempts'), text(fact, 'ended') ?? 'unknown']
-    tally.took.add(number(fact, 'tookMs'))
-    tally.attempts += attempts
-    tally.attemptsMax = Math.max(tally.attemptsMax, attempts)
-    tally.ended.set(ended, (tally.ended.get(ended) ?? 0) + 1)
-    // Without a failure it was the callee who answered, and had less to say.
-    if (ended === 'done' && text(fact, 'code') !== undefined) tally.degraded += 1
+  #recordCall(record: AnyTelemetryEvent): void {
+    const stats = this.#statsFor('calls', stringField(record, 'edge'))
+    if (stats === undefined) return
+    const [attempts, outcome] = [numberField(record, 'attempts'), stringField(record, 'outcome') ?? 'unknown']
+    stats.durations.add(numberField(record, 'durationMs'))
+    stats.attempts += attempts
+    stats.attemptsMax = Math.max(stats.attemptsMax, attempts)
+    stats.outcomes.set(outcome, (stats.outcomes.get(outcome) ?? 0) + 1)
+    // A degraded result without an error code came from the callee itself, so it is not counted.
+    if (outcome === 'ok' && stringField(record, 'code') !== undefined) stats.degraded += 1
   }
 
-  #served(fact: AnyFact): void {
-    const [caller, operation] = [text(fact, 'caller'), text(fact, 'operation')]
-    this.#tally('handlers', operation)?.took.add(number(fact, 'tookMs'))
+  #recordRequest(record: AnyTelemetryEvent): void {
+    const [caller, operation] = [stringField(record, 'caller'), stringField(record, 'operation')]
+    this.#statsFor('handlers', operation)?.durations.add(numberField(record, 'durationMs'))
     if (caller !== undefined && operation?.includes('.') === true)
-      this.#count(this.#asked, `${caller}>${operation}`, 1)
+      this.#count(this.#servedCounts, `${caller}>${operation}`, 1)
   }
 
-  #count(counts: Map<string, number>, name: string, more: number): void {
+  #count(counts: Map<string, number>, name: string, increment: number): void {
     const known = counts.get(name)
     if (known === undefined && counts.size >= NAMES_MAX) this.#dropped += 1
-    else counts.set(name, (known ?? 0) + more)
+    else counts.set(name, (known ?? 0) + increment)
   }
 
-  /** The producer tells of the delivery, the consumer of the effect; both name edge and event. */
-  #carried(fact: AnyFact): void {
-    const [edge, event] = [text(fact, 'edge'), text(fact, 'event')]
+  /**
+   * The producer reports the delivery and the consumer reports the processing. Both name the edge
+   * and the event.
+   */
+  #recordDelivery(record: AnyTelemetryEvent): void {
+    const [edge, event] = [stringField(record, 'edge'), stringField(record, 'event')]
     if (edge === undefined || event === undefined) return
-    const tally = this.#tally('events', `${edge}.${event.slice(event.indexOf('.') + 1)}`)
-    if (tally === undefined) return
-    tally.attemptsMax = Math.max(tally.attemptsMax, number(fact, 'attempts'))
-    if (fact.fact === 'delivered') tally.took.add(number(fact, 'lagMs'))
-    if (fact['duplicate'] === true) tally.duplicates += 1
-    else if (fact.fact === 'consumed')
-      this.#tally('handlers', `${text(fact, 'service')}<${event}`)?.took.add(number(fact, 'tookMs'))
-    if (fact.fact !== 'undelivered') return
-    tally.failed += 1
-    if (fact['retryInMs'] === undefined) tally.dead += 1
+    const stats = this.#statsFor('events', `${edge}.${event.slice(event.indexOf('.') + 1)}`)
+    if (stats === undefined) return
+    stats.attemptsMax = Math.max(stats.attemptsMax, numberField(record, 'attempts'))
+    if (record.type === 'event.delivered') stats.durations.add(numberField(record, 'lagMs'))
+    if (record['duplicate'] === true) stats.duplicates += 1
+    else if (record.type === 'event.consumed')
+      this.#statsFor('handlers', `${stringField(record, 'service')}<${event}`)?.durations.add(numberField(record, 'durationMs'))
+    if (record.type !== 'event.delivery_failed') return
+    stats.failed += 1
+    if (record['retryInMs'] === undefined) stats.dead += 1
   }
 
-  #tally(kind: 'calls' | 'events' | 'handlers', name: string | undefined): Tally | undefined {
+  #statsFor(kind: 'calls' | 'events' | 'handlers', name: string | undefined): EdgeStats | undefined {
     if (name === undefined) return undefined
-    const tallies = this.#tallies[kind]
-    const known = tallies.get(name)
+    const statsByName = this.#stats[kind]
+    const known = statsByName.get(name)
     if (known !== undefined) return known
-    if (tallies.size >= NAMES_MAX) {
+    if (statsByName.size >= NAMES_MAX) {
       this.#dropped += 1
       return undefined
     }
-    const fresh = new Tally()
-    tallies.set(name, fresh)
-    return fresh
+    const created = new EdgeStats()
+    statsByName.set(name, created)
+    return created
   }
 }
 
-function mapped<Value, Result>(
+function mapValues<Value, Result>(
   all: ReadonlyMap<string, Value>,
-  of: (value: Value) => Result,
+  transform: (value: Value) => Result,
 ): ReadonlyMap<string, Result> {
-  return new Map([...all].map(([name, each]) => [name, of(each)]))
+  return new Map([...all].map(([name, each]) => [name, transform(each)]))
 }
 
-function text(fact: AnyFact, field: string): string | undefined {
-  const found = fact[field]
+function stringField(record: AnyTelemetryEvent, field: string): string | undefined {
+  const found = record[field]
   return typeof found === 'string' ? escapeText(found) : undefined
 }
 
-function number(fact: AnyFact, field: string): number {
-  const found = fact[field]
+function numberField(record: AnyTelemetryEvent, field: string): number {
+  const found = record[field]
   return typeof found === 'number' && Number.isFinite(found) ? found : 0
 }

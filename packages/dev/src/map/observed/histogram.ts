@@ -1,47 +1,48 @@
 /**
- * Quantiles of durations in bounded space.
+ * A log-scale histogram that estimates latency quantiles in bounded memory.
  *
- * Intuition: whether a call took 410 or 412 ms does not matter, so durations share a bucket with
- * those that differ by less than 2 %.
+ * Durations within 2 % of each other share a bucket.
  *
  * Invariants:
- *   Q1. A quantile is at most 2 % above the true one, and never below it.
- *   Q2. There are at most 1,745 buckets, from a microsecond to 30 years, whatever is added.
+ *   Q1. An estimated quantile is never below the true value and at most 2 % above it.
+ *   Q2. There are at most 1,745 buckets, which cover one microsecond to 30 years.
  */
 const STEP = Math.log(1.02)
 const MS_MIN = 0.001
 const MS_MAX = 1e12
 
-/** Counts durations. */
+/** A histogram of durations. */
 export class Histogram {
   readonly #buckets = new Map<number, number>()
   #count = 0
-  #worstMs = 0
+  #maxMs = 0
 
-  /** Durations counted. */
+  /** The number of recorded durations. */
   get count(): number {
     return this.#count
   }
 
-  /** The longest duration, in ms, as it was; 0 if there is none. */
-  get worst(): number {
-    return this.#worstMs
+  /** The exact maximum duration in milliseconds, or 0 if the histogram is empty. */
+  get maxMs(): number {
+    return this.#maxMs
   }
 
-  /** Counts a duration, in ms. */
+  /** Records a duration in milliseconds. */
   add(ms: number): void {
     const bucket = Math.ceil(Math.log(Math.min(Math.max(ms, MS_MIN), MS_MAX)) / STEP)
     this.#buckets.set(bucket, (this.#buckets.get(bucket) ?? 0) + 1)
     this.#count += 1
-    this.#worstMs = Math.max(this.#worstMs, ms)
+    this.#maxMs = Math.max(this.#maxMs, ms)
   }
 
-  /** The duration, in ms, below or at which the share of all lies; 0 if there is none. */
-  quantile(share: number): number {
-    let left = Math.ceil(this.#count * share)
+  /**
+   * Returns the quantile for `fraction` (0 to 1) in milliseconds, or 0 if the histogram is empty.
+   */
+  quantile(fraction: number): number {
+    let remaining = Math.ceil(this.#count * fraction)
     for (const [bucket, count] of [...this.#buckets].toSorted(([a], [b]) => a - b)) {
-      left -= count
-      if (left <= 0) return Math.min(Math.exp(bucket * STEP), this.#worstMs)
+      remaining -= count
+      if (remaining <= 0) return Math.min(Math.exp(bucket * STEP), this.#maxMs)
     }
     return 0
   }

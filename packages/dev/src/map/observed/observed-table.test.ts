@@ -1,33 +1,33 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { planned } from '../../../../../test/support/map-systems.ts'
-import { type AnyFact, observationOf } from './aggregate.ts'
+import { buildSystem } from '../../../../../test/support/map-systems.ts'
+import { type AnyTelemetryEvent, aggregateTelemetry } from './aggregate.ts'
 import { observedTable } from './observed-table.ts'
-import { mapOf } from '../system-map.ts'
+import { buildMap } from '../system-map.ts'
 
 const plan = { web: { calls: { orders: {} } }, orders: {}, mail: { hears: ['orders', 'web'] } }
 
-function rows(facts: readonly AnyFact[]): readonly string[] {
-  const table = observedTable(mapOf(planned(plan), { observation: observationOf(facts) }))
+function rows(telemetry: readonly AnyTelemetryEvent[]): readonly string[] {
+  const table = observedTable(buildMap(buildSystem(plan), { observation: aggregateTelemetry(telemetry) }))
   const widths = new Set(table.split('\n').map(({ length }) => length))
-  assert.equal(widths.size, 1, 'all lines are as wide')
+  assert.equal(widths.size, 1, 'all lines must have the same width')
   return table.split('\n').map((line) => line.replaceAll(/ +/g, ' '))
 }
 
-test('a call, the events of one service and a ghost are a row each, declared and observed', () => {
-  const delivered = { fact: 'delivered', edge: 'orders>mail', event: 'orders.told', lagMs: 50 }
-  const again = { fact: 'consumed', edge: 'web>mail', event: 'web.told', duplicate: true }
-  const called = { fact: 'called', edge: 'web>orders.ask', ended: 'done', attempts: 2, tookMs: 9 }
-  const failed = { ...called, ended: 'unknown', tookMs: 30 }
-  const ghost = { ...called, edge: 'mail>web.ask' }
+test('the table has a row for each call, each consumer and each undeclared edge', () => {
+  const delivered = { type: 'event.delivered', edge: 'orders>mail', event: 'orders.told', lagMs: 50 }
+  const redelivered = { type: 'event.consumed', edge: 'web>mail', event: 'web.told', duplicate: true }
+  const called = { type: 'call.completed', edge: 'web>orders.ask', outcome: 'ok', attempts: 2, durationMs: 9 }
+  const failed = { ...called, outcome: 'unknown', durationMs: 30 }
+  const undeclared = { ...called, edge: 'mail>web.ask' }
 
-  assert.deepEqual(rows([delivered, again, called, failed, ghost]).slice(2), [
-    '| `web ==ask==> orders` | 1 s over 3 attempts | worst 30 ms; 2 attempts; 50.00 % of 2 answered |',
-    '| `~~told~~> mail` | at least once, in order per key | worst lag 50 ms; 1 delivered; 1 duplicate without effect |',
-    '| `mail ..ask..> web` | **nowhere** | 1 taken |',
+  assert.deepEqual(rows([delivered, redelivered, called, failed, undeclared]).slice(2), [
+    '| `web ==ask==> orders` | deadline 1 s, up to 3 attempts | max 30 ms; 2 attempts; 50.00 % of 2 completed |',
+    '| `~~told~~> mail` | at least once, ordered by key | max lag 50 ms; 1 delivered; 1 duplicate ignored |',
+    '| `mail ..ask..> web` | **undeclared** | 1 observed |',
   ])
 })
 
-test('what was not seen says so', () => {
-  assert.match(rows([])[2] ?? '', /1 s over 3 attempts \| not seen/)
+test('an edge without telemetry is marked as not observed', () => {
+  assert.match(rows([])[2] ?? '', /deadline 1 s, up to 3 attempts \| not observed/)
 })

@@ -1,13 +1,14 @@
 /**
- * Spans of an OpenTelemetry trace export in JSON: one object, or one a line as collectors write it.
+ * Parser for OpenTelemetry (OTLP) trace exports in JSON: either a single object, or one object per
+ * line as collectors write it.
  *
- * Promise: a file that is cut off or is something else is refused with the line at which that shows; a
- * picture of half a system is not drawn. A span that lacks what every span has is counted, not guessed.
+ * A truncated or malformed file is rejected with a line number, because a partial map would be
+ * misleading. Spans that lack required fields are counted and skipped.
  *
  * Invariants:
- *   O1. At most `SPANS_MAX` spans are read; a larger export is refused.
- *   O2. Names have at most `NAME_MAX` characters and none that controls: some are whole statements of SQL, and
- *       all of them go to a terminal or into a drawing.
+ *   O1. An export with more than `SPANS_MAX` spans is rejected.
+ *   O2. Names have at most `NAME_MAX` characters and contain no control characters. Some names are
+ *       entire SQL statements, and all of them end up in a terminal or a diagram.
  *
  * @see https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding
  * @see https://opentelemetry.io/docs/specs/otel/protocol/file-exporter/
@@ -15,14 +16,14 @@
 import { escapeText, HoldfastError } from 'holdfast/internal'
 import { isObject, type JsonObject } from '../json-schema.ts'
 
-/** One piece of work of one service. */
+/** A unit of work in one service. */
 export interface Span {
-  /** Unique in the file: trace and span id. */
+  /** The trace id and span id combined, which is unique within the file. */
   readonly id: string
   readonly traceId: string
-  /** The same of its parent, whether that is in the file or not. */
+  /** The parent's id in the same format. The parent may be missing from the file. */
   readonly parent: string | undefined
-  /** Spans that caused it in another way, as the sending of a message does. */
+  /** The ids of linked spans, such as the span that sent a message. */
   readonly links: readonly string[]
   readonly service: string
   readonly name: string
@@ -30,66 +31,70 @@ export interface Span {
   readonly startMs: number
   readonly endMs: number
   readonly isFailed: boolean
-  /** Attributes that are texts or numbers. */
+  /** The attributes that have string or numeric values. */
   readonly attributes: ReadonlyMap<string, string | number>
 }
 
-/** The spans of an export, and how many were no spans. */
-export interface Export {
+/** The valid spans of an export and the number of invalid ones. */
+export interface TraceExport {
   readonly spans: readonly Span[]
-  readonly broken: number
+  readonly invalidSpans: number
 }
 
 const SPANS_MAX = 1_000_000
 const NAME_MAX = 80
 
 /**
- * Reads an export.
+ * Parses an OTLP JSON trace export.
  *
- * @throws HF_TRACES_INVALID (effect none) naming the line that is no JSON, is cut off, or holds no traces.
+ * @throws HF_TRACES_INVALID (effect none) with the number of the line that is invalid JSON, is
+ *   truncated or contains no traces.
  */
-export function readOtlp(text: string, file: string): Export {
+export function readOtlp(text: string, file: string): TraceExport {
   const spans: Span[] = []
-  let broken = 0
-  for (const { document, line } of documentsIn(text, file)) {
+  let invalidSpans = 0
+  for (const { document, line } of parseDocuments(text, file)) {
     for (const each of rawSpans(document, { file, line })) {
-      const span = spanOf(each)
-      if (span === undefined) broken += 1
+      const span = parseSpan(each)
+      if (span === undefined) invalidSpans += 1
       else spans.push(span)
     }
     if (spans.length > SPANS_MAX)
-      refuse(file, line, `there are more than ${SPANS_MAX} spans`, 'Export a shorter time.')
+      throwInvalid(file, line, `the export has more than ${SPANS_MAX} spans`, 'Export a shorter time range.')
   }
-  return { spans, broken }
+  return { spans, invalidSpans }
 }
 
-interface Place {
+interface FileLocation {
   readonly file: string
   readonly line: number
 }
 
-/** One document a line, or all lines as one: the first line tells which. */
-function* documentsIn(
+/**
+ * Yields one document per line if the first line is valid JSON, and otherwise the whole file as one
+ * document.
+ */
+function* parseDocuments(
   text: string,
   file: string,
 ): Generator<{ readonly document: unknown; readonly line: number }> {
   const lines = text.split('\n')
   const first = lines.findIndex((line) => line.trim() !== '')
-  if (first === -1) refuse(file, 1, 'the file is empty')
-  const isWhole = parsed(lines[first] ?? '') === undefined
-  if (isWhole && lines.slice(first + 1).some((line) => line.trim() !== '')) {
-    yield { document: whole(text, file, lines.length), line: first + 1 }
+  if (first === -1) throwInvalid(file, 1, 'the file is empty')
+  const isSingleDocument = tryParseJson(lines[first] ?? '') === undefined
+  if (isSingleDocument && lines.slice(first + 1).some((line) => line.trim() !== '')) {
+    yield { document: parseWholeFile(text, file, lines.length), line: first + 1 }
     return
   }
   for (const [index, line] of lines.entries()) {
     if (line.trim() === '') continue
-    const found = parsed(line)
-    if (found === undefined) refuse(file, index + 1, cutOff(line))
+    const found = tryParseJson(line)
+    if (found === undefined) throwInvalid(file, index + 1, describeInvalidJson(line))
     yield { document: found.document, line: index + 1 }
   }
 }
 
-function parsed(text: string): { readonly document: unknown } | undefined {
+function tryParseJson(text: string): { readonly document: unknown } | undefined {
   try {
     return { document: JSON.parse(text) }
   } catch {
@@ -97,25 +102,25 @@ function parsed(text: string): { readonly document: unknown } | undefined {
   }
 }
 
-function whole(text: string, file: string, lines: number): unknown {
+function parseWholeFile(text: string, file: string, lines: number): unknown {
   try {
     return JSON.parse(text)
   } catch (error) {
     const [, line] = /\(line (\d+) column/.exec(String(error)) ?? []
-    // An error without a place is the end of the text.
+    // A parse error without a position means that the input ended early.
     const at = line === undefined ? lines : Number(line)
-    return refuse(file, at, cutOff(text.split('\n')[at - 1] ?? ''), undefined, error)
+    return throwInvalid(file, at, describeInvalidJson(text.split('\n')[at - 1] ?? ''), undefined, error)
   }
 }
 
-function cutOff(line: string): string {
+function describeInvalidJson(line: string): string {
   const end = escapeText(line.trimEnd().slice(-30))
-  return `it is no JSON, or cut off: it ends in \`${end}\``
+  return `invalid or truncated JSON, ending in \`${end}\``
 }
 
-function rawSpans(document: unknown, { file, line }: Place): readonly unknown[] {
+function rawSpans(document: unknown, { file, line }: FileLocation): readonly unknown[] {
   if (!isObject(document) || !Array.isArray(document['resourceSpans']))
-    return refuse(file, line, 'it has no `resourceSpans`', 'Export traces as OTLP in JSON.')
+    return throwInvalid(file, line, '`resourceSpans` is missing', 'Export the traces in OTLP JSON format.')
   return document['resourceSpans'].flatMap((resource: unknown) => {
     const service = serviceOf(resource)
     return listIn(resource, 'scopeSpans')
@@ -126,7 +131,7 @@ function rawSpans(document: unknown, { file, line }: Place): readonly unknown[] 
 
 function serviceOf(resource: unknown): string {
   const inner = isObject(resource) ? resource['resource'] : undefined
-  const name = isObject(inner) ? attributesOf(inner).get('service.name') : undefined
+  const name = isObject(inner) ? parseAttributes(inner).get('service.name') : undefined
   return String(name ?? 'unknown_service')
 }
 
@@ -137,20 +142,20 @@ function listIn(value: unknown, field: string): readonly unknown[] {
 
 const KINDS = ['internal', 'internal', 'server', 'client', 'producer', 'consumer'] as const
 
-function spanOf(raw: unknown): Span | undefined {
+function parseSpan(raw: unknown): Span | undefined {
   if (!isObject(raw)) return undefined
   const { traceId, spanId, parentSpanId, name, service, status } = raw
-  const [startMs, endMs] = [millis(raw['startTimeUnixNano']), millis(raw['endTimeUnixNano'])]
+  const [startMs, endMs] = [nanosToMs(raw['startTimeUnixNano']), nanosToMs(raw['endTimeUnixNano'])]
   if (!isId(traceId) || !isId(spanId) || !(endMs >= startMs)) return undefined
-  const attributes = attributesOf(raw)
+  const attributes = parseAttributes(raw)
   return {
     id: `${traceId}:${spanId}`,
     traceId,
     parent: isId(parentSpanId) ? `${traceId}:${parentSpanId}` : undefined,
-    links: listIn(raw, 'links').flatMap(linkOf),
+    links: listIn(raw, 'links').flatMap(parseLink),
     service: String(service),
-    name: typeof name === 'string' ? legible(name) : 'unnamed',
-    kind: kindOf(raw['kind']),
+    name: typeof name === 'string' ? sanitizeName(name) : 'unnamed',
+    kind: parseKind(raw['kind']),
     startMs,
     endMs,
     isFailed: isObject(status) && [2, 'STATUS_CODE_ERROR'].some((each) => each === status['code']),
@@ -162,46 +167,47 @@ function isId(value: unknown): value is string {
   return typeof value === 'string' && value !== '' && value.length <= 64
 }
 
-function millis(nanos: unknown): number {
-  // 64-bit integers are texts in OTLP; a double is exact to a quarter of a microsecond here.
+function nanosToMs(nanos: unknown): number {
+  // OTLP encodes 64-bit integers as strings. A double is accurate to a quarter of a microsecond for
+  // current timestamps.
   return typeof nanos === 'string' || typeof nanos === 'number' ? Number(nanos) / 1e6 : Number.NaN
 }
 
-/** Kinds are numbers by the specification, and names in what some exporters write. */
-function kindOf(kind: unknown): Span['kind'] {
+/** The specification encodes kinds as numbers, but some exporters write names. */
+function parseKind(kind: unknown): Span['kind'] {
   if (typeof kind === 'number') return KINDS[kind] ?? 'internal'
   const name = String(kind).replace('SPAN_KIND_', '').toLowerCase()
   return KINDS.find((each) => each === name) ?? 'internal'
 }
 
-function linkOf(link: unknown): readonly string[] {
+function parseLink(link: unknown): readonly string[] {
   if (!isObject(link)) return []
   const { traceId, spanId } = link
   return isId(traceId) && isId(spanId) ? [`${traceId}:${spanId}`] : []
 }
 
-function attributesOf(of: JsonObject): ReadonlyMap<string, string | number> {
+function parseAttributes(owner: JsonObject): ReadonlyMap<string, string | number> {
   const found = new Map<string, string | number>()
-  for (const each of listIn(of, 'attributes')) {
+  for (const each of listIn(owner, 'attributes')) {
     if (!isObject(each) || !isObject(each['value'])) continue
     const { stringValue, intValue, doubleValue } = each['value']
     const value = stringValue ?? (intValue === undefined ? doubleValue : Number(intValue))
     if (typeof value === 'string' || typeof value === 'number')
-      found.set(String(each['key']), typeof value === 'string' ? legible(value) : value)
+      found.set(String(each['key']), typeof value === 'string' ? sanitizeName(value) : value)
   }
   return found
 }
 
-function legible(name: string): string {
-  const cut = name.length > NAME_MAX ? `${name.slice(0, NAME_MAX - 1)}…` : name
-  return cut.replaceAll(/[\p{C}\p{Zl}\p{Zp}]+/gu, ' ')
+function sanitizeName(name: string): string {
+  const truncated = name.length > NAME_MAX ? `${name.slice(0, NAME_MAX - 1)}…` : name
+  return truncated.replaceAll(/[\p{C}\p{Zl}\p{Zp}]+/gu, ' ')
 }
 
-function refuse(
+function throwInvalid(
   file: string,
   line: number,
   detail: string,
-  fix = 'Export the traces again, and copy the file when it is complete.',
+  fix = 'Export the traces again, and wait for the export to finish before copying the file.',
   cause?: unknown,
 ): never {
   throw new HoldfastError('HF_TRACES_INVALID', {

@@ -1,58 +1,64 @@
 /**
- * What one span says about an arrow: a call or an event, between whom, and how it went.
+ * Converts trace spans to edge samples: the calls and event deliveries between services.
  *
  * Invariants:
- *   G1. A call is seen once, by its caller; by its callee only where the caller did not report it.
- *   G2. A request from outside, with no parent at all, is no arrow between services.
- *   G3. Who answered once at an address is who was called there whenever a call failed: a connection that is
- *       refused leaves no span at the other end, and a service that is down is no stranger.
+ *   G1. Each call yields one sample. It comes from the caller's span, or from the callee's if the
+ *       caller reported none.
+ *   G2. A request without a parent span comes from outside and is not an edge between services.
+ *   G3. A failed call to an address is attributed to the service that has responded at that
+ *       address. A refused connection leaves no server span, so a service that is down would
+ *       otherwise appear as an unknown peer.
  */
 import type { Span } from './otlp.ts'
 
-/** One call or delivery. */
-export interface Sighting {
+/** One observed call or event delivery. */
+export interface EdgeSample {
   readonly kind: 'call' | 'event'
   readonly source: string
   readonly target: string
   readonly operation: string
-  readonly ghost: 'source' | 'target' | undefined
+  readonly missingEnd: 'source' | 'target' | undefined
   readonly startMs: number
-  /** Of an event: how long it was on its way. */
-  readonly tookMs: number
+  /** For an event, this is the delivery lag. */
+  readonly durationMs: number
   readonly isFailed: boolean
-  /** The span that wanted it; empty if unknown. */
+  /** The id of the parent span, or an empty string if it is unknown. */
   readonly parent: string
-  /** How many attempts came before it, if the client says so. */
-  readonly resend: number | undefined
+  /** The number of earlier attempts, if the client reports it. */
+  readonly resendCount: number | undefined
 }
 
-/** The sightings in the spans, in their order. */
-export function* sightingsOf(
+/** Yields the edge samples in the spans, in span order. */
+export function* extractEdgeSamples(
   spans: readonly Span[],
   byId: ReadonlyMap<string, Span>,
-): Generator<Sighting> {
-  const answeredBy = new Map<string, Span>()
+): Generator<EdgeSample> {
+  const serverSpanByParent = new Map<string, Span>()
   for (const each of spans) {
-    if (each.kind === 'server' && each.parent !== undefined) answeredBy.set(each.parent, each)
+    if (each.kind === 'server' && each.parent !== undefined) serverSpanByParent.set(each.parent, each)
   }
-  const livesAt = residents(spans, answeredBy)
+  const serviceByAddress = mapAddressesToServices(spans, serverSpanByParent)
   for (const each of spans) {
-    const answer = answeredBy.get(each.id)
-    // Behind one address there may be somebody else, who does answer and tells nobody.
-    const resident = answer?.service ?? (each.isFailed ? livesAt.get(addressOf(each)) : undefined)
-    const seen = sightingOf(each, byId, { answer, resident })
-    if (seen !== undefined) yield seen
+    const serverSpan = serverSpanByParent.get(each.id)
+    // A successful call without a server span may have reached a different, uninstrumented service
+    // at the same address.
+    const targetService = serverSpan?.service ?? (each.isFailed ? serviceByAddress.get(addressOf(each)) : undefined)
+    const sample = toEdgeSample(each, byId, { serverSpan, targetService })
+    if (sample !== undefined) yield sample
   }
 }
 
-/** Who answers at each address; `undefined` where several do, as behind a gateway. */
-function residents(
+/**
+ * Maps each address to the service that responds there, or to `undefined` if several do, as behind
+ * a gateway.
+ */
+function mapAddressesToServices(
   spans: readonly Span[],
-  answeredBy: ReadonlyMap<string, Span>,
+  serverSpanByParent: ReadonlyMap<string, Span>,
 ): ReadonlyMap<string, string | undefined> {
   const found = new Map<string, string | undefined>()
   for (const each of spans) {
-    const [address, service] = [addressOf(each), answeredBy.get(each.id)?.service]
+    const [address, service] = [addressOf(each), serverSpanByParent.get(each.id)?.service]
     if (address === '' || service === undefined) continue
     const isShared = found.has(address) && found.get(address) !== service
     found.set(address, isShared ? undefined : service)
@@ -60,91 +66,96 @@ function residents(
   return found
 }
 
-/** Whom a call was for, and what answered it. */
+/** The target of a call: its server span and its service, where they are known. */
 interface Callee {
-  readonly answer: Span | undefined
-  readonly resident: string | undefined
+  readonly serverSpan: Span | undefined
+  readonly targetService: string | undefined
 }
 
-function sightingOf(
+function toEdgeSample(
   span: Span,
   byId: ReadonlyMap<string, Span>,
   callee: Callee,
-): Sighting | undefined {
-  if (span.kind === 'client') return asked(span, callee)
-  if (span.kind === 'server') return answered(span, byId)
-  return span.kind === 'consumer' ? heard(span, byId) : undefined
+): EdgeSample | undefined {
+  if (span.kind === 'client') return fromClientSpan(span, callee)
+  if (span.kind === 'server') return fromServerSpan(span, byId)
+  return span.kind === 'consumer' ? fromConsumerSpan(span, byId) : undefined
 }
 
-function asked(span: Span, { answer, resident }: Callee): Sighting {
+function fromClientSpan(span: Span, { serverSpan, targetService }: Callee): EdgeSample {
   return {
-    ...of(span),
+    ...commonFields(span),
     kind: 'call',
     source: span.service,
-    target: resident ?? peerOf(span),
-    operation: operationOf(answer ?? span),
-    ghost: resident === undefined ? 'target' : undefined,
+    target: targetService ?? peerOf(span),
+    operation: operationOf(serverSpan ?? span),
+    missingEnd: targetService === undefined ? 'target' : undefined,
   }
 }
 
-/** Only where no `client` span told of it: a proxy, or a caller that reports nothing. */
-function answered(span: Span, byId: ReadonlyMap<string, Span>): Sighting | undefined {
+/** Used only if no `client` span reported the call, as with a proxy or an uninstrumented caller. */
+function fromServerSpan(span: Span, byId: ReadonlyMap<string, Span>): EdgeSample | undefined {
   if (span.parent === undefined) return undefined
   const caller = byId.get(span.parent)
   if (caller?.kind === 'client' || caller?.service === span.service) return undefined
   return {
-    ...of(span),
+    ...commonFields(span),
     kind: 'call',
-    source: caller?.service ?? 'somebody',
+    source: caller?.service ?? 'unknown',
     target: span.service,
     operation: operationOf(span),
-    ghost: caller === undefined ? 'source' : undefined,
+    missingEnd: caller === undefined ? 'source' : undefined,
   }
 }
 
-/** A message is joined to its sending by a link or as its child. */
-function heard(span: Span, byId: ReadonlyMap<string, Span>): Sighting {
+/** A consumer span refers to its producer through a span link or as its child. */
+function fromConsumerSpan(span: Span, byId: ReadonlyMap<string, Span>): EdgeSample {
   const causes = [...span.links, ...(span.parent === undefined ? [] : [span.parent])]
-  const sent = causes.map((id) => byId.get(id)).find((each) => each !== undefined)
+  const producer = causes.map((id) => byId.get(id)).find((each) => each !== undefined)
   return {
-    ...of(span),
+    ...commonFields(span),
     kind: 'event',
-    source: sent?.service ?? 'somebody',
+    source: producer?.service ?? 'unknown',
     target: span.service,
     operation: operationOf(span),
-    ghost: sent === undefined ? 'source' : undefined,
-    // The two clocks are those of two machines: a message that arrives before it left took no time.
-    tookMs: sent === undefined ? 0 : Math.max(0, span.startMs - sent.endMs),
+    missingEnd: producer === undefined ? 'source' : undefined,
+    // The timestamps come from different machines, so clock skew can make the lag negative.
+    durationMs: producer === undefined ? 0 : Math.max(0, span.startMs - producer.endMs),
   }
 }
 
-function of(span: Span): Pick<Sighting, 'startMs' | 'tookMs' | 'isFailed' | 'parent' | 'resend'> {
-  const resend = span.attributes.get('http.request.resend_count')
+function commonFields(span: Span): Pick<EdgeSample, 'startMs' | 'durationMs' | 'isFailed' | 'parent' | 'resendCount'> {
+  const resendCount = span.attributes.get('http.request.resend_count')
   return {
     startMs: span.startMs,
-    tookMs: span.endMs - span.startMs,
+    durationMs: span.endMs - span.startMs,
     isFailed: span.isFailed,
     parent: span.parent ?? '',
-    resend: typeof resend === 'number' ? resend : undefined,
+    resendCount: typeof resendCount === 'number' ? resendCount : undefined,
   }
 }
 
-/** What the caller called it, by the newest word of the conventions first. */
-const PEERS = ['peer.service', 'server.address', 'net.peer.name', 'db.system.name', 'db.system']
+/** The attributes that can name a call's target, with the newest semantic conventions first. */
+const PEER_ATTRIBUTES = ['peer.service', 'server.address', 'net.peer.name', 'db.system.name', 'db.system']
 
-/** The name that a caller had for whom it called. */
+/** Returns the name that a client span gives to its target. */
 export function peerOf({ attributes }: Span): string {
-  const named = PEERS.map((each) => attributes.get(each)).find((each) => each !== undefined)
-  return String(named ?? 'somebody')
+  const named = PEER_ATTRIBUTES.map((each) => attributes.get(each)).find((each) => each !== undefined)
+  return String(named ?? 'unknown')
 }
 
-/** All that a caller said of where it called: a database beside a service has another port or a kind. */
+/**
+ * Combines all address attributes, so that a database on a service's host is distinguished by its
+ * port or type.
+ */
 function addressOf({ attributes }: Span): string {
-  const said = [...PEERS, 'server.port', 'net.peer.port'].map((each) => attributes.get(each) ?? '')
-  return said.join(' ').trim()
+  const parts = [...PEER_ATTRIBUTES, 'server.port', 'net.peer.port'].map((each) => attributes.get(each) ?? '')
+  return parts.join(' ').trim()
 }
 
-/** A route and not a path, where the span knows it: paths would make an arrow of every order. */
+/**
+ * Prefers the route to the path, because paths would create a separate edge for every resource id.
+ */
 function operationOf({ name, attributes }: Span): string {
   const route = attributes.get('http.route')
   const destination = attributes.get('messaging.destination.name')

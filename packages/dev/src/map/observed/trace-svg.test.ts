@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Export, Span } from './otlp.ts'
-import { traceSvgOf } from './trace-svg.ts'
-import { traceMapOf } from './traces.ts'
+import type { TraceExport, Span } from './otlp.ts'
+import { renderTraceSvg } from './trace-svg.ts'
+import { buildTraceMap } from './traces.ts'
 
 function span(id: string, kind: Span['kind'], service: string, more: Partial<Span> = {}): Span {
   return {
@@ -21,9 +21,9 @@ function span(id: string, kind: Span['kind'], service: string, more: Partial<Spa
   }
 }
 
-/** Web asks orders, which asks a bank that reports nothing, and tells mail. */
-const seen: Export = {
-  broken: 0,
+/** web calls orders, which calls an uninstrumented bank and publishes an event to mail. */
+const traceExport: TraceExport = {
+  invalidSpans: 0,
   spans: [
     span('1', 'client', 'web'),
     span('2', 'server', 'orders', { parent: '1' }),
@@ -33,23 +33,23 @@ const seen: Export = {
   ],
 }
 
-test('what was seen is drawn: calls solid, events dotted, who did not report in dashes', () => {
-  const svg = traceSvgOf(traceMapOf(seen))
-  const arrows = [...svg.matchAll(/<g class="(\w+ \w+)"><title>([^<]+)<\/title>/g)].map(
-    ([, kind, said]) => `${kind}: ${said}`,
+test('calls, events and edges with a missing end are drawn in different styles', () => {
+  const svg = renderTraceSvg(buildTraceMap(traceExport))
+  const edges = [...svg.matchAll(/<g class="(\w+ \w+)"><title>([^<]+)<\/title>/g)].map(
+    ([, kind, title]) => `${kind}: ${title}`,
   )
 
-  assert.deepEqual(arrows.toSorted(), [
-    'call ghost: orders to bank, call: GET /orders, p99 40 ms, 1 seen, one end did not report',
-    'call seen: web to orders, call: GET /orders, p99 40 ms, 1 seen',
-    'event seen: orders to mail, event: placed, lag p99 50 ms, 1 seen',
+  assert.deepEqual(edges.toSorted(), [
+    'call undeclared: orders to bank, call: GET /orders, p99 40 ms, 1 observed, no spans from one end',
+    'call used: web to orders, call: GET /orders, p99 40 ms, 1 observed',
+    'event used: orders to mail, event: placed, lag p99 50 ms, 1 observed',
   ])
-  assert.match(svg, /class="stranger"/)
+  assert.match(svg, /class="unknown"/)
   assert.match(svg, /class="mono small observed"/)
-  assert.equal(svg, traceSvgOf(traceMapOf(seen)))
+  assert.equal(svg, renderTraceSvg(buildTraceMap(traceExport)))
 })
 
-test('of more arrows than anybody can read the most used are drawn, and the rest is counted', () => {
+test('a large map shows the busiest edges and counts the rest', () => {
   const names = Array.from({ length: 150 }, (_, index) => `s${index}`)
   const spans = names
     .slice(1)
@@ -57,13 +57,13 @@ test('of more arrows than anybody can read the most used are drawn, and the rest
       span(`c${index}`, 'client', names[index] ?? ''),
       span(`s${index}`, 'server', name, { parent: `c${index}` }),
     ])
-  const svg = traceSvgOf(traceMapOf({ spans, broken: 0 }))
-  const drawn = svg.match(/class="ray"/g)?.length ?? 0
+  const svg = renderTraceSvg(buildTraceMap({ spans, invalidSpans: 0 }))
+  const edgeCount = svg.match(/class="edge"/g)?.length ?? 0
 
-  assert.ok(drawn > 80 && drawn < 120, `${drawn} drawn`)
-  assert.match(svg, new RegExp(`${149 - drawn} arrows taken less often are not drawn`))
+  assert.ok(edgeCount > 80 && edgeCount < 120, `${edgeCount} drawn`)
+  assert.match(svg, new RegExp(`${149 - edgeCount} edges with less traffic omitted`))
 })
 
-test('no traces are drawn as nothing', () => {
-  assert.match(traceSvgOf(traceMapOf({ spans: [], broken: 0 })), /0 services/)
+test('an empty export produces an empty diagram', () => {
+  assert.match(renderTraceSvg(buildTraceMap({ spans: [], invalidSpans: 0 })), /0 services/)
 })

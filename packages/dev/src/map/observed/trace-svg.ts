@@ -1,92 +1,96 @@
 /**
- * The map of what was seen, as SVG: all of it was measured, so all of it is slanted.
+ * SVG renderer for a service map derived from traces.
  *
- * Operations between two services share an arrow, the most used first. Of a large system the arrows
- * that were taken most are drawn, as many as can be read, and the header says how many are not.
+ * All operations from one service to another share an arrow, with the most frequent listed first.
+ * If the system is too large, only the busiest edges are drawn and the header says how many were
+ * omitted.
  */
 import {
-  type Card,
-  declared,
-  grouped,
-  isLegible,
+  type DiagramNode,
+  declaredLine,
+  groupWithFirst,
+  fitsSizeLimits,
   name,
-  observed,
-  type Picture,
-  type Ray,
-  shortened,
+  observedLine,
+  type Diagram,
+  type DiagramEdge,
+  truncateLines,
 } from '../render/diagram.ts'
-import { pageOf } from '../render/svg-page.ts'
-import { traceTextOf } from './trace-text.ts'
-import type { SeenArrow, TraceMap } from './traces.ts'
-import { countText, durationText, listText, plural } from 'holdfast/internal'
+import { renderSvgPage } from '../render/svg-page.ts'
+import { renderTraceText } from './trace-text.ts'
+import type { ObservedTraceEdge, TraceMap } from './traces.ts'
+import { formatCount, formatDuration, formatList, plural } from 'holdfast/internal'
 
-/** The drawing of what traces add up to. */
-export function traceSvgOf(map: TraceMap): string {
-  const all = raysOf(map.arrows)
-  const shown = legible(all, map)
-  const left = all.length - shown.rays.length
-  const ghosts = map.arrows.filter(({ ghost }) => ghost !== undefined).length
-  return pageOf(shown, {
-    title: 'The map of a system as it was seen',
-    name: 'as seen',
+/** Renders a trace map as an SVG document. */
+export function renderTraceSvg(map: TraceMap): string {
+  const all = mergeEdges(map.edges)
+  const shown = fitDiagram(all, map)
+  const omitted = all.length - shown.edges.length
+  const incompleteCount = map.edges.filter(({ missingEnd }) => missingEnd !== undefined).length
+  return renderSvgPage(shown, {
+    title: 'Service map derived from traces',
+    name: 'observed system',
     header: [
       plural(map.services.length, 'service'),
       `${plural(map.traces, 'trace')}, ${plural(map.spans, 'span')}`,
-      'solid: a call that is waited for',
-      'dotted: an event',
-      ...(ghosts > 0 ? ['red dashes: one end did not report'] : []),
-      ...(left > 0 ? [`${plural(left, 'arrow')} taken less often are not drawn`] : []),
+      'solid: synchronous call',
+      'dotted: event',
+      ...(incompleteCount > 0 ? ['red dashes: no spans from one end'] : []),
+      ...(omitted > 0 ? [`${plural(omitted, 'edge')} with less traffic omitted`] : []),
     ],
-    footer: [`depth ${countText(map.depth.calls)}: ${listText(map.depth.way, ' > ', 8)}`],
-    told: traceTextOf(map),
+    footer: [`depth ${formatCount(map.depth.calls)}: ${formatList(map.depth.path, ' > ', 8)}`],
+    description: renderTraceText(map),
   })
 }
 
-/** One ray for all calls, and one for all events, between two services. */
-function raysOf(arrows: readonly SeenArrow[]): readonly Ray[] {
-  return grouped(arrows, ({ kind, source, target }) => `${kind} ${source}>${target}`)
-    .map(([first, all]): Ray => {
+/** Merges the edges from one service to another into one call edge and one event edge. */
+function mergeEdges(traceEdges: readonly ObservedTraceEdge[]): readonly DiagramEdge[] {
+  return groupWithFirst(traceEdges, ({ kind, source, target }) => `${kind} ${source}>${target}`)
+    .map(([first, all]): DiagramEdge => {
       const { kind, source, target } = first
       const slowest = Math.max(...all.map(({ p99Ms }) => p99Ms))
       const count = all.reduce((sum, each) => sum + each.count, 0)
-      const tries = Math.max(...all.map(({ attemptsMean }) => attemptsMean))
-      const isGhost = all.some(({ ghost }) => ghost !== undefined)
+      const attempts = Math.max(...all.map(({ attemptsMean }) => attemptsMean))
+      const isIncomplete = all.some(({ missingEnd }) => missingEnd !== undefined)
       return {
         kind,
         source,
         target,
-        standing: isGhost ? 'ghost' : 'seen',
+        status: isIncomplete ? 'undeclared' : 'used',
         lines: [
-          ...shortened(all, ({ operation }) => name(operation)),
-          observed(`${kind === 'event' ? 'lag ' : ''}p99 ${durationText(slowest)}`),
-          observed(tries > 1 ? `${count} seen, ${countText(tries)} attempts` : `${count} seen`),
-          ...(isGhost ? [{ text: 'one end did not report', tone: 'verdict' } as const] : []),
+          ...truncateLines(all, ({ operation }) => name(operation)),
+          observedLine(`${kind === 'event' ? 'lag ' : ''}p99 ${formatDuration(slowest)}`),
+          observedLine(attempts > 1 ? `${count} observed, ${formatCount(attempts)} attempts` : `${count} observed`),
+          ...(isIncomplete ? [{ text: 'no spans from one end', tone: 'status' } as const] : []),
         ],
       }
     })
     .filter(({ source, target }) => source !== target)
 }
 
-/** The picture of as many rays as can be read; the most used come first. */
-function legible(rays: readonly Ray[], map: TraceMap): Picture {
-  let picture = pictureWith(rays, map)
-  for (let count = rays.length; count > 0 && !isLegible(picture);) {
+/**
+ * Builds a diagram from as many edges as fit the size limits. The edges must be sorted with the
+ * busiest first.
+ */
+function fitDiagram(edges: readonly DiagramEdge[], map: TraceMap): Diagram {
+  let diagram = toDiagram(edges, map)
+  for (let count = edges.length; count > 0 && !fitsSizeLimits(diagram);) {
     count = Math.floor(count * 0.9)
-    picture = pictureWith(rays.slice(0, count), map)
+    diagram = toDiagram(edges.slice(0, count), map)
   }
-  return picture
+  return diagram
 }
 
-function pictureWith(rays: readonly Ray[], { services }: TraceMap): Picture {
+function toDiagram(edges: readonly DiagramEdge[], { services }: TraceMap): Diagram {
   const reported = new Set(services)
-  const met = new Set(rays.flatMap(({ source, target }) => [source, target]))
-  const cards = [...met].map((each): Card => {
-    const isOurs = reported.has(each)
+  const connected = new Set(edges.flatMap(({ source, target }) => [source, target]))
+  const nodes = [...connected].map((each): DiagramNode => {
+    const isInstrumented = reported.has(each)
     return {
       name: each,
-      kind: isOurs ? 'service' : 'stranger',
-      lines: [declared(isOurs ? 'reports traces' : 'reports nothing')],
+      kind: isInstrumented ? 'service' : 'unknown',
+      lines: [declaredLine(isInstrumented ? 'reports traces' : 'reports no traces')],
     }
   })
-  return { cards, rays }
+  return { nodes, edges }
 }

@@ -1,77 +1,77 @@
 /**
- * The map of what was seen, for a terminal.
+ * Text renderer for a service map derived from traces.
  */
-import type { SeenArrow, TraceMap } from './traces.ts'
+import type { ObservedTraceEdge, TraceMap } from './traces.ts'
 import type { Paint } from '../render/text.ts'
-import { countText, durationText, listText, plural, shareText } from 'holdfast/internal'
+import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 
-/** The most arrows that somebody reads; the JSON has all. */
+/** The maximum number of edges to print. The JSON output contains all of them. */
 const ROWS_MAX = 200
 
-/** The map as lines. */
-export function traceTextOf(
+/** Renders a trace map as lines of text. */
+export function renderTraceText(
   map: TraceMap,
   paint: Paint = (_tone, text) => text,
 ): readonly string[] {
-  const { services, arrows, depth, traces, spans, broken, dropped } = map
+  const { services, edges, depth, traces, spans, invalidSpans, dropped } = map
   const counts = [
     plural(services.length, 'service'),
-    plural(arrows.length, 'arrow'),
+    plural(edges.length, 'edge'),
     plural(traces, 'trace'),
     plural(spans, 'span'),
   ]
-  const shown = arrows.slice(0, ROWS_MAX)
-  const left = arrows.length - shown.length
+  const shown = edges.slice(0, ROWS_MAX)
+  const omitted = edges.length - shown.length
   return [
-    `${paint('heading', 'as seen')}  ${paint('faint', counts.join(' · '))}`,
-    ...part(
+    `${paint('heading', 'observed system')}  ${paint('faint', counts.join(' · '))}`,
+    ...section(
       'calls',
       shown.filter(({ kind }) => kind === 'call'),
       paint,
     ),
-    ...part(
+    ...section(
       'events',
       shown.filter(({ kind }) => kind === 'event'),
       paint,
     ),
-    ...(left > 0 ? ['', `  ${left} more that were seen less often; --json has all`] : []),
+    ...(omitted > 0 ? ['', `  and ${omitted} more with less traffic; use --json to list all edges`] : []),
     '',
-    `${paint('heading', 'depth')}  ${countText(depth.calls)}: ${listText(depth.way, ' > ', 12)}`,
-    ...said(paint, broken, `${plural(broken, 'span')} without an id or a time`),
-    ...said(paint, dropped, `${plural(dropped, 'call')} over arrows beyond the first 20,000`),
+    `${paint('heading', 'depth')}  ${formatCount(depth.calls)}: ${formatList(depth.path, ' > ', 12)}`,
+    ...skippedLine(paint, invalidSpans, `${plural(invalidSpans, 'span')} without a valid id or timestamps`),
+    ...skippedLine(paint, dropped, `${plural(dropped, 'call')} on edges beyond the first 20,000`),
   ]
 }
 
-function said(paint: Paint, count: number, text: string): readonly string[] {
-  return count === 0 ? [] : [paint('warning', `left out: ${text}`)]
+function skippedLine(paint: Paint, count: number, text: string): readonly string[] {
+  return count === 0 ? [] : [paint('warning', `skipped: ${text}`)]
 }
 
-function part(name: string, arrows: readonly SeenArrow[], paint: Paint): readonly string[] {
-  if (arrows.length === 0) return []
-  const rows = arrows.map((each) => [each.source, ray(each), each.target, numbers(each)] as const)
-  const wide = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
+function section(name: string, edges: readonly ObservedTraceEdge[], paint: Paint): readonly string[] {
+  if (edges.length === 0) return []
+  const rows = edges.map((each) => [each.source, formatArrow(each), each.target, formatStats(each)] as const)
+  const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
   return [
     '',
     paint('heading', name),
-    ...rows.map(([source, middle, target, seen], index) => {
-      const cells = [source, middle, target].map((each, column) => each.padEnd(wide[column] ?? 0))
-      const line = `  ${cells.join('  ')}  ${seen}`
-      return arrows[index]?.ghost === undefined ? line : paint('error', line)
+    ...rows.map(([source, middle, target, stats], index) => {
+      const cells = [source, middle, target].map((each, column) => each.padEnd(widths[column] ?? 0))
+      const line = `  ${cells.join('  ')}  ${stats}`
+      return edges[index]?.missingEnd === undefined ? line : paint('error', line)
     }),
   ]
 }
 
-function ray({ kind, operation, ghost }: SeenArrow): string {
-  const line = ghost !== undefined ? '..' : kind === 'call' ? '==' : '~~'
+function formatArrow({ kind, operation, missingEnd }: ObservedTraceEdge): string {
+  const line = missingEnd !== undefined ? '..' : kind === 'call' ? '==' : '~~'
   return `${line}${operation}${line}>`
 }
 
-function numbers({ count, p50Ms, p99Ms, kind, failed, attemptsMean, ghost }: SeenArrow): string {
+function formatStats({ count, p50Ms, p99Ms, kind, failed, attemptsMean, missingEnd }: ObservedTraceEdge): string {
   return [
-    `${kind === 'event' ? 'lag ' : ''}p50 ${durationText(p50Ms)}, p99 ${durationText(p99Ms)}`,
-    ...(kind === 'call' ? [`${countText(attemptsMean)} attempts each`] : []),
-    ...(failed === 0 ? [] : [`${shareText(failed / count)} failed`]),
-    `${count} seen`,
-    ...(ghost === undefined ? [] : [`GHOST: the ${ghost} did not report`]),
+    `${kind === 'event' ? 'lag ' : ''}p50 ${formatDuration(p50Ms)}, p99 ${formatDuration(p99Ms)}`,
+    ...(kind === 'call' ? [`${formatCount(attemptsMean)} attempts per call`] : []),
+    ...(failed === 0 ? [] : [`${formatPercent(failed / count)} failed`]),
+    `${count} observed`,
+    ...(missingEnd === undefined ? [] : [`no spans from the ${missingEnd}`]),
   ].join(', ')
 }

@@ -1,16 +1,16 @@
 /**
- * Goal: the map of a system that knows nothing of Holdfast says what its traces say.
- * Method: spans are written as exporters write them, and read back through the text.
+ * Tests for building a service map from traces. Each test serializes spans as an exporter would and
+ * parses them again.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../../../holdfast/src/errors/index.ts'
 import { readOtlp } from './otlp.ts'
-import { traceTextOf } from './trace-text.ts'
-import { type TraceMap, traceMapOf } from './traces.ts'
+import { renderTraceText } from './trace-text.ts'
+import { type TraceMap, buildTraceMap } from './traces.ts'
 
-/** A span as it is written down; `at` is its start and its end, in ms. */
-interface Written {
+/** A compact description of a span. `at` holds its start and end times in milliseconds. */
+interface SpanSpec {
   readonly id: string
   readonly in: string
   readonly of?: string
@@ -22,8 +22,8 @@ interface Written {
   readonly links?: string
 }
 
-/** One line of an export: one span in its own resource. */
-function line({ id, of, at, has, links, failed, ...rest }: Written): string {
+/** Serializes a span as one line of an export, in its own resource. */
+function line({ id, of, at, has, links, failed, ...rest }: SpanSpec): string {
   const attributes = Object.entries(has ?? {}).map(([key, value]) => ({
     key,
     value: typeof value === 'number' ? { intValue: String(value) } : { stringValue: value },
@@ -46,14 +46,14 @@ function line({ id, of, at, has, links, failed, ...rest }: Written): string {
   return JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: [span] }] }] })
 }
 
-function seen(...spans: readonly Written[]): TraceMap {
-  return traceMapOf(readOtlp(spans.map(line).join('\n'), 'traces.json'))
+function mapFrom(...spans: readonly SpanSpec[]): TraceMap {
+  return buildTraceMap(readOtlp(spans.map(line).join('\n'), 'traces.json'))
 }
 
 const [SERVER, CLIENT, PRODUCER, CONSUMER] = [2, 3, 4, 5]
 
-/** web asks orders twice, because the first answer was an error; orders asks its database. */
-const shop: readonly Written[] = [
+/** web calls orders twice because the first call fails, and orders queries its database. */
+const shop: readonly SpanSpec[] = [
   { id: 'a', in: 'web', kind: SERVER, name: 'GET /', at: [0, 100] },
   { id: 'b', of: 'a', in: 'web', kind: CLIENT, at: [1, 20], failed: true },
   { id: 'c', of: 'a', in: 'web', kind: CLIENT, at: [30, 90] },
@@ -86,13 +86,13 @@ const shop: readonly Written[] = [
   },
 ]
 
-test('calls have their time, their attempts, and the route instead of the path', () => {
-  const [call] = seen(...shop).arrows
+test('a call edge has latencies and attempts, and is named after the route instead of the path', () => {
+  const [call] = mapFrom(...shop).edges
 
   assert.ok(call !== undefined)
-  const { source, target, operation, count, failed, attemptsMean, ghost } = call
+  const { source, target, operation, count, failed, attemptsMean, missingEnd } = call
   assert.deepEqual(
-    { source, target, operation, count, failed, attemptsMean, ghost },
+    { source, target, operation, count, failed, attemptsMean, missingEnd },
     {
       source: 'web',
       target: 'orders',
@@ -100,27 +100,27 @@ test('calls have their time, their attempts, and the route instead of the path',
       count: 2,
       failed: 1,
       attemptsMean: 2,
-      ghost: undefined,
+      missingEnd: undefined,
     },
   )
   assert.ok(call.p50Ms >= 19 && call.p50Ms < 19.4, `${call.p50Ms}`)
   assert.ok(call.p99Ms > 59.9 && call.p99Ms < 61.3, `${call.p99Ms}`)
 })
 
-test('who did not report is drawn as a ghost, on either side', () => {
-  const database = seen(...shop).arrows.find(({ target }) => target === 'postgresql')
-  const [called] = seen({ id: 'x', of: 'lost', in: 'orders', kind: SERVER, at: [0, 1] }).arrows
+test('an edge records which end reported no spans', () => {
+  const database = mapFrom(...shop).edges.find(({ target }) => target === 'postgresql')
+  const [called] = mapFrom({ id: 'x', of: 'lost', in: 'orders', kind: SERVER, at: [0, 1] }).edges
 
-  assert.deepEqual([database?.operation, database?.ghost], ['SELECT', 'target'])
+  assert.deepEqual([database?.operation, database?.missingEnd], ['SELECT', 'target'])
   assert.deepEqual(
-    [called?.source, called?.target, called?.ghost],
-    ['somebody', 'orders', 'source'],
+    [called?.source, called?.target, called?.missingEnd],
+    ['unknown', 'orders', 'source'],
   )
 })
 
-test('G3: a service that refused a connection is not taken for one that reports nothing', () => {
+test('G3: a service that refused a connection is not mistaken for an uninstrumented one', () => {
   const at = { 'server.address': 'orders.internal', 'server.port': 80 }
-  const { arrows } = seen(
+  const { edges } = mapFrom(
     { id: 'a', in: 'web', kind: CLIENT, name: 'GET', at: [0, 1], has: at, failed: true },
     { id: 'b', in: 'web', kind: CLIENT, name: 'GET', at: [2, 9], has: at },
     { id: 'c', of: 'b', in: 'orders', kind: SERVER, name: 'GET', at: [3, 8] },
@@ -128,7 +128,7 @@ test('G3: a service that refused a connection is not taken for one that reports 
   )
 
   assert.deepEqual(
-    arrows.map(({ target, count, failed, ghost }) => [target, count, failed, ghost]),
+    edges.map(({ target, count, failed, missingEnd }) => [target, count, failed, missingEnd]),
     [
       ['orders', 2, 1, undefined],
       ['orders.internal', 1, 0, 'target'],
@@ -136,8 +136,8 @@ test('G3: a service that refused a connection is not taken for one that reports 
   )
 })
 
-test('O2: a name that is a statement or controls a terminal is cut and cleaned', () => {
-  const { arrows } = seen({
+test('O2: long names are truncated and control characters are removed', () => {
+  const { edges } = mapFrom({
     id: 'a',
     in: 'web\u0007',
     kind: CLIENT,
@@ -145,61 +145,61 @@ test('O2: a name that is a statement or controls a terminal is cut and cleaned',
     at: [0, 1],
   })
 
-  assert.equal(arrows[0]?.source, 'web ')
-  assert.match(arrows[0].operation, /^SELECT \[31mx+…$/)
-  assert.equal(arrows[0].operation.length, 79)
+  assert.equal(edges[0]?.source, 'web ')
+  assert.match(edges[0].operation, /^SELECT \[31mx+…$/)
+  assert.equal(edges[0].operation.length, 79)
 })
 
-test('a way in is no arrow, and one that a proxy passed on is one', () => {
-  const proxied = seen(
+test('an external request is not an edge, but a request forwarded by a proxy is', () => {
+  const proxied = mapFrom(
     { id: 'a', in: 'proxy', kind: SERVER, at: [0, 10] },
     { id: 'b', of: 'a', in: 'web', kind: SERVER, at: [1, 9] },
   )
 
   assert.deepEqual(
-    proxied.arrows.map(({ source, target, ghost }) => [source, target, ghost]),
+    proxied.edges.map(({ source, target, missingEnd }) => [source, target, missingEnd]),
     [['proxy', 'web', undefined]],
   )
-  assert.deepEqual(seen({ id: 'a', in: 'web', kind: SERVER, at: [0, 1] }).arrows, [])
+  assert.deepEqual(mapFrom({ id: 'a', in: 'web', kind: SERVER, at: [0, 1] }).edges, [])
 })
 
-test('calls side by side are no attempts, and what the client says is believed', () => {
+test('concurrent calls are not retries, and a reported resend count takes precedence', () => {
   const call = { of: 'a', in: 'web', kind: CLIENT, has: { 'peer.service': 'mail' } }
-  const beside = seen(
+  const concurrent = mapFrom(
     { ...call, id: 'b', at: [0, 10], failed: true },
     { ...call, id: 'c', at: [5, 15] },
   )
-  const resent = seen(
+  const resent = mapFrom(
     { ...call, id: 'b', at: [0, 10] },
     { ...call, id: 'c', at: [20, 30], has: { ...call.has, 'http.request.resend_count': 1 } },
   )
 
-  assert.equal(beside.arrows[0]?.attemptsMean, 1)
-  assert.equal(resent.arrows[0]?.attemptsMean, 2)
+  assert.equal(concurrent.edges[0]?.attemptsMean, 1)
+  assert.equal(resent.edges[0]?.attemptsMean, 2)
 })
 
-test('a call after an attempt that helped is a new one, not a third attempt', () => {
+test('a call after a successful retry is a new call, not a third attempt', () => {
   const call = { of: 'a', in: 'web', kind: CLIENT, has: { 'peer.service': 'mail' } }
-  const { arrows } = seen(
+  const { edges } = mapFrom(
     { ...call, id: 'b', at: [0, 10], failed: true },
     { ...call, id: 'c', at: [20, 30] },
     { ...call, id: 'd', at: [40, 50] },
   )
 
-  assert.equal(arrows[0]?.attemptsMean, 1.5)
+  assert.equal(edges[0]?.attemptsMean, 1.5)
 })
 
-test('a server span inside its own service is no arrow', () => {
-  const { arrows, depth } = seen(
+test('a server span whose parent is in the same service is not an edge', () => {
+  const { edges, depth } = mapFrom(
     { id: 'a', in: 'web', kind: 1, at: [0, 10] },
     { id: 'b', of: 'a', in: 'web', kind: SERVER, at: [1, 9] },
   )
 
-  assert.deepEqual([arrows.length, depth.calls], [0, 0])
+  assert.deepEqual([edges.length, depth.calls], [0, 0])
 })
 
-test('depth counts who waits for whom, to whoever did not report, and ends at a message', () => {
-  const { depth } = seen(
+test('depth includes uninstrumented callees and stops at a message', () => {
+  const { depth } = mapFrom(
     ...shop,
     { id: 'p', of: 'd', in: 'orders', kind: PRODUCER, at: [50, 51] },
     { id: 'q', of: 'p', in: 'mail', kind: CONSUMER, at: [60, 70] },
@@ -208,12 +208,12 @@ test('depth counts who waits for whom, to whoever did not report, and ends at a 
     { id: 'r', of: 'q', in: 'mail', kind: CLIENT, at: [61, 62], has: { 'peer.service': 'smtp' } },
   )
 
-  assert.deepEqual(depth, { calls: 2, way: ['web', 'orders', 'postgresql'] })
-  assert.equal(seen(...shop.slice(0, 1)).depth.calls, 0)
+  assert.deepEqual(depth, { calls: 2, path: ['web', 'orders', 'postgresql'] })
+  assert.equal(mapFrom(...shop.slice(0, 1)).depth.calls, 0)
 })
 
-test('an event is joined to its sending by a link, and its time is the lag', () => {
-  const [event] = seen(
+test('a consumer span is linked to its producer, and the duration is the lag', () => {
+  const [event] = mapFrom(
     { id: 'p', in: 'orders', kind: PRODUCER, at: [0, 10] },
     {
       id: 'q',
@@ -224,73 +224,73 @@ test('an event is joined to its sending by a link, and its time is the lag', () 
       links: 'p',
       has: { 'messaging.destination.name': 'placed' },
     },
-  ).arrows
+  ).edges
 
   assert.deepEqual(
-    [event?.kind, event?.source, event?.target, event?.operation, event?.ghost],
+    [event?.kind, event?.source, event?.target, event?.operation, event?.missingEnd],
     ['event', 'orders', 'mail', 'placed', undefined],
   )
   assert.ok(event !== undefined && event.p50Ms >= 240 && event.p50Ms < 245)
 })
 
 test('T1: the order of the spans in the file does not matter', () => {
-  assert.deepEqual(seen(...shop.toReversed()), seen(...shop))
+  assert.deepEqual(mapFrom(...shop.toReversed()), mapFrom(...shop))
 })
 
-test('one object over many lines is read as well as one a line', () => {
+test('a pretty-printed document is parsed the same way as JSON lines', () => {
   const all = shop.flatMap((each) => JSON.parse(line(each)).resourceSpans)
   const text = JSON.stringify({ resourceSpans: all }, undefined, 2)
 
-  assert.deepEqual(traceMapOf(readOtlp(text, 'traces.json')), seen(...shop))
+  assert.deepEqual(buildTraceMap(readOtlp(text, 'traces.json')), mapFrom(...shop))
 })
 
-test('a file that is cut off is refused with the line at which it ends', () => {
+test('a truncated or malformed file is rejected with a line number', () => {
   const lines = shop.map(line)
   const cut = [...lines.slice(0, 2), (lines[2] ?? '').slice(0, -40)].join('\n')
   const pretty = JSON.stringify(JSON.parse(lines[0] ?? ''), undefined, 2).split('\n')
   const half = pretty.slice(0, 9).join('\n')
 
-  const refusals: readonly (readonly [string, RegExp])[] = [
-    [cut, /traces\.json, line 3: it is no JSON, or cut off: it ends in `/],
-    [half, /line 9: it is no JSON, or cut off/],
+  const cases: readonly (readonly [string, RegExp])[] = [
+    [cut, /traces\.json, line 3: invalid or truncated JSON, ending in `/],
+    [half, /line 9: invalid or truncated JSON/],
     ['', /line 1: the file is empty/],
-    ['{"spans":[]}', /line 1: it has no `resourceSpans`/],
-    [`${lines[0]}\n[1]`, /line 2: it has no `resourceSpans`/],
+    ['{"spans":[]}', /line 1: `resourceSpans` is missing/],
+    [`${lines[0]}\n[1]`, /line 2: `resourceSpans` is missing/],
   ]
-  for (const [text, says] of refusals) {
+  for (const [text, expected] of cases) {
     assert.throws(
       () => readOtlp(text, 'traces.json'),
-      (error) => isHoldfastError(error, 'HF_TRACES_INVALID') && says.test(error.detail),
-      String(says),
+      (error) => isHoldfastError(error, 'HF_TRACES_INVALID') && expected.test(error.detail),
+      String(expected),
     )
   }
 })
 
-test('a span without id or time is counted, and a circle of parents ends', () => {
+test('invalid spans are counted, and a cycle of parents terminates', () => {
   const backwards = { traceId: 't', spanId: 's', startTimeUnixNano: '2', endTimeUnixNano: '1' }
   const odd = JSON.stringify({
     resourceSpans: [{ scopeSpans: [{ spans: [{ name: 'x' }, 7, backwards] }] }],
   })
 
-  const map = traceMapOf(readOtlp(odd, 'traces.json'))
-  const circle = seen(
+  const map = buildTraceMap(readOtlp(odd, 'traces.json'))
+  const cycle = mapFrom(
     { id: 'a', of: 'b', in: 'web', kind: SERVER, at: [0, 1] },
     { id: 'b', of: 'a', in: 'web', kind: SERVER, at: [0, 1] },
   )
 
-  assert.deepEqual([map.spans, map.broken], [0, 3])
-  assert.match(traceTextOf(map).join('\n'), /left out: 3 spans without an id or a time/)
-  assert.deepEqual(circle.depth.way, ['web'])
+  assert.deepEqual([map.spans, map.invalidSpans], [0, 3])
+  assert.match(renderTraceText(map).join('\n'), /skipped: 3 spans without a valid id or timestamps/)
+  assert.deepEqual(cycle.depth.path, ['web'])
 })
 
-test('the text says each arrow with what was measured, and marks the ghosts', () => {
-  const text = traceTextOf(seen(...shop)).join('\n')
+test('the text lists each edge with its statistics and marks missing ends', () => {
+  const text = renderTraceText(mapFrom(...shop)).join('\n')
 
-  assert.match(text, /^as seen {2}2 services · 2 arrows · 1 trace · 6 spans/)
+  assert.match(text, /^observed system {2}2 services · 2 edges · 1 trace · 6 spans/)
   assert.match(
     text,
-    /web +==GET \/orders\/:id==> +orders +p50 .*, 2 attempts each, 50\.00 % failed, 2 seen/,
+    /web +==GET \/orders\/:id==> +orders +p50 .*, 2 attempts per call, 50\.00 % failed, 2 observed/,
   )
-  assert.match(text, /orders +\.\.SELECT\.\.> +postgresql +.*GHOST: the target did not report/)
+  assert.match(text, /orders +\.\.SELECT\.\.> +postgresql +.*no spans from the target/)
   assert.match(text, /depth {2}2: web > orders > postgresql/)
 })

@@ -1,156 +1,159 @@
 /**
- * The map of a system that was only seen: services and measured arrows, from the spans of its traces.
+ * Builds a service map from OpenTelemetry traces alone. The system does not have to use Holdfast.
  *
- * Promise: nothing is declared here, so nothing is promised: every number was measured, and how often
- * it was measured stands beside it. Holdfast need not be in the system.
+ * There are no declarations, so the map states no guarantees. Every value is measured and comes
+ * with its sample count.
  *
- * Intuition: a call is a `client` span, and the `server` span under it says who answered. Where one of
- * the two is missing, somebody did not report: the arrow is drawn to the name that the other side knew,
- * as a _ghost_. Nobody writes down that a call is a second attempt, unless the client does
- * (`http.request.resend_count`); else a call counts as one if a call by the same parent over the same
- * arrow had failed before it began.
+ * A call is a `client` span, and its child `server` span identifies the callee. If either span is
+ * missing, the edge uses the name known to the other side and records the gap in `missingEnd`.
+ * Retries are taken from `http.request.resend_count` if the client sets it. Otherwise a call counts
+ * as a retry if it starts after a failed call with the same parent on the same edge.
  *
  * Invariants:
- *   T1. The same spans give the same map, whatever their order in the file.
- *   T2. At most `ARROWS_MAX` arrows are kept; the calls over the others are counted in `dropped`.
+ *   T1. The map does not depend on the order of the spans in the file.
+ *   T2. At most `EDGES_MAX` edges are kept. Calls on any others are counted in `dropped`.
  *
  * @see https://opentelemetry.io/docs/specs/semconv/
  */
 import { Histogram } from './histogram.ts'
-import type { Spread } from './aggregate.ts'
-import type { Export, Span } from './otlp.ts'
-import { peerOf, type Sighting, sightingsOf } from './span-to-edge.ts'
+import type { Percentiles } from './aggregate.ts'
+import type { TraceExport, Span } from './otlp.ts'
+import { peerOf, type EdgeSample, extractEdgeSamples } from './span-to-edge.ts'
 
-/** An arrow that was seen. */
-export interface SeenArrow extends Spread {
+/** An edge observed in traces, with its statistics. */
+export interface ObservedTraceEdge extends Percentiles {
   readonly source: string
   readonly target: string
   readonly operation: string
   readonly kind: 'call' | 'event'
-  /** Which end did not report; `undefined` if both did. */
-  readonly ghost: 'source' | 'target' | undefined
+  /** The end that reported no span, or `undefined` if both ends did. */
+  readonly missingEnd: 'source' | 'target' | undefined
   readonly failed: number
-  /** Attempts for each call that somebody wanted; 1 if none was repeated. */
+  /** The mean number of attempts per logical call, which is 1 if there were no retries. */
   readonly attemptsMean: number
 }
 
-/** What the traces of a system add up to. */
+/** A service map derived from traces. */
 export interface TraceMap {
   readonly services: readonly string[]
-  /** The most used first. */
-  readonly arrows: readonly SeenArrow[]
-  /** The most calls that stood on each other, and by whom. */
-  readonly depth: { readonly calls: number; readonly way: readonly string[] }
+  /** Sorted by count, in descending order. */
+  readonly edges: readonly ObservedTraceEdge[]
+  /** The maximum synchronous call depth and the services on that path. */
+  readonly depth: { readonly calls: number; readonly path: readonly string[] }
   readonly traces: number
   readonly spans: number
-  /** Spans without an id or a time. */
-  readonly broken: number
+  /** The number of spans without a valid id or timestamps. */
+  readonly invalidSpans: number
   readonly dropped: number
 }
 
-const ARROWS_MAX = 20_000
+const EDGES_MAX = 20_000
 
-/** The map of what was exported. */
-export function traceMapOf({ spans, broken }: Export): TraceMap {
+/** Builds a service map from a trace export. */
+export function buildTraceMap({ spans, invalidSpans }: TraceExport): TraceMap {
   const ordered = spans.toSorted((a, b) => a.startMs - b.startMs || (a.id < b.id ? -1 : 1))
   const byId = new Map(ordered.map((each) => [each.id, each]))
-  const tallies = new Map<string, Tally>()
+  const statsByEdge = new Map<string, EdgeStats>()
   let dropped = 0
-  for (const each of sightingsOf(ordered, byId)) {
+  for (const each of extractEdgeSamples(ordered, byId)) {
     const name = [each.kind, each.source, each.target, each.operation].join('\0')
-    const known = tallies.get(name)
-    if (known === undefined && tallies.size >= ARROWS_MAX) dropped += 1
-    else tallies.set(name, (known ?? new Tally(each)).count(each))
+    const known = statsByEdge.get(name)
+    if (known === undefined && statsByEdge.size >= EDGES_MAX) dropped += 1
+    else statsByEdge.set(name, (known ?? new EdgeStats(each)).count(each))
   }
   return {
     services: [...new Set(ordered.map(({ service }) => service))].toSorted(),
-    arrows: [...tallies.values()].map((each) => each.arrow()).toSorted(byUse),
-    depth: depthOf(ordered, byId),
+    edges: [...statsByEdge.values()].map((each) => each.toEdge()).toSorted(byCountDescending),
+    depth: findMaxDepth(ordered, byId),
     traces: new Set(ordered.map(({ traceId }) => traceId)).size,
     spans: spans.length,
-    broken,
+    invalidSpans,
     dropped,
   }
 }
 
-function byUse(a: SeenArrow, b: SeenArrow): number {
+function byCountDescending(a: ObservedTraceEdge, b: ObservedTraceEdge): number {
   return b.count - a.count || (nameOf(a) < nameOf(b) ? -1 : 1)
 }
 
-function nameOf({ source, target, operation }: SeenArrow): string {
+function nameOf({ source, target, operation }: ObservedTraceEdge): string {
   return `${source}>${target}.${operation}`
 }
 
-class Tally {
-  readonly #first: Sighting
-  readonly #took = new Histogram()
-  /** When the calls of each parent that failed had ended: whoever begins later tries again. */
+class EdgeStats {
+  readonly #first: EdgeSample
+  readonly #durations = new Histogram()
+  /** The end time of each parent's last failed call. A call that starts later is a retry. */
   readonly #failedUntilMs = new Map<string, number>()
   #failed = 0
-  #repeated = 0
+  #retries = 0
 
-  constructor(first: Sighting) {
+  constructor(first: EdgeSample) {
     this.#first = first
   }
 
-  count(seen: Sighting): this {
-    const { tookMs, isFailed, parent, startMs, resend } = seen
-    this.#took.add(tookMs)
+  count(sample: EdgeSample): this {
+    const { durationMs, isFailed, parent, startMs, resendCount } = sample
+    this.#durations.add(durationMs)
     const isAfterFailure = startMs >= (this.#failedUntilMs.get(parent) ?? Infinity)
-    if (resend === undefined ? isAfterFailure : resend > 0) this.#repeated += 1
+    if (resendCount === undefined ? isAfterFailure : resendCount > 0) this.#retries += 1
     if (isAfterFailure) this.#failedUntilMs.delete(parent)
     if (!isFailed) return this
     this.#failed += 1
-    if (parent !== '') this.#failedUntilMs.set(parent, startMs + tookMs)
+    if (parent !== '') this.#failedUntilMs.set(parent, startMs + durationMs)
     return this
   }
 
-  arrow(): SeenArrow {
-    const { source, target, operation, kind, ghost } = this.#first
-    const { count } = this.#took
+  toEdge(): ObservedTraceEdge {
+    const { source, target, operation, kind, missingEnd } = this.#first
+    const { count } = this.#durations
     return {
       source,
       target,
       operation,
       kind,
-      ghost,
+      missingEnd,
       count,
-      p50Ms: this.#took.quantile(0.5),
-      p99Ms: this.#took.quantile(0.99),
-      worstMs: this.#took.worst,
+      p50Ms: this.#durations.quantile(0.5),
+      p99Ms: this.#durations.quantile(0.99),
+      worstMs: this.#durations.maxMs,
       failed: this.#failed,
-      // A file may begin in the middle of a call: its retries are there, its first attempt is not.
-      attemptsMean: count / Math.max(1, count - this.#repeated),
+      // An export can start in the middle of a call and contain its retries but not its first
+      // attempt.
+      attemptsMean: count / Math.max(1, count - this.#retries),
     }
   }
 }
 
-/** At most so many spans are walked up from one: a file may hold a circle. */
+/** The maximum number of ancestors to follow, because a malformed file can contain a cycle. */
 const STEPS_MAX = 200
 
-function depthOf(spans: readonly Span[], byId: ReadonlyMap<string, Span>): TraceMap['depth'] {
-  const answered = new Set(spans.flatMap(({ kind, parent }) => (kind === 'server' ? [parent] : [])))
+function findMaxDepth(spans: readonly Span[], byId: ReadonlyMap<string, Span>): TraceMap['depth'] {
+  const parentsOfServerSpans = new Set(spans.flatMap(({ kind, parent }) => (kind === 'server' ? [parent] : [])))
   let deepest: readonly string[] = []
   for (const each of spans) {
     if (each.kind !== 'server' && each.kind !== 'client') continue
-    // Who was called and did not report stands at the end of the way all the same.
-    const isLost = each.kind === 'client' && !answered.has(each.id)
-    const way = [...wayTo(each, byId), ...(isLost ? [peerOf(each)] : [])]
-    if (way.length > deepest.length) deepest = way
+    // A callee that reported no span still counts as the end of the path.
+    const isCalleeMissing = each.kind === 'client' && !parentsOfServerSpans.has(each.id)
+    const path = [...pathTo(each, byId), ...(isCalleeMissing ? [peerOf(each)] : [])]
+    if (path.length > deepest.length) deepest = path
   }
-  return { calls: Math.max(0, deepest.length - 1), way: deepest }
+  return { calls: Math.max(0, deepest.length - 1), path: deepest }
 }
 
-/** The services that wait for a span, outermost first, and itself. A message ends the way: nobody waits. */
-function wayTo(span: Span, byId: ReadonlyMap<string, Span>): readonly string[] {
-  const way = [span.service]
-  let here = span
-  for (let steps = 0; steps < STEPS_MAX && here.kind !== 'consumer'; steps += 1) {
-    const parent = here.parent === undefined ? undefined : byId.get(here.parent)
+/**
+ * Returns the services that wait for a span, from the outermost to the span's own. The path stops
+ * at a consumer span, because the producer does not wait for it.
+ */
+function pathTo(span: Span, byId: ReadonlyMap<string, Span>): readonly string[] {
+  const path = [span.service]
+  let current = span
+  for (let steps = 0; steps < STEPS_MAX && current.kind !== 'consumer'; steps += 1) {
+    const parent = current.parent === undefined ? undefined : byId.get(current.parent)
     if (parent === undefined) break
-    if (here.kind === 'server' && (parent.service !== here.service || parent.kind === 'client'))
-      way.push(parent.service)
-    here = parent
+    if (current.kind === 'server' && (parent.service !== current.service || parent.kind === 'client'))
+      path.push(parent.service)
+    current = parent
   }
-  return way.toReversed()
+  return path.toReversed()
 }

@@ -1,62 +1,63 @@
 /**
- * Ghosts: arrows that were taken and are declared nowhere.
+ * Finds undeclared edges: calls and events that were observed but are not in the system's
+ * declarations.
  *
- * Three witnesses may tell of one: the caller that made the call, the callee that served it, and the
- * network that saw a request between two services between which nothing is declared (a plain `fetch`
- * in a handler). Each ghost is told once, by the witness who knows most.
+ * There are three sources of evidence: the caller's telemetry, the callee's telemetry, and network
+ * traffic between two services that have no declared edge (for example, a plain `fetch` in a
+ * handler). Each edge is reported once, from the most detailed source.
  *
  * Invariants:
- *   H1. A declared arrow is no ghost, whoever saw it.
- *   H2. Whoever is outside the system may ask it: a call from a stranger is a way in, and no ghost.
+ *   H1. A declared edge is never reported, regardless of which source observed it.
+ *   H2. A call from outside the system uses an entry point and is never reported.
  */
 import type { Graph } from '../graph.ts'
-import type { Observation, SeenCalls } from './aggregate.ts'
+import type { Observation, ObservedCalls } from './aggregate.ts'
 
-/** An arrow that was taken and is declared nowhere. */
-export interface Ghost {
-  /** `orders>bank.charge`, or `orders>bank` where nobody knows for what. */
+/** An edge that was observed but not declared. */
+export interface UndeclaredEdge {
+  /** The edge name, such as `orders>bank.charge`, or `orders>bank` if the operation is unknown. */
   readonly name: string
   readonly kind: 'call' | 'event'
   readonly source: string
   readonly target: string
-  /** `undefined` where only the network saw it. */
+  /** `undefined` if the edge was observed only as network traffic. */
   readonly operation: string | undefined
-  /** How often it was taken, as far as somebody counted. */
+  /** The number of observed uses. */
   readonly count: number
-  readonly seen: SeenCalls | undefined
+  readonly observed: ObservedCalls | undefined
 }
 
-/** The ghosts of an observation; none if nobody looked. */
-export function ghostsIn(graph: Graph, observation: Observation | undefined): readonly Ghost[] {
+/** Returns the undeclared edges in an observation, or an empty list if there is no observation. */
+export function findUndeclaredEdges(graph: Graph, observation: Observation | undefined): readonly UndeclaredEdge[] {
   if (observation === undefined) return []
-  const { calls, events, asked, links } = observation
-  const ours = new Set(graph.services.filter((each) => !each.isForeign).map(({ name }) => name))
+  const { calls, events, served, links } = observation
+  const internal = new Set(graph.services.filter((each) => !each.isForeign).map(({ name }) => name))
   const known = new Set(graph.services.map(({ name }) => name))
   const declared = new Set([...graph.calls, ...graph.events].map(({ name }) => name))
-  const made = [...calls].flatMap(([name, seen]) => ghost('call', name, seen.count, seen))
-  const served = [...asked].flatMap(([name, count]) => ghost('call', name, count))
-  const told = [...events].flatMap(([name, { count }]) => ghost('event', name, count))
+  const fromCallers = [...calls].flatMap(([name, observed]) => parseEdge('call', name, observed.count, observed))
+  const fromCallees = [...served].flatMap(([name, count]) => parseEdge('call', name, count))
+  const fromEvents = [...events].flatMap(([name, { count }]) => parseEdge('event', name, count))
   const named = [
-    ...[...new Map([...served, ...made].map((each) => [each.name, each])).values()].filter(
-      ({ name, source }) => ours.has(source) && !declared.has(name),
+    ...[...new Map([...fromCallees, ...fromCallers].map((each) => [each.name, each])).values()].filter(
+      ({ name, source }) => internal.has(source) && !declared.has(name),
     ),
-    ...told.filter(
-      ({ name, source, target }) => (ours.has(source) || ours.has(target)) && !declared.has(name),
+    ...fromEvents.filter(
+      ({ name, source, target }) => (internal.has(source) || internal.has(target)) && !declared.has(name),
     ),
   ]
-  const joined = new Set([...graph.calls, ...graph.events, ...named].map(pairOf))
-  const crossed = [...links]
-    .flatMap(([name, count]) => ghost('call', name, count))
-    .filter((each) => ours.has(each.source) && known.has(each.target) && !joined.has(pairOf(each)))
-  return [...named, ...crossed]
+  const connectedPairs = new Set([...graph.calls, ...graph.events, ...named].map(pairOf))
+  const fromNetwork = [...links]
+    .flatMap(([name, count]) => parseEdge('call', name, count))
+    .filter((each) => internal.has(each.source) && known.has(each.target) && !connectedPairs.has(pairOf(each)))
+  return [...named, ...fromNetwork]
 }
 
-function ghost(kind: Ghost['kind'], name: string, count: number, seen?: SeenCalls): Ghost[] {
+function parseEdge(kind: UndeclaredEdge['kind'], name: string, count: number, observed?: ObservedCalls): UndeclaredEdge[] {
   const [, source, target, operation] = /^([^>]+)>([^.]+)(?:\.(.+))?$/.exec(name) ?? []
   if (source === undefined || target === undefined || source === target) return []
-  return [{ name, kind, source, target, operation, count, seen }]
+  return [{ name, kind, source, target, operation, count, observed }]
 }
 
-function pairOf({ source, target }: Pick<Ghost, 'source' | 'target'>): string {
+function pairOf({ source, target }: Pick<UndeclaredEdge, 'source' | 'target'>): string {
   return `${source}>${target}`
 }

@@ -1,215 +1,228 @@
 /**
- * The picture of a map: which boxes and arrows are drawn, and what is written on them.
+ * The diagram model of a service map: its nodes, its edges and their labels.
  *
- * Operations of one edge share an arrow, and so do the events between two services. How an arrow is
- * drawn says what is known of it; a word on it always says the same, for whoever sees no colours.
+ * All calls from one service to another share one arrow, and so do all events. An edge's status is
+ * shown both by its line style and by its label, so the diagram does not depend on color.
  */
-import { HoldfastError, durationText, plural, shareText } from 'holdfast/internal'
-import { answeredIn, callPolicyText, carrierText } from './edge-label.ts'
-import { type Ghost, ghostsIn } from '../observed/undeclared-edges.ts'
+import { HoldfastError, formatDuration, plural, formatPercent } from 'holdfast/internal'
+import { countCompleted, formatBrokerLabel } from './edge-label.ts'
+import { type UndeclaredEdge, findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import type { ServiceNode } from '../graph.ts'
-import { isTaken, type Observation } from '../observed/aggregate.ts'
-import type { CallNumbers, SystemMap } from '../system-map.ts'
+import { wasUsed, type Observation } from '../observed/aggregate.ts'
+import type { SystemMap } from '../system-map.ts'
+import type { CallNumbers } from '../metrics.ts'
 
-/** What is known of an arrow: only declared; also seen; looked for and not seen; contradicted; undeclared. */
-export type Standing = 'declared' | 'seen' | 'unseen' | 'broken' | 'ghost'
+/**
+ * How an edge compares with the telemetry. `declared` means that there is no telemetry, and
+ * `violated` that a declared limit was exceeded.
+ */
+export type EdgeStatus = 'declared' | 'used' | 'unused' | 'violated' | 'undeclared'
 
-/** One line of text: a name, something declared of it, something measured, or how the two agree. */
+/** One line of a label: a name, a declared value, an observed value, or the edge's status. */
 export interface TextLine {
   readonly text: string
-  readonly tone: 'name' | 'declared' | 'observed' | 'verdict'
+  readonly tone: 'name' | 'declared' | 'observed' | 'status'
 }
 
-/** A service as a card; or all services of a team that are folded into one. */
-export interface Card {
+/** A box in the diagram, which represents one service or all services of a team. */
+export interface DiagramNode {
   readonly name: string
-  readonly kind: 'service' | 'foreign' | 'stranger' | 'team'
+  readonly kind: 'service' | 'external' | 'unknown' | 'team'
   readonly lines: readonly TextLine[]
 }
 
-/** One drawn arrow. */
-export interface Ray {
+/** An arrow in the diagram, which represents one or more edges between two nodes. */
+export interface DiagramEdge {
   readonly kind: 'call' | 'event'
   readonly source: string
   readonly target: string
-  readonly standing: Standing
+  readonly status: EdgeStatus
   readonly lines: readonly TextLine[]
 }
 
-/** What is drawn. */
-export interface Picture {
-  readonly cards: readonly Card[]
-  readonly rays: readonly Ray[]
+/** The nodes and edges to draw. */
+export interface Diagram {
+  readonly nodes: readonly DiagramNode[]
+  readonly edges: readonly DiagramEdge[]
 }
 
-const CARDS_MAX = 120
-const RAYS_MAX = 400
-/** Names on one arrow or card before the rest is counted. */
+const NODES_MAX = 120
+const EDGES_MAX = 400
+/** The number of names listed in a label before the rest are summarized as a count. */
 const NAMES_MAX = 5
 
-/** The picture of a map, every service for itself. */
-export function pictureOf(map: SystemMap): Picture {
-  const ghosts = ghostsIn(map.graph, map.observation)
-  const rays = [...callRays(map), ...eventRays(map), ...ghosts.map(ghostRay)]
-  const strangers = strangersIn(map, rays)
-  const entrances = entrancesIn(map)
-  const cards = [
-    ...map.graph.services.map((each) => cardOf(each, map, entrances.get(each.name) ?? [])),
-    ...strangers,
+/** Builds the diagram of a map, with one node per service. */
+export function buildDiagram(map: SystemMap): Diagram {
+  const undeclared = findUndeclaredEdges(map.graph, map.observation)
+  const edges = [...buildCallEdges(map), ...buildEventEdges(map), ...undeclared.map(buildUndeclaredEdge)]
+  const unknownNodes = findUnknownNodes(map, edges)
+  const entryPoints = findEntryPoints(map)
+  const nodes = [
+    ...map.graph.services.map((each) => buildServiceNode(each, map, entryPoints.get(each.name) ?? [])),
+    ...unknownNodes,
   ]
-  return { cards, rays: rays.filter(({ source, target }) => source !== target) }
+  return { nodes, edges: edges.filter(({ source, target }) => source !== target) }
 }
 
-/** True if somebody could read it. */
-export function isLegible({ cards, rays }: Picture): boolean {
-  return cards.length <= CARDS_MAX && rays.length <= RAYS_MAX
+/** Returns true if the diagram is small enough to be readable. */
+export function fitsSizeLimits({ nodes, edges }: Diagram): boolean {
+  return nodes.length <= NODES_MAX && edges.length <= EDGES_MAX
 }
 
-/** @throws HF_USAGE (effect none) if there is more on it than anybody could read. */
-export function refuseIllegible(picture: Picture, fix: string): void {
-  if (isLegible(picture)) return
-  const { cards, rays } = picture
+/**
+ * Checks that the diagram is small enough to be readable.
+ *
+ * @throws HF_USAGE (effect none) if it has too many nodes or edges.
+ */
+export function assertFitsSizeLimits(diagram: Diagram, fix: string): void {
+  if (fitsSizeLimits(diagram)) return
+  const { nodes, edges } = diagram
   throw new HoldfastError('HF_USAGE', {
-    detail: `a drawing of ${plural(cards.length, 'service')} and ${plural(rays.length, 'arrow')} cannot be read; at most ${CARDS_MAX} and ${RAYS_MAX} are drawn`,
+    detail: `the diagram is too large: it has ${plural(nodes.length, 'service')} and ${plural(edges.length, 'edge')}, and the limits are ${NODES_MAX} and ${EDGES_MAX}`,
     fix,
   })
 }
 
-/** The ways in of each service. */
-function entrancesIn({ graph, paths }: SystemMap): ReadonlyMap<string, readonly string[]> {
+/** Returns the entry points of each service. */
+function findEntryPoints({ graph, paths }: SystemMap): ReadonlyMap<string, readonly string[]> {
   const services = new Map(graph.handlers.map((each) => [each.name, each.service]))
-  const asked = paths.filter(({ isEvent }) => !isEvent)
-  const byService = Map.groupBy(asked, (each) => services.get(each.name) ?? '')
+  const requestPaths = paths.filter(({ isEvent }) => !isEvent)
+  const byService = Map.groupBy(requestPaths, (each) => services.get(each.name) ?? '')
   return new Map([...byService].map(([each, all]) => [each, all.map(({ entrance }) => entrance)]))
 }
 
-function cardOf(
+function buildServiceNode(
   { name: title, isForeign, store }: ServiceNode,
   { graph }: SystemMap,
-  entrances: readonly string[],
-): Card {
-  if (isForeign) return { name: title, kind: 'foreign', lines: [declared('foreign')] }
+  entryPoints: readonly string[],
+): DiagramNode {
+  if (isForeign) return { name: title, kind: 'external', lines: [declaredLine('external')] }
   const owners = graph.stores.find((each) => each.name === store)?.owners ?? []
   const shared = owners.filter((each) => each !== title)
-  const owned = shared.length === 0 ? 'own database' : `database shared with ${shared.join(', ')}`
+  const databaseText = shared.length === 0 ? 'own database' : `database shared with ${shared.join(', ')}`
   return {
     name: title,
     kind: 'service',
-    lines: [...shortened(entrances, declared), declared(owned)],
+    lines: [...truncateLines(entryPoints, declaredLine), declaredLine(databaseText)],
   }
 }
 
-function callRays({ calls, observation, findings }: SystemMap): Ray[] {
-  const broken = new Set(findings.filter(({ code }) => code === 'bound-broken').map(({ at }) => at))
-  return grouped(calls, ({ arrow }) => `${arrow.source}>${arrow.target}`).map(([first, all]) => {
+function buildCallEdges({ calls, observation, findings }: SystemMap): DiagramEdge[] {
+  const violated = new Set(
+    findings.filter(({ code }) => code === 'limit-exceeded').map(({ location }) => location),
+  )
+  return groupWithFirst(calls, ({ arrow }) => `${arrow.source}>${arrow.target}`).map(([first, all]) => {
     const { source, target } = first.arrow
-    const seen = all.flatMap(({ arrow }) => observation?.calls.get(arrow.name) ?? [])
+    const observed = all.flatMap(({ arrow }) => observation?.calls.get(arrow.name) ?? [])
     const lines = [
       ...callLines(all, observation),
-      ...failing(
-        seen.map((each) => ({ count: each.count, failed: each.count - answeredIn(each) })),
+      ...failureRateLines(
+        observed.map((each) => ({ count: each.count, failed: each.count - countCompleted(each) })),
       ),
     ]
-    const isBroken = all.some(({ arrow }) => broken.has(arrow.name))
+    const isViolated = all.some(({ arrow }) => violated.has(arrow.name))
     const names = all.map(({ arrow }) => arrow.name)
-    const standing = isBroken ? 'broken' : standingOf(observation, names)
-    return { kind: 'call', source, target, standing, lines: marked(standing, lines) }
+    const status = isViolated ? 'violated' : statusOf(observation, names)
+    return { kind: 'call', source, target, status, lines: withStatusLine(status, lines) }
   })
 }
 
-/** Operations with one policy stand together above it. */
+/** Lists operations that have the same policy together, followed by that policy. */
 function callLines(all: readonly CallNumbers[], observation: Observation | undefined): TextLine[] {
-  const seenText = ({ arrow }: CallNumbers): TextLine[] => {
-    const seen = observation?.calls.get(arrow.name)
-    if (seen === undefined) return []
-    return [observed(`p50 ${durationText(seen.p50Ms)} p99 ${durationText(seen.p99Ms)}`)]
+  const latencyLines = ({ arrow }: CallNumbers): TextLine[] => {
+    const observed = observation?.calls.get(arrow.name)
+    if (observed === undefined) return []
+    return [observedLine(`p50 ${formatDuration(observed.p50Ms)} p99 ${formatDuration(observed.p99Ms)}`)]
   }
-  return grouped(all, policyText).flatMap(([first, group]) => [
-    ...shortened(group, (each) => name(each.arrow.operation)),
-    declared(policyText(first)),
-    ...(group.length === 1 ? seenText(first) : []),
+  return groupWithFirst(all, policyText).flatMap(([first, group]) => [
+    ...truncateLines(group, (each) => name(each.arrow.operation)),
+    declaredLine(policyText(first)),
+    ...(group.length === 1 ? latencyLines(first) : []),
   ])
 }
 
 function policyText(numbers: CallNumbers): string {
-  const softened = numbers.arrow.policy.hasFallback ? ' · fallback' : ''
-  return callPolicyText(numbers).replace(' over ', ' · ') + softened
+  const fallback = numbers.arrow.policy.hasFallback ? ' · fallback' : ''
+  const { deadlineMs, attemptsMax } = numbers.arrow.policy
+  return `${formatDuration(deadlineMs)} · ${plural(attemptsMax, 'attempt')}${fallback}`
 }
 
-function eventRays({ graph, observation, broker }: SystemMap): Ray[] {
-  return grouped(graph.events, ({ source, target }) => `${source}>${target}`).map(
+function buildEventEdges({ graph, observation, broker }: SystemMap): DiagramEdge[] {
+  return groupWithFirst(graph.events, ({ source, target }) => `${source}>${target}`).map(
     ([first, all]) => {
-      const seen = all.flatMap((each) => observation?.events.get(each.name) ?? [])
+      const observed = all.flatMap((each) => observation?.events.get(each.name) ?? [])
       const names = all.map((each) => each.name)
-      const standing = standingOf(observation, names)
-      const timed = seen.filter(({ count }) => count > 0)
+      const status = statusOf(observation, names)
+      const timed = observed.filter(({ count }) => count > 0)
       const slowest = Math.max(...timed.map(({ p99Ms }) => p99Ms))
-      const lag = timed.length === 0 ? [] : [observed(`lag p99 ${durationText(slowest)}`)]
-      const tried = seen.map(({ count, failed }) => ({ count: count + failed, failed }))
-      const carried = carrierText(first, broker)
-      const way = carried === undefined ? [] : [declared(carried)]
+      const lag = timed.length === 0 ? [] : [observedLine(`lag p99 ${formatDuration(slowest)}`)]
+      const attempts = observed.map(({ count, failed }) => ({ count: count + failed, failed }))
+      const brokerLabel = formatBrokerLabel(first, broker)
+      const brokerLines = brokerLabel === undefined ? [] : [declaredLine(brokerLabel)]
       const lines = [
-        ...shortened(all, ({ event }) => name(event)),
-        ...way,
+        ...truncateLines(all, ({ event }) => name(event)),
+        ...brokerLines,
         ...lag,
-        ...failing(tried),
+        ...failureRateLines(attempts),
       ]
       const { source, target } = first
-      return { kind: 'event', source, target, standing, lines: marked(standing, lines) }
+      return { kind: 'event', source, target, status, lines: withStatusLine(status, lines) }
     },
   )
 }
 
-/** The share of what was tried that came to nothing, if there is one. */
-function failing(all: readonly { readonly count: number; readonly failed: number }[]): TextLine[] {
+/** Returns a line with the failure rate, or no lines if nothing failed. */
+function failureRateLines(all: readonly { readonly count: number; readonly failed: number }[]): TextLine[] {
   const sum = (of: 'count' | 'failed'): number => all.reduce((total, each) => total + each[of], 0)
-  return sum('failed') === 0 ? [] : [observed(`${shareText(sum('failed') / sum('count'))} failed`)]
+  return sum('failed') === 0 ? [] : [observedLine(`${formatPercent(sum('failed') / sum('count'))} failed`)]
 }
 
-function ghostRay({ kind, source, target, operation }: Ghost): Ray {
-  const lines = marked('ghost', operation === undefined ? [] : [name(operation)])
-  return { kind, source, target, standing: 'ghost', lines }
+function buildUndeclaredEdge({ kind, source, target, operation }: UndeclaredEdge): DiagramEdge {
+  const lines = withStatusLine('undeclared', operation === undefined ? [] : [name(operation)])
+  return { kind, source, target, status: 'undeclared', lines }
 }
 
-/** Whoever calls or is called and is not in the system. */
-function strangersIn({ graph }: SystemMap, rays: readonly Ray[]): Card[] {
+/** Returns a node for each caller or callee that is not part of the system. */
+function findUnknownNodes({ graph }: SystemMap, edges: readonly DiagramEdge[]): DiagramNode[] {
   const known = new Set(graph.services.map((each) => each.name))
-  const named = new Set(rays.flatMap(({ source, target }) => [source, target]))
+  const named = new Set(edges.flatMap(({ source, target }) => [source, target]))
   return [...named]
     .filter((each) => !known.has(each))
-    .map((each) => ({ name: each, kind: 'stranger', lines: [declared('not in the system')] }))
+    .map((each) => ({ name: each, kind: 'unknown', lines: [declaredLine('not in the system')] }))
 }
 
-function standingOf(observation: Observation | undefined, arrows: readonly string[]): Standing {
+function statusOf(observation: Observation | undefined, edgeNames: readonly string[]): EdgeStatus {
   if (observation === undefined) return 'declared'
-  return arrows.some((each) => isTaken(observation, each)) ? 'seen' : 'unseen'
+  return edgeNames.some((each) => wasUsed(observation, each)) ? 'used' : 'unused'
 }
 
-/** The lines of an arrow, and the word that says how it stands. */
-export function marked(standing: Standing, lines: readonly TextLine[]): readonly TextLine[] {
-  const words = {
+/** Appends a status line to an edge's label, unless the status is normal. */
+export function withStatusLine(status: EdgeStatus, lines: readonly TextLine[]): readonly TextLine[] {
+  const labels = {
     declared: '',
-    seen: '',
-    unseen: 'not seen',
-    broken: 'BROKEN',
-    ghost: 'undeclared',
+    used: '',
+    unused: 'not observed',
+    violated: 'LIMIT EXCEEDED',
+    undeclared: 'undeclared',
   }
-  const word = words[standing]
-  return word === '' ? lines : [...lines, { text: word, tone: 'verdict' }]
+  const label = labels[status]
+  return label === '' ? lines : [...lines, { text: label, tone: 'status' }]
 }
 
-/** The first few of many, as lines, and how many more there are. */
-export function shortened<Value>(
+/** Converts the first few values to lines and adds a line that counts the rest. */
+export function truncateLines<Value>(
   all: readonly Value[],
   of: (value: Value) => TextLine,
 ): TextLine[] {
-  const left = all.length - NAMES_MAX
-  if (left <= 1) return all.map(of)
-  return [...all.slice(0, NAMES_MAX).map(of), declared(`and ${left} more`)]
+  const omitted = all.length - NAMES_MAX
+  if (omitted <= 1) return all.map(of)
+  return [...all.slice(0, NAMES_MAX).map(of), declaredLine(`and ${omitted} more`)]
 }
 
-/** Values by a name for their group, in the order of their first ones, each with that first one. */
-export function grouped<Value>(
+/**
+ * Groups values by key, in order of first appearance. Each group is paired with its first value.
+ */
+export function groupWithFirst<Value>(
   all: readonly Value[],
   by: (value: Value) => string,
 ): readonly (readonly [first: Value, group: readonly Value[]])[] {
@@ -219,17 +232,17 @@ export function grouped<Value>(
   })
 }
 
-/** A name of something. */
+/** Creates a line that shows a name. */
 export function name(text: string): TextLine {
   return { text, tone: 'name' }
 }
 
-/** What was declared of it. */
-export function declared(text: string): TextLine {
+/** Creates a line that shows a declared value. */
+export function declaredLine(text: string): TextLine {
   return { text, tone: 'declared' }
 }
 
-/** What was measured of it. */
-export function observed(text: string): TextLine {
+/** Creates a line that shows an observed value. */
+export function observedLine(text: string): TextLine {
   return { text, tone: 'observed' }
 }

@@ -1,148 +1,166 @@
 /**
- * What an arrow promises, in one line: the same words on the terminal, in the drawing and in JSON.
+ * Edge labels: one-line descriptions of an edge's guarantees and observed behavior, shared by all
+ * renderers.
  */
 import {
-  type BrokerPromises,
+  type BrokerGuarantees,
   type BreakerPolicy,
   type HedgePolicy,
   type ResolvedPolicy,
-  countText,
-  durationText,
+  formatCount,
+  formatDuration,
   plural,
-  shareText,
+  formatPercent,
 } from 'holdfast/internal'
-import type { EventArrow, HandlerNode } from '../graph.ts'
-import type { SeenCalls, SeenEvents, Spread } from '../observed/aggregate.ts'
-import type { CallNumbers } from '../system-map.ts'
+import type { EventEdge, HandlerNode } from '../graph.ts'
+import type { ObservedCalls, ObservedEvents, Percentiles } from '../observed/aggregate.ts'
+import type { CallNumbers } from '../metrics.ts'
 
-/** `2 s over 3 attempts`. */
-export function callPolicyText({ arrow: { policy } }: CallNumbers): string {
+/** Formats the deadline and attempt limit of a call edge: `deadline 2 s, up to 3 attempts`. */
+export function formatCallPolicy({ arrow: { policy } }: CallNumbers): string {
   const { deadlineMs, attemptsMax } = policy
-  const time = durationText(deadlineMs)
-  return attemptsMax === 1 ? `${time}, 1 attempt` : `${time} over ${attemptsMax} attempts`
+  const time = formatDuration(deadlineMs)
+  return attemptsMax === 1 ? `deadline ${time}, 1 attempt` : `deadline ${time}, up to ${attemptsMax} attempts`
 }
 
-/** What a caller may rely on. */
-export function callPromise(numbers: CallNumbers, key: string | undefined): string {
+/** Describes what the caller of an edge can rely on. */
+export function describeCall(numbers: CallNumbers, key: string | undefined): string {
   const { arrow, fit, inFlight } = numbers
   const { attemptsMax, hasFallback } = arrow.policy
-  const slow = fit.slow < attemptsMax ? ` (${fit.slow} if each is waited for)` : ''
+  const slow = fit.slow < attemptsMax ? ` (${fit.slow} if they time out)` : ''
   return [
-    callPolicyText(numbers) + slow,
-    ambiguity(arrow.kind, key),
-    ...(hasFallback ? ['a declared value if it fails'] : []),
-    ...chosenTexts(arrow.resolved),
-    ...(inFlight === undefined ? [] : [`${countText(inFlight)} in the air at worst`]),
+    formatCallPolicy(numbers) + slow,
+    describeRetrySafety(arrow.kind, key),
+    ...(hasFallback ? ['fallback on failure'] : []),
+    ...describeOptions(arrow.resolved),
+    ...(inFlight === undefined ? [] : [`up to ${formatCount(inFlight)} in flight`]),
   ].join('; ')
 }
 
-const transportWords = { http: 'HTTP', mux: 'a multiplexed connection' } as const
+const TRANSPORT_NAMES = { http: 'HTTP', mux: 'a multiplexed connection' } as const
 
-/** What was declared beyond time and attempts, in the order of the pipeline. */
-function chosenTexts(policy: ResolvedPolicy): string[] {
+/** Describes the declared options other than deadline and attempts, in pipeline order. */
+function describeOptions(policy: ResolvedPolicy): string[] {
   const { declared, cache, breaker, hedge, edge, attemptsMax } = policy
-  const isChosen = (part: string): boolean =>
+  const isDeclared = (part: string): boolean =>
     Object.keys(declared).some((path) => path === part || path.startsWith(`${part}.`))
   const { inFlightMax, queueMax } = edge.bulkhead
   return [
-    ...(cache === undefined ? [] : [`an answer is fresh for ${durationText(cache.freshMs)}`]),
+    ...(cache === undefined ? [] : [`cached for ${formatDuration(cache.maxAgeMs)}`]),
     ...(hedge === undefined || attemptsMax === 1 ? [] : [hedgeText(hedge)]),
-    ...(isChosen('breaker') ? [breakerText(breaker)] : []),
-    ...(isChosen('edge.transport') ? [`over ${transportWords[edge.transport]}`] : []),
-    ...(isChosen('edge.bulkhead') ? [`${inFlightMax} at once, ${queueMax} wait`] : []),
-    ...(edge.criticality === undefined ? [] : [`claims at most '${edge.criticality}'`]),
+    ...(isDeclared('breaker') ? [breakerText(breaker)] : []),
+    ...(isDeclared('edge.transport') ? [`over ${TRANSPORT_NAMES[edge.transport]}`] : []),
+    ...(isDeclared('edge.bulkhead') ? [`concurrency ${inFlightMax}, queue ${queueMax}`] : []),
+    ...(edge.criticality === undefined ? [] : [`criticality: ${edge.criticality}`]),
   ]
 }
 
+/** The name `'key'` means that the key is not a single input field. */
+function idempotencyKeyText(key: string): string {
+  return key === 'key' ? 'has an idempotency key' : `idempotency key: ${key}`
+}
+
 function hedgeText({ delayMs }: HedgePolicy): string {
-  return `asked twice after ${delayMs === undefined ? 'the usual time' : durationText(delayMs)}`
+  return `hedged after ${delayMs === undefined ? 'an adaptive delay' : formatDuration(delayMs)}`
 }
 
 function breakerText(breaker: BreakerPolicy | undefined): string {
   if (breaker === undefined) return 'no breaker'
-  const { callsMin, failureShare, openMs } = breaker
-  return `refused for ${durationText(openMs)} once ${countText(100 * failureShare)} % of ${callsMin} failed`
+  const { callsMin, failureRate, openMs } = breaker
+  return `breaker opens for ${formatDuration(openMs)} at ${formatCount(100 * failureRate)} % failures in at least ${callsMin} calls`
 }
 
-function ambiguity(kind: 'command' | 'query', key: string | undefined): string {
-  if (kind === 'query') return 'asks only'
-  if (key === undefined) return 'may be UNKNOWN, and is not repeated'
-  return `may be UNKNOWN; repeated under the same ${key === 'key' ? 'key' : key}`
+function describeRetrySafety(kind: 'command' | 'query', key: string | undefined): string {
+  if (kind === 'query') return 'read-only'
+  if (key === undefined) return 'outcome may be UNKNOWN; not retried'
+  return `outcome may be UNKNOWN; ${idempotencyKeyText(key)}`
 }
 
-/** What a subscriber may rely on. */
-export function eventPromise(arrow: EventArrow, broker: BrokerPromises): string {
+/** Describes what a subscriber can rely on. */
+export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): string {
   const { orderedBy } = arrow
-  const order = orderedBy === undefined ? 'in any order' : `in order per ${orderedBy}`
-  const carried = carriedText(arrow, broker)
-  const over = carried === undefined ? '' : `, ${carried}`
-  return `at least once, ${order}, effect once (inbox); behind the outbox${over}`
+  const order = orderedBy === undefined ? 'unordered' : `ordered by ${orderedBy}`
+  const brokerText = describeBroker(arrow, broker)
+  const suffix = brokerText === undefined ? '' : `, ${brokerText}`
+  return `at least once, ${order}, deduplicated (inbox); asynchronous${suffix}`
 }
 
-/** What a broker that keeps messages makes of an arrow; `undefined` where there is none. */
-function carriedText(
-  { acknowledged }: Pick<EventArrow, 'acknowledged'>,
-  { name, acknowledged: word, durability }: BrokerPromises,
+/**
+ * Describes the guarantee of a broker that stores messages. Returns `undefined` if there is no such
+ * broker.
+ */
+function describeBroker(
+  { acknowledged }: Pick<EventEdge, 'acknowledged'>,
+  { name, ack: brokerAck, durability }: BrokerGuarantees,
 ): string | undefined {
-  if (word === 'end-to-end') return undefined
-  if (acknowledged === 'end-to-end') return `over ${name}, until the consumer confirms`
-  return `until ${name} keeps it; LOST there if ${durability}`
+  if (brokerAck === 'end-to-end') return undefined
+  if (acknowledged === 'end-to-end') return `via ${name}, acknowledged by the consumer`
+  return `acknowledged by ${name}; LOST if ${durability}`
 }
 
-/** The same where there is little room: `NATS JetStream R3 · end to end`. */
-export function carrierText(
-  { acknowledged }: Pick<EventArrow, 'acknowledged'>,
-  { name, acknowledged: word }: BrokerPromises,
+/**
+ * Returns a short form of the broker's guarantee for diagrams: `NATS JetStream R3 · end-to-end
+ * ack`.
+ */
+export function formatBrokerLabel(
+  { acknowledged }: Pick<EventEdge, 'acknowledged'>,
+  { name, ack: brokerAck }: BrokerGuarantees,
 ): string | undefined {
-  if (word === 'end-to-end') return undefined
-  return acknowledged === 'end-to-end' ? `${name} · end to end` : `${name} · its word`
+  if (brokerAck === 'end-to-end') return undefined
+  return acknowledged === 'end-to-end' ? `${name} · end-to-end ack` : `${name} · broker ack`
 }
 
-/** What somebody outside may rely on. */
-export function entryPromise({ kind, key }: HandlerNode): string {
-  if (kind === 'query') return 'reads only'
-  const once = key === undefined ? 'no key: not safe to repeat' : `effect once per ${key}`
-  return `one transaction; ${once}`
+/** Describes what an external client can rely on at an entry point. */
+export function describeEntryPoint({ kind, key }: HandlerNode): string {
+  if (kind === 'query') return 'read-only'
+  const retrySafety = key === undefined ? 'no idempotency key, unsafe to retry' : idempotencyKeyText(key)
+  return `one transaction; ${retrySafety}`
 }
 
-/** `p50 38 ms, p99 240 ms, worst 251 ms, 1.08 attempts each, 99.20 % of 1204 answered`. */
-export function seenCallsText(seen: SeenCalls): string {
-  return `${spreadText(seen)}, ${countText(seen.attemptsMean)} attempts each, ${answeredText(seen)}`
+/**
+ * Formats call statistics: `p50 38 ms, p99 240 ms, max 251 ms, 1.08 attempts per call, 99.20 % of
+ * 1204 completed`.
+ */
+export function formatObservedCalls(observed: ObservedCalls): string {
+  return `${formatPercentiles(observed)}, ${formatCount(observed.attemptsMean)} attempts per call, ${formatCompletionRate(observed)}`
 }
 
-/** `99.20 % of 1204 answered, 3 degraded`: what a fallback or a cache said is no answer of the callee. */
-export function answeredText(seen: SeenCalls): string {
-  const { count, degraded } = seen
-  const share = shareText(answeredIn(seen) / Math.max(1, count))
-  return `${share} of ${count} answered${degraded === 0 ? '' : `, ${degraded} degraded`}`
+/**
+ * Formats the completion rate: `99.20 % of 1204 completed, 3 degraded`. A call that failed and was
+ * served from a fallback or a cache counts as degraded.
+ */
+export function formatCompletionRate(observed: ObservedCalls): string {
+  const { count, degraded } = observed
+  const rate = formatPercent(countCompleted(observed) / Math.max(1, count))
+  return `${rate} of ${count} completed${degraded === 0 ? '' : `, ${degraded} degraded`}`
 }
 
-/** How many calls the callee answered as its contract says. */
-export function answeredIn({ ended, degraded }: SeenCalls): number {
-  return (ended['done'] ?? 0) + (ended['refused'] ?? 0) - degraded
+/** Counts the calls for which the callee returned a result or a declared refusal. */
+export function countCompleted({ outcomes, degraded }: ObservedCalls): number {
+  return (outcomes['ok'] ?? 0) + (outcomes['refused'] ?? 0) - degraded
 }
 
-/** `p50 38 ms, p99 240 ms, worst 251 ms`. */
-export function spreadText({ p50Ms, p99Ms, worstMs }: Spread): string {
-  return `p50 ${durationText(p50Ms)}, p99 ${durationText(p99Ms)}, worst ${durationText(worstMs)}`
+/** Formats latency percentiles: `p50 38 ms, p99 240 ms, max 251 ms`. */
+export function formatPercentiles({ p50Ms, p99Ms, worstMs }: Percentiles): string {
+  return `p50 ${formatDuration(p50Ms)}, p99 ${formatDuration(p99Ms)}, max ${formatDuration(worstMs)}`
 }
 
-/** The same for events, whose time is the lag from commit to acknowledgement. */
-export function seenEventsText(seen: SeenEvents): string {
-  const lag = seen.count === 0 ? [] : [`lag ${spreadText(seen)}`]
-  return [...lag, ...deliveryTexts([seen])].join(', ')
+/** Formats event statistics. The latency is the lag from commit to acknowledgement. */
+export function formatObservedEvents(observed: ObservedEvents): string {
+  const lag = observed.count === 0 ? [] : [`lag ${formatPercentiles(observed)}`]
+  return [...lag, ...describeDeliveries([observed])].join(', ')
 }
 
-/** What became of the deliveries of one arrow or of several: `204 delivered`, `3 failed`, `1 dead letter`. */
-export function deliveryTexts(seen: readonly SeenEvents[]): readonly string[] {
-  const sum = (of: (each: SeenEvents) => number): number =>
-    seen.reduce((total, each) => total + of(each), 0)
+/** Summarizes the deliveries of one or more edges: `204 delivered`, `3 failed`, `1 dead letter`. */
+export function describeDeliveries(observed: readonly ObservedEvents[]): readonly string[] {
+  const sum = (select: (each: ObservedEvents) => number): number =>
+    observed.reduce((total, each) => total + select(each), 0)
   const [delivered, failed] = [sum(({ count }) => count), sum((each) => each.failed)]
-  const [twice, dead] = [sum(({ duplicates }) => duplicates), sum((each) => each.dead)]
+  const [duplicateCount, dead] = [sum(({ duplicates }) => duplicates), sum((each) => each.dead)]
   return [
-    delivered + failed === 0 ? 'told by its consumer alone' : `${delivered} delivered`,
+    delivered + failed === 0 ? 'reported only by the consumer' : `${delivered} delivered`,
     ...(failed === 0 ? [] : [`${failed} failed`]),
-    ...(twice === 0 ? [] : [`${plural(twice, 'duplicate')} without effect`]),
+    ...(duplicateCount === 0 ? [] : [`${plural(duplicateCount, 'duplicate')} ignored`]),
     ...(dead === 0 ? [] : [plural(dead, 'dead letter')]),
   ]
 }

@@ -1,15 +1,15 @@
 /**
- * Large systems: one card for each team, or one team among the others.
+ * Tests for grouping a large diagram by team.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../../../holdfast/src/errors/index.ts'
-import { type Plan, planned } from '../../../../../test/support/map-systems.ts'
-import { folded } from './group-by-team.ts'
-import { observationOf } from '../observed/aggregate.ts'
-import { pictureOf } from './diagram.ts'
-import { svgOf } from './svg.ts'
-import { mapOf } from '../system-map.ts'
+import { type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
+import { groupByTeam } from './group-by-team.ts'
+import { aggregateTelemetry } from '../observed/aggregate.ts'
+import { buildDiagram } from './diagram.ts'
+import { renderSvg } from './svg.ts'
+import { buildMap } from '../system-map.ts'
 
 const plan: Plan = {
   web: {
@@ -19,16 +19,16 @@ const plan: Plan = {
   },
   cart: { calls: { stock: {} }, team: 'shop' },
   search: { team: 'find', calls: { stock: {} } },
-  stock: { team: 'goods', hears: ['cart', 'web'] },
-  mail: { hears: ['stock'] },
+  stock: { team: 'goods', subscribesTo: ['cart', 'web'] },
+  mail: { subscribesTo: ['stock'] },
 }
-const map = mapOf(planned(plan))
+const map = buildMap(buildSystem(plan))
 
-test('folded, each team is a card and all calls between two teams are one ray', () => {
-  const { cards, rays } = folded(pictureOf(map), map, undefined)
+test('each team becomes one node, and all calls between two teams become one edge', () => {
+  const { nodes, edges } = groupByTeam(buildDiagram(map), map, undefined)
 
   assert.deepEqual(
-    cards.map(({ name, lines }) => `${name}: ${lines.map(({ text }) => text).join(', ')}`),
+    nodes.map(({ name, lines }) => `${name}: ${lines.map(({ text }) => text).join(', ')}`),
     [
       'team shop: 2 services, web, cart',
       'team find: 1 service, search',
@@ -37,7 +37,7 @@ test('folded, each team is a card and all calls between two teams are one ray', 
     ],
   )
   assert.deepEqual(
-    rays.map(({ kind, source, target }) => `${kind} ${source} > ${target}`),
+    edges.map(({ kind, source, target }) => `${kind} ${source} > ${target}`),
     [
       'call team shop > team find',
       'call team shop > team goods',
@@ -48,71 +48,71 @@ test('folded, each team is a card and all calls between two teams are one ray', 
   )
 })
 
-test('P1: every arrow between two cards is in exactly one ray, and counted there', () => {
-  const { rays } = folded(pictureOf(map), map, undefined)
-  const events = rays.find(({ kind, source }) => kind === 'event' && source === 'team shop')
+test('P1: every edge between two nodes is counted in exactly one merged edge', () => {
+  const { edges } = groupByTeam(buildDiagram(map), map, undefined)
+  const events = edges.find(({ kind, source }) => kind === 'event' && source === 'team shop')
 
   assert.equal(events?.lines[0]?.text, '2 events')
 })
 
-test('P2: a broken bound and a ghost are seen on the folded ray', () => {
-  const observation = observationOf([
-    { fact: 'called', edge: 'web>stock.ask', ended: 'done', attempts: 1, tookMs: 9_000 },
-    { fact: 'called', edge: 'cart>stock.ask', ended: 'done', attempts: 1, tookMs: 9 },
-    { fact: 'called', edge: 'mail>web.ask', ended: 'done', attempts: 1, tookMs: 1 },
+test('P2: violated limits and undeclared edges stay visible after grouping', () => {
+  const observation = aggregateTelemetry([
+    { type: 'call.completed', edge: 'web>stock.ask', outcome: 'ok', attempts: 1, durationMs: 9_000 },
+    { type: 'call.completed', edge: 'cart>stock.ask', outcome: 'ok', attempts: 1, durationMs: 9 },
+    { type: 'call.completed', edge: 'mail>web.ask', outcome: 'ok', attempts: 1, durationMs: 1 },
   ])
-  const seen = mapOf(planned(plan), { observation })
-  const { rays } = folded(pictureOf(seen), seen, undefined)
-  const merged = rays.find(({ kind, target }) => kind === 'call' && target === 'team goods')
+  const observedMap = buildMap(buildSystem(plan), { observation })
+  const { edges } = groupByTeam(buildDiagram(observedMap), observedMap, undefined)
+  const merged = edges.find(({ kind, target }) => kind === 'call' && target === 'team goods')
 
   assert.equal(merged?.lines[0]?.text, '2 calls')
-  assert.equal(merged.standing, 'broken')
-  assert.equal(rays.find((each) => each.source === 'team no team')?.standing, 'ghost')
+  assert.equal(merged.status, 'violated')
+  assert.equal(edges.find((each) => each.source === 'team no team')?.status, 'undeclared')
 })
 
-test('P3: a ghost beside declared arrows is drawn by itself, folded or not', () => {
-  const called = { fact: 'called', ended: 'done', attempts: 1, tookMs: 1 }
-  const observation = observationOf([
+test('P3: an undeclared edge is never merged with declared edges', () => {
+  const called = { type: 'call.completed', outcome: 'ok', attempts: 1, durationMs: 1 }
+  const observation = aggregateTelemetry([
     { ...called, edge: 'stock>mail.ask' },
     { ...called, edge: 'web>cart.pay' },
   ])
-  const seen = mapOf(planned(plan), { observation })
-  const ghosts = (open?: string): readonly string[] =>
-    folded(pictureOf(seen), seen, open)
-      .rays.filter(({ standing }) => standing === 'ghost')
-      .map((ray) => `${ray.target}: ${ray.lines.map(({ text }) => text).join(', ')}`)
+  const observedMap = buildMap(buildSystem(plan), { observation })
+  const undeclaredLabels = (expandedTeam?: string): readonly string[] =>
+    groupByTeam(buildDiagram(observedMap), observedMap, expandedTeam)
+      .edges.filter(({ status }) => status === 'undeclared')
+      .map((edge) => `${edge.target}: ${edge.lines.map(({ text }) => text).join(', ')}`)
 
-  assert.deepEqual(ghosts(), ['team no team: ask, undeclared'])
-  assert.deepEqual(ghosts('shop'), ['cart: pay, undeclared'])
+  assert.deepEqual(undeclaredLabels(), ['team no team: ask, undeclared'])
+  assert.deepEqual(undeclaredLabels('shop'), ['cart: pay, undeclared'])
 })
 
-test('one team is drawn with its services, among the teams that it has to do with', () => {
-  const { cards, rays } = folded(pictureOf(map), map, 'shop')
+test('an expanded team shows its services and the teams that it interacts with', () => {
+  const { nodes, edges } = groupByTeam(buildDiagram(map), map, 'shop')
 
   assert.deepEqual(
-    cards.map(({ name }) => name),
+    nodes.map(({ name }) => name),
     ['web', 'cart', 'team find', 'team goods'],
   )
-  assert.ok(rays.some(({ source, target }) => source === 'web' && target === 'cart'))
-  assert.ok(!rays.some(({ source }) => source === 'team find'))
-  assert.match(svgOf(map, { team: 'shop' }), /planned: team shop/)
+  assert.ok(edges.some(({ source, target }) => source === 'web' && target === 'cart'))
+  assert.ok(!edges.some(({ source }) => source === 'team find'))
+  assert.match(renderSvg(map, { team: 'shop' }), /planned: team shop/)
 })
 
-test('a team that nobody is in is refused, with those that there are', () => {
+test('an unknown team is rejected with the list of valid teams', () => {
   assert.throws(
-    () => svgOf(map, { team: 'sales' }),
+    () => renderSvg(map, { team: 'sales' }),
     (error) => isHoldfastError(error, 'HF_USAGE') && error.fix.includes('shop, find, goods'),
   )
 })
 
-test('a system that is too large to be read is folded by itself', () => {
+test('a system that is too large to draw is grouped automatically', () => {
   const names = Array.from({ length: 130 }, (_, index) => `s${index}`)
   const large = Object.fromEntries(
     names.map((each, index) => [each, { team: `t${index % 7}`, calls: callsNext(names, index) }]),
   )
-  const svg = svgOf(mapOf(planned(large)))
+  const svg = renderSvg(buildMap(buildSystem(large)))
 
-  assert.match(svg, /folded by team, 129 calls/)
+  assert.match(svg, /grouped by team, 129 calls/)
   assert.equal(svg.match(/class="team"/g)?.length, 7)
 })
 

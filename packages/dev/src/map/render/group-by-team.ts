@@ -1,127 +1,129 @@
 /**
- * Folding: the picture of a system that is too large to be read, one card for each team.
+ * Groups the services of a large diagram into one node per team.
  *
- * Intuition: nobody reads a thousand boxes, and nobody needs to: from outside, a team is what goes in
- * and out of it. One team may be opened; its services are then drawn among the folded others.
+ * One team can be expanded. Its services are then drawn individually, next to the teams that they
+ * interact with.
  *
  * Invariants:
- *   P1. Every service is on exactly one card, and every declared arrow between two cards is in exactly one ray.
- *   P2. What is wrong with one arrow is wrong with the ray that it is in.
- *   P3. A ghost keeps a ray of its own: among declared arrows it would be counted as none, or vanish.
+ *   P1. Every service belongs to exactly one node, and every declared edge between two nodes
+ *       belongs to exactly one diagram edge.
+ *   P2. A merged edge has the worst status of the edges that it contains.
+ *   P3. Undeclared edges are never merged, because the label of a merged edge counts only declared
+ *       edges.
  */
 import { get } from '../at.ts'
 import type { ServiceNode } from '../graph.ts'
 import {
-  type Card,
-  declared,
-  grouped,
-  marked,
+  type DiagramNode,
+  declaredLine,
+  groupWithFirst,
+  withStatusLine,
   name,
-  type Picture,
-  type Ray,
-  shortened,
-  type Standing,
+  type Diagram,
+  type DiagramEdge,
+  truncateLines,
+  type EdgeStatus,
 } from './diagram.ts'
 import type { SystemMap } from '../system-map.ts'
-import { durationText, plural } from 'holdfast/internal'
+import { formatDuration, plural } from 'holdfast/internal'
 
-/** What stands on the card of services for which nobody answers. */
-const NOBODY = 'no team'
+/** The team name used for services that declare no team. */
+const NO_TEAM = 'no team'
 
-/** Names of the teams of a system, in the order of their first services. */
-export function teamsOf({ graph }: SystemMap): readonly string[] {
+/** Returns the team names of a system, in the order in which they first appear. */
+export function listTeams({ graph }: SystemMap): readonly string[] {
   return [...new Set(graph.services.flatMap(({ team }) => team ?? []))]
 }
 
-/** The picture with the services of every team on one card, but those of the team that is `open`. */
-export function folded(picture: Picture, map: SystemMap, open: string | undefined): Picture {
-  const cardOf = new Map(
-    picture.cards.map((each) => [each.name, each.kind === 'service' ? '' : each.name]),
+/** Replaces the services of each team with a single node, except for those of `expandedTeam`. */
+export function groupByTeam(diagram: Diagram, map: SystemMap, expandedTeam: string | undefined): Diagram {
+  const nodeByService = new Map(
+    diagram.nodes.map((each) => [each.name, each.kind === 'service' ? '' : each.name]),
   )
   for (const each of map.graph.services)
-    if (!each.isForeign) cardOf.set(each.name, isIn(open, each) ? each.name : folder(each))
-  const isOpen = (card: string): boolean => cardOf.get(card) === card
-  const moved = picture.rays
-    .map((ray) => ({ ...ray, source: get(cardOf, ray.source), target: get(cardOf, ray.target) }))
+    if (!each.isForeign) nodeByService.set(each.name, isInTeam(expandedTeam, each) ? each.name : teamNodeName(each))
+  const isExpanded = (node: string): boolean => nodeByService.get(node) === node
+  const remapped = diagram.edges
+    .map((edge) => ({ ...edge, source: get(nodeByService, edge.source), target: get(nodeByService, edge.target) }))
     .filter(({ source, target }) => source !== target)
-  const ghosts = moved.filter(({ standing }) => standing === 'ghost')
-  const known = moved.filter(({ standing }) => standing !== 'ghost')
-  const rays = [...mergedRays(known, map, { cardOf, isOpen }), ...ghosts].filter(
-    ({ source, target }) => open === undefined || isOpen(source) || isOpen(target),
+  const undeclared = remapped.filter(({ status }) => status === 'undeclared')
+  const declaredEdges = remapped.filter(({ status }) => status !== 'undeclared')
+  const edges = [...mergeEdges(declaredEdges, map, { nodeByService, isExpanded }), ...undeclared].filter(
+    ({ source, target }) => expandedTeam === undefined || isExpanded(source) || isExpanded(target),
   )
-  const met = new Set(rays.flatMap(({ source, target }) => [source, target]))
+  const connected = new Set(edges.flatMap(({ source, target }) => [source, target]))
   return {
-    cards: [
-      ...picture.cards.filter((card) => isOpen(card.name) && isShown(card, met, open)),
-      ...teamCards(map, cardOf).filter((card) => isShown(card, met, open)),
+    nodes: [
+      ...diagram.nodes.filter((node) => isExpanded(node.name) && isShown(node, connected, expandedTeam)),
+      ...buildTeamNodes(map, nodeByService).filter((node) => isShown(node, connected, expandedTeam)),
     ],
-    rays,
+    edges,
   }
 }
 
-function isIn(open: string | undefined, { team }: ServiceNode): boolean {
-  return open !== undefined && team === open
+function isInTeam(expandedTeam: string | undefined, { team }: ServiceNode): boolean {
+  return expandedTeam !== undefined && team === expandedTeam
 }
 
-function folder({ team = NOBODY }: ServiceNode): string {
+function teamNodeName({ team = NO_TEAM }: ServiceNode): string {
   return `team ${team}`
 }
 
-/** Where one team is looked at, whoever has nothing to do with it is left out. */
-function isShown(card: Card, met: ReadonlySet<string>, open: string | undefined): boolean {
-  return open === undefined || card.kind === 'service' || met.has(card.name)
+/** When one team is expanded, nodes that have no edge to it are omitted. */
+function isShown(node: DiagramNode, connected: ReadonlySet<string>, expandedTeam: string | undefined): boolean {
+  return expandedTeam === undefined || node.kind === 'service' || connected.has(node.name)
 }
 
-function teamCards({ graph }: SystemMap, cardOf: ReadonlyMap<string, string>): Card[] {
-  const inside = graph.services.filter(
-    (each) => !each.isForeign && cardOf.get(each.name) !== each.name,
+function buildTeamNodes({ graph }: SystemMap, nodeByService: ReadonlyMap<string, string>): DiagramNode[] {
+  const members = graph.services.filter(
+    (each) => !each.isForeign && nodeByService.get(each.name) !== each.name,
   )
-  return grouped(inside, folder).map(([first, all]) => {
-    const names = shortened(all, (each) => declared(each.name))
+  return groupWithFirst(members, teamNodeName).map(([first, all]) => {
+    const names = truncateLines(all, (each) => declaredLine(each.name))
     return {
-      name: folder(first),
+      name: teamNodeName(first),
       kind: 'team',
-      lines: [declared(plural(all.length, 'service')), ...names],
+      lines: [declaredLine(plural(all.length, 'service')), ...names],
     }
   })
 }
 
-/** One ray for all declared calls, and one for all events, from one card to another. */
-function mergedRays(
-  rays: readonly Ray[],
+/** Merges the declared edges from one node to another into one call edge and one event edge. */
+function mergeEdges(
+  edges: readonly DiagramEdge[],
   { calls, graph }: SystemMap,
   {
-    cardOf,
-    isOpen,
+    nodeByService,
+    isExpanded,
   }: {
-    readonly cardOf: ReadonlyMap<string, string>
-    readonly isOpen: (card: string) => boolean
+    readonly nodeByService: ReadonlyMap<string, string>
+    readonly isExpanded: (node: string) => boolean
   },
-): Ray[] {
+): DiagramEdge[] {
   const pairOf = ({ source, target }: { source: string; target: string }): string =>
-    `${cardOf.get(source) ?? source}>${cardOf.get(target) ?? target}`
-  const called = Map.groupBy(calls, ({ arrow }) => pairOf(arrow))
-  const told = Map.groupBy(graph.events, pairOf)
-  return grouped(rays, ({ kind, source, target }) => `${kind} ${source}>${target}`).map(
+    `${nodeByService.get(source) ?? source}>${nodeByService.get(target) ?? target}`
+  const callsByPair = Map.groupBy(calls, ({ arrow }) => pairOf(arrow))
+  const eventsByPair = Map.groupBy(graph.events, pairOf)
+  return groupWithFirst(edges, ({ kind, source, target }) => `${kind} ${source}>${target}`).map(
     ([first, all]) => {
       const { kind, source, target } = first
       const pair = `${source}>${target}`
-      const inside = called.get(pair) ?? []
-      if (isOpen(source) && isOpen(target)) return first
-      const longestMs = Math.max(0, ...inside.map(({ enforcedMs }) => enforcedMs))
+      const members = callsByPair.get(pair) ?? []
+      if (isExpanded(source) && isExpanded(target)) return first
+      const longestMs = Math.max(0, ...members.map(({ enforcedMs }) => enforcedMs))
       const lines =
         kind === 'call'
-          ? [name(plural(inside.length, 'call')), declared(`${durationText(longestMs)} at most`)]
-          : [name(plural(told.get(pair)?.length ?? 0, 'event'))]
-      const standing = worstOf(all)
-      return { kind, source, target, standing, lines: marked(standing, lines) }
+          ? [name(plural(members.length, 'call')), declaredLine(`up to ${formatDuration(longestMs)}`)]
+          : [name(plural(eventsByPair.get(pair)?.length ?? 0, 'event'))]
+      const status = worstStatus(all)
+      return { kind, source, target, status, lines: withStatusLine(status, lines) }
     },
   )
 }
 
-const STANDINGS: readonly Standing[] = ['declared', 'unseen', 'seen', 'broken']
+const STATUSES_BY_SEVERITY: readonly EdgeStatus[] = ['declared', 'unused', 'used', 'violated']
 
-function worstOf(rays: readonly Ray[]): Standing {
-  const worst = Math.max(...rays.map(({ standing }) => STANDINGS.indexOf(standing)))
-  return STANDINGS[worst] ?? 'declared'
+function worstStatus(edges: readonly DiagramEdge[]): EdgeStatus {
+  const worst = Math.max(...edges.map(({ status }) => STATUSES_BY_SEVERITY.indexOf(status)))
+  return STATUSES_BY_SEVERITY[worst] ?? 'declared'
 }

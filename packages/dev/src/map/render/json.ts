@@ -1,17 +1,18 @@
 /**
- * The map as JSON for programs: `docs/reference/map.schema.json` describes every field.
+ * JSON renderer for the service map. `docs/reference/map.schema.json` describes every field.
  *
  * Invariants:
- *   J1. Fields are added, never renamed or removed, while `version` stays the same.
- *   J2. JSON has no Infinity: what is unbounded is `null`.
+ *   J1. Within one `version`, fields may be added but are never renamed or removed.
+ *   J2. Unbounded values are `null`, because JSON has no Infinity.
  */
 import type { Demand } from '../analysis/load.ts'
 import type { Finding } from '../lints/finding.ts'
-import { ghostsIn } from '../observed/undeclared-edges.ts'
+import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import type { Observation } from '../observed/aggregate.ts'
 import type { Path } from '../path.ts'
 import type { Chance } from '../analysis/reliability.ts'
-import type { CallNumbers, SystemMap } from '../system-map.ts'
+import type { SystemMap } from '../system-map.ts'
+import type { CallNumbers } from '../metrics.ts'
 
 /** A JSON value. */
 export type Json =
@@ -22,15 +23,15 @@ export type Json =
   | readonly Json[]
   | { readonly [key: string]: Json }
 
-/** The map as a JSON value. */
-export function jsonOf(map: SystemMap): Json {
+/** Converts the map to a JSON value. */
+export function toJson(map: SystemMap): Json {
   const { graph, calls, paths, demands, assumed, findings, observation, broker } = map
   return {
     version: 1,
     system: graph.system,
     services: graph.services.map(({ name, isForeign, team, store }) => ({
       name,
-      foreign: isForeign,
+      external: isForeign,
       team: team ?? null,
       store: store ?? null,
     })),
@@ -43,10 +44,10 @@ export function jsonOf(map: SystemMap): Json {
       target,
       event,
       orderedBy: orderedBy ?? null,
-      acknowledged: broker.acknowledged === 'end-to-end' ? 'end-to-end' : acknowledged,
-      observed: eventSeen(name, observation),
+      ack: broker.ack === 'end-to-end' ? 'end-to-end' : acknowledged,
+      observed: observedEventJson(name, observation),
     })),
-    ghosts: ghostsIn(graph, observation).map(({ name }) => name),
+    undeclaredEdges: findUndeclaredEdges(graph, observation).map(({ name }) => name),
     demands: demands.map(demandJson),
     paths: paths.map(pathJson),
     findings: findings.map(findingJson),
@@ -78,40 +79,40 @@ function callJson(
       attemptsMax: policy.attemptsMax,
       fallback: policy.hasFallback,
       budgetRatio: policy.budgetRatio ?? null,
-      stamped: policy.isStamped,
+      suppressesRetries: policy.isStamped,
     },
     attemptsThatFit: { slow: fit.slow, fast: fit.fast },
     worstMs: { enforced: bounded(enforcedMs), unenforced: bounded(unenforcedMs) },
     inFlight: inFlight === undefined ? null : bounded(inFlight),
-    observed: callSeen(name, observation),
+    observed: observedCallJson(name, observation),
   }
 }
 
-function callSeen(name: string, observation: Observation | undefined): Json {
-  const seen = observation?.calls.get(name)
-  if (seen === undefined) return null
-  const { count, p50Ms, p99Ms, worstMs, ended, degraded, attemptsMean, attemptsMax } = seen
-  return { count, p50Ms, p99Ms, worstMs, ended, degraded, attemptsMean, attemptsMax }
+function observedCallJson(name: string, observation: Observation | undefined): Json {
+  const observed = observation?.calls.get(name)
+  if (observed === undefined) return null
+  const { count, p50Ms, p99Ms, worstMs, outcomes, degraded, attemptsMean, attemptsMax } = observed
+  return { count, p50Ms, p99Ms, worstMs, outcomes, degraded, attemptsMean, attemptsMax }
 }
 
-function eventSeen(name: string, observation: Observation | undefined): Json {
-  const seen = observation?.events.get(name)
-  if (seen === undefined) return null
-  const { count, p50Ms, p99Ms, worstMs, attemptsMax, failed, duplicates, dead } = seen
+function observedEventJson(name: string, observation: Observation | undefined): Json {
+  const observed = observation?.events.get(name)
+  if (observed === undefined) return null
+  const { count, p50Ms, p99Ms, worstMs, attemptsMax, failed, duplicates, dead } = observed
   return { count, p50Ms, p99Ms, worstMs, attemptsMax, failed, duplicates, dead }
 }
 
 function pathJson(path: Path): Json {
   const { name, entrance, isEvent, waits, amplification, depth, fanOut, availability } = path
-  const { base, product, bounded: atMost, down, way, deliveries } = amplification
+  const { base, product, bounded: atMost, down, path: heaviest, deliveries } = amplification
   return {
     name,
-    entrance,
+    entryPoint: entrance,
     event: isEvent,
     waitsMs: {
       enforced: bounded(waits.enforcedMs),
       unenforced: bounded(waits.unenforcedMs),
-      way: waits.way,
+      path: waits.path,
     },
     amplification: {
       base: bounded(base),
@@ -119,16 +120,16 @@ function pathJson(path: Path): Json {
       bounded: bounded(atMost),
       down: bounded(down),
       deliveries,
-      way,
+      path: heaviest,
     },
-    depth: { calls: bounded(depth.calls), way: depth.way },
-    fanOut: { calls: bounded(fanOut.calls), tailShare: fanOut.tailShare },
+    depth: { calls: bounded(depth.calls), path: depth.path },
+    fanOut: { calls: bounded(fanOut.calls), tailRatio: fanOut.tailShare },
     availability: {
-      withFallbacks: chanceJson(availability.withFallbacks),
-      withoutFallbacks: chanceJson(availability.withoutFallbacks),
+      withFallbacks: probabilityJson(availability.withFallbacks),
+      withoutFallbacks: probabilityJson(availability.withoutFallbacks),
       needs: availability.needs,
     },
-    behind: path.behind,
+    asyncDependencies: path.behind,
   }
 }
 
@@ -139,16 +140,16 @@ function demandJson(demand: Demand): Json {
     ratePerSecond: bounded(ratePerSecond),
     worstPerSecond: bounded(worstPerSecond),
     capacityPerSecond: capacityPerSecond ?? null,
-    margin: margin === undefined ? null : bounded(margin),
+    headroom: margin === undefined ? null : bounded(margin),
   }
 }
 
-function chanceJson({ low, high }: Chance): Json {
+function probabilityJson({ low, high }: Chance): Json {
   return { low, high }
 }
 
-function findingJson({ code, severity, at, way, says, fix }: Finding): Json {
-  return { code, severity, at, way, says, fix }
+function findingJson({ code, severity, location, path, message, fix }: Finding): Json {
+  return { code, severity, location, path, message, fix }
 }
 
 function bounded(number: number): number | null {

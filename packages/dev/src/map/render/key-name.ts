@@ -1,13 +1,13 @@
 /**
- * The name of a key, for people: `(order) => order.orderId` is "orderId".
+ * Derives a display name from a key function: `(order) => order.orderId` is named "orderId".
  *
- * A key is a function, and its text is all that can be known of it without calling it. Where the text
- * is more than one field, the map says "key" and claims nothing.
+ * The name comes from the function's source text, which is all that is available without calling
+ * it.
  */
 
-/** The field that the rule reads, or `'key'` if it does more than that. */
-export function keyName(rule: (input: never) => string): string {
-  const text = rule.toString()
+/** Returns the name of the field that the function reads, or `'key'` if it does anything else. */
+export function keyName(keyFunction: (input: never) => string): string {
+  const text = keyFunction.toString()
   const [, dotted] = /^\(?\s*(?:\w+)\s*\)?\s*=>\s*\w+\.(\w+)$/.exec(text) ?? []
   const [, destructured, body] = /^\(\s*\{\s*(\w+)\s*\}\s*\)\s*=>\s*(\w+)$/.exec(text) ?? []
   if (dotted !== undefined) return dotted

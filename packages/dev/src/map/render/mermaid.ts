@@ -1,16 +1,16 @@
 /**
- * The map as a Mermaid flowchart, for documents that draw it themselves.
+ * Mermaid renderer for the service map, for embedding in Markdown documents.
  *
- * Calls are thick arrows, events dotted ones, as on the terminal and in the drawing. Names cannot
- * break out of the diagram: a name of a contract has letters and digits only, and is prefixed, so that
- * a service called `end` does not end it.
+ * Calls are thick arrows and events are dotted arrows. Names need no escaping, because a contract
+ * name contains only letters and digits. Node ids have a prefix so that a service named `end` is
+ * not parsed as a keyword.
  */
-import { callPolicyText } from './edge-label.ts'
+import { formatCallPolicy } from './edge-label.ts'
 import type { ServiceNode, Store } from '../graph.ts'
 import type { SystemMap } from '../system-map.ts'
 
-/** The map as Mermaid's text. */
-export function mermaidOf({ graph, calls }: SystemMap): string {
+/** Renders the map as a Mermaid flowchart. */
+export function renderMermaid({ graph, calls }: SystemMap): string {
   const stores = graph.stores.flatMap((each, index) => storeLines(each, index))
   const events = [
     ...Map.groupBy(graph.events, ({ source, target }) => `${source}>${target}`).values(),
@@ -21,7 +21,7 @@ export function mermaidOf({ graph, calls }: SystemMap): string {
     ...stores,
     ...calls.map((each) => {
       const { source, target, operation } = each.arrow
-      return `  s_${source} == "${operation}<br/>${callPolicyText(each)}" ==> s_${target}`
+      return `  s_${source} == "${operation}<br/>${formatCallPolicy(each)}" ==> s_${target}`
     }),
     ...events.flatMap((group) => {
       const [first] = group
@@ -29,13 +29,13 @@ export function mermaidOf({ graph, calls }: SystemMap): string {
       const names = group.map(({ event }) => event).join('<br/>')
       return [`  s_${first.source} -. "${names}" .-> s_${first.target}`]
     }),
-    '  classDef foreign stroke-dasharray: 4 3',
+    '  classDef external stroke-dasharray: 4 3',
     '',
   ].join('\n')
 }
 
 function nodeLine({ name, isForeign }: ServiceNode): string {
-  return isForeign ? `  s_${name}(["${name}<br/>foreign"]):::foreign` : `  s_${name}["${name}"]`
+  return isForeign ? `  s_${name}(["${name}<br/>external"]):::external` : `  s_${name}["${name}"]`
 }
 
 function storeLines({ name, owners }: Store, index: number): string[] {

@@ -1,48 +1,49 @@
 /**
- * How the drawing looks: light and dark by what the reader prefers, and always light on paper.
+ * The style sheet for SVG diagrams. It follows the reader's light or dark preference and is always
+ * light in print.
  *
- * Every colour has at least 4.5 to 1 against what it stands on, and none carries a meaning alone:
- * dashes tell events from calls, slanted letters what was observed from what was declared, and words
- * tell what is broken or undeclared.
+ * Every text color has a contrast ratio of at least 4.5:1 against its background. Color is never
+ * the only signal: dots distinguish events from calls, italics mark observed values, and labels
+ * mark violated and undeclared edges.
  */
 
 interface Palette {
-  readonly paper: string
-  readonly card: string
-  readonly line: string
-  readonly ink: string
+  readonly background: string
+  readonly node: string
+  readonly border: string
+  readonly text: string
   readonly faint: string
   readonly call: string
   readonly event: string
-  readonly seen: string
-  readonly bad: string
+  readonly observed: string
+  readonly error: string
 }
 
 const light: Palette = {
-  paper: '#fbfaf7',
-  card: '#ffffff',
-  line: '#cfcabd',
-  ink: '#1d2326',
+  background: '#fbfaf7',
+  node: '#ffffff',
+  border: '#cfcabd',
+  text: '#1d2326',
   faint: '#5d6468',
   call: '#0b5c8a',
   event: '#7a4a06',
-  seen: '#2b6a3f',
-  bad: '#b3261e',
+  observed: '#2b6a3f',
+  error: '#b3261e',
 }
 
 const dark: Palette = {
-  paper: '#14181b',
-  card: '#1d2327',
-  line: '#454e54',
-  ink: '#eceae4',
+  background: '#14181b',
+  node: '#1d2327',
+  border: '#454e54',
+  text: '#eceae4',
   faint: '#a5adb1',
   call: '#6cc0ee',
   event: '#e5b264',
-  seen: '#8fd0a4',
-  bad: '#ff8f85',
+  observed: '#8fd0a4',
+  error: '#ff8f85',
 }
 
-const SHAPE = `
+const BASE_RULES = `
 text { font-family: ui-sans-serif, system-ui, 'Segoe UI', 'DejaVu Sans', sans-serif; }
 .mono { font-family: ui-monospace, SFMono-Regular, Menlo, Consolas, 'DejaVu Sans Mono', monospace; }
 .title { font-size: 20px; font-weight: 650; }
@@ -50,38 +51,38 @@ text { font-family: ui-sans-serif, system-ui, 'Segoe UI', 'DejaVu Sans', sans-se
 .small { font-size: 11px; }
 .small.name { font-size: 11px; }
 .observed { font-style: italic; }
-.ray { fill: none; stroke-width: 2; stroke-linecap: round; }
-.event .ray { stroke-width: 2.4; stroke-dasharray: 1 5; }
-.unseen .ray { stroke-width: 1.4; opacity: .7; }
-.seen .ray { stroke-width: 3.2; }
-.ghost .ray { stroke-dasharray: 7 5; }
-.card { stroke-width: 1.2; }
-.foreign .card { stroke-dasharray: 5 4; }
-.stranger .card { stroke-dasharray: 2 4; }
-.team .card { stroke-width: 2.4; }
+.edge { fill: none; stroke-width: 2; stroke-linecap: round; }
+.event .edge { stroke-width: 2.4; stroke-dasharray: 1 5; }
+.unused .edge { stroke-width: 1.4; opacity: .7; }
+.used .edge { stroke-width: 3.2; }
+.undeclared .edge { stroke-dasharray: 7 5; }
+.node { stroke-width: 1.2; }
+.external .node { stroke-dasharray: 5 4; }
+.unknown .node { stroke-dasharray: 2 4; }
+.team .node { stroke-width: 2.4; }
 `
 
-/** The style sheet of a drawing. */
-export const style: string = `${SHAPE}${colours(light)}
-@media (prefers-color-scheme: dark) {${colours(dark)}}
-@media print {${colours({ ...light, paper: '#ffffff' })}}
+/** The CSS embedded in every SVG diagram. */
+export const style: string = `${BASE_RULES}${colorRules(light)}
+@media (prefers-color-scheme: dark) {${colorRules(dark)}}
+@media print {${colorRules({ ...light, background: '#ffffff' })}}
 `
 
-function colours({ paper, card, line, ink, faint, call, event, seen, bad }: Palette): string {
+function colorRules({ background, node, border, text, faint, call, event, observed, error }: Palette): string {
   return `
-.paper { fill: ${paper}; }
-.card { fill: ${card}; stroke: ${line}; }
-.title, .name { fill: ${ink}; }
+.background { fill: ${background}; }
+.node { fill: ${node}; stroke: ${border}; }
+.title, .name { fill: ${text}; }
 .small { fill: ${faint}; }
-.call .ray { stroke: ${call}; }
+.call .edge { stroke: ${call}; }
 .call .head, .call .small.name { fill: ${call}; }
-.event .ray { stroke: ${event}; }
+.event .edge { stroke: ${event}; }
 .event .head, .event .small.name { fill: ${event}; }
-.broken .ray, .ghost .ray { stroke: ${bad}; }
-.broken .head, .ghost .head, .ghost .small { fill: ${bad}; }
-.small.observed { fill: ${seen}; }
-.broken .small.observed, .broken .small.verdict, .ghost .small.verdict { fill: ${bad}; }
-.stranger .card { stroke: ${bad}; }
-.team .card { stroke: ${faint}; }
+.violated .edge, .undeclared .edge { stroke: ${error}; }
+.violated .head, .undeclared .head, .undeclared .small { fill: ${error}; }
+.small.observed { fill: ${observed}; }
+.violated .small.observed, .violated .small.status, .undeclared .small.status { fill: ${error}; }
+.unknown .node { stroke: ${error}; }
+.team .node { stroke: ${faint}; }
 `
 }

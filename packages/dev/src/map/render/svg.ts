@@ -1,104 +1,110 @@
 /**
- * The map as SVG: every service on a card of its own, or, where nobody could read that, every team.
+ * SVG renderer for the service map. It draws one node per service, or one per team if the system is
+ * large.
  */
 import {
   HoldfastError,
-  countText,
-  durationText,
-  listText,
+  formatCount,
+  formatDuration,
+  formatList,
   plural,
-  shareText,
+  formatPercent,
 } from 'holdfast/internal'
-import { folded, teamsOf } from './group-by-team.ts'
-import { isLegible, type Picture, pictureOf, refuseIllegible } from './diagram.ts'
-import { pageOf } from './svg-page.ts'
+import { groupByTeam, listTeams } from './group-by-team.ts'
+import { fitsSizeLimits, type Diagram, buildDiagram, assertFitsSizeLimits } from './diagram.ts'
+import { renderSvgPage } from './svg-page.ts'
 import type { Assumed, SystemMap } from '../system-map.ts'
-import { textOf } from './text.ts'
+import { renderText } from './text.ts'
 
-/** What is drawn of a map. */
+/** Options for `renderSvg`. */
 export interface SvgOptions {
-  /** Only the services of this team, and whom they have to do with. @defaultValue the whole system */
+  /**
+   * Draws only this team's services and the nodes that they interact with. @defaultValue the whole
+   * system
+   */
   readonly team?: string
 }
 
 /**
- * The drawing of a map. A system that is too large is folded: one card for each team.
+ * Renders the map as an SVG document. A system that is too large to draw in full is grouped by
+ * team.
  *
- * @throws HF_USAGE (effect none) if even the teams are too many, or there is no such team.
+ * @throws HF_USAGE (effect none) if the diagram is still too large after grouping, or if `team`
+ *   does not exist.
  * @example
- * const drawing = svgOf(mapOf(market))
+ * const svg = renderSvg(buildMap(market))
  */
-export function svgOf(map: SystemMap, { team }: SvgOptions = {}): string {
-  const picture = drawnOf(map, team)
-  return pageOf(picture, {
-    title: `The map of ${map.graph.system}`,
+export function renderSvg(map: SystemMap, { team }: SvgOptions = {}): string {
+  const diagram = selectDiagram(map, team)
+  return renderSvgPage(diagram, {
+    title: `Service map of ${map.graph.system}`,
     name: team === undefined ? map.graph.system : `${map.graph.system}: team ${team}`,
-    header: headerOf(map, picture),
-    footer: footerOf(map),
-    told: textOf(map),
+    header: buildHeader(map, diagram),
+    footer: buildFooter(map),
+    description: renderText(map),
   })
 }
 
-function drawnOf(map: SystemMap, team: string | undefined): Picture {
-  const whole = pictureOf(map)
-  const teams = teamsOf(map)
+function selectDiagram(map: SystemMap, team: string | undefined): Diagram {
+  const full = buildDiagram(map)
+  const teams = listTeams(map)
   if (team !== undefined && !teams.includes(team)) {
     throw new HoldfastError('HF_USAGE', {
       detail: `${map.graph.system} has no team '${team}'`,
-      fix: teams.length === 0 ? NO_TEAMS : `Its teams are ${listText(teams, ', ', 12)}.`,
+      fix: teams.length === 0 ? NO_TEAMS_FIX : `Use one of these teams: ${formatList(teams, ', ', 12)}.`,
     })
   }
-  if (team === undefined && (isLegible(whole) || teams.length === 0)) {
-    refuseIllegible(whole, NO_TEAMS)
-    return whole
+  if (team === undefined && (fitsSizeLimits(full) || teams.length === 0)) {
+    assertFitsSizeLimits(full, NO_TEAMS_FIX)
+    return full
   }
-  const picture = folded(whole, map, team)
-  refuseIllegible(picture, 'Draw one team with `--team`, or print it as text or as JSON.')
-  return picture
+  const diagram = groupByTeam(full, map, team)
+  assertFitsSizeLimits(diagram, 'Draw one team with `--team`, or print the map as text or JSON.')
+  return diagram
 }
 
-const NO_TEAMS =
-  'Declare the `team` of each service, and teams are drawn; or print it as text or as JSON.'
+const NO_TEAMS_FIX =
+  'Declare a `team` on each service to group the diagram by team, or print the map as text or JSON.'
 
-function headerOf({ graph, findings }: SystemMap, { cards, rays }: Picture): readonly string[] {
-  const foreign = graph.services.filter(({ isForeign }) => isForeign).length
-  const bad = findings.filter(({ severity }) => severity === 'error').length
-  const isFolded = cards.some(({ kind }) => kind === 'team')
-  const isObserved = rays.some(({ lines }) => lines.some(({ tone }) => tone === 'observed'))
+function buildHeader({ graph, findings }: SystemMap, { nodes, edges }: Diagram): readonly string[] {
+  const externalCount = graph.services.filter(({ isForeign }) => isForeign).length
+  const errorCount = findings.filter(({ severity }) => severity === 'error').length
+  const isGrouped = nodes.some(({ kind }) => kind === 'team')
+  const isObserved = edges.some(({ lines }) => lines.some(({ tone }) => tone === 'observed'))
   return [
-    plural(graph.services.length - foreign, 'service'),
-    ...(foreign > 0 ? [`${foreign} foreign`] : []),
-    ...(isFolded ? [`folded by team, ${plural(graph.calls.length, 'call')}`] : []),
-    'solid: a call that is waited for',
-    'dotted: an event, at least once, in order per key',
-    ...(isObserved ? ['upright: declared, slanted: observed'] : []),
-    ...(bad > 0 ? [`${plural(bad, 'error')} found`] : []),
+    plural(graph.services.length - externalCount, 'service'),
+    ...(externalCount > 0 ? [`${externalCount} external`] : []),
+    ...(isGrouped ? [`grouped by team, ${plural(graph.calls.length, 'call')}`] : []),
+    'solid: synchronous call',
+    'dotted: event (at least once, ordered by key)',
+    ...(isObserved ? ['upright: declared, italic: observed'] : []),
+    ...(errorCount > 0 ? [`${plural(errorCount, 'error')} found`] : []),
   ]
 }
 
-/** The worst of each number over all paths. */
-function footerOf({ paths, assumed }: SystemMap): readonly string[] {
-  const most = (measure: (path: SystemMap['paths'][number]) => number): number =>
+/** Summarizes the worst value of each metric across all paths. */
+function buildFooter({ paths, assumed }: SystemMap): readonly string[] {
+  const maxOf = (measure: (path: SystemMap['paths'][number]) => number): number =>
     paths.reduce((worst, path) => Math.max(worst, measure(path)), 0)
-  const least = paths.reduce(
+  const lowestAvailability = paths.reduce(
     (worst, { availability }) => Math.min(worst, availability.withFallbacks.low),
     1,
   )
-  const loudest = Math.max(
+  const maxAmplification = Math.max(
     1,
-    most(({ amplification }) => amplification.product),
+    maxOf(({ amplification }) => amplification.product),
   )
   return [
-    `waits at most ${durationText(most(({ waits }) => waits.enforcedMs))}`,
-    `amplification ${countText(loudest)}`,
-    `depth ${countText(most(({ depth }) => depth.calls))}`,
-    `least available path ${shareText(least)}, if each part is up ${upText(assumed)}`,
+    `waits up to ${formatDuration(maxOf(({ waits }) => waits.enforcedMs))}`,
+    `amplification ${formatCount(maxAmplification)}`,
+    `depth ${formatCount(maxOf(({ depth }) => depth.calls))}`,
+    `lowest path availability ${formatPercent(lowestAvailability)}, assuming each component has ${formatAvailability(assumed)}`,
   ]
 }
 
-/** How often a part is up: `99.90 %, but provider 99.50 %`. */
-function upText({ availabilityDefault, availability }: Assumed): string {
-  const named = Object.entries(availability).map(([name, share]) => `${name} ${shareText(share)}`)
-  const usual = shareText(availabilityDefault)
-  return named.length === 0 ? usual : `${usual}, but ${listText(named)}`
+/** Formats the assumed availability: `99.90 %, except provider 99.50 %`. */
+function formatAvailability({ availabilityDefault, availability }: Assumed): string {
+  const overrides = Object.entries(availability).map(([name, ratio]) => `${name} ${formatPercent(ratio)}`)
+  const defaultText = formatPercent(availabilityDefault)
+  return overrides.length === 0 ? defaultText : `${defaultText}, except ${formatList(overrides)}`
 }

@@ -1,59 +1,61 @@
 /**
- * The map for a terminal: every arrow with what it promises, every path with its numbers.
+ * Text renderer for the service map: lists every edge with its guarantees and every path with its
+ * metrics.
  *
- * Colour is the caller's: this gives words, and says only which of them matter.
+ * The output has no colors of its own. Each piece of text has a tone, which the caller can map to a
+ * color.
  */
 import {
-  callPromise,
-  entryPromise,
-  eventPromise,
-  seenCallsText,
-  seenEventsText,
-  spreadText,
+  describeCall,
+  describeEntryPoint,
+  describeEvent,
+  formatObservedCalls,
+  formatObservedEvents,
+  formatPercentiles,
 } from './edge-label.ts'
 import type { Demand } from '../analysis/load.ts'
 import type { Finding } from '../lints/finding.ts'
-import { ghostsIn } from '../observed/undeclared-edges.ts'
+import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import type { HandlerNode } from '../graph.ts'
 import type { Path } from '../path.ts'
 import type { Chance } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
-import { countText, durationText, listText, plural, shareText } from 'holdfast/internal'
+import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 
-/** What a piece of text is, for whoever wants to colour it. */
+/** The role of a piece of text, which determines its color. */
 export type Tone = 'heading' | 'call' | 'event' | 'faint' | Finding['severity']
 
-/** Lays a tone on a text without changing its width. */
+/** Styles text for a tone without changing its visible width. */
 export type Paint = (tone: Tone, text: string) => string
 
 const plain: Paint = (_tone, text) => text
 
-/** The map as lines. */
-export function textOf(map: SystemMap, paint: Paint = plain): readonly string[] {
+/** Renders the map as lines of text. */
+export function renderText(map: SystemMap, paint: Paint = plain): readonly string[] {
   return [
     headline(map, paint),
-    ...section('ways in', table(wayRows(map, paint)), paint),
+    ...section('entry points', table(entryPointRows(map, paint)), paint),
     ...section('calls', table(callRows(map, paint)), paint),
     ...section('events', table(eventRows(map, paint)), paint),
     ...section('paths', table(map.paths.map((path) => pathRow(path, map, paint))), paint),
     ...section('demand', table(map.demands.map(demandRow)), paint),
-    ...section('assumed', assumedLines(map), paint),
+    ...section('assumptions', assumptionLines(map), paint),
     ...section(
       'findings',
-      map.findings.map((each) => findingText(each, paint)),
+      map.findings.map((each) => formatFinding(each, paint)),
       paint,
     ),
   ]
 }
 
 function headline({ graph, paths }: SystemMap, paint: Paint): string {
-  const foreign = graph.services.filter(({ isForeign }) => isForeign).length
+  const externalCount = graph.services.filter(({ isForeign }) => isForeign).length
   const counts = [
-    plural(graph.services.length - foreign, 'service'),
-    ...(foreign > 0 ? [`${foreign} foreign`] : []),
+    plural(graph.services.length - externalCount, 'service'),
+    ...(externalCount > 0 ? [`${externalCount} external`] : []),
     plural(graph.calls.length, 'call'),
     plural(graph.events.length, 'event'),
-    plural(paths.filter(({ isEvent }) => !isEvent).length, 'way') + ' in',
+    plural(paths.filter(({ isEvent }) => !isEvent).length, 'entry point'),
   ]
   return `${paint('heading', graph.system)}  ${paint('faint', counts.join(' · '))}`
 }
@@ -62,7 +64,7 @@ function section(name: string, lines: readonly string[], paint: Paint): readonly
   return lines.length === 0 ? [] : ['', paint('heading', name), ...lines.map((each) => `  ${each}`)]
 }
 
-/** A row: cells that are aligned, and their tones. The last cell is as long as it is. */
+/** A table row. Every cell except the last is padded to the width of its column. */
 type Row = readonly { readonly text: string; readonly paint?: (text: string) => string }[]
 
 function table(rows: readonly Row[]): readonly string[] {
@@ -72,7 +74,7 @@ function table(rows: readonly Row[]): readonly string[] {
       widths[column] = Math.max(widths[column] ?? 0, text.length)
   return rows.map((row) =>
     row
-      .map(({ text, paint = same }, column) => {
+      .map(({ text, paint = identity }, column) => {
         const gap = column === row.length - 1 ? 0 : (widths[column] ?? 0) - text.length
         return paint(text) + ' '.repeat(gap)
       })
@@ -80,17 +82,17 @@ function table(rows: readonly Row[]): readonly string[] {
   )
 }
 
-function same(text: string): string {
+function identity(text: string): string {
   return text
 }
 
-function wayRows({ graph, paths }: SystemMap, paint: Paint): readonly Row[] {
+function entryPointRows({ graph, paths }: SystemMap, paint: Paint): readonly Row[] {
   const handlers = new Map(graph.handlers.map((each) => [each.name, each]))
   return paths.flatMap(({ name, isEvent, entrance }): Row[] => {
     const handler = handlers.get(name)
     if (isEvent || handler === undefined) return []
-    const promise = `${entrance}; ${entryPromise(handler)}; worst = the caller's deadline`
-    return [arrowRow('caller', `==${operationOf(handler)}==>`, handler.service, promise, paint)]
+    const guarantees = `${entrance}; ${describeEntryPoint(handler)}; bounded by the caller's deadline`
+    return [edgeRow('caller', `==${operationOf(handler)}==>`, handler.service, guarantees, paint)]
   })
 }
 
@@ -98,21 +100,21 @@ function operationOf({ name, service }: HandlerNode): string {
   return name.slice(service.length + 1)
 }
 
-function arrowRow(
+function edgeRow(
   source: string,
   arrow: string,
   target: string,
-  promise: string,
+  guarantees: string,
   paint: Paint,
 ): Row {
   const tone = arrow.startsWith('~') ? 'event' : 'call'
-  const drawn = (text: string): string => paint(tone, text)
+  const paintArrow = (text: string): string => paint(tone, text)
   const faint = (text: string): string => paint('faint', text)
   return [
     { text: source },
-    { text: arrow, paint: drawn },
+    { text: arrow, paint: paintArrow },
     { text: target },
-    { text: promise, paint: faint },
+    { text: guarantees, paint: faint },
   ]
 }
 
@@ -120,80 +122,83 @@ function callRows(map: SystemMap, paint: Paint): readonly Row[] {
   const keys = new Map(map.graph.handlers.map(({ name, key }) => [name, key]))
   const declared = map.calls.map((each) => {
     const { name, source, target, operation } = each.arrow
-    const promise = callPromise(each, keys.get(`${target}.${operation}`))
-    const seen = map.observation?.calls.get(name)
-    const said = seen === undefined ? promise : `${promise}; seen: ${seenCallsText(seen)}`
-    return arrowRow(source, `==${operation}==>`, target, said, paint)
+    const guarantees = describeCall(each, keys.get(`${target}.${operation}`))
+    const observed = map.observation?.calls.get(name)
+    const description = observed === undefined ? guarantees : `${guarantees}; observed: ${formatObservedCalls(observed)}`
+    return edgeRow(source, `==${operation}==>`, target, description, paint)
   })
-  return [...declared, ...ghostRows(map, paint)]
+  return [...declared, ...undeclaredRows(map, paint)]
 }
 
-/** Arrows that were seen and are declared nowhere, dotted. */
-function ghostRows({ graph, observation }: SystemMap, paint: Paint): readonly Row[] {
-  return ghostsIn(graph, observation).map(({ source, target, operation, count, seen }) => {
-    const measured = seen === undefined ? plural(count, 'time') : seenCallsText(seen)
-    const said = `GHOST: declared nowhere; seen: ${measured}`
-    return arrowRow(source, `..${operation ?? ''}..>`, target, said, paint)
+/** Returns a row with a dotted arrow for each edge that was observed but not declared. */
+function undeclaredRows({ graph, observation }: SystemMap, paint: Paint): readonly Row[] {
+  return findUndeclaredEdges(graph, observation).map(({ source, target, operation, count, observed }) => {
+    const measured = observed === undefined ? plural(count, 'time') : formatObservedCalls(observed)
+    const description = `UNDECLARED; observed: ${measured}`
+    return edgeRow(source, `..${operation ?? ''}..>`, target, description, paint)
   })
 }
 
 function eventRows({ graph, observation, broker }: SystemMap, paint: Paint): readonly Row[] {
   return graph.events.map((each) => {
-    const seen = observation?.events.get(each.name)
-    const promise = eventPromise(each, broker)
-    const said = seen === undefined ? promise : `${promise}; seen: ${seenEventsText(seen)}`
-    return arrowRow(each.source, `~~${each.event}~~>`, each.target, said, paint)
+    const observed = observation?.events.get(each.name)
+    const guarantees = describeEvent(each, broker)
+    const description = observed === undefined ? guarantees : `${guarantees}; observed: ${formatObservedEvents(observed)}`
+    return edgeRow(each.source, `~~${each.event}~~>`, each.target, description, paint)
   })
 }
 
 function pathRow(path: Path, { observation }: SystemMap, paint: Paint): Row {
   const { name, waits, amplification, depth, fanOut, availability, behind } = path
-  const facts =
+  const metrics =
     fanOut.calls === 0
-      ? ['waits for nobody']
+      ? ['no synchronous dependencies']
       : [
-          `waits ${durationText(waits.enforcedMs)} at most (${durationText(waits.unenforcedMs)} if deadlines held per attempt)`,
+          `waits up to ${formatDuration(waits.enforcedMs)} (${formatDuration(waits.unenforcedMs)} with per-attempt timeouts)`,
           `amplification ${amplificationText(amplification)}`,
-          `depth ${countText(depth.calls)}`,
+          `depth ${formatCount(depth.calls)}`,
           ...(fanOut.calls > 1 ? [tailText(fanOut)] : []),
         ]
-  const later = behind.length === 0 ? [] : [`behind the outbox: ${listText(behind)}`]
-  const spread = observation?.handlers.get(name)
-  const seen = spread === undefined ? [] : [`seen: ${spreadText(spread)}, ${spread.count} runs`]
-  const said = [...facts, availabilityText(availability), ...later, ...seen].join('; ')
+  const asyncText = behind.length === 0 ? [] : [`asynchronous: ${formatList(behind)}`]
+  const latency = observation?.handlers.get(name)
+  const observed = latency === undefined ? [] : [`observed: ${formatPercentiles(latency)}, ${latency.count} runs`]
+  const description = [...metrics, availabilityText(availability), ...asyncText, ...observed].join('; ')
   return [
     { text: name, paint: (text) => paint(path.isEvent ? 'event' : 'call', text) },
-    { text: said },
+    { text: description },
   ]
 }
 
-/** `110 requests a second, 121 with retries; it answers 200: margin 1.65`. */
+/** Returns a row such as `110 requests/s, 121 with retries; capacity 200, headroom 1.65`. */
 function demandRow(demand: Demand): Row {
   const { service, ratePerSecond, worstPerSecond, capacityPerSecond, margin } = demand
-  const room =
+  const capacityText =
     margin === undefined || capacityPerSecond === undefined
       ? ''
-      : `; it answers ${countText(capacityPerSecond)}: margin ${countText(margin)}`
-  const said = `${countText(ratePerSecond)} requests a second, ${countText(worstPerSecond)} with retries${room}`
-  return [{ text: service }, { text: said }]
+      : `; capacity ${formatCount(capacityPerSecond)}, headroom ${formatCount(margin)}`
+  const description = `${formatCount(ratePerSecond)} requests/s, ${formatCount(worstPerSecond)} with retries${capacityText}`
+  return [{ text: service }, { text: description }]
 }
 
 function tailText({ calls, tailShare }: Path['fanOut']): string {
-  return `${countText(calls)} calls, so ${shareText(tailShare)} of requests meet the slowest 1 % of one`
+  return `${formatCount(calls)} calls, so ${formatPercent(tailShare)} of requests include a call slower than its p99`
 }
 
-/** `3 at provider.charge (1.1 each for many)`: what one may become, and what many add up to. */
+/**
+ * Formats the worst-case amplification of one request, with the long-run average: `3 at
+ * provider.charge (1.1 sustained)`.
+ */
 function amplificationText(amplification: Path['amplification']): string {
-  const { product, bounded, down, way, deliveries } = amplification
-  const besides = [
-    ...(bounded < product ? [`${countText(bounded)} each for many`] : []),
-    ...(down < product ? [`${countText(down)} while it is down and says so`] : []),
+  const { product, bounded, down, path, deliveries } = amplification
+  const variants = [
+    ...(bounded < product ? [`${formatCount(bounded)} sustained`] : []),
+    ...(down < product ? [`${formatCount(down)} if it fails fast`] : []),
     ...(deliveries > 1
-      ? [`${countText(product * deliveries)} if ${deliveries} deliveries fail`]
+      ? [`${formatCount(product * deliveries)} if ${deliveries} deliveries fail`]
       : []),
   ]
-  const others = besides.length === 0 ? '' : ` (${besides.join(', ')})`
-  return `${countText(product)} at ${way.at(-1) ?? ''}${others}`
+  const others = variants.length === 0 ? '' : ` (${variants.join(', ')})`
+  return `${formatCount(product)} at ${path.at(-1) ?? ''}${others}`
 }
 
 function availabilityText({
@@ -203,47 +208,47 @@ function availabilityText({
 }: Path['availability']): string {
   const without =
     withoutFallbacks.low < withFallbacks.low
-      ? ` (${chanceText(withoutFallbacks)} without fallbacks)`
+      ? ` (${formatProbability(withoutFallbacks)} without fallbacks)`
       : ''
-  return `available ${chanceText(withFallbacks)}${without} = ${listText(needs, ' x ')}`
+  return `availability ${formatProbability(withFallbacks)}${without} = ${formatList(needs, ' x ')}`
 }
 
-function chanceText({ low, high }: Chance): string {
-  return low === high ? shareText(low) : `${shareText(low)} to ${shareText(high)}`
+function formatProbability({ low, high }: Chance): string {
+  return low === high ? formatPercent(low) : `${formatPercent(low)} to ${formatPercent(high)}`
 }
 
-/** `stock 20 ms, orders 5 ms`, or nothing if nothing was named. */
-function namedTexts(
+/** Returns one line such as `stock 20 ms, orders 5 ms`, or no lines if the record is empty. */
+function formatEntries(
   all: Readonly<Record<string, number>>,
-  textOfOne: (value: number) => string,
+  formatValue: (value: number) => string,
 ): readonly string[] {
-  const each = Object.entries(all).map(([name, value]) => `${name} ${textOfOne(value)}`)
+  const each = Object.entries(all).map(([name, value]) => `${name} ${formatValue(value)}`)
   return each.length === 0 ? [] : [each.join(', ')]
 }
 
-function assumedLines({ assumed }: SystemMap): readonly string[] {
+function assumptionLines({ assumed }: SystemMap): readonly string[] {
   const { availabilityDefault, availability, causes, workMs, instances, ratePerSecond } = assumed
-  const told = Object.keys(causes)
+  const overridden = Object.keys(causes)
   return [
-    `each service, store and foreign service is up ${shareText(availabilityDefault)} of the time, and fails alone`,
-    ...namedTexts(availability, shareText).map((each) => `but ${each}`),
-    'a handler that may call calls all that its service uses, one after the other, once',
-    ...(told.length === 0 ? [] : [`but ${told.join(', ')}: what \`causes\` says`]),
-    ...namedTexts(workMs, durationText).map(
-      (each) => `the work of a handler takes at most: ${each}`,
+    `each service, database and external service has ${formatPercent(availabilityDefault)} availability and fails independently`,
+    ...formatEntries(availability, formatPercent).map((each) => `except ${each}`),
+    'a handler that can make calls makes every call that its service declares, once each and sequentially',
+    ...(overridden.length === 0 ? [] : [`except ${overridden.join(', ')}: see \`causes\``]),
+    ...formatEntries(workMs, formatDuration).map(
+      (each) => `maximum processing time per handler: ${each}`,
     ),
-    ...namedTexts(instances, String).map((each) => `processes of a service: ${each}`),
-    ...(ratePerSecond === undefined ? [] : [`each way in is used ${ratePerSecond} times a second`]),
+    ...formatEntries(instances, String).map((each) => `instances per service: ${each}`),
+    ...(ratePerSecond === undefined ? [] : [`each entry point receives ${ratePerSecond} requests/s`]),
   ]
 }
 
 const MARKS = { error: '✗', warning: '!', note: '·' } as const
 
-/** A finding in one line. */
-export function findingText(
-  { code, severity, at, says, fix }: Finding,
+/** Formats a finding as one line. */
+export function formatFinding(
+  { code, severity, location, message, fix }: Finding,
   paint: Paint = plain,
 ): string {
-  const place = says.startsWith(at) ? '' : `${at}: `
-  return `${paint(severity, `${MARKS[severity]} ${severity} ${code}`)}  ${place}${says}. ${paint('faint', fix)}`
+  const prefix = message.startsWith(location) ? '' : `${location}: `
+  return `${paint(severity, `${MARKS[severity]} ${severity} ${code}`)}  ${prefix}${message}. ${paint('faint', fix)}`
 }

@@ -1,78 +1,93 @@
 /**
- * Statements that reached a simulated server, and wait there until they can be executed.
+ * Tracks statements that have reached a simulated server but cannot be executed yet.
  *
  * Invariants:
- *   Q1. Each is tried again whenever a transaction ends, and at the latest when it has waited for as long as
- *       it may. One that waits for the engine, and not for a lock, also tries whether its owner is idle.
+ *   Q1. A blocked statement is retried whenever a transaction ends, and at the latest when its wait
+ *       times out. One that waits for the backend, rather than for a lock, is also retried when the
+ *       owner may have become idle.
  */
 import { IDLE_US } from './interleaver.ts'
-import type { Schedule } from '../time/scheduler.ts'
-import { type Blocked, ConnectionLost } from './statement.ts'
+import type { Scheduler } from '../time/scheduler.ts'
+import { ConnectionLostError, type Statement, type RoundTrip } from './statement.ts'
+import type { Session } from './session.ts'
+import type { Query } from './transaction-state.ts'
 
-/** How long a statement may wait, in ms. */
+/** The maximum time for which a statement may be blocked. */
 const BLOCKED_MS_MAX = 5_000
 
-/** Those who wait at one server. */
-export class WaitingStatements {
-  readonly #schedule: Schedule
-  readonly #server: string
-  readonly #retry: (blocked: Blocked) => void
-  /** Each with what stops its alarm. */
-  readonly #waiting = new Map<Blocked, () => void>()
+/** A statement that is waiting for the backend or for a lock. */
+export interface BlockedStatement {
+  readonly session: Session
+  readonly statement: Statement
+  /** A query that runs in place of the statement to inject an error. */
+  readonly replacement: Query | undefined
+  readonly trip: RoundTrip
+  readonly sinceUs: number
+}
 
-  constructor(schedule: Schedule, server: string, retry: (blocked: Blocked) => void) {
-    this.#schedule = schedule
+/** The blocked statements of one server. */
+export class BlockedStatements {
+  readonly #scheduler: Scheduler
+  readonly #server: string
+  readonly #retry: (blocked: BlockedStatement) => void
+  /** Maps each statement to the function that cancels its retry timer. */
+  readonly #waiting = new Map<BlockedStatement, () => void>()
+
+  constructor(scheduler: Scheduler, server: string, retry: (blocked: BlockedStatement) => void) {
+    this.#scheduler = scheduler
     this.#server = server
     this.#retry = retry
   }
 
-  /** What its client is told if it has waited for as long as it may. */
-  gaveUp(
-    { sinceUs }: Blocked,
+  /** Returns the error for the client if the statement has been blocked for too long. */
+  checkTimeout(
+    { sinceUs }: BlockedStatement,
     { forLock }: { readonly forLock: boolean },
-  ): ConnectionLost | undefined {
-    // Instants are fractions, and the one that was aimed at may be missed by the last digit.
-    if (this.#schedule.nowUs - sinceUs <= BLOCKED_MS_MAX * 1_000 - 1) return undefined
-    const what = forLock ? 'a lock' : 'a transaction that keeps others out'
-    return new ConnectionLost(`after ${BLOCKED_MS_MAX} ms of waiting for ${what}`)
+  ): ConnectionLostError | undefined {
+    // Allow 1 µs of tolerance, because times are floating-point numbers.
+    if (this.#scheduler.nowUs - sinceUs <= BLOCKED_MS_MAX * 1_000 - 1) return undefined
+    const cause = forLock ? 'a lock' : 'a transaction that cannot be interleaved with others'
+    return new ConnectionLostError(`the statement waited ${BLOCKED_MS_MAX} ms for ${cause}`)
   }
 
-  /** Keeps a statement; `forLock` says what it waits for. */
-  add(blocked: Blocked, { forLock }: { readonly forLock: boolean }): void {
-    const leftUs = blocked.sinceUs + BLOCKED_MS_MAX * 1_000 - this.#schedule.nowUs
-    const afterUs = forLock ? leftUs : Math.min(leftUs, IDLE_US + 1)
+  /**
+   * Adds a blocked statement. `forLock` is true if it waits for a lock rather than for the backend.
+   */
+  add(blocked: BlockedStatement, { forLock }: { readonly forLock: boolean }): void {
+    const remainingUs = blocked.sinceUs + BLOCKED_MS_MAX * 1_000 - this.#scheduler.nowUs
+    const afterUs = forLock ? remainingUs : Math.min(remainingUs, IDLE_US + 1)
     const label = `blocked ${this.#server}#${blocked.trip.ordinal}`
-    const run = (): void => this.#again(blocked)
-    this.#waiting.set(blocked, this.#schedule.at({ afterUs, label, run }))
+    const run = (): void => this.#retryNow(blocked)
+    this.#waiting.set(blocked, this.#scheduler.at({ afterUs, label, run }))
   }
 
-  /** Tries a statement again after this time, whatever happens meanwhile. */
-  later(blocked: Blocked, afterUs: number): void {
+  /** Retries a statement after `afterUs`, regardless of what happens before then. */
+  retryAfter(blocked: BlockedStatement, afterUs: number): void {
     const label = `commit ${this.#server}#${blocked.trip.ordinal}`
     const run = (): void => {
-      if (blocked.session.awaits(blocked.statement)) this.#retry(blocked)
+      if (blocked.session.isPending(blocked.statement)) this.#retry(blocked)
     }
-    this.#schedule.at({ afterUs, label, run })
+    this.#scheduler.at({ afterUs, label, run })
   }
 
-  /** Tries those again for whom something may have changed. */
-  wake(isConcerned: (blocked: Blocked) => boolean): void {
-    for (const blocked of [...this.#waiting.keys()].filter(isConcerned)) {
-      const run = (): void => this.#again(blocked)
-      this.#schedule.at({ afterUs: 0, label: `unblock ${this.#server}`, run })
+  /** Retries the statements that match the predicate. */
+  wake(shouldRetry: (blocked: BlockedStatement) => boolean): void {
+    for (const blocked of [...this.#waiting.keys()].filter(shouldRetry)) {
+      const run = (): void => this.#retryNow(blocked)
+      this.#scheduler.at({ afterUs: 0, label: `unblock ${this.#server}`, run })
     }
   }
 
-  #again(blocked: Blocked): void {
-    const stopAlarm = this.#waiting.get(blocked)
-    if (stopAlarm === undefined) return
-    stopAlarm()
+  #retryNow(blocked: BlockedStatement): void {
+    const cancelTimer = this.#waiting.get(blocked)
+    if (cancelTimer === undefined) return
+    cancelTimer()
     this.#waiting.delete(blocked)
-    if (blocked.session.awaits(blocked.statement)) this.#retry(blocked)
+    if (blocked.session.isPending(blocked.statement)) this.#retry(blocked)
   }
 }
 
-/** What a client is told whose transaction made room and cannot be put back. */
-export function cannotGoOn(): ConnectionLost {
-  return new ConnectionLost('which cannot repeat this transaction after it had to wait for another')
+/** Creates the error for a client whose suspended transaction cannot be resumed. */
+export function replayFailedError(): ConnectionLostError {
+  return new ConnectionLostError('this transaction had to wait for another one and could not be replayed afterward')
 }

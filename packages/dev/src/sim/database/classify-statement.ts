@@ -1,89 +1,97 @@
 /**
- * What can be read off the text of a statement, read once for each text.
+ * Classifies SQL statements by their text.
  *
- * Intuition: a service says the same thirty statements again and again, some of them a thousand letters
- * long, and the simulated server asks each ten questions. So the answers are kept by the text.
+ * A service repeats the same few dozen statements, some of them a thousand characters long, and the
+ * simulated server checks many properties of each. Results are therefore cached by text.
  *
  * Invariants:
- *   T1. Traits are a function of the text: what was asked before changes no run.
+ *   T1. The classification depends only on the text, so the state of the cache never affects a run.
  */
-import { errorsInsteadOf, type Injected } from './sql-error.ts'
+import { listInjectableErrors, type InjectedError } from './sql-error.ts'
 
-/** What a text says about its statement. */
-export interface Traits {
+/** The properties of a statement that can be determined from its text. */
+export interface StatementInfo {
   /** Opens a transaction. */
   readonly begins: boolean
-  /** Makes its transaction SERIALIZABLE: it must not be interleaved with others. */
-  readonly isStrict: boolean
-  /** Makes its transaction REPEATABLE READ: it goes on seeing what it sees first. */
-  readonly keepsSnapshot: boolean
-  /** Sees what is committed, which those that only steer do not. */
-  readonly looks: boolean
-  /** Changes only how the transaction goes on: it is put back without looking. */
-  readonly steers: boolean
-  /** Sets what outlasts its transaction. */
-  readonly sets: boolean
-  /** Emits events, after a wait for the turn of their keys. */
-  readonly emits: boolean
-  /** Takes or gives back a lock that does. */
-  readonly locksSession: boolean
-  /** Undoes a part, so that the list of what to put back is no longer true. */
-  readonly undoesPart: boolean
-  /** Does several things, of which the first says nothing about the others. */
+  /** Selects SERIALIZABLE, so its transaction must not be interleaved with others. */
+  readonly isSerializable: boolean
+  /** Selects REPEATABLE READ, so its transaction keeps its first snapshot. */
+  readonly isRepeatableRead: boolean
+  /** Takes an MVCC snapshot, which control statements do not. */
+  readonly takesSnapshot: boolean
+  /** Only controls or configures the transaction, so its result is not compared on replay. */
+  readonly isControl: boolean
+  /** Changes a setting that outlives the transaction. */
+  readonly changesSettings: boolean
+  /** Inserts events into the outbox after locking their ordering keys. */
+  readonly emitsEvents: boolean
+  /** Acquires or releases a session-level advisory lock. */
+  readonly usesSessionLock: boolean
+  /** Rolls back to a savepoint, which invalidates part of the statement log. */
+  readonly rollsBackToSavepoint: boolean
+  /** Contains several statements, so it cannot be classified by the first. */
   readonly isScript: boolean
-  /** Claims a key of the inbox. */
-  readonly claims: boolean
-  /** Takes a lock or a number, whatever came of it. */
+  /** Claims an inbox key. */
+  readonly claimsInboxKey: boolean
+  /** Acquires a lock or a sequence value, whether or not it changes any rows. */
   readonly writes: boolean
-  /** Done again, it could come out differently, though its answer does not show it. */
-  readonly isFrail: boolean
-  /** Does what cannot be kept, or is in everybody's way: its transaction keeps the engine. */
-  readonly stays: boolean
-  /** Calls a function that may do more than compute. */
-  readonly calls: boolean
-  /** Changes what tables, functions or triggers there are. */
-  readonly changesTables: boolean
-  /** Reads, and nothing else. */
-  readonly onlyReads: boolean
-  /** Commits, and does nothing else. */
+  /** Could have a different effect on replay while returning the same result. */
+  readonly isUnsafeToReplay: boolean
+  /**
+   * Cannot be prepared, or would block all other sessions, so its transaction keeps the backend.
+   */
+  readonly keepsBackend: boolean
+  /** Calls a function that may have side effects. */
+  readonly callsFunction: boolean
+  /** May change tables, functions or triggers. */
+  readonly changesSchema: boolean
+  /** Only reads. */
+  readonly isReadOnly: boolean
+  /** Commits and does nothing else. */
   readonly commits: boolean
-  /** Ends a transaction, or a part of it. */
+  /** Ends a transaction or rolls back to a savepoint. */
   readonly ends: boolean
-  /** Undoes a transaction as a whole. */
-  readonly abandons: boolean
-  /** Where it ends a transaction, nothing was committed. */
+  /** Rolls back the whole transaction. */
+  readonly rollsBack: boolean
+  /** Commits no changes, even if no transaction is open afterward. */
   readonly commitsNothing: boolean
-  /** Says something to somebody besides the framework. */
-  readonly isOfUser: boolean
-  /** What may be answered in its place. */
-  readonly errors: readonly Injected[]
-  /** The same without limits of time, which are never reached where a statement takes none. */
-  readonly unhurried: string
-  /** Its beginning, for the trace. */
-  readonly words: string
+  /** Involves more than transaction control and the framework's own tables. */
+  readonly isUserStatement: boolean
+  /** The errors that can be injected in its place. */
+  readonly injectableErrors: readonly InjectedError[]
+  /**
+   * The text without timeout settings. Timeouts never expire, because statements take no virtual
+   * time.
+   */
+  readonly textWithoutTimeouts: string
+  /** The start of the text, for the trace. */
+  readonly summary: string
 }
 
-/** Texts that are remembered; with more, all are read anew. */
-const TEXTS_MAX = 2_000
+/** The maximum number of cached texts. The cache is cleared when it is full. */
+const CACHE_SIZE_MAX = 2_000
 
-/** Letters of a text that stand in the trace. */
-const WORDS_MAX = 70
+/** The maximum length of a statement's summary in the trace. */
+const SUMMARY_LENGTH_MAX = 70
 
 const BEGIN = /^\s*(?:begin|start\s+transaction)\b/i
-/** Behind the first statement stands another that does more than set something. */
-const GOES_ON = /;\s*(?!set\b)\S/i
-/** All of them steer one transaction, as the framework's: `begin; set local lock_timeout = 5; savepoint a`. */
-const STEERING =
+/** Matches a second statement other than SET. */
+const SECOND_STATEMENT = /;\s*(?!set\b)\S/i
+/**
+ * Matches a sequence of control statements for one transaction, such as the framework's `begin; set
+ * local lock_timeout = 5; savepoint a`.
+ */
+const CONTROL_SEQUENCE =
   /^(?:(?:begin|start\s+transaction|savepoint|release)\b[^;]*(?:;\s*(?:set|savepoint|release)\b[^;]*)*|rollback\b[^;]*\bto\b[^;]*(?:;\s*release\b[^;]*)*)$/i
-/** What says nothing about what a statement does: the content of literals, and comments. */
-const ASIDE = /'(?:[^']|'')*'|"(?:[^"]|"")*"|--[^\n]*|\/\*[\s\S]*?\*\//g
-const COMMENTS_BEFORE = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/
-/** What begins otherwise may do anything. */
-const KNOWN =
+/** Matches string literals, quoted identifiers and comments. */
+const QUOTED_OR_COMMENT = /'(?:[^']|'')*'|"(?:[^"]|"")*"|--[^\n]*|\/\*[\s\S]*?\*\//g
+const LEADING_COMMENTS = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/
+/** Matches the known leading keywords. A statement that starts with any other may do anything. */
+const KNOWN_KEYWORD =
   /^(?:begin|start|(?:re)?set|savepoint|release|commit|end|rollback|abort|select|with|values|table|show|insert|update|delete|merge|truncate|create|alter|drop|lock|notify|listen)\b/i
 const ISOLATION =
   /^\s*(?:begin|start\s+transaction|set\s+transaction)\b.*\bisolation\s+level\s+(repeatable|serializable)/is
-const BLIND =
+const NO_SNAPSHOT =
   /^\s*(?:begin|start\s+transaction|(?:re)?set|savepoint|release|commit|end|rollback|abort)\b/i
 
 const CONTROL =
@@ -92,100 +100,117 @@ const SETS =
   /^\s*(?:reset\s+|set\s+(?:session\s+)?(?!(?:local|transaction|constraints)\b))[\w"]|\bset_config\s*\((?![^)]*\btrue\s*\))/i
 const SESSION_LOCK = /\bpg_(?:try_)?advisory_(?!xact)\w*\s*\(/i
 const EMITS = /^insert\s+into\s+hf\.outbox\b.*\bpg_advisory_xact_lock\b/is
-const PARTIAL_UNDO = /^\s*rollback\b.*\bto\b/is
+const ROLLBACK_TO_SAVEPOINT = /^\s*rollback\b.*\bto\b/is
 const CLAIM = /^\s*insert\s+into\s+hf\.inbox\b/i
 const LOCKS =
   /^\s*(?:insert|update|delete|merge|truncate|create|alter|drop|lock)\b|\bfor\s+(?:(?:no\s+)?key\s+)?(?:update|share)\b/i
 
-/** Takes what can be had only once. When it is done again, the answer shows whether it was there. */
-const TAKES = /\b(?:pg_(?:try_)?advisory_xact|nextval|setval)\w*\s*\(/i
+/**
+ * Matches calls that acquire a lock or use a sequence. On replay, the result shows whether the call
+ * had the same effect.
+ */
+const LOCK_OR_SEQUENCE_CALL = /\b(?:pg_(?:try_)?advisory_xact|nextval|setval)\w*\s*\(/i
 
-/** Changes the tables themselves, or does what PostgreSQL refuses to keep: a notice, a lock of the session. */
-const STAYS =
+/**
+ * Matches DDL and what PostgreSQL cannot prepare, such as notifications and session-level locks.
+ */
+const KEEPS_BACKEND =
   /^\s*(?:truncate|create|alter|drop|lock|notify|listen)\b|\b(?:pg_(?:try_)?advisory_(?!xact)|lo_)\w*\s*\(/i
 
-/** Writes what it reads in the same statement: what others committed meanwhile would be in it. */
+/**
+ * Matches a write that depends on a read in the same statement, so a replay could see later
+ * commits.
+ */
 const WRITES_WHAT_IT_READS =
   /^\s*(?:merge\b|(?:insert|update|delete)\b.*\b(?:select|using)\b|update\b.*\bfrom\b|with\b.*\b(?:insert|update|delete|merge)\b)/is
 
-/** Writes of the framework's own, which hold all that they write. */
-const COMPLETE = /^\s*(?:insert\s+into|update|delete\s+from)\s+hf\./i
+/** Matches writes to the framework's tables, which do not depend on any other rows. */
+const FRAMEWORK_WRITE = /^\s*(?:insert\s+into|update|delete\s+from)\s+hf\./i
 
-/** Calls a function that is not one of these, each of which only computes. */
+/** Matches a call to any function except these pure functions and keywords. */
 const CALLS =
   /\b(?!(?:count|sum|min|max|avg|coalesce|greatest|least|exists|in|any|all|and|or|not|as|select|where|on|values|using)\b)\w+"?\s*\(/i
 
-/** Writes to a table that is not the framework's; `on conflict do update set` names none. */
-const WRITE =
+/**
+ * Matches a write to a table outside the framework's schema. `on conflict do update set` names no
+ * table.
+ */
+const USER_WRITE =
   /\b(?:insert\s+into|update(?!\s+set\b)|delete\s+from|merge\s+into|truncate)\s+(?!"?hf"?\.)/i
 
-/** Says nothing to anybody but the framework: control of transactions, and its own tables. */
+/** Matches transaction control, advisory locks and statements on the framework's tables. */
 const FRAMEWORK = /^\s*(?:begin|set|savepoint|release|commit|rollback)\b|\bhf\.|\bpg_advisory_/i
 
-const LIMITS = /;\s*set local \w+_timeout = \d+/g
+const TIMEOUT_SETTINGS = /;\s*set local \w+_timeout = \d+/g
 
-const known = new Map<string, Traits>()
+const cache = new Map<string, StatementInfo>()
 
-/** The traits of a statement. */
-export function traitsOf(text: string): Traits {
-  const before = known.get(text)
-  if (before !== undefined) return before
-  if (known.size >= TEXTS_MAX) known.clear()
-  const traits = read(text)
-  known.set(text, traits)
-  return traits
+/** Returns the properties of a statement. */
+export function classifyStatement(text: string): StatementInfo {
+  const cached = cache.get(text)
+  if (cached !== undefined) return cached
+  if (cache.size >= CACHE_SIZE_MAX) cache.clear()
+  const info = classify(text)
+  cache.set(text, info)
+  return info
 }
 
-function read(given: string): Traits {
-  const text = barely(given)
+function classify(original: string): StatementInfo {
+  const text = normalize(original)
   const isolation = ISOLATION.exec(text)?.[1]?.toLowerCase()
-  // A snapshot can be put back only before the first savepoint.
-  const isScript = GOES_ON.test(text) && (isolation === 'repeatable' || !STEERING.test(text))
-  const isOpaque = isScript || !KNOWN.test(text)
-  const isFrail = !COMPLETE.test(text) && WRITES_WHAT_IT_READS.test(text)
-  const stays = isOpaque || (!COMPLETE.test(text) && STAYS.test(text))
+  // A snapshot can be imported only before the first savepoint.
+  const isScript = SECOND_STATEMENT.test(text) && (isolation === 'repeatable' || !CONTROL_SEQUENCE.test(text))
+  const isOpaque = isScript || !KNOWN_KEYWORD.test(text)
+  const isUnsafeToReplay = !FRAMEWORK_WRITE.test(text) && WRITES_WHAT_IT_READS.test(text)
+  const keepsBackend = isOpaque || (!FRAMEWORK_WRITE.test(text) && KEEPS_BACKEND.test(text))
   return {
     begins: BEGIN.test(text) && !isScript,
-    isStrict: isolation === 'serializable',
-    keepsSnapshot: isolation === 'repeatable',
-    looks: !BLIND.test(text),
-    steers: CONTROL.test(text) && !isScript,
-    sets: SETS.test(text),
-    emits: EMITS.test(text),
-    locksSession: SESSION_LOCK.test(text),
-    undoesPart: PARTIAL_UNDO.test(text),
-    claims: CLAIM.test(text),
-    writes: isFrail || stays || LOCKS.test(text) || TAKES.test(text),
-    isFrail,
-    stays,
-    calls: !BLIND.test(text) && CALLS.test(text),
-    changesTables: /\b(?:create|alter|drop)\b/i.test(text),
+    isSerializable: isolation === 'serializable',
+    isRepeatableRead: isolation === 'repeatable',
+    takesSnapshot: !NO_SNAPSHOT.test(text),
+    isControl: CONTROL.test(text) && !isScript,
+    changesSettings: SETS.test(text),
+    emitsEvents: EMITS.test(text),
+    usesSessionLock: SESSION_LOCK.test(text),
+    rollsBackToSavepoint: ROLLBACK_TO_SAVEPOINT.test(text),
+    claimsInboxKey: CLAIM.test(text),
+    writes: isUnsafeToReplay || keepsBackend || LOCKS.test(text) || LOCK_OR_SEQUENCE_CALL.test(text),
+    isUnsafeToReplay,
+    keepsBackend,
+    callsFunction: !NO_SNAPSHOT.test(text) && CALLS.test(text),
+    changesSchema: /\b(?:create|alter|drop)\b/i.test(text),
     isScript,
-    onlyReads:
+    isReadOnly:
       !isScript &&
       /^\s*select\b/i.test(text) &&
       ![/\binto\b/i, LOCKS, CALLS].some((each) => each.test(text)),
     commits: /^(?:commit|end)(?:\s+(?:work|transaction))?$/i.test(text),
     ends: /^\s*(?:commit|end|rollback|abort)\b/i.test(text),
-    abandons: /^(?:rollback|abort)(?:\s+(?:work|transaction))?$/i.test(text),
+    rollsBack: /^(?:rollback|abort)(?:\s+(?:work|transaction))?$/i.test(text),
     commitsNothing: !isScript && /^\s*(?:select|rollback|abort)\b/i.test(text),
-    isOfUser: WRITE.test(text) || !FRAMEWORK.test(text),
-    errors: errorsInsteadOf(text),
-    unhurried: given.replaceAll(LIMITS, ''),
-    words: given.replace(COMMENTS_BEFORE, '').replaceAll(/\s+/g, ' ').trim().slice(0, WORDS_MAX),
+    isUserStatement: USER_WRITE.test(text) || !FRAMEWORK.test(text),
+    injectableErrors: listInjectableErrors(text),
+    textWithoutTimeouts: original.replaceAll(TIMEOUT_SETTINGS, ''),
+    summary: original.replace(LEADING_COMMENTS, '').replaceAll(/\s+/g, ' ').trim().slice(0, SUMMARY_LENGTH_MAX),
   }
 }
 
-/** What is left to judge a statement by. `(select …) union (select …)` begins as any other SELECT. */
-function barely(given: string): string {
-  return given
-    .replaceAll(ASIDE, quiet)
+/**
+ * Strips literals, comments and leading parentheses, so that `(select …) union (select …)` starts
+ * like any other SELECT.
+ */
+function normalize(original: string): string {
+  return original
+    .replaceAll(QUOTED_OR_COMMENT, blankToken)
     .replace(/^[\s(]+/, '')
     .replace(/[\s;]+$/, '')
 }
 
-/** Names say what a statement is about. */
-function quiet(aside: string): string {
-  if (aside.startsWith('"')) return aside
-  return aside.startsWith("'") ? "''" : ' '
+/**
+ * Blanks a literal or comment. Quoted identifiers are kept, because they name what the statement
+ * affects.
+ */
+function blankToken(token: string): string {
+  if (token.startsWith('"')) return token
+  return token.startsWith("'") ? "''" : ' '
 }

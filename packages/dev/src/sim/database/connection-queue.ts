@@ -1,56 +1,56 @@
 /**
- * Who waits for a connection of a simulated server: first come, first served, and each for as long as he
- * has time.
+ * A FIFO queue of sessions that are waiting for a connection to a simulated server, each with its
+ * own timeout.
  */
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 import type { Incarnation } from '../process/process.ts'
 import type { Session } from './session.ts'
 
-interface Waiting {
+interface Waiter {
   readonly session: Session
-  readonly stopWaiting: () => void
+  readonly cancelTimeout: () => void
 }
 
-/** The waiting line of one server. */
-export class Lobby {
-  readonly #schedule: Schedule
+/** The connection queue of one server. */
+export class ConnectionQueue {
+  readonly #scheduler: Scheduler
   readonly #server: string
-  #waiting: readonly Waiting[] = []
+  #waiters: readonly Waiter[] = []
 
-  constructor(schedule: Schedule, server: string) {
-    this.#schedule = schedule
+  constructor(scheduler: Scheduler, server: string) {
+    this.#scheduler = scheduler
     this.#server = server
   }
 
-  /** Those who wait. */
+  /** The waiting sessions. */
   get sessions(): readonly Session[] {
-    return this.#waiting.map(({ session }) => session)
+    return this.#waiters.map(({ session }) => session)
   }
 
-  /** Waits until it is the session's turn; after `waitMsMax` it leaves, and `gaveUp` is called. */
-  enter(session: Session, waitMsMax: number, gaveUp: () => void): void {
-    const stopWaiting = this.#schedule.at({
+  /** Adds a session to the queue. After `waitMsMax`, it is removed and `onTimeout` is called. */
+  enqueue(session: Session, waitMsMax: number, onTimeout: () => void): void {
+    const cancelTimeout = this.#scheduler.at({
       afterUs: waitMsMax * 1_000,
       actor: session.client,
       label: `acquire timeout ${this.#server}`,
       run: () => {
-        this.#waiting = this.#waiting.filter((each) => each.session !== session)
-        gaveUp()
+        this.#waiters = this.#waiters.filter((each) => each.session !== session)
+        onTimeout()
       },
     })
-    this.#waiting = [...this.#waiting, { session, stopWaiting }]
+    this.#waiters = [...this.#waiters, { session, cancelTimeout }]
   }
 
-  /** Takes out who came first. */
-  next(): Session | undefined {
-    const [first, ...others] = this.#waiting
-    first?.stopWaiting()
-    this.#waiting = others
+  /** Removes and returns the session that has waited longest. */
+  dequeue(): Session | undefined {
+    const [first, ...others] = this.#waiters
+    first?.cancelTimeout()
+    this.#waiters = others
     return first?.session
   }
 
-  /** A process died, and waits for nothing any more. */
-  died(client: Incarnation): void {
-    this.#waiting = this.#waiting.filter(({ session }) => session.client !== client)
+  /** Removes the sessions of a crashed process. */
+  onCrash(client: Incarnation): void {
+    this.#waiters = this.#waiters.filter(({ session }) => session.client !== client)
   }
 }

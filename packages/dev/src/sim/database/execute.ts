@@ -1,77 +1,89 @@
 /**
- * Runs statements on a PostgreSQL in memory as its server does: at its own time, and with its own chance.
+ * Executes statements on an in-memory PostgreSQL with the server's virtual clock and seeded
+ * randomness.
  */
-import { doAs } from '../current-process.ts'
-import { Stream } from '../prng.ts'
-import type { DatabaseActor } from './server-clock.ts'
+import { runSyncAs } from '../current-process.ts'
+import { RandomStream } from '../prng.ts'
+import type { DatabaseContext } from './server-clock.ts'
 import type { Postgres } from './postgres.ts'
-import { traitsOf } from './classify-statement.ts'
-import { type Answer, answerOf, FAILING, type Moment, type Work } from './transaction-state.ts'
+import { classifyStatement } from './classify-statement.ts'
+import { type QueryResult, runQuery, ABORT_QUERY, type StatementContext, type Query } from './transaction-state.ts'
 
-/** Executes a statement at once. @throws WAITS if it would have to wait for a lock */
-export interface Run {
-  (work: Work, moment?: Moment): Answer
+/**
+ * Executes a statement synchronously.
+ *
+ * @throws `WOULD_BLOCK` if the statement would have to wait for a lock.
+ */
+export interface QueryRunner {
+  (query: Query, context?: StatementContext): QueryResult
 }
 
-/** Thrown in place of a wait for a lock that nobody could end meanwhile. */
-export const WAITS: Error = new Error('this statement has to wait for a lock')
+/** The error thrown in place of a lock wait, which could never end on a single backend. */
+export const WOULD_BLOCK: Error = new Error('this statement has to wait for a lock')
 
-/** What came of a statement that was executed. */
-export type Executed = { readonly answer: Answer } | { readonly error: unknown }
+/** The result or error of an executed statement. */
+export type ExecutionOutcome = { readonly result: QueryResult } | { readonly error: unknown }
 
-/** Executes a statement, which may fail. */
-export function execute(run: Run, work: Work, moment?: Moment): Executed {
+/** Executes a statement and returns its result or error. */
+export function execute(run: QueryRunner, query: Query, context?: StatementContext): ExecutionOutcome {
   try {
-    return { answer: run(work, moment) }
+    return { result: run(query, context) }
   } catch (error) {
     return { error }
   }
 }
 
-/** The same, unless it would have to wait for a lock: then it is as if it had not been sent, where that can be. */
+/**
+ * Like `execute`, but returns `'waits'` if the statement would wait for a lock. With
+ * `useSavepoint`, the attempt then has no effect on the transaction.
+ */
 export function executeUnlessItWaits(
-  run: Run,
-  work: Work,
-  moment: Moment,
-  canGoBack: boolean,
-): Executed | 'waits' {
+  run: QueryRunner,
+  query: Query,
+  context: StatementContext,
+  useSavepoint: boolean,
+): ExecutionOutcome | 'waits' {
   const script = (text: string): unknown => run({ text, params: undefined })
-  if (canGoBack) script('savepoint hf_wait')
-  const outcome = execute(run, work, moment)
-  const waits = 'error' in outcome && outcome.error === WAITS
-  if (canGoBack) {
+  if (useSavepoint) script('savepoint hf_wait')
+  const outcome = execute(run, query, context)
+  const waits = 'error' in outcome && outcome.error === WOULD_BLOCK
+  if (useSavepoint) {
     if ('error' in outcome) script('rollback to savepoint hf_wait')
     script('release savepoint hf_wait')
-    // What fails is the whole transaction, which gives its locks back, and not the part behind the savepoint.
-    if ('error' in outcome && !waits) execute(run, FAILING)
+    // A real error must abort the whole transaction and release its locks, not just the part after
+    // the savepoint.
+    if ('error' in outcome && !waits) execute(run, ABORT_QUERY)
   }
   return waits ? 'waits' : outcome
 }
 
-/** The same, but whoever has its advisory locks is not waited for. */
-export function withoutWait({ text, ...work }: Work): Work {
-  return { text: text.replaceAll('pg_advisory_xact_lock', 'pg_try_advisory_xact_lock'), ...work }
+/** Rewrites a query so that it does not wait for transaction-level advisory locks. */
+export function withoutLockWait({ text, ...query }: Query): Query {
+  return { text: text.replaceAll('pg_advisory_xact_lock', 'pg_try_advisory_xact_lock'), ...query }
 }
 
-/** What runs statements there. A wait for a lock ends at once, for nobody else could give it back. */
-export function runOn(postgres: Postgres, actor: DatabaseActor, seed: number): Run {
-  const draw = (number: number): void => {
-    const stream = new Stream(seed, `${actor.name} ${number}`)
+/**
+ * Creates the query runner for a database. Lock waits fail immediately, because no other session
+ * could release the lock.
+ */
+export function createQueryRunner(postgres: Postgres, actor: DatabaseContext, seed: number): QueryRunner {
+  const selectRandomStream = (number: number): void => {
+    const stream = new RandomStream(seed, `${actor.name} ${number}`)
     postgres.seed(() => stream.bits())
   }
-  draw(0)
-  return (work, moment = {}) => {
-    if (moment.draw !== undefined) draw(moment.draw)
-    return doAs(actor, () => {
-      actor.begin(moment.atUs)
+  selectRandomStream(0)
+  return (query, context = {}) => {
+    if (context.randomStream !== undefined) selectRandomStream(context.randomStream)
+    return runSyncAs(actor, () => {
+      actor.begin(context.atUs)
       try {
-        const isScript = work.params === undefined
-        return answerOf(
+        const isScript = query.params === undefined
+        return runQuery(
           postgres,
-          isScript ? { ...work, text: traitsOf(work.text).unhurried } : work,
+          isScript ? { ...query, text: classifyStatement(query.text).textWithoutTimeouts } : query,
         )
       } catch (error) {
-        throw actor.wake() ? WAITS : error
+        throw actor.finishLockWait() ? WOULD_BLOCK : error
       }
     })
   }

@@ -1,35 +1,39 @@
 /**
- * The databases of a simulated system, booted once and set back for each seed.
+ * A pool of PostgreSQL instances that are booted once and restored from a snapshot for each seed.
  *
- * Booting PostgreSQL takes seconds, setting its memory back a few milliseconds. So there is one
- * instance for the first service of any system, one for the second, and so on, and of each a picture
- * of the empty database and of each migrated one.
+ * Booting PostgreSQL takes seconds, and restoring its memory takes a few milliseconds. The first
+ * database of every system uses the first instance, the second database uses the second, and so on.
+ * Each instance has a snapshot of the empty database and one for each set of migrations.
  *
  * Invariants:
- *   L1. Every seed begins with the same bits: pictures are used only after two restores of the
- *       first were seen to give the same answers; else the databases are opened in the exact, slower way.
- *   L2. PostgreSQL is never asked anything but on behalf of a database actor: a real timer that it set
- *       on its own would fire in the middle of a later run.
+ *   L1. Every seed starts from identical state. Memory snapshots are used only if two restores of
+ *       the first one give the same results. Otherwise the instances use slower snapshots that do
+ *       not depend on PGlite's internals.
+ *   L2. PostgreSQL runs only inside a `DatabaseContext`. Otherwise it could set a real timer that
+ *       fires during a later run.
  */
 import {
   type Rows,
-  type Connections,
+  type ConnectionPool,
   migrate,
   type Migration,
   openDatabase,
 } from 'holdfast/internal'
 import { runAs } from '../current-process.ts'
-import { Stream } from '../prng.ts'
-import { DatabaseActor } from './server-clock.ts'
-import type { Kept, OpenPostgres, Postgres } from './postgres.ts'
+import { RandomStream } from '../prng.ts'
+import { DatabaseContext } from './server-clock.ts'
+import type { DatabaseSnapshot, OpenPostgres, Postgres } from './postgres.ts'
 
-/** Databases boot a day before the simulated world begins, so that nothing in them is from its future. */
+/**
+ * Databases boot one day before the simulation starts, so that none of their timestamps are in the
+ * future.
+ */
 const BOOT_US = -86_400_000_000
 
-/** Pictures of migrated databases that one instance keeps; each has some 20 MB. */
-const PICTURES_MAX = 8
+/** The maximum number of migrated snapshots per instance. Each takes about 20 MB. */
+const SNAPSHOTS_MAX = 8
 
-/** The tables that the migrations made, each in a form that a statement can name. */
+/** Lists the tables that the migrations created, as quoted, schema-qualified names. */
 const TABLES = `
   select format('%I.%I', n.nspname, c.relname) as name
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
@@ -39,16 +43,17 @@ const TABLES = `
 
 interface Instance {
   readonly postgres: Postgres
-  readonly empty: Kept
-  /** By the text of all migrations, oldest use first. */
-  readonly migrated: Map<string, Kept>
+  readonly empty: DatabaseSnapshot
+  /** Snapshots keyed by the text of all migrations, least recently used first. */
+  readonly migrated: Map<string, DatabaseSnapshot>
 }
 
 /**
- * LISTEN is refused, so nobody hears a NOTIFY. But PostgreSQL does not prepare a transaction that has said one, and then
- * it would keep the engine until its end.
+ * Replaces `pg_notify` with a function that sends nothing. LISTEN is unsupported, so notifications
+ * have no receiver. PostgreSQL cannot prepare a transaction that has sent one, so such a
+ * transaction would keep the backend until it ends.
  */
-const UNHEARD = `
+const DISABLE_NOTIFY_SQL = `
   alter function pg_catalog.pg_notify(text, text) rename to pg_notify_aloud;
   create function pg_catalog.pg_notify(text, text) returns void language plpgsql stable as $$ begin
     if octet_length($2) >= 8000 then
@@ -56,11 +61,14 @@ const UNHEARD = `
     end if;
   end $$`
 
-/** A pool of databases in this process. */
-export class Fleet {
+/** The PostgreSQL instances of this process. */
+export class InstancePool {
   readonly #open: OpenPostgres
   readonly #instances: Instance[] = []
-  /** Whether pictures of its databases are exact; tried out with the first, as all are the same program. */
+  /**
+   * Whether memory snapshots restore exactly. Only the first instance is tested, because all run
+   * the same code.
+   */
   #isExact: boolean | undefined
   #statements: readonly string[] | undefined
 
@@ -68,26 +76,29 @@ export class Fleet {
     this.#open = open
   }
 
-  /** One fresh database for each list of migrations, with these applied and nothing else in it. */
-  async fresh(systems: readonly (readonly Migration[])[]): Promise<readonly Postgres[]> {
+  /**
+   * Returns one database for each list of migrations, with those migrations applied and no other
+   * data.
+   */
+  async resetDatabases(migrationLists: readonly (readonly Migration[])[]): Promise<readonly Postgres[]> {
     const databases: Postgres[] = []
-    for (const [index, migrations] of systems.entries()) {
-      // oxlint-disable-next-line no-await-in-loop -- one at a time: booting takes a whole core.
+    for (const [index, migrations] of migrationLists.entries()) {
+      // oxlint-disable-next-line no-await-in-loop -- Booting uses a whole core.
       const instance = this.#instances[index] ?? (await this.#boot())
       this.#instances[index] = instance
-      // oxlint-disable-next-line no-await-in-loop -- and so does restoring.
-      databases.push(await setBack(instance, migrations, this.#statements ?? []))
+      // oxlint-disable-next-line no-await-in-loop -- Restoring uses a whole core.
+      databases.push(await resetInstance(instance, migrations, this.#statements ?? []))
     }
     return databases
   }
 
-  /** True once `learn` was called. */
-  get isLearned(): boolean {
+  /** True once `setWarmupStatements` has been called. */
+  get hasWarmupStatements(): boolean {
     return this.#statements !== undefined
   }
 
-  /** From now on every picture of a migrated database has these statements prepared. */
-  learn(statements: readonly string[]): void {
+  /** Sets the statements to prepare in every later snapshot of a migrated database. */
+  setWarmupStatements(statements: readonly string[]): void {
     this.#statements = statements
     for (const { migrated } of this.#instances) migrated.clear()
   }
@@ -95,74 +106,77 @@ export class Fleet {
   async #boot(): Promise<Instance> {
     if (this.#isExact !== undefined) return this.#bootWith({ isExact: this.#isExact })
     const first = await this.#bootWith({ isExact: true })
-    this.#isExact = await isExact(first)
+    this.#isExact = await restoresExactly(first)
     return this.#isExact ? first : this.#bootWith({ isExact: false })
   }
 
   async #bootWith({ isExact: exact }: { readonly isExact: boolean }): Promise<Instance> {
-    return asBootActor(async () => {
+    return runInBootContext(async () => {
       const postgres = await this.#open({ isExact: exact, isRepeatable: true })
       warmUp(postgres)
-      return { postgres, empty: await postgres.keep([]), migrated: new Map() }
+      return { postgres, empty: await postgres.takeSnapshot([]), migrated: new Map() }
     })
   }
 }
 
-/** Loads what PostgreSQL loads lazily, once, so that the picture has it. */
+/** Triggers PostgreSQL's lazy loading once, so that the snapshot includes the loaded code. */
 function warmUp(postgres: Postgres): void {
-  const stream = new Stream(0, 'warm-up')
+  const stream = new RandomStream(0, 'warm-up')
   postgres.seed(() => stream.bits())
   postgres.script('do $$ begin perform 1; end $$; select gen_random_uuid(), random(), now()')
-  postgres.script(UNHEARD)
+  postgres.script(DISABLE_NOTIFY_SQL)
   postgres.query('select $1::text, $2::int, $3::jsonb', ['a', 1, '{}'])
 }
 
-async function setBack(
+async function resetInstance(
   instance: Instance,
   migrations: readonly Migration[],
   statements: readonly string[],
 ): Promise<Postgres> {
   const { postgres, empty, migrated } = instance
   const key = JSON.stringify(migrations)
-  const known = migrated.get(key)
+  const cached = migrated.get(key)
   migrated.delete(key)
-  if (known !== undefined) {
-    migrated.set(key, known)
-    await postgres.restore(known)
+  if (cached !== undefined) {
+    migrated.set(key, cached)
+    await postgres.restore(cached)
     return postgres
   }
   const [oldest] = migrated.keys()
-  if (migrated.size >= PICTURES_MAX && oldest !== undefined) migrated.delete(oldest)
+  if (migrated.size >= SNAPSHOTS_MAX && oldest !== undefined) migrated.delete(oldest)
   await postgres.restore(empty)
-  await asBootActor(async (world) => {
-    await migrate(openDatabase(directConnections(postgres), world), migrations)
+  await runInBootContext(async (world) => {
+    await migrate(openDatabase(createDirectPool(postgres), world), migrations)
   })
-  migrated.set(key, await asBootActor(async () => kept(postgres, statements)))
+  migrated.set(key, await runInBootContext(async () => takeWarmSnapshot(postgres, statements)))
   return postgres
 }
 
-/** A picture in which the framework's statements are prepared and the user's tables are known. */
-async function kept(postgres: Postgres, statements: readonly string[]): Promise<Kept> {
+/**
+ * Takes a snapshot in which the framework's statements are prepared and the application's tables
+ * are in the catalog cache.
+ */
+async function takeWarmSnapshot(postgres: Postgres, statements: readonly string[]): Promise<DatabaseSnapshot> {
   const { rows } = postgres.query(TABLES, [])
-  const touches = rows.map(({ name }) => `select * from ${String(name)} where false`)
-  return postgres.keep([...statements, ...touches])
+  const tableQueries = rows.map(({ name }) => `select * from ${String(name)} where false`)
+  return postgres.takeSnapshot([...statements, ...tableQueries])
 }
 
-/** True if two restores of one picture cannot be told apart. */
-async function isExact({ postgres, empty }: Instance): Promise<boolean> {
-  const prints: string[] = []
+/** Returns true if two restores of the same snapshot behave identically. */
+async function restoresExactly({ postgres, empty }: Instance): Promise<boolean> {
+  const fingerprints: string[] = []
   for (let time = 0; time < 2; time += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- the second follows from the first.
+    // oxlint-disable-next-line no-await-in-loop -- The restores must be sequential.
     await postgres.restore(empty)
-    // oxlint-disable-next-line no-await-in-loop -- as above.
-    prints.push(await asBootActor(async () => fingerprint(postgres)))
+    // oxlint-disable-next-line no-await-in-loop -- Each fingerprint must follow its restore.
+    fingerprints.push(await runInBootContext(async () => fingerprint(postgres)))
   }
   await postgres.restore(empty)
-  return prints[0] === prints[1]
+  return fingerprints[0] === fingerprints[1]
 }
 
 function fingerprint(postgres: Postgres): string {
-  const stream = new Stream(1, 'fingerprint')
+  const stream = new RandomStream(1, 'fingerprint')
   postgres.seed(() => stream.bits())
   postgres.script(
     'create table fingerprint (id serial primary key, at timestamptz default now(), ref uuid default gen_random_uuid())',
@@ -176,17 +190,20 @@ function fingerprint(postgres: Postgres): string {
   return JSON.stringify(rows)
 }
 
-async function asBootActor<T>(work: (world: DatabaseActor['world']) => Promise<T>): Promise<T> {
-  const actor = new DatabaseActor('boot', 0, { nowUs: BOOT_US })
-  return runAs(actor, async () => work(actor.world))
+async function runInBootContext<T>(action: (world: DatabaseContext['world']) => Promise<T>): Promise<T> {
+  const actor = new DatabaseContext('boot', 0, { nowUs: BOOT_US })
+  return runAs(actor, async () => action(actor.world))
 }
 
-/** Connections that take no time: nothing else happens while databases are prepared. */
-function directConnections(postgres: Postgres): Connections {
+/**
+ * Creates connections without latency, for migrations. Nothing else runs while databases are being
+ * set up.
+ */
+function createDirectPool(postgres: Postgres): ConnectionPool {
   return {
     exclusive: true,
     acquire: async () => ({
-      // The row's shape is the caller's claim about its own statement, as with every driver.
+      // As with any driver, the row type is the caller's unchecked claim.
       query: async (text, params = []) => postgres.query(text, params) as Rows<never>,
       script: async (text) => void postgres.script(text),
       release: () => {

@@ -1,392 +1,434 @@
 /**
- * Many sessions on an engine that has one: transactions are interleaved as their isolation allows.
+ * The interleaver, which multiplexes many sessions onto PGlite's single backend and interleaves
+ * their transactions as their isolation levels allow.
  *
- * Intuition: a transaction can be taken off the engine, others can run, and at its next statement it is put
- * back: BEGIN, with the clock of its first BEGIN, and again what it did. That is the gap in which updates get
- * lost, between what a handler reads and what it writes.
+ * A transaction can be suspended so that others can run. It is resumed at its next statement by
+ * running BEGIN with the original clock and replaying its statement log. Lost updates happen in
+ * this gap between a handler's reads and its writes.
  *
- * One that has only read, or claimed a key of the inbox, holds nothing that another could notice: ROLLBACK
- * is enough. One that has written is prepared (PREPARE TRANSACTION), so that PostgreSQL itself keeps its
- * locks: whoever needs one of them waits, as he would, and makes room for the time. When it is put back,
- * nobody can have touched what it had written, and its statements, with the same clock, chance and
- * sequences, do the same once more. If one gives another answer than before, its client hears of a deadlock, and
- * whatever others did meanwhile was right.
+ * A transaction that has only read, or claimed an inbox key, holds nothing that others could
+ * notice, so it is suspended with ROLLBACK. One that has written is suspended with PREPARE
+ * TRANSACTION, so PostgreSQL keeps its locks. A transaction that needs one of those locks waits, as
+ * it would on a real server, and is suspended too. The locks protect the written rows, so a replay
+ * with the same clock, randomness and sequence values normally has the same effect. If a replayed
+ * statement returns a different result, the client gets a deadlock error and the work of other
+ * transactions remains valid.
  *
- * To put back what was written costs some ms, so most transactions keep the engine once they write. But
- * their client may be waiting for the very one who waits for the engine: who has been idle makes room.
+ * Replaying writes costs milliseconds, so most transactions keep the backend once they write. An
+ * idle owner is suspended anyway, because its client may be waiting for a session that needs the
+ * backend.
  *
  * Invariants:
- *   E1. A transaction that has written makes room at most once, unless it waits for a lock, or has done
- *       nothing for `IDLE_US`.
- *   E2. Every interleaving is one that PostgreSQL can produce. One at REPEATABLE READ is put back with the
- *       snapshot that it had (`snapshots.ts`). One that is SERIALIZABLE, or did what could come out
- *       differently without a sign (a subquery in a write, code that reads), makes room only when it is idle, and
- *       until it is back nobody else writes; or when it waits for a lock, and then all that it was told since has to
- *       be told again.
- *   E3. `now()` is constant within a transaction, however often it was taken off.
- *   E4. What PostgreSQL refuses to keep (deferred constraints that do not hold yet, temporary tables, changed
- *       tables) goes on as if nobody had asked, and keeps the engine until its end.
- *   E5. What E2 keeps apart until COMMIT meets there: a transaction holds its locks, and shows nothing, until
- *       its COMMIT is on the disk. Two that each write unless the other did both write.
+ *   E1. A transaction that has written is suspended at most once, unless it waits for a lock or has
+ *       been idle for `IDLE_US`.
+ *   E2. PostgreSQL could produce every interleaving. A REPEATABLE READ transaction resumes with its
+ *       original snapshot (`snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to replay
+ *       (a write with a subquery, or a routine that reads) is suspended in only two cases. If it is
+ *       idle, no other transaction may write until it resumes. If it waits for a lock, every result
+ *       since the unsafe statement must be the same on replay.
+ *   E3. `now()` is constant within a transaction, however often it is suspended.
+ *   E4. A transaction that PostgreSQL cannot prepare (unsatisfied deferred constraints, temporary
+ *       tables, DDL) continues unaffected and keeps the backend until it ends.
+ *   E5. Transactions that E2 keeps apart can still overlap at COMMIT: a transaction holds its
+ *       locks, and its writes stay invisible, until the commit is durable. Two transactions that
+ *       each write only if the other has not can therefore both write.
  */
-import { Code } from './stored-routines.ts'
-import { Desk } from './session-state.ts'
-import { Kept } from './prepared-transactions.ts'
-import { type Executed, execute, executeUnlessItWaits, type Run, withoutWait } from './execute.ts'
-import { Rules } from './interleaving-rules.ts'
-import { placesOf, withPlaces } from './sequences.ts'
-import { Snapshots } from './snapshots.ts'
-import { CONFLICT, DEADLOCK, type Injected, raising } from './sql-error.ts'
-import { traitsOf } from './classify-statement.ts'
+import { StoredRoutines } from './stored-routines.ts'
+import { SessionStateSwitcher } from './session-state.ts'
+import { PreparedTransactions } from './prepared-transactions.ts'
+import { type ExecutionOutcome, execute, executeUnlessItWaits, type QueryRunner, withoutLockWait } from './execute.ts'
+import { InterleavingRules } from './interleaving-rules.ts'
+import { readSequenceValues, withSequenceValues } from './sequences.ts'
+import { MvccSnapshots } from './snapshots.ts'
+import { SERIALIZATION_FAILURE, DEADLOCK, type InjectedError, buildRaiseSql } from './sql-error.ts'
+import { classifyStatement } from './classify-statement.ts'
 import {
-  type Answer,
-  type Deed,
-  type Done,
-  printOf,
-  type Turn,
-  type Work,
+  type QueryResult,
+  type LoggedStatement,
+  type CompletedStatement,
+  hashResult,
+  type TransactionState,
+  type Query,
 } from './transaction-state.ts'
 
 /**
- * What came of a statement: `busy` means that it was not executed, `lost` that the session is over, `yet` that it
- * commits, which takes time: it has done so when it is attempted again.
+ * The outcome of attempting a statement. `blocked` means that it was not executed. `lost` means
+ * that the session cannot continue. `committing` means that a commit has started and will complete
+ * on the next attempt.
  */
-export type Outcome =
-  | { readonly answer: Answer }
+export type AttemptOutcome =
+  | { readonly result: QueryResult }
   | { readonly error: unknown }
-  | { readonly not: 'busy' | 'lost' | 'yet' }
+  | { readonly status: 'blocked' | 'lost' | 'committing' }
 
-/** Longer than an answer's way and that of the next statement, in µs: whoever is silent for so long is idle. */
+/**
+ * How long a transaction must be inactive to count as idle, in microseconds. This exceeds a round
+ * trip.
+ */
 export const IDLE_US = 20_000
 
 /** The trace entry for a read-write race. */
-export const RACE = 'a transaction writes, though others have written since it read'
+export const RACE_TRACE_DETAIL = 'a transaction wrote after a concurrent write that followed its read'
 
-const NOTHING: Answer = { rows: [], rowCount: 0 }
-const BEGIN: Work = { text: 'begin', params: undefined }
-const COMMIT: Work = { text: 'commit', params: undefined }
-const ROLLBACK: Work = { text: 'rollback', params: undefined }
+const EMPTY_RESULT: QueryResult = { rows: [], rowCount: 0 }
+const BEGIN: Query = { text: 'begin', params: undefined }
+const COMMIT: Query = { text: 'commit', params: undefined }
+const ROLLBACK: Query = { text: 'rollback', params: undefined }
 
-/** Gives the engine to whoever can have it. */
-export class Engine {
-  readonly #run: Run
+/** Decides which session owns the backend, and suspends and resumes transactions. */
+export class Interleaver {
+  readonly #run: QueryRunner
   readonly #nowUs: () => number
   readonly #isInTransaction: () => boolean
-  readonly #isGenerous: () => boolean
-  readonly #note: (what: string) => void
-  #owner: Turn | undefined
-  readonly #code: Code
-  readonly #snapshots: Snapshots
-  /** Those whose locks PostgreSQL keeps while they are off. */
-  readonly #kept: Kept
-  readonly #rules: Rules
-  /** Those whose next statement waits for a lock. */
-  readonly #waiting = new Set<Turn>()
-  #draws = 0
-  readonly #races = new Races()
-  readonly #desk: Desk
+  readonly #shouldYield: () => boolean
+  readonly #note: (detail: string) => void
+  #owner: TransactionState | undefined
+  readonly #routines: StoredRoutines
+  readonly #snapshots: MvccSnapshots
+  /** Suspended transactions whose locks PostgreSQL still holds. */
+  readonly #prepared: PreparedTransactions
+  readonly #rules: InterleavingRules
+  /** Transactions whose next statement is waiting for a lock. */
+  readonly #waiting = new Set<TransactionState>()
+  #randomStreamCount = 0
+  readonly #races = new RaceDetector()
+  readonly #sessionSwitcher: SessionStateSwitcher
 
   constructor(options: {
-    readonly run: Run
+    readonly run: QueryRunner
     readonly nowUs: () => number
     readonly isInTransaction: () => boolean
-    /** Asked after each statement of a transaction that has written: whether it makes room all the same. */
-    readonly isGenerous: () => boolean
-    readonly note: (what: string) => void
+    /**
+     * Called after each statement of a transaction that has written. Returns true to allow
+     * suspending it anyway.
+     */
+    readonly shouldYield: () => boolean
+    readonly note: (detail: string) => void
   }) {
     this.#run = options.run
     this.#nowUs = options.nowUs
     this.#isInTransaction = options.isInTransaction
-    this.#isGenerous = options.isGenerous
+    this.#shouldYield = options.shouldYield
     this.#note = options.note
-    this.#code = new Code(options.run)
-    this.#desk = new Desk(options.run)
-    this.#snapshots = new Snapshots(options.run)
-    this.#kept = new Kept(options.run)
-    this.#rules = new Rules(this.#code, this.#desk, this.#kept, this.#snapshots)
+    this.#routines = new StoredRoutines(options.run)
+    this.#sessionSwitcher = new SessionStateSwitcher(options.run)
+    this.#snapshots = new MvccSnapshots(options.run)
+    this.#prepared = new PreparedTransactions(options.run)
+    this.#rules = new InterleavingRules(this.#routines, this.#sessionSwitcher, this.#prepared, this.#snapshots)
   }
 
   /**
-   * The same, for a client: where its transaction could not be put back it hears of a deadlock, and can try again.
-   * Both had what the other needed, for one of them had to leave the engine.
+   * Like `attempt`, but reports a failed replay as a deadlock, so that the client can retry. This
+   * is a deadlock in effect, because one of the two transactions had to give up the backend to the
+   * other.
    */
-  attemptOrRefuse(turn: Turn, work: Work): Outcome {
-    const { hasOwnSavepoint } = turn
-    const { commits } = traitsOf(work.text)
-    const outcome = this.attempt(turn, work)
-    const isUndone = 'not' in outcome && outcome.not === 'lost' && turn.state === 'none'
-    if (!isUndone || turn.isLost || (hasOwnSavepoint && !commits)) return outcome
-    this.#note('a transaction could not be put back, and hears of a deadlock')
-    // A COMMIT that fails has ended it.
-    if (!commits) this.#attempt(turn, BEGIN)
-    return this.#refuse(turn, DEADLOCK)
+  attemptOrDeadlock(transaction: TransactionState, query: Query): AttemptOutcome {
+    const { hasUserSavepoint } = transaction
+    const { commits } = classifyStatement(query.text)
+    const outcome = this.attempt(transaction, query)
+    const isRolledBack = 'status' in outcome && outcome.status === 'lost' && transaction.state === 'none'
+    if (!isRolledBack || transaction.isLost || (hasUserSavepoint && !commits)) return outcome
+    this.#note('a suspended transaction could not be resumed and fails with a deadlock error')
+    // A failed COMMIT ends the transaction, so there is nothing to reopen.
+    if (!commits) this.#attempt(transaction, BEGIN)
+    return this.#raise(transaction, DEADLOCK)
   }
 
-  /** Executes a statement of this session's, if it can be executed now. */
-  attempt(turn: Turn, work: Work): Outcome {
-    if (turn.isLost) return { not: 'lost' }
-    if (turn.alone !== undefined)
-      return attemptAlone(turn, work, (each) => this.#attempt(turn, each))
-    return this.#attempt(turn, work)
+  /** Executes a statement in a session's transaction, if it can run now. */
+  attempt(transaction: TransactionState, query: Query): AttemptOutcome {
+    if (transaction.isLost) return { status: 'lost' }
+    if (transaction.autocommit !== undefined)
+      return attemptAutocommit(transaction, query, (each) => this.#attempt(transaction, each))
+    return this.#attempt(transaction, query)
   }
 
-  #attempt(turn: Turn, work: Work): Outcome {
-    if (this.#owner !== undefined && this.#owner !== turn) {
-      const deferred = this.#defer(turn, work)
-      if ('answer' in deferred || !this.makeRoom()) return deferred
+  #attempt(transaction: TransactionState, query: Query): AttemptOutcome {
+    if (this.#owner !== undefined && this.#owner !== transaction) {
+      const deferred = this.#defer(transaction, query)
+      if ('result' in deferred || !this.preempt()) return deferred
     }
-    this.#clearUp()
-    if (this.#owner === undefined) this.#desk.giveTo(turn)
-    const traits = traitsOf(work.text)
-    const isCall = !traits.writes && !turn.isFailed && this.#code.isCalledBy(work.text)
-    const writes = traits.writes || isCall
-    const isAbandoned = turn.state === 'off' && traits.abandons
-    if (!isAbandoned && this.#rules.hasToWait(turn, traits, writes)) return this.#defer(turn, work)
-    if (turn.isCommitting || isAbandoned) return this.#finish(turn, work)
-    // Behind others, he would have to see what they have committed.
-    if (turn.isBehind && traits.isOfUser) return { not: 'lost' }
-    if (turn.state === 'none' && this.#rules.meetsOthers(traits, work.text, writes)) {
-      turn.alone = {}
-      return this.attempt(turn, work)
+    this.#releaseOrphans()
+    if (this.#owner === undefined) this.#sessionSwitcher.switchTo(transaction)
+    const info = classifyStatement(query.text)
+    const isCall = !info.writes && !transaction.isFailed && this.#routines.callsWritingRoutine(query.text)
+    const writes = info.writes || isCall
+    const isRollingBack = transaction.state === 'suspended' && info.rollsBack
+    if (!isRollingBack && this.#rules.mustWait(transaction, info, writes)) return this.#defer(transaction, query)
+    if (transaction.isCommitting || isRollingBack) return this.#finish(transaction, query)
+    // The transaction is ordered after pending commits, so this statement would have to see their
+    // writes.
+    if (transaction.followsPendingCommits && info.isUserStatement) return { status: 'lost' }
+    if (transaction.state === 'none' && this.#rules.needsSlowCommit(info, query.text, writes)) {
+      transaction.autocommit = {}
+      return this.attempt(transaction, query)
     }
-    if (traits.keepsSnapshot) this.#beginAgain(turn)
-    if (turn.state === 'off' && !this.#putBack(turn)) return { not: 'lost' }
-    if (traits.commits && this.#beginsToCommit(turn)) return { not: 'yet' }
-    if (turn.isLost) return { not: 'lost' }
-    if (turn.state === 'none' && traits.begins) turn.beganAtUs = this.#nowUs()
-    turn.hasLooked ||= traits.looks
-    const { hasWritten } = turn
-    if (turn.state === 'open' && writes && !traits.claims && !hasWritten && !turn.isFailed) {
-      turn.isSuspect = isCall
-      this.#beginToWrite(turn)
+    if (info.isRepeatableRead) this.#restartForSnapshot(transaction)
+    if (transaction.state === 'suspended' && !this.#resume(transaction)) return { status: 'lost' }
+    if (info.commits && this.#startCommit(transaction)) return { status: 'committing' }
+    if (transaction.isLost) return { status: 'lost' }
+    if (transaction.state === 'none' && info.begins) transaction.beganAtUs = this.#nowUs()
+    transaction.hasSnapshot ||= info.takesSnapshot
+    const { hasWritten } = transaction
+    if (transaction.state === 'open' && writes && !info.claimsInboxKey && !hasWritten && !transaction.isFailed) {
+      transaction.hasUnconfirmedWrites = isCall
+      this.#onFirstWrite(transaction)
     }
-    const moment = writes || traits.calls ? { atUs: this.#nowUs(), draw: ++this.#draws } : {}
-    const canGoBack = this.#isInTransaction() && !turn.isFailed && !traits.ends
-    let outcome = this.#rules.mayWait(traits)
-      ? executeUnlessItWaits(this.#run, work, moment, canGoBack)
-      : execute(this.#run, work, moment)
-    if (outcome === 'waits' && this.#rules.isNext(turn, traits)) {
-      turn.isBehind = true
-      outcome = execute(this.#run, withoutWait(work), moment)
+    const context = writes || info.callsFunction ? { atUs: this.#nowUs(), randomStream: ++this.#randomStreamCount } : {}
+    const useSavepoint = this.#isInTransaction() && !transaction.isFailed && !info.ends
+    let outcome = this.#rules.mayWait(info)
+      ? executeUnlessItWaits(this.#run, query, context, useSavepoint)
+      : execute(this.#run, query, context)
+    if (outcome === 'waits' && this.#rules.canSkipLockWait(transaction, info)) {
+      transaction.followsPendingCommits = true
+      outcome = execute(this.#run, withoutLockWait(query), context)
     }
     if (outcome === 'waits') {
-      // Who has not got his first lock has none that PostgreSQL would have to keep.
-      turn.hasWritten = hasWritten
-      return traits.ends ? { not: 'lost' } : this.#wait(turn, work)
+      // A transaction that is still waiting for its first lock holds none, so it need not be
+      // prepared.
+      transaction.hasWritten = hasWritten
+      return info.ends ? { status: 'lost' } : this.#waitForLock(transaction, query)
     }
-    this.#remember(turn, work, { outcome, moment, isCall })
+    this.#record(transaction, query, { outcome, context, isCall })
     return outcome
   }
 
-  /** True if nobody has the engine, or whoever had it has made room. */
-  makeRoom(): boolean {
-    return this.#owner === undefined || this.#takeOff(this.#owner)
+  /** Suspends the backend's owner if possible. Returns true if the backend is now free. */
+  preempt(): boolean {
+    return this.#owner === undefined || this.#suspend(this.#owner)
   }
 
-  /** Puts away what a session has left, before somebody reads who has none. To be called at rest. */
-  tidy(): void {
-    if (this.#owner === undefined) this.#desk.giveTo(undefined)
+  /**
+   * Removes the last session's settings and locks from the backend before a read outside any
+   * session. Call it while no transaction is open.
+   */
+  clearSessionState(): void {
+    if (this.#owner === undefined) this.#sessionSwitcher.switchTo(undefined)
   }
 
-  /** True if the statement calls a function that may write. */
-  callsCode(text: string): boolean {
-    return this.#code.isCalledBy(text)
+  /** Returns true if the statement calls a function that may write. */
+  callsWritingRoutine(text: string): boolean {
+    return this.#routines.callsWritingRoutine(text)
   }
 
-  /** Ends what is open of this session: its transaction is rolled back. */
-  end(turn: Turn): void {
-    if (this.#owner === turn) {
+  /** Ends a session and rolls back its transaction. */
+  end(transaction: TransactionState): void {
+    if (this.#owner === transaction) {
       this.#owner = undefined
       if (this.#isInTransaction()) this.#script('rollback')
     }
-    this.#kept.leave(turn, this.#desk.end(turn))
-    this.#over(turn)
+    this.#prepared.orphan(transaction, this.#sessionSwitcher.end(transaction))
+    this.#clearTransaction(transaction)
     this.#waiting.clear()
-    this.#clearUp()
+    this.#releaseOrphans()
   }
 
-  /** The database is another one: nothing is open, and nothing is kept. */
-  forget(): void {
-    this.#kept.forget()
-    this.#code.forget()
-    this.#desk.forget()
-    this.#snapshots.forget()
-    this.#clearUp()
+  /** Discards all state after the database has been restored from a snapshot. */
+  reset(): void {
+    this.#prepared.reset()
+    this.#routines.invalidate()
+    this.#sessionSwitcher.reset()
+    this.#snapshots.reset()
+    this.#releaseOrphans()
   }
 
-  /** True if the session's next statement waits for somebody else's lock, which nobody has given back yet. */
-  isWaiting(turn: Turn): boolean {
-    return this.#waiting.has(turn)
+  /**
+   * Returns true if the session's next statement is waiting for a lock that has not been released.
+   */
+  isWaiting(transaction: TransactionState): boolean {
+    return this.#waiting.has(transaction)
   }
 
-  /** Others have the engine; what opens a transaction or steers it need not wait for them. */
-  #defer(turn: Turn, work: Work): Outcome {
-    const { begins, steers, claims, isStrict, keepsSnapshot, looks } = traitsOf(work.text)
-    const isFirst = turn.state === 'none' && begins
-    if (!isFirst && (turn.state !== 'off' || !steers || claims)) return { not: 'busy' }
-    if (isFirst) turn.beganAtUs = this.#nowUs()
-    if (isStrict || turn.isFailed || (turn.keepsSnapshot && looks)) return { not: 'busy' }
-    turn.keepsSnapshot ||= keepsSnapshot
-    turn.state = 'off'
-    turn.deeds.push({ work, moment: { atUs: turn.beganAtUs } })
-    return { answer: NOTHING }
+  /**
+   * Handles a statement that cannot have the backend. BEGIN and other control statements are logged
+   * and succeed immediately. Everything else is blocked.
+   */
+  #defer(transaction: TransactionState, query: Query): AttemptOutcome {
+    const { begins, isControl, claimsInboxKey, isSerializable, isRepeatableRead, takesSnapshot } = classifyStatement(query.text)
+    const isFirst = transaction.state === 'none' && begins
+    if (!isFirst && (transaction.state !== 'suspended' || !isControl || claimsInboxKey)) return { status: 'blocked' }
+    if (isFirst) transaction.beganAtUs = this.#nowUs()
+    if (isSerializable || transaction.isFailed || (transaction.isRepeatableRead && takesSnapshot)) return { status: 'blocked' }
+    transaction.isRepeatableRead ||= isRepeatableRead
+    transaction.state = 'suspended'
+    transaction.log.push({ query, context: { atUs: transaction.beganAtUs } })
+    return { result: EMPTY_RESULT }
   }
 
-  /** A transaction that says of itself, before it looks at anything, that it will keep to what it sees first. */
-  #beginAgain(turn: Turn): void {
-    if (turn.hasLooked) return
-    turn.keepsSnapshot = true
-    if (turn.state === 'none') return this.#snapshots.hold(turn)
-    if (turn.state === 'off') return
+  /**
+   * Restarts a transaction that selects REPEATABLE READ before its first read, so that its snapshot
+   * can be preserved.
+   */
+  #restartForSnapshot(transaction: TransactionState): void {
+    if (transaction.hasSnapshot) return
+    transaction.isRepeatableRead = true
+    if (transaction.state === 'none') return this.#snapshots.hold(transaction)
+    if (transaction.state === 'suspended') return
     this.#script('rollback')
     this.#owner = undefined
-    turn.state = 'off'
+    transaction.state = 'suspended'
   }
 
-  /** The transaction writes for the first time: from now on others may have to wait for it (E1). */
-  #beginToWrite(turn: Turn): void {
-    turn.hasWritten = true
-    turn.places = placesOf(this.#run)
+  /** Records a transaction's first write, after which others may have to wait for it (E1). */
+  #onFirstWrite(transaction: TransactionState): void {
+    transaction.hasWritten = true
+    transaction.sequenceValues = readSequenceValues(this.#run)
   }
 
-  /** Somebody else has the lock that this statement needs: he can go on, and it is tried again later. */
-  #wait(turn: Turn, work: Work): Outcome {
-    const holdsAnything = this.#isInTransaction()
-    const isDeadlock = this.#kept.hasOnly(this.#waiting) && !this.#desk.hasLockers
-    if (holdsAnything && turn.isStrict) return this.#refuse(turn, CONFLICT)
-    if (holdsAnything && isDeadlock) return this.#refuse(turn, DEADLOCK)
-    this.#waiting.add(turn)
-    // Who cannot leave the engine would keep out whom he waits for.
-    if (holdsAnything && !this.#takeOff(turn, { waits: true })) return this.#refuse(turn, DEADLOCK)
-    return this.#clearUp() ? this.#attempt(turn, work) : { not: 'busy' }
+  /**
+   * Handles a lock wait. Suspends the transaction so that the lock holder can continue, or fails
+   * it.
+   */
+  #waitForLock(transaction: TransactionState, query: Query): AttemptOutcome {
+    const isOpen = this.#isInTransaction()
+    const isDeadlock = this.#prepared.hasOnly(this.#waiting) && !this.#sessionSwitcher.hasLockHolders
+    if (isOpen && transaction.isSerializable) return this.#raise(transaction, SERIALIZATION_FAILURE)
+    if (isOpen && isDeadlock) return this.#raise(transaction, DEADLOCK)
+    this.#waiting.add(transaction)
+    // A transaction that cannot be suspended would block the lock holder that it is waiting for.
+    if (isOpen && !this.#suspend(transaction, { waits: true })) return this.#raise(transaction, DEADLOCK)
+    return this.#releaseOrphans() ? this.#attempt(transaction, query) : { status: 'blocked' }
   }
 
-  #refuse(turn: Turn, error: Injected): Outcome {
-    const work = { text: raising(error), params: undefined }
-    const outcome = execute(this.#run, work)
-    this.#remember(turn, work, { outcome, moment: {}, isCall: false })
+  #raise(transaction: TransactionState, error: InjectedError): AttemptOutcome {
+    const query = { text: buildRaiseSql(error), params: undefined }
+    const outcome = execute(this.#run, query)
+    this.#record(transaction, query, { outcome, context: {}, isCall: false })
     return outcome
   }
 
-  #remember(
-    turn: Turn,
-    work: Work,
-    { outcome, ...how }: Omit<Done, 'answer'> & { readonly outcome: Executed },
+  #record(
+    transaction: TransactionState,
+    query: Query,
+    { outcome, ...execution }: Omit<CompletedStatement, 'result'> & { readonly outcome: ExecutionOutcome },
   ): void {
-    const traits = traitsOf(work.text)
-    if (traits.changesTables) this.#code.forget()
-    if ('answer' in outcome && this.#isInTransaction())
-      turn.isFrail ||= this.#rules.decides(traits, work.text, traits.writes || how.isCall)
-    const hasOvertaken = this.#races.isWonBy(turn, traits) || this.#rules.overtakes(turn, traits)
-    if (traits.isOfUser && hasOvertaken) this.#note(RACE)
-    if ('answer' in outcome) this.#desk.did(turn, work, this.#isInTransaction())
-    turn.activeAtUs = this.#nowUs()
+    const info = classifyStatement(query.text)
+    if (info.changesSchema) this.#routines.invalidate()
+    if ('result' in outcome && this.#isInTransaction())
+      transaction.isUnsafeToReplay ||= this.#rules.isConditionalWrite(info, query.text, info.writes || execution.isCall)
+    const hasOvertaken = this.#races.recordStatement(transaction, info) || this.#rules.overtakesCommit(transaction, info)
+    if (info.isUserStatement && hasOvertaken) this.#note(RACE_TRACE_DETAIL)
+    if ('result' in outcome) this.#sessionSwitcher.record(transaction, query, this.#isInTransaction())
+    transaction.activeAtUs = this.#nowUs()
     if (this.#isInTransaction()) {
-      this.#owner = turn
-      turn.state = 'open'
-      if ('answer' in outcome) turn.did(work, traits, { answer: outcome.answer, ...how })
-      else this.#failed(turn)
-      turn.isGenerous = turn.hasWritten && !turn.hasMadeRoom && this.#isGenerous()
+      this.#owner = transaction
+      transaction.state = 'open'
+      if ('result' in outcome) transaction.record(query, info, { result: outcome.result, ...execution })
+      else this.#markFailed(transaction)
+      transaction.yieldsAfterWrite = transaction.hasWritten && !transaction.wasPrepared && this.#shouldYield()
       return
     }
     this.#owner = undefined
-    if (turn.state !== 'none' || traits.locksSession) this.#waiting.clear()
-    this.#over(turn)
+    if (transaction.state !== 'none' || info.usesSessionLock) this.#waiting.clear()
+    this.#clearTransaction(transaction)
   }
 
-  #over(turn: Turn): void {
-    if (this.#rules.frail === turn) this.#rules.frail = undefined
-    this.#snapshots.release(turn)
-    turn.clear()
+  #clearTransaction(transaction: TransactionState): void {
+    if (this.#rules.unsafeSuspended === transaction) this.#rules.unsafeSuspended = undefined
+    this.#snapshots.release(transaction)
+    transaction.clear()
   }
 
-  /** A transaction that fails gives its locks back before it ends. */
-  #failed(turn: Turn): void {
-    turn.failed()
+  /**
+   * A failed transaction releases its locks before it ends, so waiting statements can be retried.
+   */
+  #markFailed(transaction: TransactionState): void {
+    transaction.markFailed()
     this.#waiting.clear()
   }
 
-  /** Takes a transaction off the engine, if it can go: `waits` says that it needs somebody else's lock. */
-  #takeOff(owner: Turn, { waits } = { waits: false }): boolean {
-    if (owner.stays || (owner.isFailed && owner.canGoBack)) return false
-    if (owner.isSuspect && !holdsLocks(this.#run)) owner.hasOnlyRead()
-    owner.isSuspect = false
-    const isFrail = owner.isStrict || owner.isFrail
+  /**
+   * Suspends the owner if the rules allow it. `waits` is true if the owner is waiting for a lock.
+   */
+  #suspend(owner: TransactionState, { waits } = { waits: false }): boolean {
+    if (owner.keepsBackend || (owner.isFailed && owner.hasSavepoint)) return false
+    if (owner.hasUnconfirmedWrites && !holdsLocks(this.#run)) owner.markReadOnly()
+    owner.hasUnconfirmedWrites = false
+    const isUnsafeToReplay = owner.isSerializable || owner.isUnsafeToReplay
     const isIdle = this.#nowUs() - owner.activeAtUs > IDLE_US
-    const isReady = waits || (!isFrail && (owner.isGenerous || !owner.hasWritten))
+    const isReady = waits || (!isUnsafeToReplay && (owner.yieldsAfterWrite || !owner.hasWritten))
     if (!isReady && !isIdle) return false
-    if (owner.keepsSnapshot && owner.hasLooked && !owner.isFailed)
-      owner.snapshot ??= this.#snapshots.taken()
+    if (owner.isRepeatableRead && owner.hasSnapshot && !owner.isFailed)
+      owner.snapshot ??= this.#snapshots.capture()
     const { hasWritten } = owner
     if (!hasWritten) this.#script('rollback')
-    else if (!this.#keep(owner)) return owner.isLost
-    owner.state = 'off'
-    if (isFrail && !waits) this.#rules.frail = owner
-    this.#races.left(owner)
+    else if (!this.#prepare(owner)) return owner.isLost
+    owner.state = 'suspended'
+    if (isUnsafeToReplay && !waits) this.#rules.unsafeSuspended = owner
+    this.#races.onSuspend(owner)
     this.#owner = undefined
-    this.#note(`a transaction that has ${hasWritten ? 'written' : 'only read'} makes room`)
+    this.#note(`a transaction that has ${hasWritten ? 'written' : 'only read'} is suspended so that others can run`)
     return true
   }
 
-  /** Until its COMMIT is done, others go on, and do not see what it wrote (E5). */
-  #beginsToCommit(turn: Turn): boolean {
-    if (turn.isSuspect && !turn.isFailed && !holdsLocks(this.#run)) turn.hasOnlyRead()
-    if (!turn.isFrail || turn.isFailed || turn.stays || turn.isStrict || !this.#keep(turn))
+  /**
+   * Starts a commit that takes time, during which others run without seeing its writes (E5).
+   * Returns false if the commit is immediate.
+   */
+  #startCommit(transaction: TransactionState): boolean {
+    if (transaction.hasUnconfirmedWrites && !transaction.isFailed && !holdsLocks(this.#run)) transaction.markReadOnly()
+    if (!transaction.isUnsafeToReplay || transaction.isFailed || transaction.keepsBackend || transaction.isSerializable || !this.#prepare(transaction))
       return false
-    turn.isCommitting = true
-    turn.state = 'off'
+    transaction.isCommitting = true
+    transaction.state = 'suspended'
     this.#owner = undefined
     return true
   }
 
-  /** Ends a transaction that is off: what is kept of it is committed, or undone. */
-  #finish(turn: Turn, work: Work): Outcome {
-    if (turn.isBehind && this.#kept.committing.indexOf(turn) > 0) return { not: 'busy' }
-    // Whoever prepared it may have been another role than the session's.
-    this.#desk.giveTo(undefined)
-    if (turn.isCommitting) this.#kept.commit(turn)
-    else this.#kept.undo(turn)
-    const outcome = execute(this.#run, work)
-    this.#remember(turn, work, { outcome, moment: {}, isCall: false })
+  /** Ends a suspended transaction by committing or rolling back its prepared transaction. */
+  #finish(transaction: TransactionState, query: Query): AttemptOutcome {
+    if (transaction.followsPendingCommits && this.#prepared.committing.indexOf(transaction) > 0) return { status: 'blocked' }
+    // The transaction may have been prepared under a role other than the session's.
+    this.#sessionSwitcher.switchTo(undefined)
+    if (transaction.isCommitting) this.#prepared.commit(transaction)
+    else this.#prepared.rollBack(transaction)
+    const outcome = execute(this.#run, query)
+    this.#record(transaction, query, { outcome, context: {}, isCall: false })
     return outcome
   }
 
-  /** PostgreSQL keeps the locks of a transaction that is off the engine. False if it refuses to (E4). */
-  #keep(owner: Turn): boolean {
-    owner.isGenerous = false
-    owner.hasMadeRoom = true
+  /**
+   * Prepares the transaction so that PostgreSQL keeps its locks. Returns false if PostgreSQL
+   * rejects that (E4).
+   */
+  #prepare(owner: TransactionState): boolean {
+    owner.yieldsAfterWrite = false
+    owner.wasPrepared = true
     try {
-      this.#kept.take(owner)
+      this.#prepared.prepare(owner)
       return true
     } catch {
-      // That has undone it, and nobody has been here since.
-      owner.stays = true
-      owner.isLost = !this.#putBack(owner)
+      // The failed PREPARE rolled the transaction back. Nothing else has run since, so replay it
+      // now.
+      owner.keepsBackend = true
+      owner.isLost = !this.#resume(owner)
       return false
     }
   }
 
-  /** False if what the transaction had done cannot be done again with the same answers. */
-  #putBack(turn: Turn): boolean {
-    this.#kept.undo(turn)
-    if (this.#rules.frail === turn) this.#rules.frail = undefined
-    if (turn.keepsSnapshot) this.#snapshots.hold(turn)
-    const isSame = doAgain(this.#run, turn, this.#snapshots)
-    this.#owner = isSame ? turn : undefined
-    if (isSame) turn.state = 'open'
-    else this.#over(turn)
+  /** Resumes a transaction. Returns false if the replay produces different results. */
+  #resume(transaction: TransactionState): boolean {
+    this.#prepared.rollBack(transaction)
+    if (this.#rules.unsafeSuspended === transaction) this.#rules.unsafeSuspended = undefined
+    if (transaction.isRepeatableRead) this.#snapshots.hold(transaction)
+    const isSame = replay(this.#run, transaction, this.#snapshots)
+    this.#owner = isSame ? transaction : undefined
+    if (isSame) transaction.state = 'open'
+    else this.#clearTransaction(transaction)
     return isSame
   }
 
-  /** Gives back what was kept for sessions that have ended, as soon as no transaction is in the way. */
-  #clearUp(): boolean {
-    if (this.#isInTransaction() || !(this.#kept.hasLeft || this.#snapshots.isLeft)) return false
-    // Whoever is at the desk may be a role that must not.
-    this.#desk.giveTo(undefined)
-    this.#snapshots.clearUp()
-    const areLocksGone = this.#kept.clearUp()
-    if (areLocksGone) this.#waiting.clear()
-    return areLocksGone
+  /**
+   * Releases what ended sessions left behind, unless a transaction is open. Returns true if locks
+   * were released.
+   */
+  #releaseOrphans(): boolean {
+    if (this.#isInTransaction() || !(this.#prepared.hasOrphans || this.#snapshots.isPinUnused)) return false
+    // The current session's role may not have permission to do this.
+    this.#sessionSwitcher.switchTo(undefined)
+    this.#snapshots.removeUnusedPin()
+    const hasReleasedLocks = this.#prepared.rollBackOrphans()
+    if (hasReleasedLocks) this.#waiting.clear()
+    return hasReleasedLocks
   }
 
   #script(text: string): void {
@@ -398,43 +440,43 @@ export class Engine {
  * Runs an autocommit statement as BEGIN, the statement and COMMIT, so that other transactions can run
  * during its commit (E5). If a step has to wait, the next call resumes at that step.
  */
-function attemptAlone(turn: Turn, work: Work, attempt: (work: Work) => Outcome): Outcome {
-  const { alone = {} } = turn
-  if (turn.state === 'none') attempt(BEGIN)
-  if (alone.answer === undefined) {
-    const outcome = attempt(work)
+function attemptAutocommit(transaction: TransactionState, query: Query, attempt: (query: Query) => AttemptOutcome): AttemptOutcome {
+  const { autocommit = {} } = transaction
+  if (transaction.state === 'none') attempt(BEGIN)
+  if (autocommit.result === undefined) {
+    const outcome = attempt(query)
     if ('error' in outcome) attempt(ROLLBACK)
-    if (!('answer' in outcome)) return outcome
-    alone.answer = outcome.answer
+    if (!('result' in outcome)) return outcome
+    autocommit.result = outcome.result
   }
   const end = attempt(COMMIT)
-  return 'answer' in end ? { answer: alone.answer } : end
+  return 'result' in end ? { result: autocommit.result } : end
 }
 
 /**
  * Replays a suspended transaction with its original clock, randomness, sequence values and snapshot.
  * If any result differs from the original, rolls back and returns false.
  */
-function doAgain(run: Run, turn: Turn, snapshots: Snapshots): boolean {
-  return withPlaces(run, turn.places, () => {
-    if (turn.snapshot !== undefined) snapshots.write(turn.snapshot)
-    return turn.deeds.every((deed) => {
-      const isSame = comesToTheSame(run, deed)
+function replay(run: QueryRunner, transaction: TransactionState, snapshots: MvccSnapshots): boolean {
+  return withSequenceValues(run, transaction.sequenceValues, () => {
+    if (transaction.snapshot !== undefined) snapshots.exportSnapshot(transaction.snapshot)
+    return transaction.log.every((entry) => {
+      const isSame = replayStatement(run, entry)
       if (!isSame) run({ text: 'rollback', params: undefined })
-      else if (turn.snapshot !== undefined && traitsOf(deed.work.text).keepsSnapshot)
-        snapshots.read()
+      else if (transaction.snapshot !== undefined && classifyStatement(entry.query.text).isRepeatableRead)
+        snapshots.importSnapshot()
       return isSame
     })
   })
 }
 
-function comesToTheSame(run: Run, { work, moment, print, fails = false }: Deed): boolean {
-  const outcome = execute(run, work, moment)
+function replayStatement(run: QueryRunner, { query, context, resultHash, fails = false }: LoggedStatement): boolean {
+  const outcome = execute(run, query, context)
   if ('error' in outcome) return fails
-  return !fails && (print === undefined || printOf(outcome.answer) === print)
+  return !fails && (resultHash === undefined || hashResult(outcome.result) === resultHash)
 }
 
-const HOLDS = `
+const HELD_LOCKS_SQL = `
   select 1 from pg_locks l
   left join pg_class c on c.oid = l.relation
   left join pg_namespace n on n.oid = c.relnamespace
@@ -443,31 +485,34 @@ const HOLDS = `
         and not coalesce(n.nspname = 'hf' and c.relname like 'inbox%', false))
   limit 1`
 
-/** True if it holds more than read locks and claims. Asking costs as much as ten other statements. */
-function holdsLocks(run: Run): boolean {
-  return run({ text: HOLDS, params: [] }).rows.length > 0
+/**
+ * Returns true if the open transaction holds more than read locks and inbox claims. The query costs
+ * as much as ten other statements.
+ */
+function holdsLocks(run: QueryRunner): boolean {
+  return run({ text: HELD_LOCKS_SQL, params: [] }).rows.length > 0
 }
 
 /** Detects read-write races: a transaction reads, another one writes, and then the first one writes. */
-class Races {
-  /** Statements so far that wrote anything. */
+class RaceDetector {
+  /** The number of writing statements so far. */
   #writes = 0
 
-  /** The transaction makes room. */
-  left(turn: Turn): void {
-    if (turn.hasRead) turn.writesBefore ??= this.#writes
+  /** Records that a transaction was suspended. */
+  onSuspend(transaction: TransactionState): void {
+    if (transaction.hasRead) transaction.writeCountAtSuspend ??= this.#writes
   }
 
-  /** A statement was executed. True if it was the end of a race. */
-  isWonBy(turn: Turn, { writes }: { readonly writes: boolean }): boolean {
+  /** Records an executed statement. Returns true if it is the write that completes a race. */
+  recordStatement(transaction: TransactionState, { writes }: { readonly writes: boolean }): boolean {
     if (!writes) {
-      turn.hasRead = true
+      transaction.hasRead = true
       return false
     }
-    const { writesBefore } = turn
-    const isWon = writesBefore !== undefined && writesBefore !== this.#writes
-    turn.writesBefore = undefined
+    const { writeCountAtSuspend } = transaction
+    const isRace = writeCountAtSuspend !== undefined && writeCountAtSuspend !== this.#writes
+    transaction.writeCountAtSuspend = undefined
     this.#writes += 1
-    return isWon
+    return isRace
   }
 }

@@ -1,71 +1,85 @@
 /**
- * Who may go on while others are off the engine: what PostgreSQL would allow, and one session cannot show, has to wait.
+ * The rules that decide which statements may run while other transactions are suspended. A
+ * statement must wait if a single backend cannot reproduce what PostgreSQL would do.
  */
-import type { Code } from './stored-routines.ts'
-import type { Desk } from './session-state.ts'
-import type { Kept } from './prepared-transactions.ts'
-import type { Snapshots } from './snapshots.ts'
-import type { Traits } from './classify-statement.ts'
-import type { Turn } from './transaction-state.ts'
+import type { StoredRoutines } from './stored-routines.ts'
+import type { SessionStateSwitcher } from './session-state.ts'
+import type { PreparedTransactions } from './prepared-transactions.ts'
+import type { MvccSnapshots } from './snapshots.ts'
+import type { StatementInfo } from './classify-statement.ts'
+import type { TransactionState } from './transaction-state.ts'
 
-/** The rules of one engine. */
-export class Rules {
-  /** Who is off, and would not notice what others write. */
-  frail: Turn | undefined
-  readonly #code: Code
-  readonly #desk: Desk
-  readonly #kept: Kept
-  readonly #snapshots: Snapshots
+/** The interleaving rules for one backend. */
+export class InterleavingRules {
+  /** The suspended transaction, if any, whose replay would not detect writes by others. */
+  unsafeSuspended: TransactionState | undefined
+  readonly #routines: StoredRoutines
+  readonly #sessionSwitcher: SessionStateSwitcher
+  readonly #prepared: PreparedTransactions
+  readonly #snapshots: MvccSnapshots
 
-  constructor(code: Code, desk: Desk, kept: Kept, snapshots: Snapshots) {
-    this.#code = code
-    this.#desk = desk
-    this.#kept = kept
+  constructor(routines: StoredRoutines, sessionSwitcher: SessionStateSwitcher, prepared: PreparedTransactions, snapshots: MvccSnapshots) {
+    this.#routines = routines
+    this.#sessionSwitcher = sessionSwitcher
+    this.#prepared = prepared
     this.#snapshots = snapshots
   }
 
-  /** True if the statement would be in the way of somebody who is off. */
-  hasToWait(turn: Turn, traits: Traits, writes: boolean): boolean {
-    const { claims, isStrict, locksSession, keepsSnapshot, stays } = traits
-    if (locksSession && this.#desk.isFullFor(turn)) return true
-    // Whoever keeps the engine from now on would keep those out who commit, and may need their locks.
-    if (stays && turn.makesRoom && this.#kept.committing.length > 0) return true
-    // What commits now must not be in a snapshot that can be kept only from now on.
-    const isFirst = !this.#snapshots.isPinned && (keepsSnapshot || turn.keepsSnapshot)
-    if (isFirst && this.#kept.committing.length > 0) return true
-    if (this.frail !== undefined && this.frail !== turn)
-      return writes || isStrict || turn.hasWritten
-    const begins = writes && !claims && !turn.hasWritten && turn.state !== 'none'
-    return begins && this.#kept.isFull
-  }
-
-  /** True if the statement may need a lock of somebody who is off. */
-  mayWait({ steers, onlyReads }: Traits): boolean {
-    return !steers && !onlyReads && (!this.#kept.isEmpty || this.#desk.hasLockers)
-  }
-
-  /** True if a statement outside of a transaction shall meet others at its COMMIT. */
-  meetsOthers(traits: Traits, text: string, writes: boolean): boolean {
-    const { isOfUser, stays } = traits
-    return isOfUser && !stays && !this.#kept.isFull && this.decides(traits, text, writes)
-  }
-
-  /** True if what the statement writes depends on what others have written, and its answer need not show it. */
-  decides({ isFrail }: Traits, text: string, writes: boolean): boolean {
-    return isFrail || (writes && this.#code.readsBehind(text))
-  }
-
-  /** True if the statement has decided and written, though somebody had who commits later. */
-  overtakes({ isFrail }: Turn, { writes }: Traits): boolean {
-    return writes && isFrail && this.#kept.committing.length > 0
+  /** Returns true if the statement would interfere with a suspended transaction. */
+  mustWait(transaction: TransactionState, info: StatementInfo, writes: boolean): boolean {
+    const { claimsInboxKey, isSerializable, usesSessionLock, isRepeatableRead, keepsBackend } = info
+    if (usesSessionLock && this.#sessionSwitcher.isFullFor(transaction)) return true
+    // A transaction that keeps the backend would block commits in progress, and may need their
+    // locks.
+    if (keepsBackend && transaction.canYield && this.#prepared.committing.length > 0) return true
+    // Without a pin, a new snapshot could not be preserved across the commits in progress.
+    const needsPin = !this.#snapshots.isPinned && (isRepeatableRead || transaction.isRepeatableRead)
+    if (needsPin && this.#prepared.committing.length > 0) return true
+    if (this.unsafeSuspended !== undefined && this.unsafeSuspended !== transaction)
+      return writes || isSerializable || transaction.hasWritten
+    const isFirstWrite = writes && !claimsInboxKey && !transaction.hasWritten && transaction.state !== 'none'
+    return isFirstWrite && this.#prepared.isFull
   }
 
   /**
-   * True if whoever has a lock has only to commit. Of those who emit events with one key nothing is asked but that they
-   * commit in this order, so that this one need not wait before.
+   * Returns true if the statement may need a lock held by a suspended transaction or another
+   * session.
    */
-  isNext(turn: Turn, { emits }: Traits): boolean {
-    const areCommitting = this.#kept.hasOnly(new Set(this.#kept.committing))
-    return emits && turn.isFrail && !turn.stays && areCommitting && !this.#desk.hasLockers
+  mayWait({ isControl, isReadOnly }: StatementInfo): boolean {
+    return !isControl && !isReadOnly && (!this.#prepared.isEmpty || this.#sessionSwitcher.hasLockHolders)
+  }
+
+  /**
+   * Returns true if an autocommit statement should have a commit that takes time, so that it can
+   * overlap with others.
+   */
+  needsSlowCommit(info: StatementInfo, text: string, writes: boolean): boolean {
+    const { isUserStatement, keepsBackend } = info
+    return isUserStatement && !keepsBackend && !this.#prepared.isFull && this.isConditionalWrite(info, text, writes)
+  }
+
+  /**
+   * Returns true if the statement's writes depend on other transactions' writes in a way that its
+   * result may not show.
+   */
+  isConditionalWrite({ isUnsafeToReplay }: StatementInfo, text: string, writes: boolean): boolean {
+    return isUnsafeToReplay || (writes && this.#routines.readsIndirectly(text))
+  }
+
+  /**
+   * Returns true if the statement made a conditional write while an earlier one was still
+   * committing.
+   */
+  overtakesCommit({ isUnsafeToReplay }: TransactionState, { writes }: StatementInfo): boolean {
+    return writes && isUnsafeToReplay && this.#prepared.committing.length > 0
+  }
+
+  /**
+   * Returns true if an emit can skip its lock wait because every lock holder is already committing.
+   * Transactions that emit with the same ordering key only need to commit in order.
+   */
+  canSkipLockWait(transaction: TransactionState, { emitsEvents }: StatementInfo): boolean {
+    const areCommitting = this.#prepared.hasOnly(new Set(this.#prepared.committing))
+    return emitsEvents && transaction.isUnsafeToReplay && !transaction.keepsBackend && areCommitting && !this.#sessionSwitcher.hasLockHolders
   }
 }

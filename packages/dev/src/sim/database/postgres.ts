@@ -1,67 +1,85 @@
 /**
- * The port to a PostgreSQL that lives in this process's memory and answers at once.
+ * The interface to a synchronous, in-memory PostgreSQL.
  *
- * Invariants an implementation keeps:
- *   G1. Values are those of `pg`, and a rejected statement carries its SQLSTATE in `code`.
- *   G2. Time comes from the global `Date`, `performance` and timers, taken at the moment of use, so that
- *       the simulation's clock is the database's; randomness only from `seed`.
- *   G3. After `restore` the database behaves, to the bit, as it did after `keep`.
- *   G4. A statement that has to wait for a lock first sets a timer of `LOCK_WAIT_MS`. Nobody could give the
- *       lock back, for there is one session: whoever hears of the timer calls `cancel`.
+ * Invariants for implementations:
+ *   G1. Values have the same types as in `pg`, and a failed statement's error has its SQLSTATE in
+ *       `code`.
+ *   G2. Time comes from the global `Date`, `performance` and timers, looked up at each use, so the
+ *       database follows the simulated clock. Randomness comes only from `seed`.
+ *   G3. After `restore`, the database behaves exactly as it did when the snapshot was taken.
+ *   G4. A statement that must wait for a lock first sets a timer of `LOCK_WAIT_MS`. With only one
+ *       session, the lock could never be released, so the code that observes the timer calls
+ *       `cancel`.
  */
-import type { Rows, RowShape } from 'holdfast/internal'
+import type { Rows, RowMode } from 'holdfast/internal'
 
-/** The timer of a statement that begins to wait for a lock, in ms. No other is as short. */
+/**
+ * The delay of the timer that a statement sets when it starts to wait for a lock. No other timer is
+ * this short.
+ */
 export const LOCK_WAIT_MS = 1
 
-/** One column of an answer. */
+/** One column of a result. */
 export interface Column {
   readonly name: string
-  /** The object id of its type. */
+  /** The OID of the column's type. */
   readonly type: number
 }
 
-/** Rows as the server writes them, for whoever makes values of them by himself. */
-export interface Texts extends Rows<readonly (string | null)[]> {
-  /** Absent where a statement has no rows to describe. */
+/** Rows in PostgreSQL's text format, for drivers that parse values themselves. */
+export interface TextResult extends Rows<readonly (string | null)[]> {
+  /** Absent if the statement has no row description. */
   readonly columns?: readonly Column[]
-  /** What the server says it did, such as `INSERT 0 1`; absent if it was not asked yet. */
+  /** The command tag, such as `INSERT 0 1`. It is absent if the statement has not been executed. */
   readonly tag?: string
 }
 
-/** How rows are wanted. With `texts` the answer is `Texts`. */
-export type Shape = RowShape | 'texts'
+/** The format of result rows. With `texts`, the result is a `TextResult`. */
+export type ResultShape = RowMode | 'texts'
 
-/** One database with one session. */
+/** A database with a single session. */
 export interface Postgres {
-  /** Runs one parameterised statement. @throws an error with the SQLSTATE in `code` */
-  query(text: string, params: readonly unknown[], shape?: Shape): Rows<Record<string, unknown>>
-  /** Runs several statements without parameters, and says what each gave. */
-  script(text: string): readonly Texts[]
-  /** True between BEGIN and the end of the transaction, failed or not. */
+  /**
+   * Runs one parameterized statement.
+   *
+   * @throws An error with the SQLSTATE in `code`.
+   */
+  query(text: string, params: readonly unknown[], shape?: ResultShape): Rows<Record<string, unknown>>
+  /** Runs statements without parameters and returns the result of each. */
+  script(text: string): readonly TextResult[]
+  /** True between BEGIN and the end of the transaction, even if it has failed. */
   readonly isInTransaction: boolean
-  /** Ends the statement that runs, with 57014. Called from within it, by its timer. */
+  /**
+   * Cancels the running statement with SQLSTATE 57014. The statement's own timer calls this during
+   * execution.
+   */
   cancel(): void
-  /** Where `random()`, `gen_random_uuid()` and the like get their bits from, 32 at a time. */
+  /**
+   * Sets the source of randomness for functions such as `random()` and `gen_random_uuid()`. Each
+   * call of `bits` returns 32 bits.
+   */
   seed(bits: () => number): void
   /**
-   * Takes a picture of the database at rest, in which these statements are prepared as far as they can
-   * be. The result can be restored any number of times.
+   * Prepares as many of `statements` as possible and takes a snapshot. No transaction may be open.
+   * The snapshot can be restored any number of times.
    */
-  keep(statements: readonly string[]): Promise<Kept>
-  restore(kept: Kept): Promise<void>
+  takeSnapshot(statements: readonly string[]): Promise<DatabaseSnapshot>
+  restore(snapshot: DatabaseSnapshot): Promise<void>
 }
 
-/** A picture of a database. Only the database that gave it can restore it. */
-export type Kept = { readonly '~kept': true }
+/** A database snapshot. Only the instance that took it can restore it. */
+export type DatabaseSnapshot = { readonly '~snapshot': true }
 
-/** How to open a database. */
-export interface Opening {
-  /** False asks for pictures that do not depend on the insides of the engine, but may be slower. */
+/** The options for opening a database. */
+export interface OpenOptions {
+  /** If false, snapshots do not depend on PGlite's internals but may be slower. */
   readonly isExact: boolean
-  /** It is opened in virtual time and with drawn numbers, the same each time: a copy will do. */
+  /**
+   * The database is opened with virtual time and seeded randomness, so a cached copy of its initial
+   * files can be used.
+   */
   readonly isRepeatable: true
 }
 
 /** Opens an empty database. */
-export type OpenPostgres = (opening: Opening) => Promise<Postgres>
+export type OpenPostgres = (options: OpenOptions) => Promise<Postgres>

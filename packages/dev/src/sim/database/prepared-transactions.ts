@@ -1,105 +1,126 @@
 /**
- * Transactions that have written and are off the engine. PostgreSQL itself keeps them (PREPARE TRANSACTION): it
- * shows nobody what they wrote, and whoever needs one of their locks has to wait.
+ * Tracks suspended transactions that have written. PostgreSQL holds them as prepared transactions,
+ * so their writes stay invisible and their locks stay held.
  *
  * Invariants:
- *   K1. What is kept is undone, to be done again when it is put back, or it is committed.
- *   K2. What sessions leave behind that end meanwhile is undone as soon as no transaction is open.
+ *   K1. A prepared transaction is either committed, or rolled back so that it can be replayed on
+ *       resume.
+ *   K2. The prepared transactions of a session that has ended are rolled back as soon as no
+ *       transaction is open.
  */
-import type { Run } from './execute.ts'
-import type { Turn } from './transaction-state.ts'
+import type { QueryRunner } from './execute.ts'
+import type { TransactionState } from './transaction-state.ts'
 
 /**
- * How many may be kept: of the 16 places (`max_prepared_transactions`) one is for the pin of `snapshots.ts`, four
- * are for the locks of `session-state.ts`, and one is for whoever has the engine.
+ * The maximum number of prepared transactions. Of the 16 slots (`max_prepared_transactions`), one
+ * is reserved for the pin in `snapshots.ts`, four for the locks in `session-state.ts`, and one for
+ * the backend's owner.
  */
-const KEPT_MAX = 10
+const PREPARED_MAX = 10
 
-/** What is kept on one engine. */
-export class Kept {
-  readonly #run: Run
-  readonly #turns = new Set<Turn>()
-  /** Names of what was kept for sessions that have ended. */
-  #left: string[] = []
-  #names = 0
+/** The prepared transactions on one backend. */
+export class PreparedTransactions {
+  readonly #run: QueryRunner
+  readonly #transactions = new Set<TransactionState>()
+  /** The identifiers of prepared transactions whose sessions have ended. */
+  #orphans: string[] = []
+  #gidCount = 0
 
-  constructor(run: Run) {
+  constructor(run: QueryRunner) {
     this.#run = run
   }
 
   get isEmpty(): boolean {
-    return this.#turns.size + this.#left.length === 0
+    return this.#transactions.size + this.#orphans.length === 0
   }
 
   get isFull(): boolean {
-    return this.#turns.size + this.#left.length >= KEPT_MAX
+    return this.#transactions.size + this.#orphans.length >= PREPARED_MAX
   }
 
-  /** True if a session has left anything behind. */
-  get hasLeft(): boolean {
-    return this.#left.length > 0
+  /** True if an ended session has left a prepared transaction behind. */
+  get hasOrphans(): boolean {
+    return this.#orphans.length > 0
   }
 
-  /** Those whose COMMIT is under way, in the order in which it began. */
-  get committing(): readonly Turn[] {
-    return [...this.#turns].filter((turn) => turn.isCommitting)
+  /** The transactions whose COMMIT is in progress, in the order in which they started to commit. */
+  get committing(): readonly TransactionState[] {
+    return [...this.#transactions].filter((transaction) => transaction.isCommitting)
   }
 
-  /** True if nobody but these has locks. */
-  hasOnly(others: ReadonlySet<Turn>): boolean {
-    return this.#left.length === 0 && [...this.#turns].every((turn) => others.has(turn))
+  /** Returns true if every prepared transaction is in `others`. */
+  hasOnly(others: ReadonlySet<TransactionState>): boolean {
+    return this.#orphans.length === 0 && [...this.#transactions].every((transaction) => others.has(transaction))
   }
 
-  /** Keeps the open transaction. PostgreSQL may refuse to, which undoes it. @throws what it says then */
-  take(turn: Turn): void {
-    const name = `hf_${++this.#names}`
+  /**
+   * Prepares the open transaction.
+   *
+   * @throws PostgreSQL's error if the transaction cannot be prepared, in which case it has been
+   *   rolled back.
+   */
+  prepare(transaction: TransactionState): void {
+    const name = `hf_${++this.#gidCount}`
     this.#script(`prepare transaction '${name}'`)
-    turn.keptAs = name
-    this.#turns.add(turn)
+    transaction.gid = name
+    this.#transactions.add(transaction)
   }
 
-  /** Undoes what is kept of this session's transaction, if anything is. */
-  undo(turn: Turn): void {
-    if (this.#turns.delete(turn)) this.#script(`rollback prepared '${turn.keptAs}'`)
+  /** Rolls back the session's prepared transaction, if it has one. */
+  rollBack(transaction: TransactionState): void {
+    if (this.#transactions.delete(transaction)) this.#script(`rollback prepared '${transaction.gid}'`)
   }
 
-  /** Commits it, if that was not done yet, and whoever did not wait for it: nobody gets in between. */
-  commit(turn: Turn): void {
-    this.#commitOne(turn)
-    this.#commitThoseBehind()
+  /**
+   * Commits the transaction if it is still prepared, and then those that did not wait for it, with
+   * nothing in between.
+   */
+  commit(transaction: TransactionState): void {
+    this.#commitOne(transaction)
+    this.#commitFollowers()
   }
 
-  /** The session has ended, and leaves this and what has these names. */
-  leave(turn: Turn, names: readonly string[]): void {
-    if (this.#turns.delete(turn)) this.#left.push(turn.keptAs)
-    this.#left.push(...names)
+  /**
+   * Marks an ended session's transaction, and the prepared transactions in `names`, for rollback.
+   */
+  orphan(transaction: TransactionState, names: readonly string[]): void {
+    if (this.#transactions.delete(transaction)) this.#orphans.push(transaction.gid)
+    this.#orphans.push(...names)
   }
 
-  /** The database is another one: all that is kept there is nobody's. */
-  forget(): void {
+  /**
+   * Marks all prepared transactions for rollback after the database has been restored from a
+   * snapshot.
+   */
+  reset(): void {
     const { rows } = this.#run({ text: 'select gid from pg_prepared_xacts', params: [] })
-    this.#left = rows.map(({ gid }) => String(gid))
-    this.#turns.clear()
+    this.#orphans = rows.map(({ gid }) => String(gid))
+    this.#transactions.clear()
   }
 
-  /** Undoes what was left behind. True if there was any. To be called when no transaction is open. */
-  clearUp(): boolean {
-    const { hasLeft } = this
-    if (hasLeft) this.#commitThoseBehind()
-    for (const name of this.#left) this.#script(`rollback prepared '${name}'`)
-    this.#left = []
-    return hasLeft
+  /**
+   * Rolls back orphaned transactions and returns true if there were any. Call it while no
+   * transaction is open.
+   */
+  rollBackOrphans(): boolean {
+    const { hasOrphans } = this
+    if (hasOrphans) this.#commitFollowers()
+    for (const name of this.#orphans) this.#script(`rollback prepared '${name}'`)
+    this.#orphans = []
+    return hasOrphans
   }
 
-  /** In their order, with all who came before them. */
-  #commitThoseBehind(): void {
+  /**
+   * Commits, in order, the transactions that follow pending commits and all those ahead of them.
+   */
+  #commitFollowers(): void {
     const { committing } = this
-    const last = committing.findLastIndex(({ isBehind }) => isBehind)
-    for (const turn of committing.slice(0, last + 1)) this.#commitOne(turn)
+    const last = committing.findLastIndex(({ followsPendingCommits }) => followsPendingCommits)
+    for (const transaction of committing.slice(0, last + 1)) this.#commitOne(transaction)
   }
 
-  #commitOne(turn: Turn): void {
-    if (this.#turns.delete(turn)) this.#script(`commit prepared '${turn.keptAs}'`)
+  #commitOne(transaction: TransactionState): void {
+    if (this.#transactions.delete(transaction)) this.#script(`commit prepared '${transaction.gid}'`)
   }
 
   #script(text: string): void {

@@ -1,91 +1,100 @@
 /**
- * A read replica: a copy of a database that can only be read, and that lags behind now and then.
+ * A simulated read replica, which occasionally lags behind its primary.
  *
- * Intuition: while all is well it shows what the primary has committed. When it falls behind, a picture of
- * that moment is taken, and until it has caught up everybody reads the picture: whoever wrote on the primary
- * and reads here does not find what he wrote.
+ * Normally the replica shows what the primary has committed. When it starts to lag, it takes a
+ * database snapshot and serves reads from that until it catches up. A client that writes to the
+ * primary then does not see its own write on the replica.
  *
  * Invariants:
- *   R1. A statement sees what the primary had committed at one moment, which is at most the lag ago.
- *   R2. Nothing can be written here (SQLSTATE 25006), and reading changes nothing on the primary.
- *   R3. Once it has caught up, everything that was committed is there.
+ *   R1. A statement sees the primary's committed data as of one moment, no longer ago than the lag.
+ *   R2. Writes are rejected (SQLSTATE 25006), and reads do not change the primary.
+ *   R3. Once the replica has caught up, it shows every commit.
  *
- * Limit: each statement sees a moment of its own, also within a transaction.
+ * Limitation: each statement sees its own point in time, even within a transaction.
  */
 import {
   type Duration,
   durationMs,
   HoldfastError,
   type Rows,
-  type RowShape,
+  type RowMode,
 } from 'holdfast/internal'
-import { type Actor, never, runAs } from '../current-process.ts'
-import type { Schedule } from '../time/scheduler.ts'
-import { DatabaseActor } from './server-clock.ts'
-import type { Outcome } from './interleaver.ts'
-import { type Answer, answerOf, type Work } from './transaction-state.ts'
-import type { Kept, Postgres } from './postgres.ts'
+import { type ExecutionContext, never, runAs } from '../current-process.ts'
+import type { Scheduler } from '../time/scheduler.ts'
+import { DatabaseContext } from './server-clock.ts'
+import type { AttemptOutcome } from './interleaver.ts'
+import { type QueryResult, runQuery, type Query } from './transaction-state.ts'
+import type { DatabaseSnapshot, Postgres } from './postgres.ts'
 import type { DatabaseServer } from './server.ts'
-import { type TextConnection, type TextConnections, textsOf } from './session.ts'
-import { ConnectionLost } from './statement.ts'
+import { type TextConnection, type TextConnectionPool, toTextResults } from './session.ts'
+import { ConnectionLostError } from './statement.ts'
 
-/** What a scenario says of a replica. */
-export interface ReplicaOf {
-  /** The database that it copies, by name. */
+/** The declaration of a replica in a scenario. */
+export interface ReplicaOptions {
+  /** The name of the primary database. */
   readonly of: string
-  /** How long it may stand still at most. */
+  /** The maximum replication lag. */
   readonly lag: Duration
 }
 
-/** A primary, and the engine that both live on. */
+/** A primary server and the PostgreSQL instance that it shares with its replicas. */
 export interface Primary {
   readonly server: DatabaseServer
   readonly postgres: Postgres
 }
 
-/** One statement's way to the replica, and back, in µs. */
-const HALF_TRIP_US = 300
+/** The one-way latency to the replica, in microseconds. */
+const LATENCY_US = 300
 
-/** How long a statement waits for the primary to be between two transactions: each time, and in all, in µs. */
-const MOMENT_US = 1_000
+/**
+ * The polling interval and the time limit when waiting for the primary to be between transactions,
+ * in microseconds.
+ */
+const POLL_US = 1_000
 const WAIT_US_MAX = 5_000_000
 
-/** What only says how a transaction goes on: there is none. */
+/**
+ * Matches transaction control statements, which are ignored because a replica has no transactions.
+ */
 const CONTROL = /^\s*(?:begin|start|set|savepoint|release|commit|end|rollback|abort)\b/i
 
-const NOTHING: Answer = { rows: [], rowCount: 0 }
+const EMPTY_RESULT: QueryResult = { rows: [], rowCount: 0 }
 
-/** The replicas that a scenario declares, by host. @throws HF_CONFIG_INVALID if there is no such database */
-export function replicasOf(
-  declared: Readonly<Record<string, ReplicaOf>>,
-  ground: {
+/**
+ * Creates the replicas that a scenario declares, keyed by host name.
+ *
+ * @throws HF_CONFIG_INVALID if a replica names an unknown database.
+ */
+export function createReplicas(
+  declared: Readonly<Record<string, ReplicaOptions>>,
+  context: {
     readonly seed: number
-    readonly schedule: Schedule
+    readonly scheduler: Scheduler
     readonly primaries: ReadonlyMap<string, Primary>
   },
 ): readonly Replica[] {
   return Object.entries(declared).map(([host, { of, lag }]) => {
-    const primary = ground.primaries.get(of)
-    if (primary !== undefined) return new Replica(host, durationMs(lag), { ...ground, ...primary })
-    const known = [...ground.primaries.keys()].join(', ')
+    const primary = context.primaries.get(of)
+    if (primary !== undefined) return new Replica(host, durationMs(lag), { ...context, ...primary })
+    const known = [...context.primaries.keys()].join(', ')
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `the replica '${host}' is one of '${of}', and no database is called so; there are ${known}`,
+      detail: `replica '${host}': unknown database '${of}'. Valid databases: ${known}`,
     })
   })
 }
 
 /** One read replica. */
 export class Replica {
-  /** The host that a connection string names. */
+  /** The host name used in connection strings. */
   readonly name: string
-  /** How long it stands still at most, in ms. */
+  /** The maximum replication lag. */
   readonly lagMsMax: number
-  readonly #schedule: Schedule
+  readonly #scheduler: Scheduler
   readonly #primary: Primary
-  readonly #actor: DatabaseActor
-  /** What it shows while it lags, and how many commits the primary had then. */
-  #past: { readonly kept: Kept; readonly commits: number } | undefined
-  #isBehind = false
+  readonly #actor: DatabaseContext
+  /** The snapshot that is read during a lag, and the primary's commit count when it was taken. */
+  #stale: { readonly snapshot: DatabaseSnapshot; readonly commits: number } | undefined
+  #isLagging = false
   #statements = 0
 
   constructor(
@@ -93,45 +102,45 @@ export class Replica {
     lagMsMax: number,
     {
       seed,
-      schedule,
+      scheduler,
       ...primary
-    }: Primary & { readonly seed: number; readonly schedule: Schedule },
+    }: Primary & { readonly seed: number; readonly scheduler: Scheduler },
   ) {
     this.name = name
     this.lagMsMax = lagMsMax
-    this.#schedule = schedule
+    this.#scheduler = scheduler
     this.#primary = primary
-    this.#actor = new DatabaseActor(`db:${name}`, seed, schedule)
+    this.#actor = new DatabaseContext(`db:${name}`, seed, scheduler)
   }
 
-  /** Stands still for so long. */
-  fallBehind(forMs: number): void {
-    if (this.#isBehind) return
-    this.#isBehind = true
+  /** Stops replication for `forMs`. */
+  startLag(forMs: number): void {
+    if (this.#isLagging) return
+    this.#isLagging = true
     const { server, postgres } = this.#primary
-    this.#atRest('falls behind', WAIT_US_MAX, async (isAtRest) => {
-      if (isAtRest) {
-        const kept = await runAs(this.#actor, async () => postgres.keep([]))
-        this.#past = { kept, commits: server.commits }
+    this.#whenIdle('falls behind', WAIT_US_MAX, async (isIdle) => {
+      if (isIdle) {
+        const snapshot = await runAs(this.#actor, async () => postgres.takeSnapshot([]))
+        this.#stale = { snapshot, commits: server.commits }
       }
       const catchUp = (): void => {
-        this.#past = undefined
-        this.#isBehind = false
+        this.#stale = undefined
+        this.#isLagging = false
       }
-      this.#schedule.at({ afterUs: forMs * 1_000, label: `${this.name} catches up`, run: catchUp })
+      this.#scheduler.at({ afterUs: forMs * 1_000, label: `${this.name} catches up`, run: catchUp })
     })
   }
 
-  /** Its connections, for one process. */
-  connectionsOf(client: Actor): TextConnections {
+  /** Creates one process's connection pool for this replica. */
+  createConnectionPool(client: ExecutionContext): TextConnectionPool {
     const connection: TextConnection = {
-      query: async <Row>(text: string, params: readonly unknown[] = [], shape?: RowShape) =>
-        // What a row is, is the caller's claim about its own statement, as with every driver.
-        (await this.#ask(client, { text, params, shape })) as Rows<Row>,
+      query: async <Row>(text: string, params: readonly unknown[] = [], shape?: RowMode) =>
+        // As with any driver, the row type is the caller's unchecked claim.
+        (await this.#send(client, { text, params, shape })) as Rows<Row>,
       texts: async (text, params) =>
-        textsOf({ params }, await this.#ask(client, { text, params, shape: 'texts' })),
+        toTextResults({ params }, await this.#send(client, { text, params, shape: 'texts' })),
       script: async (text) => {
-        await this.#ask(client, { text, params: undefined })
+        await this.#send(client, { text, params: undefined })
       },
       release: () => {},
       broken: never(),
@@ -139,52 +148,58 @@ export class Replica {
     return { exclusive: false, acquire: async () => connection, close: async () => {} }
   }
 
-  #ask(client: Actor, work: Work): Promise<Answer> {
+  #send(client: ExecutionContext, query: Query): Promise<QueryResult> {
     if (client.isDead) return never()
-    const { promise, resolve, reject } = Promise.withResolvers<Answer>()
+    const { promise, resolve, reject } = Promise.withResolvers<QueryResult>()
     const ordinal = this.#statements++
-    this.#atRest(`reads #${ordinal}`, WAIT_US_MAX, async (isAtRest) => {
-      const outcome = isAtRest ? await this.#read(work) : { error: new ConnectionLost() }
-      const run = (): void => ('error' in outcome ? reject(outcome.error) : resolve(outcome.answer))
+    this.#whenIdle(`reads #${ordinal}`, WAIT_US_MAX, async (isIdle) => {
+      const outcome = isIdle ? await this.#read(query) : { error: new ConnectionLostError() }
+      const run = (): void => ('error' in outcome ? reject(outcome.error) : resolve(outcome.result))
       const label = `reply ${this.name}#${ordinal}`
-      this.#schedule.at({ afterUs: HALF_TRIP_US, actor: client, label, run })
+      this.#scheduler.at({ afterUs: LATENCY_US, actor: client, label, run })
     })
     return promise
   }
 
-  /** Runs `work` once the primary is between two transactions, or with `false` after `leftUs`. */
-  #atRest(what: string, leftUs: number, work: (isAtRest: boolean) => Promise<void>): void {
+  /**
+   * Calls `action(true)` once the primary is between transactions, or `action(false)` after
+   * `remainingUs`.
+   */
+  #whenIdle(label: string, remainingUs: number, action: (isIdle: boolean) => Promise<void>): void {
     const run = async (): Promise<void> => {
-      const isAtRest = this.#primary.server.comesToRest()
-      if (isAtRest || leftUs <= 0) await work(isAtRest)
-      else this.#atRest(what, leftUs - MOMENT_US, work)
+      const isIdle = this.#primary.server.tryMakeIdle()
+      if (isIdle || remainingUs <= 0) await action(isIdle)
+      else this.#whenIdle(label, remainingUs - POLL_US, action)
     }
-    const afterUs = leftUs === WAIT_US_MAX ? HALF_TRIP_US : MOMENT_US
-    this.#schedule.at({ afterUs, label: `${this.name} ${what}`, run })
+    const afterUs = remainingUs === WAIT_US_MAX ? LATENCY_US : POLL_US
+    this.#scheduler.at({ afterUs, label: `${this.name} ${label}`, run })
   }
 
-  /** Reads the picture if there is one and it shows something else than the primary. */
-  async #read(work: Work): Promise<Exclude<Outcome, { readonly not: unknown }>> {
-    if (CONTROL.test(work.text)) return { answer: NOTHING }
+  /**
+   * Runs a read on the snapshot if the replica has missed commits, and otherwise on the primary's
+   * data.
+   */
+  async #read(query: Query): Promise<Exclude<AttemptOutcome, { readonly status: unknown }>> {
+    if (CONTROL.test(query.text)) return { result: EMPTY_RESULT }
     const { server, postgres } = this.#primary
-    const past = this.#past
+    const stale = this.#stale
     return runAs(this.#actor, async () => {
       this.#actor.begin()
-      if (past === undefined || past.commits === server.commits) return readOnly(postgres, work)
-      const present = await postgres.keep([])
-      await postgres.restore(past.kept)
-      const outcome = readOnly(postgres, work)
-      await postgres.restore(present)
-      this.#schedule.note(this.#actor.name, 'sql', 'reads the past')
+      if (stale === undefined || stale.commits === server.commits) return runReadOnly(postgres, query)
+      const current = await postgres.takeSnapshot([])
+      await postgres.restore(stale.snapshot)
+      const outcome = runReadOnly(postgres, query)
+      await postgres.restore(current)
+      this.#scheduler.note(this.#actor.name, 'sql', 'stale read from a lagging replica')
       return outcome
     })
   }
 }
 
-function readOnly(postgres: Postgres, work: Work): Exclude<Outcome, { readonly not: unknown }> {
+function runReadOnly(postgres: Postgres, query: Query): Exclude<AttemptOutcome, { readonly status: unknown }> {
   postgres.script('begin transaction read only')
   try {
-    return { answer: answerOf(postgres, work) }
+    return { result: runQuery(postgres, query) }
   } catch (error) {
     return { error }
   } finally {

@@ -1,43 +1,45 @@
 /**
- * How far the sequences of a database have got, and the way back: they know no ROLLBACK, so that what is
- * done again would otherwise get other numbers.
+ * Saves and rewinds sequence values for replay. ROLLBACK does not affect sequences, so a replayed
+ * statement would otherwise get different values.
  *
  * Invariants:
- *   Q1. Nobody gets a number that was given before, but for whoever does again what he got it for.
- *   Q2. Only those are moved that the transaction itself may move: it ends if PostgreSQL refuses anything.
+ *   Q1. A sequence value is issued twice only to a replay of the statement that first received it.
+ *   Q2. Only sequences that the transaction may update are changed, because any error would abort
+ *       it.
  */
-import type { Run } from './execute.ts'
+import type { QueryRunner } from './execute.ts'
+import type { SequenceValues } from './transaction-state.ts'
 
-/** The next number of each sequence. */
-export type Places = readonly Readonly<Record<string, unknown>>[]
-
-const PLACES = `
+const SEQUENCE_VALUES_SQL = `
   select seqrelid::int as id, last_value + case when is_called then seqincrement else 0 end as next
   from pg_sequence, pg_get_sequence_data(seqrelid)
   where has_sequence_privilege(seqrelid, 'update') and current_setting('transaction_read_only') = 'off'`
 
-// With `false` a number is the next one to be given, and the session's `currval` stays what it is.
-const GO_BACK = `
+// With `false`, the value becomes the next one issued and the session's `currval` is unchanged.
+const REWIND_SQL = `
   select setval(was.id::oid::regclass, was.next, false) from unnest($1::int[], $2::bigint[]) as was (id, next)`
 
-const CATCH_UP = `${GO_BACK}, (${PLACES}) as now where now.id = was.id and now.next < was.next`
+const CATCH_UP_SQL = `${REWIND_SQL}, (${SEQUENCE_VALUES_SQL}) as now where now.id = was.id and now.next < was.next`
 
-/** Where the sequences are now. */
-export function placesOf(run: Run): Places {
-  return run({ text: PLACES, params: [] }).rows
+/** Reads the next value of each sequence. */
+export function readSequenceValues(run: QueryRunner): SequenceValues {
+  return run({ text: SEQUENCE_VALUES_SQL, params: [] }).rows
 }
 
-/** Does `work` as if the sequences were at these places. Afterwards none is behind where it was (Q1). */
-export function withPlaces<T>(run: Run, places: Places, work: () => T): T {
-  if (places.length === 0) return work()
-  const moved = new Set(places.map(({ id }) => id))
-  const before = placesOf(run).filter(({ id }) => moved.has(id))
-  run({ text: GO_BACK, params: columnsOf(places) })
-  const result = work()
-  run({ text: CATCH_UP, params: columnsOf(before) })
+/**
+ * Runs `action` with the sequences rewound to `values`. Afterward, no sequence is behind its
+ * previous position (Q1).
+ */
+export function withSequenceValues<T>(run: QueryRunner, values: SequenceValues, action: () => T): T {
+  if (values.length === 0) return action()
+  const moved = new Set(values.map(({ id }) => id))
+  const before = readSequenceValues(run).filter(({ id }) => moved.has(id))
+  run({ text: REWIND_SQL, params: toColumns(values) })
+  const result = action()
+  run({ text: CATCH_UP_SQL, params: toColumns(before) })
   return result
 }
 
-function columnsOf(places: Places): readonly unknown[] {
-  return ['id', 'next'].map((name) => places.map((place) => place[name]))
+function toColumns(values: SequenceValues): readonly unknown[] {
+  return ['id', 'next'].map((name) => values.map((row) => row[name]))
 }

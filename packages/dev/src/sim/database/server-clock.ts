@@ -1,30 +1,37 @@
 /**
- * A database server as an actor: its own clock, no timers, no network.
+ * The execution context of a database server, which gives PostgreSQL a virtual clock and no real
+ * timers or network.
  *
- * PostgreSQL reads the clock through the patched globals, so `now()` is virtual. Some of its code
- * waits by reading the clock until it has moved (`pg_sleep`); on a clock that stands still it would
- * never end, so after some readings within one statement each further one takes a little time.
+ * PostgreSQL reads the clock through the patched globals, so `now()` is virtual. Some of its code,
+ * such as `pg_sleep`, waits by polling the clock, which would never end if the clock stood still.
+ * After a number of reads within one statement, each further read therefore advances the clock
+ * slightly.
  *
  * Invariants:
- *   K1. Within one statement the clock stands still for the first `READINGS_FREE` readings.
+ *   K1. Within one statement, the clock does not advance during the first `FREE_CLOCK_READS` reads.
  */
 import type { Timers, World } from 'holdfast/internal'
-import { never, type Actor } from '../current-process.ts'
-import { Stream } from '../prng.ts'
+import { never, type ExecutionContext } from '../current-process.ts'
+import { RandomStream } from '../prng.ts'
 import { type ClockError, EPOCH_MS } from '../process/process.ts'
 import { LOCK_WAIT_MS } from './postgres.ts'
 
-/** Readings of the clock that take no time. A busy statement needs about ten. */
-const READINGS_FREE = 64
+/**
+ * The number of clock reads per statement that take no time. A complex statement needs about ten.
+ */
+const FREE_CLOCK_READS = 64
 
-/** What each further reading takes, in µs. */
-const READING_US = 500
+/** The time that each further read takes, in microseconds. */
+const CLOCK_READ_US = 500
 
-/** Longer than any statement takes, in µs. */
+/**
+ * A pending timer that is due within this time is fired early. It exceeds the duration of any
+ * statement.
+ */
 const SOON_US = 1_000_000
 
-/** A database server, for the patched globals. */
-export class DatabaseActor implements Actor {
+/** The context in which the patched globals run PostgreSQL's code. */
+export class DatabaseContext implements ExecutionContext {
   readonly name: string
   readonly isDead = false
   readonly pausedUntilUs = 0
@@ -33,13 +40,13 @@ export class DatabaseActor implements Actor {
   readonly programTimers: Timers
   readonly #time: { readonly nowUs: number }
   readonly #clockError: ClockError
-  #readings = 0
+  #clockReads = 0
   #sleptUs = 0
   #atUs: number | undefined
-  /** The alarm of a statement that waits for a lock. */
-  #alarm: (() => void) | undefined
-  /** The alarm that is set, and does not matter. */
-  #idle: { readonly ring: () => void; readonly atUs: number } | undefined
+  /** The timer callback of a statement that is waiting for a lock. */
+  #lockTimer: (() => void) | undefined
+  /** A pending timer that is unrelated to lock waits. */
+  #pendingTimer: { readonly fire: () => void; readonly atUs: number } | undefined
   readonly #cancel: () => void
 
   constructor(
@@ -47,18 +54,19 @@ export class DatabaseActor implements Actor {
     seed: number,
     time: { readonly nowUs: number },
     clockError: ClockError = { offsetMs: 0, driftPpm: 0 },
-    /** Ends a statement that waits for a lock. */
+    /** Cancels a statement that is waiting for a lock. */
     cancel: () => void = () => {},
   ) {
     this.#cancel = cancel
     this.name = name
     this.#time = time
     this.#clockError = clockError
-    // PostgreSQL's timers interrupt a session; ours is never left running, so only one of them has a use.
+    // PostgreSQL's timers interrupt a running session. This one never runs between events, so only
+    // the lock timer matters.
     this.programTimers = {
-      after: (delayMs, ring) => {
-        if (delayMs <= LOCK_WAIT_MS) this.#ring(ring)
-        else this.#idle = { ring, atUs: this.#nowUs + delayMs * 1_000 }
+      after: (delayMs, fire) => {
+        if (delayMs <= LOCK_WAIT_MS) this.#fireShortTimer(fire)
+        else this.#pendingTimer = { fire, atUs: this.#nowUs + delayMs * 1_000 }
         return () => {}
       },
     }
@@ -68,58 +76,67 @@ export class DatabaseActor implements Actor {
         wallMs: () => EPOCH_MS + this.#clockError.offsetMs + this.#readUs() / 1000,
       },
       timers: this.programTimers,
-      random: new Stream(seed, name),
+      random: new RandomStream(seed, name),
       network: { send: never, listen: never },
     }
   }
 
-  /** A statement begins; it sees the present time, or the time `atUs`. */
+  /** Starts a statement, which sees `atUs` as the time if given, and otherwise the current time. */
   begin(atUs?: number): void {
-    this.#readings = 0
+    this.#clockReads = 0
     this.#sleptUs = 0
-    this.#ringIdle()
+    this.#firePendingTimer()
     this.#atUs = atUs
   }
 
-  /** How long the last statement kept itself busy, in µs. */
+  /** How long the last statement slept, in microseconds. */
   get sleptUs(): number {
     return this.#sleptUs
   }
 
-  /** True if the last statement waited for a lock. Its alarm rings once more, or PostgreSQL believes it set. */
-  wake(): boolean {
-    const alarm = this.#alarm
-    this.#alarm = undefined
-    alarm?.()
-    return alarm !== undefined
+  /**
+   * Returns true if the last statement waited for a lock. Fires its timer again, or PostgreSQL
+   * would consider it still pending.
+   */
+  finishLockWait(): boolean {
+    const timer = this.#lockTimer
+    this.#lockTimer = undefined
+    timer?.()
+    return timer !== undefined
   }
 
-  failed(error: unknown): void {
+  onUncaughtError(error: unknown): void {
     throw error
   }
 
-  escaped(): void {}
+  onUnsimulatedIo(): void {}
 
-  said(): boolean {
+  captureOutput(): boolean {
     return false
   }
 
-  /** While an alarm is due soon PostgreSQL sets no other, not even for a lock. So it rings before its time. */
-  #ringIdle(): void {
-    const idle = this.#idle
-    if (idle === undefined || idle.atUs - this.#time.nowUs > SOON_US) return
-    this.#idle = undefined
-    this.#atUs = idle.atUs
-    idle.ring()
+  /**
+   * Fires a pending timer early, because PostgreSQL sets no new timer, even for a lock, while
+   * another is due soon.
+   */
+  #firePendingTimer(): void {
+    const pending = this.#pendingTimer
+    if (pending === undefined || pending.atUs - this.#time.nowUs > SOON_US) return
+    this.#pendingTimer = undefined
+    this.#atUs = pending.atUs
+    pending.fire()
   }
 
-  /** An alarm that was overdue is over when it has rung. That of a lock is set again, for no time has passed. */
-  #ring(alarm: () => void): void {
-    const isFirst = this.#alarm === undefined
-    this.#alarm = alarm
+  /**
+   * Fires a short timer. An overdue timer is then finished. A lock timer is set again because no
+   * time has passed, and that cancels the statement.
+   */
+  #fireShortTimer(timer: () => void): void {
+    const isFirst = this.#lockTimer === undefined
+    this.#lockTimer = timer
     if (!isFirst) return this.#cancel()
-    alarm()
-    if (this.#alarm === alarm) this.#alarm = undefined
+    timer()
+    if (this.#lockTimer === timer) this.#lockTimer = undefined
   }
 
   get #nowUs(): number {
@@ -127,8 +144,8 @@ export class DatabaseActor implements Actor {
   }
 
   #readUs(): number {
-    this.#readings += 1
-    if (this.#readings > READINGS_FREE) this.#sleptUs += READING_US
+    this.#clockReads += 1
+    if (this.#clockReads > FREE_CLOCK_READS) this.#sleptUs += CLOCK_READ_US
     return this.#nowUs + this.#sleptUs
   }
 }

@@ -1,434 +1,453 @@
 /**
- * A simulated database server: a real PostgreSQL whose statements take place at virtual instants.
+ * A simulated database server, which runs statements on a real PostgreSQL at virtual times.
  *
- * How many connections a server has is drawn from the seed: one, as the embedded database of a small
- * deployment, or several, whose transactions the engine interleaves (`engine.ts`).
+ * The seed determines the number of connections: either one, like the embedded database of a small
+ * deployment, or several, whose transactions are interleaved by `interleaver.ts`.
  *
  * Invariants:
- *   D1. Connections are given first come, first served; a wait for one is bounded by the one who waits,
- *       a wait for the engine by `blocked-statements.ts`, after which the connection is lost.
- *   D2. When a process dies its transaction is rolled back, but a statement that was already sent may
- *       still take effect, COMMIT among them.
- *   D3. A lost connection is noticed by the client alone: lost before the statement, nothing happened;
- *       lost after it, it took effect (HF_DB_COMMIT_UNKNOWN, for a commit).
+ *   D1. Connections are granted in FIFO order. The client bounds its wait for a connection.
+ *       `blocked-statements.ts` bounds a statement's wait for the backend, after which the
+ *       connection is lost.
+ *   D2. When a process crashes, its transaction is rolled back. A statement that was already sent
+ *       may still take effect, even a COMMIT.
+ *   D3. A connection can be lost before a statement, which then has no effect, or after it has
+ *       taken effect. The client cannot tell which (HF_DB_COMMIT_UNKNOWN for a commit).
  */
 import { HoldfastError, sleep } from 'holdfast/internal'
 import { never, runAs } from '../current-process.ts'
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 import {
-  commitUs,
-  connectionsMax,
-  halfTripUs,
+  chooseCommitUs,
+  chooseConnectionsMax,
+  chooseLatencyUs,
   isPipelined,
-  makesRoom,
+  shouldYield,
 } from './server-parameters.ts'
-import { DatabaseActor } from './server-clock.ts'
-import { cannotGoOn, WaitingStatements } from './blocked-statements.ts'
-import { Engine, type Outcome } from './interleaver.ts'
-import { asleepUs } from '../faults/pause-during-send.ts'
+import { DatabaseContext } from './server-clock.ts'
+import { type BlockedStatement, replayFailedError, BlockedStatements } from './blocked-statements.ts'
+import { Interleaver, type AttemptOutcome } from './interleaver.ts'
+import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { Faults } from '../faults/fault.ts'
-import { slowerUs } from '../faults/slow-statement.ts'
+import { chooseStatementDelayUs } from '../faults/slow-statement.ts'
 import type { Postgres } from './postgres.ts'
 import type { ClockError, Incarnation } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
-import { Lobby } from './connection-queue.ts'
-import { failingInstead, weightOfLoss, weightOfPause } from './statement-faults.ts'
-import { Session, type TextConnection, type TextConnections } from './session.ts'
-import { type Blocked, ConnectionLost, messageOf, type Statement, type Trip } from './statement.ts'
-import { traitsOf } from './classify-statement.ts'
-import { type Run, runOn } from './execute.ts'
-import { type Answer, digest, type Work } from './transaction-state.ts'
+import type { Scheduler } from '../time/scheduler.ts'
+import { ConnectionQueue } from './connection-queue.ts'
+import { chooseErrorQuery, connectionLossWeight, pauseWeight } from './statement-faults.ts'
+import { Session, type TextConnection, type TextConnectionPool } from './session.ts'
+import { ConnectionLostError, messageOf, type Statement, type RoundTrip } from './statement.ts'
+import { classifyStatement } from './classify-statement.ts'
+import { type QueryRunner, createQueryRunner } from './execute.ts'
+import { type QueryResult, hashRows, type Query } from './transaction-state.ts'
 
-/** Connections that may wait for their turn at one server. */
+/** The maximum number of clients that may wait for a connection to one server. */
 const WAITING_MAX = 1_000
 
-/** Time to open a connection, in µs. */
+/** The time to open a connection, in microseconds. */
 const CONNECT_US = 100
 
-/** Between two looks whether the connections of somebody who stops are free, in ms. */
-const CLOSING_MS = 10
+/** How often a closing pool checks whether its connections have been released. */
+const CLOSE_POLL_MS = 10
 
 /** The database server of one service. */
 export class DatabaseServer {
   readonly name: string
-  /** True if it takes several statements in one trip: about every other does. */
+  /**
+   * True if the server accepts several statements per round trip, as it does for about half of all
+   * seeds.
+   */
   readonly isPipelined: boolean
   readonly #seed: number
-  readonly #schedule: Schedule
+  readonly #scheduler: Scheduler
   readonly #faults: Faults
   readonly #postgres: Postgres
-  readonly #actor: DatabaseActor
+  readonly #actor: DatabaseContext
   readonly #clockError: ClockError
-  readonly #committed: (ordinal: number, client: Incarnation) => void
-  readonly #lobby: Lobby
-  readonly #run: Run
-  readonly #engine: Engine
+  readonly #onCommit: (ordinal: number, client: Incarnation) => void
+  readonly #connectionQueue: ConnectionQueue
+  readonly #run: QueryRunner
+  readonly #interleaver: Interleaver
   readonly #open = new Set<Session>()
-  readonly #waiting: WaitingStatements
+  readonly #blocked: BlockedStatements
   readonly #connectionsMax: number
-  readonly #halfTripUs: number
-  readonly #peeked = new Map<string, { readonly commits: number; readonly rows: Answer['rows'] }>()
+  readonly #latencyUs: number
+  readonly #peekCache = new Map<string, { readonly commits: number; readonly rows: QueryResult['rows'] }>()
   #statements = 0
   #commits = 0
   #changes = 0
-  /** True while a standby is promoted. */
-  #isAway = false
+  /** True while a standby is being promoted. */
+  #isUnreachable = false
 
   constructor(options: {
     readonly name: string
     readonly seed: number
-    readonly schedule: Schedule
+    readonly scheduler: Scheduler
     readonly faults: Faults
     readonly postgres: Postgres
     readonly clockError: ClockError
-    /** @defaultValue drawn from the seed */
+    /** @defaultValue Determined by the seed. */
     readonly connectionsMax?: number
-    /** Hears of the nth commit and of whose it was, at the moment when it took effect. */
-    readonly committed: (ordinal: number, client: Incarnation) => void
+    /** Called when a commit takes effect, with its ordinal and the client that sent it. */
+    readonly onCommit: (ordinal: number, client: Incarnation) => void
   }) {
     this.name = options.name
     this.#seed = options.seed
-    this.#schedule = options.schedule
+    this.#scheduler = options.scheduler
     this.#faults = options.faults
     this.#postgres = options.postgres
-    this.#committed = options.committed
-    const { name, seed, schedule, clockError } = options
+    this.#onCommit = options.onCommit
+    const { name, seed, scheduler, clockError } = options
     this.#clockError = clockError
     const cancel = (): void => options.postgres.cancel()
-    this.#actor = new DatabaseActor(`db:${name}`, seed, schedule, clockError, cancel)
-    this.#connectionsMax = options.connectionsMax ?? connectionsMax(seed, name)
-    this.#halfTripUs = halfTripUs(seed, name)
+    this.#actor = new DatabaseContext(`db:${name}`, seed, scheduler, clockError, cancel)
+    this.#connectionsMax = options.connectionsMax ?? chooseConnectionsMax(seed, name)
+    this.#latencyUs = chooseLatencyUs(seed, name)
     this.isPipelined = isPipelined(seed, name)
-    this.#lobby = new Lobby(schedule, name)
-    this.#waiting = new WaitingStatements(schedule, name, (blocked) => this.#executeOrWait(blocked))
-    this.#run = runOn(options.postgres, this.#actor, seed)
-    this.#engine = new Engine({
+    this.#connectionQueue = new ConnectionQueue(scheduler, name)
+    this.#blocked = new BlockedStatements(scheduler, name, (blocked) => this.#executeOrWait(blocked))
+    this.#run = createQueryRunner(options.postgres, this.#actor, seed)
+    this.#interleaver = new Interleaver({
       run: this.#run,
-      nowUs: () => this.#schedule.nowUs,
+      nowUs: () => this.#scheduler.nowUs,
       isInTransaction: () => this.#postgres.isInTransaction,
-      isGenerous: () => makesRoom(seed, name, this.#statements),
-      note: (what) => this.#schedule.note(this.#actor.name, 'engine', what),
+      shouldYield: () => shouldYield(seed, name, this.#statements),
+      note: (detail) => this.#scheduler.note(this.#actor.name, 'engine', detail),
     })
   }
 
-  /** The server's wall clock, which may be set. */
+  /** The server's wall clock, which faults can make jump. */
   get wallClock(): { readonly name: string; jump(ms: number): void } {
     const { name } = this.#actor
     const jump = (ms: number): void => {
       this.#clockError.offsetMs += ms
-      this.#schedule.note(name, 'jump', `${ms.toFixed(0)} ms`)
+      this.#scheduler.note(name, 'jump', `${ms.toFixed(0)} ms`)
     }
     return { name, jump }
   }
 
-  /** True between transactions: only then can somebody else read what is committed. */
-  get isAtRest(): boolean {
+  /**
+   * True while no transaction is open on the backend. Committed data can be inspected only then.
+   */
+  get isIdle(): boolean {
     return !this.#postgres.isInTransaction
   }
 
-  /** True while a transaction has written and not ended, whether it has the engine or not. */
-  get isWrittenTo(): boolean {
-    return [...this.#open].some(({ turn }) => turn.hasWritten)
+  /** True while any transaction has uncommitted writes, even if it is suspended. */
+  get hasUncommittedWrites(): boolean {
+    return [...this.#open].some(({ transaction }) => transaction.hasWritten)
   }
 
-  /** True if nobody is in a transaction, after asking whoever has the engine to make room. */
-  comesToRest(): boolean {
-    const isAtRest = this.#engine.makeRoom()
-    this.#engine.tidy()
-    return isAtRest
+  /**
+   * Tries to suspend the backend's owner. Returns true if no transaction is open on the backend
+   * afterward.
+   */
+  tryMakeIdle(): boolean {
+    const isIdle = this.#interleaver.preempt()
+    this.#interleaver.clearSessionState()
+    return isIdle
   }
 
-  /** Reads, without any time passing and without being part of the world. */
+  /** Runs a query outside the simulation, without taking virtual time. */
   peek(text: string, params: readonly unknown[] = []): Record<string, unknown>[] {
-    this.#engine.tidy()
+    this.#interleaver.clearSessionState()
     return this.#run({ text, params }).rows
   }
 
-  /** The same, remembered until the next commit. */
+  /** Like `peek`, but caches the rows until the next commit. */
   peekCommitted(text: string): readonly Record<string, unknown>[] {
-    const known = this.#peeked.get(text)
-    if (known?.commits === this.#commits) return known.rows
+    const cached = this.#peekCache.get(text)
+    if (cached?.commits === this.#commits) return cached.rows
     const rows = this.peek(text)
-    this.#peeked.set(text, { commits: this.#commits, rows })
+    this.#peekCache.set(text, { commits: this.#commits, rows })
     return rows
   }
 
-  /** Connections that a process holds, or waits for. */
-  heldBy(client: Incarnation): number {
-    const sessions = [...this.#open, ...this.#lobby.sessions]
+  /** Counts the connections that a process holds or is waiting for. */
+  countConnections(client: Incarnation): number {
+    const sessions = [...this.#open, ...this.#connectionQueue.sessions]
     return sessions.filter((session) => session.client === client).length
   }
 
-  /** The connections that a process took after this moment, lends on, and has not used for so long. */
-  keptBy(
+  /**
+   * Counts the connections that a process acquired after `sinceUs`, handed to application code, and
+   * has not used for `unusedMs`.
+   */
+  countUnusedConnections(
     client: Incarnation,
     { sinceUs, unusedMs }: { readonly sinceUs: number; readonly unusedMs: number },
   ): number {
-    const beforeUs = this.#schedule.nowUs - unusedMs * 1_000
+    const beforeUs = this.#scheduler.nowUs - unusedMs * 1_000
     return [...this.#open].filter(
       (each) =>
         each.client === client &&
-        each.isLentOn &&
+        each.isUserManaged &&
         each.openedAtUs > sinceUs &&
-        Math.max(each.openedAtUs, each.turn.activeAtUs) <= beforeUs,
+        Math.max(each.openedAtUs, each.transaction.activeAtUs) <= beforeUs,
     ).length
   }
 
-  /** Commits so far; what is committed has not changed while this has not. */
+  /** The number of commits so far. Committed data changes only when this number does. */
   get commits(): number {
     return this.#commits
   }
 
-  /** Commits so far that may have changed a table of the user's. */
+  /** The number of commits that may have changed an application table. */
   get changes(): number {
     return this.#changes
   }
 
-  /** The connections of a dead process break. */
-  died(client: Incarnation): void {
-    this.#lobby.died(client)
+  /** Ends the sessions of a crashed process. */
+  onCrash(client: Incarnation): void {
+    this.#connectionQueue.onCrash(client)
     for (const session of this.#open) if (session.client === client) this.end(session)
   }
 
-  /** Remembers what is committed now. The result goes back to it. */
-  async remembered(): Promise<() => Promise<void>> {
-    const kept = await runAs(this.#actor, async () => this.#postgres.keep([]))
+  /** Takes a snapshot of the committed data. Returns a function that restores it. */
+  async takeSnapshot(): Promise<() => Promise<void>> {
+    const snapshot = await runAs(this.#actor, async () => this.#postgres.takeSnapshot([]))
     return async () => {
-      await runAs(this.#actor, async () => this.#postgres.restore(kept))
-      this.#engine.forget()
-      // Whoever has read anything has to read it again.
+      await runAs(this.#actor, async () => this.#postgres.restore(snapshot))
+      this.#interleaver.reset()
+      // Invalidate cached reads.
       this.#commits += 1
       this.#changes += 1
     }
   }
 
-  /** Breaks every connection, and gives none until `takeConnections`. */
-  breakAll(): void {
-    this.#isAway = true
+  /** Breaks all connections and accepts no new ones until `acceptConnections` is called. */
+  disconnectAll(): void {
+    this.#isUnreachable = true
     for (const session of this.#open) {
-      session.lost(new ConnectionLost())
+      session.fail(new ConnectionLostError())
       this.end(session)
     }
   }
 
-  /** Gives connections again. */
-  takeConnections(): void {
-    this.#isAway = false
-    for (let free = this.#connectionsMax - this.#open.size; free > 0; free -= 1) this.#next()
+  /** Starts accepting connections again. */
+  acceptConnections(): void {
+    this.#isUnreachable = false
+    for (let free = this.#connectionsMax - this.#open.size; free > 0; free -= 1) this.#connectNext()
   }
 
-  /** Ends a session; what it sent last may still take effect. */
+  /** Ends a session. A statement that was in flight may still take effect. */
   end(session: Session): void {
-    // First, so that a crash on this very commit does not end the session a second time.
+    // Delete it first, so that a crash triggered by this commit does not end the session twice.
     if (!this.#open.delete(session)) return
-    const isExecuted = chance(this.#seed, `${this.name} cut off`, this.#statements) < 0.5
-    const pending = session.cutOff()
-    if (isExecuted) this.#finish(session, pending)
-    this.#engine.end(session.turn)
+    const isExecuted = randomFor(this.#seed, `${this.name} cut off`, this.#statements) < 0.5
+    const pending = session.terminate()
+    if (isExecuted) this.#executeInFlight(session, pending)
+    this.#interleaver.end(session.transaction)
     this.#unblock()
-    this.#next()
+    this.#connectNext()
   }
 
-  /** Executes a statement, and what was sent together with it, as far as each succeeds. */
-  #finish(session: Session, first: Statement | undefined): void {
+  /**
+   * Executes a statement and those pipelined after it, stopping at the first that does not succeed.
+   */
+  #executeInFlight(session: Session, first: Statement | undefined): void {
     let next = first
     while (next !== undefined) {
       const outcome = this.#attempt(session, next)
-      if (!('not' in outcome) || outcome.not !== 'yet')
-        next = 'answer' in outcome ? next.next : undefined
+      if (!('status' in outcome) || outcome.status !== 'committing')
+        next = 'result' in outcome ? next.next : undefined
     }
   }
 
   /** Sends a statement over the session's connection. */
   send(session: Session, statement: Statement): void {
     const ordinal = this.#statements++
-    const half = (way: string): number =>
-      this.#halfTripUs * (1 + chance(this.#seed, `${way} ${this.name}`, ordinal))
+    const oneWayUs = (direction: string): number =>
+      this.#latencyUs * (1 + randomFor(this.#seed, `${direction} ${this.name}`, ordinal))
     const edge = `${session.client.process.name}>db`
-    const pause = { edge, ordinal, weight: weightOfPause(statement) }
-    const pausedUs = asleepUs(session.client, this.#faults, pause)
-    const moreUs = pausedUs + slowerUs(this.#seed, this.#faults, this.name, ordinal)
-    const thereUs = session.busyUntil(this.#schedule.nowUs, half('there') + moreUs)
-    const backUs = half('back')
-    session.sent(statement, thereUs + backUs)
-    const run = (): void => this.#execute(session, statement, { ordinal, backUs })
+    const pause = { edge, ordinal, weight: pauseWeight(statement) }
+    const pausedUs = maybePauseSender(session.client, this.#faults, pause)
+    const extraUs = pausedUs + chooseStatementDelayUs(this.#seed, this.#faults, this.name, ordinal)
+    const arrivesAtUs = session.nextArrivalUs(this.#scheduler.nowUs, oneWayUs('there') + extraUs)
+    const responseUs = oneWayUs('back')
+    session.enqueue(statement, arrivesAtUs + responseUs)
+    const run = (): void => this.#execute(session, statement, { ordinal, responseUs })
     const label = `statement ${this.name}#${ordinal}`
-    this.#schedule.at({ afterUs: thereUs - this.#schedule.nowUs, label, run })
+    this.#scheduler.at({ afterUs: arrivesAtUs - this.#scheduler.nowUs, label, run })
   }
 
   /**
-   * Gives a process a connection. What is open when it is given back is a failure if it `isLentOn`, as by `pg`.
+   * Acquires a connection for a process. If `isUserManaged` is true, as it is for `pg` clients,
+   * releasing the connection with an open transaction fails the process.
    *
-   * @throws HF_DB_UNREACHABLE if none is free within this time
+   * @throws HF_DB_UNREACHABLE if no connection becomes available within `waitMsMax`.
    */
-  acquire(client: Incarnation, waitMsMax: number, isLentOn: boolean): Promise<TextConnection> {
-    if (this.#lobby.sessions.length >= WAITING_MAX) {
-      throw unreachable(this.name, `${WAITING_MAX} others wait for a connection`)
+  acquire(client: Incarnation, waitMsMax: number, isUserManaged: boolean): Promise<TextConnection> {
+    if (this.#connectionQueue.sessions.length >= WAITING_MAX) {
+      throw unreachableError(this.name, `${WAITING_MAX} clients are already waiting for a connection`)
     }
     const { promise, resolve, reject } = Promise.withResolvers<TextConnection>()
-    const session = new Session(this, client, resolve, { isLentOn })
-    const gaveUp = (): void =>
-      reject(unreachable(this.name, `no connection was free within ${waitMsMax} ms`))
-    if (this.#isFree) this.#connect(session)
-    else this.#lobby.enter(session, waitMsMax, gaveUp)
+    const session = new Session(this, client, resolve, { isUserManaged })
+    const onTimeout = (): void =>
+      reject(unreachableError(this.name, `no connection became available within ${waitMsMax} ms`))
+    if (this.#hasFreeConnection) this.#connect(session)
+    else this.#connectionQueue.enqueue(session, waitMsMax, onTimeout)
     return promise
   }
 
-  /** True if somebody can have a connection now. Then nobody waits for one. */
-  get #isFree(): boolean {
-    return !this.#isAway && this.#open.size < this.#connectionsMax
+  /** True if a connection is available, which implies that the queue is empty. */
+  get #hasFreeConnection(): boolean {
+    return !this.#isUnreachable && this.#open.size < this.#connectionsMax
   }
 
-  #next(): void {
-    if (!this.#isFree) return
-    const first = this.#lobby.next()
+  #connectNext(): void {
+    if (!this.#hasFreeConnection) return
+    const first = this.#connectionQueue.dequeue()
     if (first !== undefined) this.#connect(first)
   }
 
   #connect(session: Session): void {
     this.#open.add(session)
-    session.openedAtUs = this.#schedule.nowUs
+    session.openedAtUs = this.#scheduler.nowUs
     const run = (): void => session.open()
     const label = `connected ${this.name}`
-    this.#schedule.at({ afterUs: CONNECT_US, actor: session.client, label, run })
+    this.#scheduler.at({ afterUs: CONNECT_US, actor: session.client, label, run })
   }
 
-  #execute(session: Session, statement: Statement, trip: Trip): void {
-    if (!session.awaits(statement)) return
-    const weight = weightOfLoss(statement)
-    if (this.#faults.fires('connection-lost', `before ${this.name}`, trip.ordinal, weight)) {
-      return this.#lose(session, statement, trip)
+  #execute(session: Session, statement: Statement, trip: RoundTrip): void {
+    if (!session.isPending(statement)) return
+    const weight = connectionLossWeight(statement)
+    if (this.#faults.maybeInject('db-connection-lost', `before ${this.name}`, trip.ordinal, weight)) {
+      return this.#dropConnection(session, statement, trip)
     }
-    const instead = failingInstead(statement, {
+    const replacement = chooseErrorQuery(statement, {
       faults: this.#faults,
       seed: this.#seed,
       server: this.name,
       ordinal: trip.ordinal,
-      isStrict: session.turn.isStrict,
+      isSerializable: session.transaction.isSerializable,
     })
-    this.#executeOrWait({ session, statement, instead, trip, sinceUs: this.#schedule.nowUs })
+    this.#executeOrWait({ session, statement, replacement, trip, sinceUs: this.#scheduler.nowUs })
   }
 
-  #executeOrWait(blocked: Blocked): void {
+  #executeOrWait(blocked: BlockedStatement): void {
     const { session, statement, trip } = blocked
     if (!session.isNext(statement)) return this.#block(blocked)
-    // Taken before it runs: should its client die of it, it must not be executed a second time.
-    session.took()
-    const outcome = this.#attempt(session, blocked.instead ?? statement)
-    if ('not' in outcome) {
-      session.putBack(statement)
-      if (outcome.not === 'lost') return this.#lose(session, statement, trip, cannotGoOn())
-      if (outcome.not === 'busy') return this.#block(blocked)
+    // Dequeue it first, so that it does not run again if it triggers a crash of its client.
+    session.dequeue()
+    const outcome = this.#attempt(session, blocked.replacement ?? statement)
+    if ('status' in outcome) {
+      session.requeue(statement)
+      if (outcome.status === 'lost') return this.#dropConnection(session, statement, trip, replayFailedError())
+      if (outcome.status === 'blocked') return this.#block(blocked)
       this.#unblock()
-      return this.#waiting.later(blocked, commitUs(this.#seed, this.name, trip.ordinal))
+      return this.#blocked.retryAfter(blocked, chooseCommitUs(this.#seed, this.name, trip.ordinal))
     }
-    if (!('answer' in outcome) || statement.next === undefined)
+    if (!('result' in outcome) || statement.next === undefined)
       return this.#reply(session, statement, { ...trip, outcome })
-    statement.resolve(outcome.answer)
-    session.goesOnWith(statement.next)
+    statement.resolve(outcome.result)
+    session.continuePipeline(statement.next)
     this.#execute(session, statement.next, { ...trip, ordinal: this.#statements++ })
   }
 
   #reply(
     session: Session,
     statement: Statement,
-    { outcome, ...trip }: Trip & { readonly outcome: Exclude<Outcome, { not: unknown }> },
+    { outcome, ...trip }: RoundTrip & { readonly outcome: Exclude<AttemptOutcome, { status: unknown }> },
   ): void {
     if (session.client.isDead) return
-    const weight = weightOfLoss(statement)
-    if (this.#faults.fires('connection-lost', `after ${this.name}`, trip.ordinal, weight)) {
-      return this.#lose(session, statement, trip)
+    const weight = connectionLossWeight(statement)
+    if (this.#faults.maybeInject('db-connection-lost', `after ${this.name}`, trip.ordinal, weight)) {
+      return this.#dropConnection(session, statement, trip)
     }
     const run = (): void =>
-      'error' in outcome ? statement.reject(outcome.error) : statement.resolve(outcome.answer)
-    this.#schedule.at({
-      afterUs: trip.backUs + this.#actor.sleptUs,
+      'error' in outcome ? statement.reject(outcome.error) : statement.resolve(outcome.result)
+    this.#scheduler.at({
+      afterUs: trip.responseUs + this.#actor.sleptUs,
       actor: session.client,
       label: `reply ${this.name}#${trip.ordinal}`,
       run,
     })
   }
 
-  /** The statement waits until somebody's transaction ends, or for as long as it may. */
-  #block(blocked: Blocked): void {
-    // Whoever waits for a lock has made room, so that the others can have the engine.
+  /** Blocks a statement until another transaction ends or the wait times out. */
+  #block(blocked: BlockedStatement): void {
+    // A transaction that waits for a lock has been suspended, so other statements can now use the
+    // backend.
     const { session, statement, trip } = blocked
-    const forLock = this.#engine.isWaiting(session.turn)
-    const gaveUp = this.#waiting.gaveUp(blocked, { forLock })
-    if (gaveUp !== undefined) return this.#lose(session, statement, trip, gaveUp)
+    const forLock = this.#interleaver.isWaiting(session.transaction)
+    const timeout = this.#blocked.checkTimeout(blocked, { forLock })
+    if (timeout !== undefined) return this.#dropConnection(session, statement, trip, timeout)
     if (forLock) this.#unblock()
-    this.#waiting.add(blocked, { forLock })
+    this.#blocked.add(blocked, { forLock })
   }
 
   #unblock(): void {
-    this.#waiting.wake(({ session }) => !this.#engine.isWaiting(session.turn))
+    this.#blocked.wake(({ session }) => !this.#interleaver.isWaiting(session.transaction))
   }
 
-  #lose(
+  #dropConnection(
     session: Session,
     statement: Statement,
-    { backUs }: Trip,
-    error = new ConnectionLost(),
+    { responseUs }: RoundTrip,
+    error = new ConnectionLostError(),
   ): void {
-    if (session.isNext(statement)) session.took()
-    session.lost(error)
+    if (session.isNext(statement)) session.dequeue()
+    session.fail(error)
     this.end(session)
     const label = `connection lost ${this.name}`
     const run = (): void => statement.reject(error)
-    this.#schedule.at({ afterUs: backUs, actor: session.client, label, run })
+    this.#scheduler.at({ afterUs: responseUs, actor: session.client, label, run })
   }
 
-  /** Executes a statement, here and now, and tells of the commit if it was one. */
-  #attempt(session: Session, statement: Work): Outcome {
+  /** Attempts a statement immediately, and reports the commit if it causes one. */
+  #attempt(session: Session, statement: Query): AttemptOutcome {
     const { text } = statement
-    const outcome = this.#engine.attemptOrRefuse(session.turn, statement)
-    if ('not' in outcome) return outcome
-    if (traitsOf(text).isOfUser) session.mayHaveChanged = true
+    const outcome = this.#interleaver.attemptOrDeadlock(session.transaction, statement)
+    if ('status' in outcome) return outcome
+    if (classifyStatement(text).isUserStatement) session.mayHaveChanged = true
     if ('error' in outcome) this.#note(text, `failed: ${messageOf(outcome.error)}`)
-    else this.#note(text, `${outcome.answer.rowCount} ${digest(outcome.answer.rows)}`)
-    if (this.isAtRest) this.#ended(text, session, 'answer' in outcome)
+    else this.#note(text, `${outcome.result.rowCount} ${hashRows(outcome.result.rows)}`)
+    if (this.isIdle) this.#onTransactionEnd(text, session, 'result' in outcome)
     return outcome
   }
 
-  /** No transaction is open any more. */
-  #ended(text: string, session: Session, isDone: boolean): void {
+  /** Called when a statement leaves no transaction open on the backend. */
+  #onTransactionEnd(text: string, session: Session, isSuccess: boolean): void {
     const { mayHaveChanged, client } = session
     session.mayHaveChanged = false
     this.#unblock()
-    if (!isDone || (traitsOf(text).commitsNothing && !this.#engine.callsCode(text))) return
+    if (!isSuccess || (classifyStatement(text).commitsNothing && !this.#interleaver.callsWritingRoutine(text))) return
     if (mayHaveChanged) this.#changes += 1
-    this.#committed(this.#commits++, client)
+    this.#onCommit(this.#commits++, client)
   }
 
   #note(text: string, outcome: string): void {
-    this.#schedule.note(this.#actor.name, 'sql', `${traitsOf(text).words} -> ${outcome}`)
+    this.#scheduler.note(this.#actor.name, 'sql', `${classifyStatement(text).summary} -> ${outcome}`)
   }
 }
 
-/** A server's connections, for one process. What is open is a failure where they are lent on, as by `pg`. */
-export function connectionsOf(
+/**
+ * Creates one process's connection pool for a server. See `DatabaseServer.acquire` for
+ * `isUserManaged`.
+ */
+export function createConnectionPool(
   server: DatabaseServer,
   client: Incarnation,
-  { areLentOn }: { readonly areLentOn: boolean },
-): TextConnections {
+  { isUserManaged }: { readonly isUserManaged: boolean },
+): TextConnectionPool {
   let isClosed = false
   return {
     exclusive: false,
     acquire: async (waitMsMax) => {
       if (client.isDead) return never()
-      if (isClosed) throw unreachable(server.name, 'its connections were closed')
-      return server.acquire(client, waitMsMax, areLentOn)
+      if (isClosed) throw unreachableError(server.name, 'the connection pool is closed')
+      return server.acquire(client, waitMsMax, isUserManaged)
     },
     close: async () => {
       isClosed = true
-      // As on PostgreSQL: what is still in use, such as a late rollback, is waited for.
-      // oxlint-disable-next-line no-await-in-loop -- one look after another.
-      while (server.heldBy(client) > 0) await sleep(client.world.timers, CLOSING_MS)
+      // As a real pool does, wait for connections that are still in use, for example by a late
+      // rollback.
+      // oxlint-disable-next-line no-await-in-loop -- This is a polling loop.
+      while (server.countConnections(client) > 0) await sleep(client.world.timers, CLOSE_POLL_MS)
     },
   }
 }
 
-/** Why a process has no connection to the server with this name. */
-function unreachable(name: string, why: string): HoldfastError {
-  return new HoldfastError('HF_DB_UNREACHABLE', { detail: `database of '${name}': ${why}` })
+function unreachableError(name: string, reason: string): HoldfastError {
+  return new HoldfastError('HF_DB_UNREACHABLE', { detail: `cannot connect to the database of '${name}': ${reason}` })
 }

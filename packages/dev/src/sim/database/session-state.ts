@@ -1,24 +1,29 @@
 /**
- * What a session keeps between its transactions, settings and locks, on an engine that has one session for all.
+ * Saves and restores each session's settings and advisory locks on the shared backend.
  *
- * Intuition: a shared desk. Whoever comes next puts away what lies there, and lays out what is his. A lock
- * that is put away is held by a prepared transaction, so that PostgreSQL refuses it to everybody else.
+ * PGlite has one backend session, which all simulated connections share. On each switch, the
+ * outgoing session's state is saved and the incoming session's state is restored. Saved locks are
+ * held by a prepared transaction, so PostgreSQL denies them to other sessions.
  *
  * Invariants:
- *   W1. No statement sees what another session has SET.
- *   W2. What one session has locked, no other can lock, until it is unlocked or the session ends.
+ *   W1. No statement sees a setting that another session has SET.
+ *   W2. No session can acquire another session's lock until it is unlocked or that session ends.
  *
- * Limit: a lock that was taken twice is given back at once. Temporary tables are everybody's.
+ * Limitations: a lock that was acquired twice is released by a single unlock. Temporary tables are
+ * shared by all sessions.
  */
-import type { Run } from './execute.ts'
-import { traitsOf } from './classify-statement.ts'
-import type { Turn, Work } from './transaction-state.ts'
+import type { QueryRunner } from './execute.ts'
+import { classifyStatement } from './classify-statement.ts'
+import type { SessionState, TransactionState, Query } from './transaction-state.ts'
 
-/** Sessions that hold locks at once; each may need one of the places of `max_prepared_transactions`. */
-export const LOCKERS_MAX = 4
+/**
+ * The maximum number of sessions that hold advisory locks at once. Each may use a
+ * `max_prepared_transactions` slot.
+ */
+export const LOCK_HOLDERS_MAX = 4
 
-/** What a statement sets: a name, or the first argument of `set_config`. */
-const NAME = /^\s*(?:re)?set\s+(?:session\s+)?([\w."]+)|\bset_config\s*\(\s*('[^']*')?/i
+/** Matches the name of the setting in SET, RESET or the first argument of `set_config`. */
+const SETTING_NAME = /^\s*(?:re)?set\s+(?:session\s+)?([\w."]+)|\bset_config\s*\(\s*('[^']*')?/i
 
 const RESET = 'reset session authorization; reset role; reset all'
 const UNLOCK = 'select pg_advisory_unlock_all()'
@@ -28,93 +33,90 @@ const LOCKS = `
   from pg_locks where pid = pg_backend_pid() and locktype = 'advisory'
   order by classid, objid, objsubid, mode`
 
-/** What one session has left lying there. */
-export class Belongings {
-  /** By name, the latest last. */
-  readonly settings: Map<string, Work> = new Map()
-  /** The locks that were put away, and the name under which PostgreSQL keeps them. */
-  away: { readonly locks: readonly string[]; readonly as: string } | undefined
-}
+/** Tracks which session's state is on the backend, and switches between sessions. */
+export class SessionStateSwitcher {
+  readonly #run: QueryRunner
+  #current: TransactionState | undefined
+  readonly #lockHolders = new Set<TransactionState>()
+  #gidCount = 0
 
-/** Whose things lie on the engine. */
-export class Desk {
-  readonly #run: Run
-  #whose: Turn | undefined
-  readonly #lockers = new Set<Turn>()
-  #names = 0
-
-  constructor(run: Run) {
+  constructor(run: QueryRunner) {
     this.#run = run
   }
 
-  /** True if somebody may have locks that outlast his transactions. */
-  get hasLockers(): boolean {
-    return this.#lockers.size > 0
+  /** True if any session may hold session-level locks. */
+  get hasLockHolders(): boolean {
+    return this.#lockHolders.size > 0
   }
 
-  /** True if there is no place for the locks of one more. */
-  isFullFor(turn: Turn): boolean {
-    return this.#lockers.size >= LOCKERS_MAX && !this.#lockers.has(turn)
+  /** Returns true if this session would exceed `LOCK_HOLDERS_MAX` by acquiring a lock. */
+  isFullFor(transaction: TransactionState): boolean {
+    return this.#lockHolders.size >= LOCK_HOLDERS_MAX && !this.#lockHolders.has(transaction)
   }
 
-  /** It is this session's turn, or that of somebody who has none. To be called when no transaction is open. */
-  giveTo(turn: Turn | undefined): void {
-    if (this.#whose === turn) return
-    if (this.#whose !== undefined) this.#putAway(this.#whose)
-    this.#whose = turn
-    if (turn !== undefined) this.#layOut(turn.belongings)
+  /** Switches to a session, or to none. Call it while no transaction is open. */
+  switchTo(transaction: TransactionState | undefined): void {
+    if (this.#current === transaction) return
+    if (this.#current !== undefined) this.#save(this.#current)
+    this.#current = transaction
+    if (transaction !== undefined) this.#restore(transaction.sessionState)
   }
 
-  /** The session has executed a statement. What it sets in a transaction counts once that is committed. */
-  did(turn: Turn, work: Work, isInTransaction: boolean): void {
-    const { locksSession, ends, commitsNothing } = traitsOf(work.text)
-    if (locksSession) this.#lockers.add(turn)
+  /**
+   * Records an executed statement. Settings changed in a transaction are recorded when it commits.
+   */
+  record(transaction: TransactionState, query: Query, isInTransaction: boolean): void {
+    const { usesSessionLock, ends, commitsNothing } = classifyStatement(query.text)
+    if (usesSessionLock) this.#lockHolders.add(transaction)
     if (isInTransaction || (ends && commitsNothing)) return
-    const { settings } = turn.belongings
-    const done = turn.state === 'none' ? [work] : turn.deeds.map((deed) => deed.work)
-    for (const each of done.filter(isSetting).flatMap(settingsIn)) {
-      const name = nameIn(each)
+    const { settings } = transaction.sessionState
+    const executed = transaction.state === 'none' ? [query] : transaction.log.map((entry) => entry.query)
+    for (const each of executed.filter(isSetting).flatMap(extractSettings)) {
+      const name = parseSettingName(each)
       settings.delete(name)
       settings.set(name, each)
     }
   }
 
-  /** The session is over, and no transaction of its is open. Gives the names of what PostgreSQL keeps for it. */
-  end(turn: Turn): readonly string[] {
-    if (this.#whose === turn) this.giveTo(undefined)
-    this.#lockers.delete(turn)
-    const { away } = turn.belongings
-    return away === undefined ? [] : [away.as]
+  /**
+   * Ends a session that has no open transaction. Returns the identifiers of the prepared
+   * transactions that hold its locks.
+   */
+  end(transaction: TransactionState): readonly string[] {
+    if (this.#current === transaction) this.switchTo(undefined)
+    this.#lockHolders.delete(transaction)
+    const { savedLocks } = transaction.sessionState
+    return savedLocks === undefined ? [] : [savedLocks.gid]
   }
 
-  /** The database is another one. What lies there is nobody's. */
-  forget(): void {
+  /** Discards all session state after the database has been restored from a snapshot. */
+  reset(): void {
     this.#script(RESET)
     this.#script(UNLOCK)
-    this.#whose = undefined
-    this.#lockers.clear()
+    this.#current = undefined
+    this.#lockHolders.clear()
   }
 
-  #putAway(turn: Turn): void {
-    // PostgreSQL undoes with ROLLBACK what a transaction has set, and not with PREPARE.
-    if (turn.belongings.settings.size > 0 || turn.deeds.some(({ work }) => isSetting(work)))
+  #save(transaction: TransactionState): void {
+    // ROLLBACK reverts a transaction's settings, but PREPARE TRANSACTION does not.
+    if (transaction.sessionState.settings.size > 0 || transaction.log.some(({ query }) => isSetting(query)))
       this.#script(RESET)
-    if (!this.#lockers.has(turn)) return
-    const locks = this.#run({ text: LOCKS, params: [] }).rows.map(argumentsOf)
-    if (locks.length === 0) return void this.#lockers.delete(turn)
-    const as = `hf_locks_${++this.#names}`
+    if (!this.#lockHolders.has(transaction)) return
+    const locks = this.#run({ text: LOCKS, params: [] }).rows.map(formatLockCall)
+    if (locks.length === 0) return void this.#lockHolders.delete(transaction)
+    const gid = `hf_locks_${++this.#gidCount}`
     this.#script(UNLOCK)
-    this.#script(`begin; ${taking(locks, 'xact_')}; prepare transaction '${as}'`)
-    turn.belongings.away = { locks, as }
+    this.#script(`begin; ${buildLockSql(locks, 'xact_')}; prepare transaction '${gid}'`)
+    transaction.sessionState.savedLocks = { locks, gid }
   }
 
-  #layOut(belongings: Belongings): void {
-    const { settings, away } = belongings
-    for (const work of settings.values()) this.#run(work)
-    if (away === undefined) return
-    this.#script(`rollback prepared '${away.as}'`)
-    this.#script(taking(away.locks, ''))
-    belongings.away = undefined
+  #restore(sessionState: SessionState): void {
+    const { settings, savedLocks } = sessionState
+    for (const query of settings.values()) this.#run(query)
+    if (savedLocks === undefined) return
+    this.#script(`rollback prepared '${savedLocks.gid}'`)
+    this.#script(buildLockSql(savedLocks.locks, ''))
+    sessionState.savedLocks = undefined
   }
 
   #script(text: string): void {
@@ -122,27 +124,31 @@ export class Desk {
   }
 }
 
-/** What a script sets before it does anything else. */
-const FIRST = /^(?:\s*(?:re)?set\b[^;]*;)+/i
+/** Matches the SET and RESET statements at the start of a script. */
+const LEADING_SETTINGS = /^(?:\s*(?:re)?set\b[^;]*;)+/i
 
-/** What can be done again: the rest of a script cannot. */
-function settingsIn(work: Work): readonly Work[] {
-  if (!traitsOf(work.text).isScript) return [work]
-  const [text] = FIRST.exec(work.text) ?? []
+/**
+ * Returns the part of a query that can be replayed to restore settings. For a script, that is only
+ * its leading settings.
+ */
+function extractSettings(query: Query): readonly Query[] {
+  if (!classifyStatement(query.text).isScript) return [query]
+  const [text] = LEADING_SETTINGS.exec(query.text) ?? []
   return text === undefined ? [] : [{ text, params: undefined }]
 }
 
-const isSetting = ({ text }: Work): boolean => traitsOf(text).sets
+const isSetting = ({ text }: Query): boolean => classifyStatement(text).changesSettings
 
-function nameIn({ text, params = [] }: Work): string {
-  const [, name, literal] = NAME.exec(text) ?? []
+function parseSettingName({ text, params = [] }: Query): string {
+  const [, name, literal] = SETTING_NAME.exec(text) ?? []
   return (name ?? literal ?? String(params[0])).toLowerCase()
 }
 
-/** How a lock is taken: `shared(1, 2)`. */
-function argumentsOf({ space, id, kind, mode }: Record<string, unknown>): string {
+/** Formats the end of the function call that acquires a lock, such as `_shared(1, 2)`. */
+function formatLockCall({ space, id, kind, mode }: Record<string, unknown>): string {
   const [high, low] = [BigInt(String(space)), BigInt(String(id))]
-  // One number of 64 bits, or two of 32; either is signed, and its halves are not.
+  // The key is one signed 64-bit integer or two signed 32-bit integers, but `pg_locks` shows
+  // unsigned halves.
   const key =
     kind === 1
       ? BigInt.asIntN(64, (high << 32n) | low)
@@ -150,6 +156,6 @@ function argumentsOf({ space, id, kind, mode }: Record<string, unknown>): string
   return `${mode === 'ShareLock' ? '_shared' : ''}(${key})`
 }
 
-function taking(locks: readonly string[], scope: 'xact_' | ''): string {
+function buildLockSql(locks: readonly string[], scope: 'xact_' | ''): string {
   return `select ${locks.map((lock) => `pg_advisory_${scope}lock${lock}`).join()}`
 }

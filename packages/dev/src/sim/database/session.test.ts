@@ -3,16 +3,16 @@ import { test } from 'node:test'
 import type { Incarnation } from '../process/process.ts'
 import type { DatabaseServer } from './server.ts'
 import { Session, type TextConnection } from './session.ts'
-import { ConnectionLost } from './statement.ts'
+import { ConnectionLostError } from './statement.ts'
 
-test('a connection that breaks while it is being opened does not come alive afterwards', async () => {
+test('a connection that breaks while it is opening stays broken', async () => {
   let connection: TextConnection | undefined
-  // Nothing of them is reached, for nothing is sent.
+  // The test sends nothing, so the server and client are never used.
   const [server, client] = [{} as DatabaseServer, {} as Incarnation]
-  const opened = (each: TextConnection): void => void (connection = each)
-  const session = new Session(server, client, opened, { isLentOn: false })
+  const onOpen = (each: TextConnection): void => void (connection = each)
+  const session = new Session(server, client, onOpen, { isUserManaged: false })
 
-  session.lost(new ConnectionLost())
+  session.fail(new ConnectionLostError())
   session.open()
 
   await assert.rejects(async () => connection?.query('select 1'), /terminated unexpectedly/)

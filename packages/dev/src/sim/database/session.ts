@@ -1,95 +1,102 @@
 /**
- * One session of a simulated database server: a process's turn at it.
+ * One connection to a simulated database server.
  *
  * Invariants:
- *   S1. Statements of one session take effect in the order in which they were sent.
- *   S2. Once the session has ended, nothing that was sent over it takes effect any more, but perhaps
- *       the one statement that was under way at that moment (which `cutOff` gives to the server), and what
- *       was sent together with it.
+ *   S1. A session's statements take effect in the order in which they were sent.
+ *   S2. After a session ends, none of its statements take effect, except possibly the one in flight
+ *       (which `terminate` returns to the server) and those pipelined with it.
  */
-import type { Rows, RowShape, Connection, Connections } from 'holdfast/internal'
+import type { Rows, RowMode, Connection, ConnectionPool } from 'holdfast/internal'
 import { never } from '../current-process.ts'
 import type { Incarnation } from '../process/process.ts'
-import type { Texts } from './postgres.ts'
-import type { DatabaseServer } from './server.ts'
+import type { TextResult } from './postgres.ts'
 import type { Statement } from './statement.ts'
-import { Turn, type Work } from './transaction-state.ts'
+import { TransactionState, type Query } from './transaction-state.ts'
 
-const NOTHING: Rows<unknown> = { rows: [], rowCount: 0 }
+const EMPTY_RESULT: Rows<unknown> = { rows: [], rowCount: 0 }
 
 type Phase =
-  | { readonly is: 'waiting' }
-  | { readonly is: 'open' }
-  | { readonly is: 'ended'; readonly because: Error | 'released' }
+  | { readonly kind: 'waiting' }
+  | { readonly kind: 'open' }
+  | { readonly kind: 'ended'; readonly reason: Error | 'released' }
 
-/** A connection that also gives rows as the server writes them. */
+/** A connection that can also return rows in PostgreSQL's text format. */
 export interface TextConnection extends Connection {
-  /** What a statement gives; without parameters, there may be several. */
-  texts(text: string, params: readonly unknown[] | undefined): Promise<readonly Texts[]>
-  /** Settled once the connection is lost. */
+  /** Returns one result per statement. Text without parameters may contain several statements. */
+  texts(text: string, params: readonly unknown[] | undefined): Promise<readonly TextResult[]>
+  /** Resolves when the connection is lost. */
   readonly broken: Promise<void>
 }
 
-/** Reads the answer to a statement of which the shape is `texts`. */
-export function textsOf({ params }: Pick<Work, 'params'>, answer: Rows<unknown>): readonly Texts[] {
-  // That is what the shape asks for: the rows of a script are what each of its statements gave.
-  return (params === undefined ? answer.rows : [answer]) as readonly Texts[]
+/** Converts the result of a query with the shape `texts` to one result per statement. */
+export function toTextResults({ params }: Pick<Query, 'params'>, result: Rows<unknown>): readonly TextResult[] {
+  // With this shape, each row of a script's result is the result of one statement.
+  return (params === undefined ? result.rows : [result]) as readonly TextResult[]
 }
 
-/** A server's connections, for one process. */
-export interface TextConnections extends Connections {
+/** One process's pool of connections to a server. */
+export interface TextConnectionPool extends ConnectionPool {
   acquire(waitMsMax: number): Promise<TextConnection>
 }
 
-/** A connection as its client has it, and what the server knows of it. */
+/** The part of the database server that a session uses. */
+export interface SessionServer {
+  readonly isPipelined: boolean
+  send(session: Session, statement: Statement): void
+  end(session: Session): void
+}
+
+/** A client's connection, together with the server's state for it. */
 export class Session implements TextConnection {
   readonly client: Incarnation
-  readonly turn: Turn = new Turn()
-  /** True once its transaction said something that may have changed a table of the user's. */
+  readonly transaction: TransactionState = new TransactionState()
+  /** True once the transaction has run a statement that may have changed an application table. */
   mayHaveChanged = false
-  /** True if its process lends it on, as `pg` does. */
-  readonly isLentOn: boolean
+  /** True if application code manages the connection, as with a `pg` client. */
+  readonly isUserManaged: boolean
   openedAtUs = 0
-  /** Absent where the server is one that takes statements one by one. */
-  readonly together?: NonNullable<Connection['together']>
-  readonly #server: DatabaseServer
-  readonly #opened: (connection: TextConnection) => void
-  readonly #underWay: Statement[] = []
+  /** Absent if the server does not support pipelining. */
+  readonly runPipelined?: NonNullable<Connection['runPipelined']>
+  readonly #server: SessionServer
+  readonly #onOpen: (connection: TextConnection) => void
+  readonly #inFlight: Statement[] = []
   readonly #broken = Promise.withResolvers<void>()
-  #phase: Phase = { is: 'waiting' }
+  #phase: Phase = { kind: 'waiting' }
   #busyUntilUs = 0
 
   constructor(
-    server: DatabaseServer,
+    server: SessionServer,
     client: Incarnation,
-    opened: (connection: TextConnection) => void,
-    { isLentOn }: { readonly isLentOn: boolean },
+    onOpen: (connection: TextConnection) => void,
+    { isUserManaged }: { readonly isUserManaged: boolean },
   ) {
     this.#server = server
     this.client = client
-    this.isLentOn = isLentOn
-    this.#opened = opened
-    const fly: Session['together'] = async (statements) => this.#fly(statements.map(workOf))
-    if (server.isPipelined) this.together = fly
+    this.isUserManaged = isUserManaged
+    this.#onOpen = onOpen
+    const sendPipeline: Session['runPipelined'] = async (statements) => this.#sendPipeline(statements.map(toQuery))
+    if (server.isPipelined) this.runPipelined = sendPipeline
   }
 
-  /** It is this session's turn. One that broke meanwhile stays broken, as its client will hear. */
+  /**
+   * Hands the connection to the client. A connection that broke while it was opening stays broken.
+   */
   open(): void {
-    if (this.#phase.is === 'waiting') this.#phase = { is: 'open' }
-    this.#opened(this)
+    if (this.#phase.kind === 'waiting') this.#phase = { kind: 'open' }
+    this.#onOpen(this)
   }
 
   async query<Row = Record<string, unknown>>(
     text: string,
     params: readonly unknown[] = [],
-    shape?: RowShape,
+    shape?: RowMode,
   ): Promise<Rows<Row>> {
-    // What a row is, is the caller's claim about its own statement, as with every driver.
+    // As with any driver, the row type is the caller's unchecked claim.
     return (await this.#send({ text, params, shape })) as Rows<Row>
   }
 
-  async texts(text: string, params: readonly unknown[] | undefined): Promise<readonly Texts[]> {
-    return textsOf({ params }, await this.#send({ text, params, shape: 'texts' }))
+  async texts(text: string, params: readonly unknown[] | undefined): Promise<readonly TextResult[]> {
+    return toTextResults({ params }, await this.#send({ text, params, shape: 'texts' }))
   }
 
   get broken(): Promise<void> {
@@ -101,99 +108,99 @@ export class Session implements TextConnection {
   }
 
   release({ broken }: { readonly broken: boolean }): void {
-    if (this.client.isDead || this.#phase.is !== 'open') return
-    if (this.isLentOn && !broken && this.turn.state !== 'none')
-      return this.client.failed(new Error('a connection is given back with its transaction open'))
-    // A server rolls back what a session left open, whether it ended well or not.
+    if (this.client.isDead || this.#phase.kind !== 'open') return
+    if (this.isUserManaged && !broken && this.transaction.state !== 'none')
+      return this.client.onUncaughtError(new Error('a connection was released with an open transaction'))
+    // The server rolls back any transaction that the session left open.
     this.#server.end(this)
   }
 
-  /** When the next statement can reach the server, if its way there takes `tripUs`. */
-  busyUntil(nowUs: number, tripUs: number): number {
+  /** Returns when the next statement reaches the server, given a one-way latency of `tripUs`. */
+  nextArrivalUs(nowUs: number, tripUs: number): number {
     return Math.max(nowUs, this.#busyUntilUs) + tripUs
   }
 
-  /** Remembers a statement that left, and when its reply will be back. */
-  sent(statement: Statement, backAtUs: number): void {
-    this.#underWay.push(statement)
+  /** Records a sent statement and the time at which its response will arrive. */
+  enqueue(statement: Statement, backAtUs: number): void {
+    this.#inFlight.push(statement)
     this.#busyUntilUs = backAtUs
   }
 
-  /** True while the statement, which has reached the server, is still to be executed. */
-  awaits(statement: Statement): boolean {
-    return this.#phase.is === 'open' && this.#underWay.includes(statement)
+  /** Returns true if the statement has yet to be executed and the session is open. */
+  isPending(statement: Statement): boolean {
+    return this.#phase.kind === 'open' && this.#inFlight.includes(statement)
   }
 
-  /** True if it is this statement's turn within the session. */
+  /** Returns true if the statement is first in the session's queue. */
   isNext(statement: Statement): boolean {
-    return this.#underWay[0] === statement
+    return this.#inFlight[0] === statement
   }
 
-  /** What was sent together with a statement that succeeded is at the head. */
-  goesOnWith(statement: Statement): void {
-    this.#underWay.unshift(statement)
+  /** Puts the next statement of a pipeline at the head of the queue. */
+  continuePipeline(statement: Statement): void {
+    this.#inFlight.unshift(statement)
   }
 
-  /** The statement at the head is executed now. */
-  took(): void {
-    this.#underWay.shift()
+  /** Removes the first statement from the queue so that it can be executed. */
+  dequeue(): void {
+    this.#inFlight.shift()
   }
 
-  /** It could not be executed after all. */
-  putBack(statement: Statement): void {
-    this.#underWay.unshift(statement)
+  /** Returns a statement that could not be executed to the head of the queue. */
+  requeue(statement: Statement): void {
+    this.#inFlight.unshift(statement)
   }
 
-  /** Ends the session and gives what was under way at that moment. */
-  cutOff(): Statement | undefined {
-    const [next] = this.#underWay
-    if (this.#phase.is !== 'ended') this.#phase = { is: 'ended', because: 'released' }
-    const cutOff = this.#underWay.splice(0)
-    // The dead hear of nothing.
-    if (!this.client.isDead) for (const statement of cutOff) statement.reject(released())
+  /** Ends the session and returns the first statement that was in flight. */
+  terminate(): Statement | undefined {
+    const [next] = this.#inFlight
+    if (this.#phase.kind !== 'ended') this.#phase = { kind: 'ended', reason: 'released' }
+    const pending = this.#inFlight.splice(0)
+    // Promises of a crashed process must never settle.
+    if (!this.client.isDead) for (const statement of pending) statement.reject(releasedError())
     return next
   }
 
-  /** The connection broke: whatever else is sent over it fails with this error. */
-  lost(error: Error): void {
-    for (const statement of this.#underWay.splice(0)) statement.reject(error)
-    this.#phase = { is: 'ended', because: error }
+  /** Breaks the connection. Pending and future statements fail with `error`. */
+  fail(error: Error): void {
+    for (const statement of this.#inFlight.splice(0)) statement.reject(error)
+    this.#phase = { kind: 'ended', reason: error }
     this.#broken.resolve()
   }
 
-  async #send(work: Work): Promise<Rows<unknown>> {
-    const [rows = NOTHING] = await this.#fly<unknown>([work])
+  async #send(query: Query): Promise<Rows<unknown>> {
+    const [rows = EMPTY_RESULT] = await this.#sendPipeline<unknown>([query])
     return rows
   }
 
-  /** Sends all of them in one trip. */
-  #fly<Row>(works: readonly Work[]): Promise<readonly Rows<Row>[]> {
+  /** Sends the queries in one round trip. */
+  #sendPipeline<Row>(queries: readonly Query[]): Promise<readonly Rows<Row>[]> {
     if (this.client.isDead) return never()
     const phase = this.#phase
-    if (phase.is === 'ended') {
-      return Promise.reject(phase.because === 'released' ? released() : phase.because)
+    if (phase.kind === 'ended') {
+      return Promise.reject(phase.reason === 'released' ? releasedError() : phase.reason)
     }
     const { promise, resolve, reject } = Promise.withResolvers<readonly Rows<Row>[]>()
-    const landed: Rows<Row>[] = []
-    const answered = (answer: Rows<unknown>): void => {
-      // What a row is, is the caller's claim about its own statement, as with every driver.
-      landed.push(answer as Rows<Row>)
-      if (landed.length === works.length) resolve(landed)
+    const results: Rows<Row>[] = []
+    const onResult = (result: Rows<unknown>): void => {
+      // As with any driver, the row type is the caller's unchecked claim.
+      results.push(result as Rows<Row>)
+      if (results.length === queries.length) resolve(results)
     }
-    const first = works.reduceRight<Statement | undefined>(
-      (next, work) => ({ ...work, next, resolve: answered, reject }),
+    const first = queries.reduceRight<Statement | undefined>(
+      (next, query) => ({ ...query, next, resolve: onResult, reject }),
       undefined,
     )
-    if (first === undefined) resolve(landed)
+    if (first === undefined) resolve(results)
     else this.#server.send(this, first)
     return promise
   }
 }
 
-function workOf({ text, params, shape }: Pick<Work, 'text' | 'shape'> & Partial<Work>): Work {
+function toQuery({ text, params, shape }: Pick<Query, 'text' | 'shape'> & Partial<Query>): Query {
   return { text, params, shape }
 }
 
-function released(): Error {
-  return new Error('the connection was given back before the statement ended')
+function releasedError(): Error {
+  return new Error('the connection was released before the statement completed')
 }

@@ -1,90 +1,100 @@
 /**
- * What transactions of REPEATABLE READ see, kept while others have the engine.
+ * Preserves the MVCC snapshots of suspended REPEATABLE READ transactions.
  *
- * Intuition: PostgreSQL keeps old rows for as long as anybody may look at them, and a transaction can begin with
- * a snapshot that another one has exported. The other one may be itself, a moment ago: what it saw is written
- * as an export of the very transaction that is about to begin, which then sees the past, and is refused with
- * 40001 where it wants to change what others have changed since.
+ * PostgreSQL retains old row versions while any transaction may need them, and lets a transaction
+ * import a snapshot that another has exported. This module writes the saved snapshot as an export
+ * file that names the transaction about to begin as its exporter. After importing it, the resumed
+ * transaction sees its original data and gets 40001 if it updates a row that has changed since.
  *
  * Invariants:
- *   P1. Nothing that a transaction may still look at is cleaned away: a transaction that is older than all of
- *       their snapshots, and has done nothing, stays open as long as one of them does (the pin).
- *   P2. What was under way when a snapshot was taken is not in it, whatever became of it.
+ *   P1. Vacuum removes nothing that a suspended transaction may still read. An empty prepared
+ *       transaction (the pin), older than all saved snapshots, stays open while any of them is
+ *       needed.
+ *   P2. A transaction that was in progress when a snapshot was taken is invisible in it, whatever
+ *       its outcome.
  *
  * Source: ExportSnapshot and ImportSnapshot in PostgreSQL's snapmgr.c.
  */
-import type { Run } from './execute.ts'
-import type { Turn } from './transaction-state.ts'
+import type { QueryRunner } from './execute.ts'
+import type { TransactionState } from './transaction-state.ts'
 
-/** The name of a snapshot is made of digits, A to F and dashes. */
-const NAME = '0-0'
+/** A snapshot identifier may contain only digits, the letters A to F and dashes. */
+const SNAPSHOT_ID = '0-0'
 const PIN = 'hf_pin'
 
-/** Keeps snapshots on one engine. */
-export class Snapshots {
-  readonly #run: Run
-  readonly #holders = new Set<Turn>()
+/** Saves and restores MVCC snapshots on one backend. */
+export class MvccSnapshots {
+  readonly #run: QueryRunner
+  readonly #holders = new Set<TransactionState>()
   #isPinned = false
-  #folder: string | undefined
+  #dataDirectory: string | undefined
 
-  constructor(run: Run) {
+  constructor(run: QueryRunner) {
     this.#run = run
   }
 
-  /** From now on its snapshot can be kept. To be called before it begins, when no transaction is open. */
-  hold(turn: Turn): void {
-    this.#holders.add(turn)
+  /**
+   * Ensures that the transaction's snapshot can be preserved. Call it before the transaction
+   * begins, while none is open.
+   */
+  hold(transaction: TransactionState): void {
+    this.#holders.add(transaction)
     if (this.#isPinned) return
     this.#script('begin')
-    this.#ask('select pg_current_xact_id()')
+    this.#queryValue('select pg_current_xact_id()')
     this.#script(`prepare transaction '${PIN}'`)
     this.#isPinned = true
   }
 
-  /** True if something older than whatever begins now keeps PostgreSQL from cleaning up. */
+  /** True if the pin exists, so that any snapshot taken from now on is protected from vacuum. */
   get isPinned(): boolean {
     return this.#isPinned
   }
 
-  /** Its transaction is over. */
-  release(turn: Turn): void {
-    this.#holders.delete(turn)
+  /** Records that a transaction has ended. */
+  release(transaction: TransactionState): void {
+    this.#holders.delete(transaction)
   }
 
-  /** True if PostgreSQL keeps old rows for nobody. */
-  get isLeft(): boolean {
+  /** True if the pin exists but no transaction needs it. */
+  get isPinUnused(): boolean {
     return this.#isPinned && this.#holders.size === 0
   }
 
-  /** Lets PostgreSQL clean up behind those who are gone. To be called when no transaction is open. */
-  clearUp(): void {
-    if (!this.isLeft) return
+  /** Removes the pin if it is unused. Call it while no transaction is open. */
+  removeUnusedPin(): void {
+    if (!this.isPinUnused) return
     this.#script(`rollback prepared '${PIN}'`)
     this.#isPinned = false
   }
 
-  /** The database is another one, without a pin. */
-  forget(): void {
+  /**
+   * Discards all state after the database has been restored from a database snapshot, which has no
+   * pin.
+   */
+  reset(): void {
     this.#holders.clear()
     this.#isPinned = false
   }
 
-  /** What the open transaction sees. */
-  taken(): string {
-    return this.#ask('select pg_current_snapshot()::text as seen')
+  /** Returns the snapshot of the open transaction. */
+  capture(): string {
+    return this.#queryValue('select pg_current_snapshot()::text as seen')
   }
 
   /**
-   * Writes a snapshot down for the transaction that begins next. To be called immediately before.
-   * What was older than all that is under way now had been kept, and was undone: nothing of it can be seen.
+   * Writes an export file for the next transaction. Call it immediately before that transaction
+   * begins. Raising `xmin` to the oldest running transaction is safe, because any older ones in the
+   * snapshot were prepared and then rolled back.
    */
-  write(snapshot: string): void {
-    const [xmin = '', xmax = '', underWay = ''] = snapshot.split(':')
-    const xids = underWay.split(',').filter((xid) => xid !== '')
-    // `sof`: parts of transactions are looked up, not listed.
+  exportSnapshot(snapshot: string): void {
+    const [xmin = '', xmax = '', inProgress = ''] = snapshot.split(':')
+    const xids = inProgress.split(',').filter((xid) => xid !== '')
+    // `sof:1` marks the subtransaction list as overflowed, so PostgreSQL looks subtransactions up
+    // instead.
     const lines = [`xmax:${xmax}`, `xcnt:${xids.length}`]
     lines.push(...xids.map((xid) => `xip:${xid}`), 'sof:1', 'rec:0')
-    this.#folder ??= this.#ask(`select current_setting('data_directory') as folder`)
+    this.#dataDirectory ??= this.#queryValue(`select current_setting('data_directory') as folder`)
     this.#script(`
       copy (
         select line from unnest(
@@ -95,19 +105,21 @@ export class Snapshots {
           || ('xmin:' || greatest('${xmin}'::xid8, pg_snapshot_xmin(pg_current_snapshot())))
           || '{${lines.join()}}'::text[]
         ) with ordinality as file (line, number) order by number
-      ) to '${this.#folder}/pg_snapshots/${NAME}'`)
+      ) to '${this.#dataDirectory}/pg_snapshots/${SNAPSHOT_ID}'`)
   }
 
-  /** Gives the open transaction, which has not read anything, what was written down. */
-  read(): void {
-    this.#script(`set transaction snapshot '${NAME}'`)
+  /**
+   * Imports the exported snapshot into the open transaction, which must not have read anything yet.
+   */
+  importSnapshot(): void {
+    this.#script(`set transaction snapshot '${SNAPSHOT_ID}'`)
   }
 
   #script(text: string): void {
     this.#run({ text, params: undefined })
   }
 
-  #ask(text: string): string {
+  #queryValue(text: string): string {
     const [row = {}] = this.#run({ text, params: [] }).rows
     return String(Object.values(row)[0])
   }

@@ -1,68 +1,70 @@
 /**
- * Errors that a healthy PostgreSQL may answer with at any time, and that the engine of the simulation
- * never gives by itself: it has no other writers to wait for, no disk to fill, no primary to lose.
+ * The errors that the `sql-error` fault injects.
  *
- * The error is raised by the engine, in the statement's place, so that a transaction that it strikes
- * is as failed as it would be.
+ * A healthy PostgreSQL server can return these errors at any time. PGlite never does, because it
+ * has no concurrent writers, no disk to fill and no primary to lose. The error is raised inside
+ * PostgreSQL in place of the statement, so the transaction really aborts.
  *
  * Invariants:
- *   Q1. A statement that only reads gets only what readers get; what ends a transaction gets none.
+ *   Q1. A read gets only errors that reads can get. Transaction control statements get none.
  */
 
-/** What may be answered, in place of a statement. */
-export interface Injected {
+/** An error that can be raised in place of a statement. */
+export interface InjectedError {
   readonly code: string
   readonly message: string
-  /** Readers get it, too. */
-  readonly forReaders: boolean
+  /** True if read-only statements can get this error too. */
+  readonly affectsReads: boolean
 }
 
-/** Two transactions wait for each other. */
-export const DEADLOCK: Injected = {
+/** The error for two transactions that wait for each other. */
+export const DEADLOCK: InjectedError = {
   code: '40P01',
   message: 'deadlock detected',
-  forReaders: false,
+  affectsReads: false,
 }
 
-/** A transaction that must not see what others change wants to change the same. */
-export const CONFLICT: Injected = {
+/** The error for a transaction that conflicts with a concurrent update at its isolation level. */
+export const SERIALIZATION_FAILURE: InjectedError = {
   code: '40001',
   message: 'could not serialize access due to concurrent update',
-  forReaders: false,
+  affectsReads: false,
 }
 
-const INJECTED: readonly Injected[] = [
+const INJECTED_ERRORS: readonly InjectedError[] = [
   DEADLOCK,
-  { code: '55P03', message: 'canceling statement due to lock timeout', forReaders: false },
-  { code: '25006', message: 'cannot write in a read-only transaction', forReaders: false },
-  { code: '53100', message: 'could not extend file: No space left on device', forReaders: false },
+  { code: '55P03', message: 'canceling statement due to lock timeout', affectsReads: false },
+  { code: '25006', message: 'cannot write in a read-only transaction', affectsReads: false },
+  { code: '53100', message: 'could not extend file: No space left on device', affectsReads: false },
   {
     code: '57014',
     message: 'canceling statement due to statement timeout',
-    forReaders: true,
+    affectsReads: true,
   },
   {
     code: '40001',
     message: 'canceling statement due to conflict with recovery',
-    forReaders: true,
+    affectsReads: true,
   },
 ]
 
 const CONTROL = /^\s*(?:begin|start|set|savepoint|release|commit|end|rollback|abort)\b/i
 const WRITES = /\b(?:insert|update|delete|merge|truncate|create|alter|drop|lock)\b/i
 
-/** The errors that may be answered in place of this statement. */
-export function errorsInsteadOf(text: string): readonly Injected[] {
+/** Returns the errors that can be raised in place of this statement. */
+export function listInjectableErrors(text: string): readonly InjectedError[] {
   if (CONTROL.test(text)) return []
-  return WRITES.test(text) ? INJECTED : INJECTED.filter(({ forReaders }) => forReaders)
+  return WRITES.test(text) ? INJECTED_ERRORS : INJECTED_ERRORS.filter(({ affectsReads }) => affectsReads)
 }
 
-/** True if the simulation raised this error. PostgreSQL words its own 25006 differently. */
+/**
+ * Returns true if the simulator raised this error. PostgreSQL's own 25006 has a different message.
+ */
 export function isInjected(error: unknown): boolean {
-  return error instanceof Error && INJECTED.some(({ message }) => message === error.message)
+  return error instanceof Error && INJECTED_ERRORS.some(({ message }) => message === error.message)
 }
 
-/** The statement that fails so. */
-export function raising({ code, message }: Injected): string {
+/** Builds a statement that raises the error. */
+export function buildRaiseSql({ code, message }: InjectedError): string {
   return `do $$ begin raise exception '${message}' using errcode = '${code}'; end $$`
 }

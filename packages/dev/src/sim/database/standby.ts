@@ -1,43 +1,48 @@
 /**
- * Asynchronous replication: a standby that lags behind, and takes over without what it had not heard of.
+ * Simulates failover to an asynchronous standby, which loses the commits that it has not received.
  *
- * Intuition: a picture of the database is a standby that has replayed everything up to now and nothing more.
- * The primary goes on and acknowledges commits; when it dies, the picture is all that is left.
+ * A database snapshot stands for a standby that has replayed everything up to that moment. The
+ * primary continues to acknowledge commits. At failover, the snapshot is restored.
  *
  * Invariants:
- *   A1. What is lost is the last commits, all of them acknowledged within the lag; nothing before them is.
- *   A2. Every session breaks, and what it had under way takes no effect.
- *   A3. At most one failover of a database is under way, and until it is over nothing is finished.
+ *   A1. Only the latest commits are lost: those acknowledged within the replication lag.
+ *   A2. Every connection breaks, and its in-flight statements have no effect.
+ *   A3. A database has at most one failover in progress, and the run does not finish until it
+ *       completes.
  */
 import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 import type { DatabaseServer } from './server.ts'
 
-/** How long a promotion takes, in µs: the clients wait for a connection meanwhile. */
+/** The duration of a promotion, in microseconds. Clients wait for a connection during this time. */
 const PROMOTION_US = 200_000
 
-/** How long a standby waits for the primary to be between two transactions, in µs. */
-const MOMENT_US = 200
+/** How often a standby checks whether the primary is between transactions, in microseconds. */
+const POLL_US = 200
 
-/** What standbys need of their world. */
-export interface Site {
+/** The parts of the simulation that standbys use. */
+export interface StandbyContext {
   readonly servers: ReadonlyMap<string, DatabaseServer>
-  readonly schedule: Schedule
-  /** Hears that a database went back in time. */
-  readonly promoted: (name: string) => void
+  readonly scheduler: Scheduler
+  /** Called after a database has been restored to its standby's state. */
+  readonly onPromote: (name: string) => void
 }
 
-/** The standbys that a scenario declares. @throws HF_CONFIG_INVALID if there is no such database */
-export function standbysOf(
+/**
+ * Creates the standbys that a scenario declares.
+ *
+ * @throws HF_CONFIG_INVALID if a standby names an unknown database.
+ */
+export function createStandbys(
   declared: Readonly<Record<string, Duration>>,
-  site: Site,
+  context: StandbyContext,
 ): readonly Standby[] {
   return Object.entries(declared).map(([name, lag]) => {
-    const server = site.servers.get(name)
-    if (server !== undefined) return new Standby(server, durationMs(lag), site)
-    const known = [...site.servers.keys()].join(', ')
+    const server = context.servers.get(name)
+    if (server !== undefined) return new Standby(server, durationMs(lag), context)
+    const known = [...context.servers.keys()].join(', ')
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `standby names '${name}', and no database is called so; there are ${known}`,
+      detail: `standby: unknown database '${name}'. Valid databases: ${known}`,
     })
   })
 }
@@ -45,55 +50,55 @@ export function standbysOf(
 /** The standby of one database. */
 export class Standby {
   readonly name: string
-  /** How far it is behind at most, in ms. */
+  /** The maximum replication lag. */
   readonly lagMsMax: number
   readonly #server: DatabaseServer
-  readonly #site: Site
-  #isUnderWay = false
+  readonly #context: StandbyContext
+  #isFailingOver = false
 
-  constructor(server: DatabaseServer, lagMsMax: number, site: Site) {
+  constructor(server: DatabaseServer, lagMsMax: number, context: StandbyContext) {
     this.name = server.name
     this.lagMsMax = lagMsMax
     this.#server = server
-    this.#site = site
+    this.#context = context
   }
 
-  /** True from the moment at which it falls behind until it is the primary. */
-  get isUnderWay(): boolean {
-    return this.#isUnderWay
+  /** True from when the standby starts to lag until it has become the primary. */
+  get isFailingOver(): boolean {
+    return this.#isFailingOver
   }
 
-  /** Falls behind from now on, and takes over after `lagMs`. */
+  /** Stops replication now and promotes the standby after `lagMs`. */
   failOver(lagMs: number): void {
-    if (this.#isUnderWay) return
-    this.#isUnderWay = true
-    this.#fallBehind(lagMs)
+    if (this.#isFailingOver) return
+    this.#isFailingOver = true
+    this.#startLag(lagMs)
   }
 
-  #fallBehind(lagMs: number): void {
+  #startLag(lagMs: number): void {
     const run = async (): Promise<void> => {
-      if (!this.#server.isAtRest) return this.#fallBehind(lagMs)
+      if (!this.#server.isIdle) return this.#startLag(lagMs)
       const { commits } = this.#server
-      const goBack = await this.#server.remembered()
-      const promote = async (): Promise<void> => this.#promote(goBack, commits)
+      const restore = await this.#server.takeSnapshot()
+      const promote = async (): Promise<void> => this.#promote(restore, commits)
       this.#at(lagMs * 1_000, 'promote the standby', promote)
     }
-    this.#at(MOMENT_US, 'the standby falls behind', run)
+    this.#at(POLL_US, 'the standby falls behind', run)
   }
 
-  async #promote(goBack: () => Promise<void>, commitsThen: number): Promise<void> {
-    const lost = this.#server.commits - commitsThen
-    this.#site.schedule.note(`db:${this.name}`, 'failover', `the last ${lost} commits are lost`)
-    this.#server.breakAll()
-    await goBack()
-    this.#site.promoted(this.name)
+  async #promote(restore: () => Promise<void>, replicatedCommits: number): Promise<void> {
+    const lost = this.#server.commits - replicatedCommits
+    this.#context.scheduler.note(`db:${this.name}`, 'failover', `the last ${lost} commits were lost`)
+    this.#server.disconnectAll()
+    await restore()
+    this.#context.onPromote(this.name)
     this.#at(PROMOTION_US, 'the standby is the primary', () => {
-      this.#server.takeConnections()
-      this.#isUnderWay = false
+      this.#server.acceptConnections()
+      this.#isFailingOver = false
     })
   }
 
-  #at(afterUs: number, what: string, run: () => void | Promise<void>): void {
-    this.#site.schedule.at({ afterUs, label: `${what} ${this.name}`, run })
+  #at(afterUs: number, label: string, run: () => void | Promise<void>): void {
+    this.#context.scheduler.at({ afterUs, label: `${label} ${this.name}`, run })
   }
 }

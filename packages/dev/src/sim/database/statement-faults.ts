@@ -1,53 +1,60 @@
 /**
- * What may befall a statement, and how likely, by what it does: a commit matters most.
+ * Chooses the faults that can affect a statement and weights them by what it does. Commits have the
+ * highest weight.
  */
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 import type { Faults } from '../faults/fault.ts'
-import { CONFLICT, raising } from './sql-error.ts'
-import { traitsOf } from './classify-statement.ts'
-import type { Work } from './transaction-state.ts'
+import { SERIALIZATION_FAILURE, buildRaiseSql } from './sql-error.ts'
+import { classifyStatement } from './classify-statement.ts'
+import type { Query } from './transaction-state.ts'
 
-/** A commit is this much likelier to lose its connection than another statement. */
+/** How many times more likely a commit is to lose its connection than another statement. */
 const COMMIT_WEIGHT = 4
 
-/** How likely a process falls asleep while it sends a statement, of which there are many. */
+/**
+ * The weight of a process pause while sending a statement. It is low because statements are
+ * frequent.
+ */
 const PAUSE_WEIGHT = { write: 0.7, other: 0.05 }
 
-/** Beside other statements: how likely the connection is lost. */
-export function weightOfLoss({ text }: Pick<Work, 'text'>): number {
-  return traitsOf(text).commits ? COMMIT_WEIGHT : 1
+/** Returns the weight of a connection loss at this statement, relative to other statements. */
+export function connectionLossWeight({ text }: Pick<Query, 'text'>): number {
+  return classifyStatement(text).commits ? COMMIT_WEIGHT : 1
 }
 
-/** Beside other messages: how likely the process falls asleep while it sends this. */
-export function weightOfPause({ text }: Pick<Work, 'text'>): number {
-  const { writes, commits } = traitsOf(text)
+/**
+ * Returns the weight of a process pause while sending this statement, relative to other messages.
+ */
+export function pauseWeight({ text }: Pick<Query, 'text'>): number {
+  const { writes, commits } = classifyStatement(text)
   return PAUSE_WEIGHT[writes || commits ? 'write' : 'other']
 }
 
-/** A COMMIT that fails has ended its transaction. */
-const REFUSED_COMMIT: Work = { text: `rollback; ${raising(CONFLICT)}`, params: undefined }
+/** A failed COMMIT ends its transaction, so this rolls back before it raises the error. */
+const FAILED_COMMIT: Query = { text: `rollback; ${buildRaiseSql(SERIALIZATION_FAILURE)}`, params: undefined }
 
 /**
- * What is executed in the place of a server's nth statement, if that is to fail. That a transaction that is
- * SERIALIZABLE must not have been is often found out at its COMMIT.
+ * Returns the query to run in place of a statement if an `sql-error` fault fires for it. A
+ * SERIALIZABLE transaction can also fail at COMMIT, where PostgreSQL often detects serialization
+ * failures.
  */
-export function failingInstead(
-  { text }: Pick<Work, 'text'>,
-  nth: {
-    readonly isStrict: boolean
+export function chooseErrorQuery(
+  { text }: Pick<Query, 'text'>,
+  context: {
+    readonly isSerializable: boolean
     readonly faults: Faults
     readonly seed: number
     readonly server: string
     readonly ordinal: number
   },
-): Work | undefined {
-  const { faults, seed, server, ordinal, isStrict } = nth
-  const { errors, commits } = traitsOf(text)
-  if (commits && isStrict) {
-    return faults.fires('sql-error', server, ordinal) ? REFUSED_COMMIT : undefined
+): Query | undefined {
+  const { faults, seed, server, ordinal, isSerializable } = context
+  const { injectableErrors, commits } = classifyStatement(text)
+  if (commits && isSerializable) {
+    return faults.maybeInject('sql-error', server, ordinal) ? FAILED_COMMIT : undefined
   }
-  if (errors.length === 0 || !faults.fires('sql-error', server, ordinal)) return undefined
-  const at = chance(seed, `sql-error how ${server}`, ordinal)
-  const error = errors[Math.floor(at * errors.length)]
-  return error && { text: raising(error), params: undefined }
+  if (injectableErrors.length === 0 || !faults.maybeInject('sql-error', server, ordinal)) return undefined
+  const random = randomFor(seed, `sql-error how ${server}`, ordinal)
+  const error = injectableErrors[Math.floor(random * injectableErrors.length)]
+  return error && { text: buildRaiseSql(error), params: undefined }
 }

@@ -1,46 +1,41 @@
 /**
- * A statement on its way to a simulated server, and how it may end. What its text tells is in `classify-statement.ts`.
+ * The types for a statement in flight to a simulated server, and the error for a lost connection.
  */
-import type { Answer, Work } from './transaction-state.ts'
-import type { Session } from './session.ts'
+import type { QueryResult, Query } from './transaction-state.ts'
 
-/** A statement on its way. */
-export interface Statement extends Work {
-  readonly resolve: (answer: Answer) => void
+/** A statement in flight. */
+export interface Statement extends Query {
+  readonly resolve: (result: QueryResult) => void
   readonly reject: (error: unknown) => void
-  /** What was sent together with it, and is executed if it succeeds. Only the last of them is answered. */
+  /**
+   * The next statement in the pipeline, which runs if this one succeeds. The server responds only
+   * after the last one.
+   */
   readonly next?: Statement | undefined
 }
 
-/** One statement's way: which of the server's statements it is, and how long its answer takes. */
-export interface Trip {
+/** A statement's ordinal on its server, and the latency of its response. */
+export interface RoundTrip {
   readonly ordinal: number
-  readonly backUs: number
+  readonly responseUs: number
 }
 
-/** A statement that waits for the engine. */
-export interface Blocked {
-  readonly session: Session
-  readonly statement: Statement
-  /** What is executed in its place. */
-  readonly instead: Work | undefined
-  readonly trip: Trip
-  readonly sinceUs: number
-}
-
-/** What an error says. */
+/** Returns the message of a thrown value. */
 export const messageOf = (error: unknown): string =>
   error instanceof Error ? error.message : String(error)
 
-/** What a client is told whose connection broke, as `pg` says it. */
-export class ConnectionLost extends Error {
+/** The error for a broken connection, worded as `pg` words it. */
+export class ConnectionLostError extends Error {
   readonly code = '08006'
-  /** True if no fault was the cause, but a limit of the simulation: that is for people to read. */
-  readonly isOfLimit: boolean
+  /**
+   * True if the cause is a limit of the simulation rather than an injected fault, so the user
+   * should be notified.
+   */
+  readonly isSimulatorLimit: boolean
 
   constructor(limit?: string) {
-    const why = limit === undefined ? '' : `: a limit of the simulation, ${limit}`
-    super(`Connection terminated unexpectedly${why}`)
-    this.isOfLimit = limit !== undefined
+    const suffix = limit === undefined ? '' : `: a limit of the simulation was reached because ${limit}`
+    super(`Connection terminated unexpectedly${suffix}`)
+    this.isSimulatorLimit = limit !== undefined
   }
 }

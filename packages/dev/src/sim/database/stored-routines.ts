@@ -1,38 +1,46 @@
 /**
- * What somebody has programmed in a database: functions, triggers and rules. Through them a statement does
- * more than it says.
+ * Inspects the user-defined functions, triggers and rules in a database, through which a statement
+ * can do more than its text shows.
  *
- * Intuition: that changes only when somebody changes the schema, so it is asked once, and again after that.
+ * They change only with the schema, so the catalog is queried once and again after each schema
+ * change.
  *
  * Invariants:
- *   C1. Where nobody has programmed anything, a SELECT without a lock changes nothing.
- *   C2. Code that reads no table does the same whatever others have written: `new.updated_at = now()`.
+ *   C1. In a database without user-defined routines, a SELECT that takes no locks changes nothing.
+ *   C2. A routine that reads no table, such as `new.updated_at = now()`, behaves the same
+ *       regardless of other transactions' writes.
  */
-import type { Run } from './execute.ts'
-import { traitsOf } from './classify-statement.ts'
+import type { QueryRunner } from './execute.ts'
+import { classifyStatement } from './classify-statement.ts'
 
-/** PostgreSQL numbers what is its own below this. */
-const OID_OF_USER = 16_384
+/** PostgreSQL's built-in objects have OIDs below this value. */
+const FIRST_USER_OID = 16_384
 
-/** Functions whose names are known; nobody has as many. */
+/** The maximum number of routine names to load. No realistic schema has this many. */
 const NAMES_MAX = 10_000
 
-/** Words without which a function reads no table, and changes no row that is there. */
-const READS = String.raw`\m(?:select|update|delete|merge|perform|execute|call|from)\M`
+/**
+ * A function that contains none of these keywords neither reads a table nor changes an existing
+ * row.
+ */
+const READ_KEYWORDS = String.raw`\m(?:select|update|delete|merge|perform|execute|call|from)\M`
 
-/** Functions in C, which extensions bring, only compute; so does what is declared as stable. */
-const OWN = `select oid, proname::text as name, provolatile = 'v' as may_write, prosrc as source,
-    prosqlbody is not null or regexp_replace(prosrc, $$'[^']*'$$, '', 'g') ~* '${READS}' as reads
-  from pg_proc where oid >= ${OID_OF_USER} and prolang not in (12, 13)
+/**
+ * Lists user-defined functions. C functions from extensions, and functions not declared volatile,
+ * are assumed not to write.
+ */
+const USER_FUNCTIONS_SQL = `select oid, proname::text as name, provolatile = 'v' as may_write, prosrc as source,
+    prosqlbody is not null or regexp_replace(prosrc, $$'[^']*'$$, '', 'g') ~* '${READ_KEYWORDS}' as reads
+  from pg_proc where oid >= ${FIRST_USER_OID} and prolang not in (12, 13)
     and pronamespace::regnamespace::text not in ('pg_catalog', 'hf')`
 
-const RULE = `select ev_class from pg_rewrite where oid >= ${OID_OF_USER} and ev_type <> '1'`
+const USER_RULES_SQL = `select ev_class from pg_rewrite where oid >= ${FIRST_USER_OID} and ev_type <> '1'`
 
-/** Most databases have none, and then nothing more is asked. */
-const IS_ANY = `select exists (${OWN}) or exists (${RULE}) as any`
+/** Checks whether any routines exist. Most databases have none, so the larger query is skipped. */
+const HAS_ROUTINES_SQL = `select exists (${USER_FUNCTIONS_SQL}) or exists (${USER_RULES_SQL}) as any`
 
-/** What a function, a table or a view uses when it is used itself. */
-const USES = `
+/** Lists the objects that each function, table or view uses. */
+const DEPENDENCIES_SQL = `
   select own.oid, named.oid from own join named
     on own.source ~* ('\\m' || regexp_replace(named.name, '\\W', '.', 'g') || '\\M')
   union all select tgrelid, tgfoid from pg_trigger
@@ -42,73 +50,76 @@ const USES = `
     on classid = 'pg_constraint'::regclass and objid = pg_constraint.oid and refclassid = 'pg_proc'::regclass
   union all select ev_class, refobjid from pg_rewrite join pg_depend
     on classid = 'pg_rewrite'::regclass and objid = pg_rewrite.oid and refclassid = 'pg_class'::regclass
-  -- What is deleted or changed there goes on to whoever refers to it.
+  -- Cascading deletes and updates reach the referencing table.
   union all select confrelid, conrelid from pg_constraint
     where contype = 'f' and (confdeltype in ('c', 'n', 'd') or confupdtype in ('c', 'n', 'd'))`
 
-const CODE = `
-  with recursive own as (${OWN}),
+const ROUTINES_SQL = `
+  with recursive own as (${USER_FUNCTIONS_SQL}),
   named as (
     select oid, name from own union all select oid, relname::text from pg_class
-    where oid >= ${OID_OF_USER} and relkind in ('r', 'p', 'v')),
-  uses (id, what) as (${USES}),
+    where oid >= ${FIRST_USER_OID} and relkind in ('r', 'p', 'v')),
+  uses (id, what) as (${DEPENDENCIES_SQL}),
   readers as (
-    select oid as id from own where reads union ${RULE}
+    select oid as id from own where reads union ${USER_RULES_SQL}
     union select uses.id from readers join uses on uses.what = readers.id)
   select array(select distinct name from own where may_write order by 1 limit ${NAMES_MAX}) as names,
     array(select distinct name from named join readers on id = oid order by 1 limit ${NAMES_MAX}) as readers`
 
-interface Known {
-  /** Finds a function that reads tables, or a table behind which one does. */
+interface RoutinePatterns {
+  /** Matches a function that reads tables, or a table that invokes one. */
   readonly reads: RegExp | undefined
-  /** Finds a call of a function that may write. */
+  /** Matches a call to a function that may write. */
   readonly calls: RegExp | undefined
 }
 
-/** The code in one database. */
-export class Code {
-  readonly #run: Run
-  #known: Known | undefined
+/** The user-defined routines in one database. */
+export class StoredRoutines {
+  readonly #run: QueryRunner
+  #patterns: RoutinePatterns | undefined
 
-  constructor(run: Run) {
+  constructor(run: QueryRunner) {
     this.#run = run
   }
 
-  /** True if the statement may do what depends on what others have written, though it does not say so. */
-  readsBehind(text: string): boolean {
-    return this.#read().reads?.test(text) === true
+  /** Returns true if the statement may read tables indirectly, through a routine. */
+  readsIndirectly(text: string): boolean {
+    return this.#getPatterns().reads?.test(text) === true
   }
 
-  /** True if the statement calls a function that may write. To be asked when no failed transaction is open. */
-  isCalledBy(text: string): boolean {
-    return traitsOf(text).calls && this.#read().calls?.test(text) === true
+  /**
+   * Returns true if the statement calls a function that may write. Do not call it while a failed
+   * transaction is open.
+   */
+  callsWritingRoutine(text: string): boolean {
+    return classifyStatement(text).callsFunction && this.#getPatterns().calls?.test(text) === true
   }
 
-  /** The schema may be another one. */
-  forget(): void {
-    this.#known = undefined
+  /** Clears the cache because the schema may have changed. */
+  invalidate(): void {
+    this.#patterns = undefined
   }
 
-  #read(): Known {
-    this.#known ??= this.#ask()
-    return this.#known
+  #getPatterns(): RoutinePatterns {
+    this.#patterns ??= this.#loadPatterns()
+    return this.#patterns
   }
 
-  #ask(): Known {
-    const [{ any: isAny } = {}] = this.#run({ text: IS_ANY, params: [] }).rows
-    if (isAny !== true) return { reads: undefined, calls: undefined }
-    const [{ names, readers } = {}] = this.#run({ text: CODE, params: [] }).rows
-    return { reads: anyOf(readers, '\\b'), calls: anyOf(names, '"?\\s*\\(') }
+  #loadPatterns(): RoutinePatterns {
+    const [{ any: hasRoutines } = {}] = this.#run({ text: HAS_ROUTINES_SQL, params: [] }).rows
+    if (hasRoutines !== true) return { reads: undefined, calls: undefined }
+    const [{ names, readers } = {}] = this.#run({ text: ROUTINES_SQL, params: [] }).rows
+    return { reads: buildNamePattern(readers, '\\b'), calls: buildNamePattern(names, '"?\\s*\\(') }
   }
 }
 
-/** Finds one of these names with this behind it. */
-function anyOf(names: unknown, behind: string): RegExp | undefined {
+/** Builds a pattern that matches any of the names followed by `suffix`. */
+function buildNamePattern(names: unknown, suffix: string): RegExp | undefined {
   return Array.isArray(names) && names.length > 0
-    ? new RegExp(`\\b(?:${names.map(escaped).join('|')})${behind}`, 'i')
+    ? new RegExp(`\\b(?:${names.map(escapeRegExp).join('|')})${suffix}`, 'i')
     : undefined
 }
 
-function escaped(name: unknown): string {
+function escapeRegExp(name: unknown): string {
   return String(name).replaceAll(/\W/g, String.raw`\$&`)
 }

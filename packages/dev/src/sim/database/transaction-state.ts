@@ -1,216 +1,245 @@
 /**
- * One session's transaction, and what it did that has to be done again when it is put back.
+ * The state of one session's transaction, including the statement log that is replayed to resume
+ * it.
  *
  * Invariants:
- *   N1. What stands in `deeds` gives, in this order and from what was committed when it was taken off, the
- *       same transaction: what cannot promise that sets `stays`.
- *   N2. From what others have committed since it gives the same, or another answer, unless it `isFrail`: then
- *       what it was told afterwards is asked again, too.
+ *   N1. Replaying `log` in order, against the data that was committed at suspension, reproduces the
+ *       transaction. A statement that cannot guarantee this sets `keepsBackend`.
+ *   N2. After other commits, a replay either has the same effect or returns a different result. The
+ *       exception is a transaction that `isUnsafeToReplay`, whose later reads are therefore logged
+ *       and compared too.
  */
 import { type Rows, fnv1aString } from 'holdfast/internal'
-import { Belongings } from './session-state.ts'
-import type { Postgres, Shape } from './postgres.ts'
-import type { Places } from './sequences.ts'
-import type { Traits } from './classify-statement.ts'
+import type { Postgres, ResultShape } from './postgres.ts'
+import type { StatementInfo } from './classify-statement.ts'
 
-/** A statement, for the engine. `params` is `undefined` for a script. */
-export interface Work {
+/** SQL text and its parameters. `params` is `undefined` for a script. */
+export interface Query {
   readonly text: string
   readonly params: readonly unknown[] | undefined
-  readonly shape?: Shape | undefined
+  readonly shape?: ResultShape | undefined
 }
 
-/** The rows that a statement gave, as `pg` has them. */
-export type Answer = Rows<Record<string, unknown>>
+/** The result of a statement, in the form that `pg` returns. */
+export type QueryResult = Rows<Record<string, unknown>>
 
-/** The circumstances of a statement: the time that it sees, and the chance, each the present one if absent. */
-export interface Moment {
+/** The time and the random stream that a statement sees. Each defaults to the current one. */
+export interface StatementContext {
   readonly atUs?: number | undefined
-  readonly draw?: number | undefined
+  readonly randomStream?: number | undefined
 }
 
-/** Something that was done. */
-export interface Deed {
-  readonly work: Work
-  readonly moment: Moment
-  /** What its answer has to look like the next time; absent where it says nothing. */
-  readonly print?: string
-  /** True if it writes in a function, if at all: it may be a question. */
+/** An entry in the statement log. */
+export interface LoggedStatement {
+  readonly query: Query
+  readonly context: StatementContext
+  /** The hash that the result must have on replay. It is absent if the result does not matter. */
+  readonly resultHash?: string
+  /** True if the statement can write only through a function, so it may be a plain read. */
   readonly isCall?: boolean
-  /** True if it has to fail. */
+  /** True if the statement must fail on replay. */
   readonly fails?: boolean
 }
 
-/** What came of a statement, and how. */
-export interface Done {
-  readonly answer: Answer
-  readonly moment: Moment
-  /** True if it called a function that may write, and says of no write itself. */
+/** The result of a successful statement, and how it ran. */
+export interface CompletedStatement {
+  readonly result: QueryResult
+  readonly context: StatementContext
+  /** True if the statement does not write directly but calls a function that may write. */
   readonly isCall: boolean
 }
 
-/** Makes a transaction fail: there is no such savepoint. */
-export const FAILING: Work = { text: 'release savepoint hf_wait', params: undefined }
+/** A statement that aborts the transaction, because the savepoint does not exist. */
+export const ABORT_QUERY: Query = { text: 'release savepoint hf_wait', params: undefined }
 
-/** One session's transaction, as the engine knows it. */
-export class Turn {
-  readonly deeds: Deed[] = []
-  state: 'none' | 'open' | 'off' = 'none'
+/** The settings and advisory locks that a session keeps between transactions. */
+export class SessionState {
+  /** The statement that last changed each setting, by setting name, with the most recent last. */
+  readonly settings: Map<string, Query> = new Map()
+  /**
+   * The locks saved while another session has the backend, and the prepared transaction that holds
+   * them.
+   */
+  savedLocks: { readonly locks: readonly string[]; readonly gid: string } | undefined
+}
+
+/** The next value of each sequence. */
+export type SequenceValues = readonly Readonly<Record<string, unknown>>[]
+
+/** One session's transaction, as tracked by the interleaver. */
+export class TransactionState {
+  readonly log: LoggedStatement[] = []
+  state: 'none' | 'open' | 'suspended' = 'none'
   beganAtUs = 0
-  /** True once it could not be put back: the session is over. */
+  /** True once a resume has failed and the session cannot continue. */
   isLost = false
-  /** What the session keeps between its transactions. */
-  readonly belongings: Belongings = new Belongings()
-  /** When it did anything last. */
+  /** The state that outlives each transaction. */
+  readonly sessionState: SessionState = new SessionState()
+  /** The time of the last statement. */
   activeAtUs = 0
-  /** True once it did what cannot be done again. */
-  stays = false
-  /** True once it did what could come out differently, without a sign, after others have written. */
-  isFrail = false
-  /** True if it is SERIALIZABLE. */
-  isStrict = false
-  /** True once it holds what others would have to wait for. */
+  /** True once it has run a statement that cannot be prepared or replayed. */
+  keepsBackend = false
+  /**
+   * True once it has run a statement whose effect could change on replay without changing its
+   * result.
+   */
+  isUnsafeToReplay = false
+  isSerializable = false
+  /** True once it holds a lock that others may have to wait for. */
   hasWritten = false
-  /** True if it makes room now though it has written, which it does once. */
-  isGenerous = false
-  hasMadeRoom = false
-  /** True while a statement of its has failed, and nothing but its end, or that of a part, can follow. */
+  /** True if it may be suspended now even though it has written. This happens at most once. */
+  yieldsAfterWrite = false
+  wasPrepared = false
+  /** True after a statement has failed, until the transaction ends or rolls back to a savepoint. */
   isFailed = false
-  /** True if all that it has written, if anything, was written by functions. */
-  isSuspect = false
-  /** True once it has read anything of the user's. */
+  /** True if it has not written directly but has called functions that may have written. */
+  hasUnconfirmedWrites = false
+  /** True once it has run a statement that does not write. */
   hasRead = false
-  /** True if it goes on seeing what it saw first. */
-  keepsSnapshot = false
-  /** True once it has seen anything. */
-  hasLooked = false
-  /** What it sees, once it was taken off. */
+  isRepeatableRead = false
+  /** True once it has run a statement that takes an MVCC snapshot. */
+  hasSnapshot = false
+  /** Its MVCC snapshot, saved when it is first suspended. */
   snapshot: string | undefined
-  /** How much had been written when it was taken off after reading. */
-  writesBefore: number | undefined
-  /** How far the sequences had got before it wrote. */
-  places: Places = []
-  /** The name by which PostgreSQL keeps its locks while it is off. */
-  keptAs = ''
-  /** True while its COMMIT is under way. */
+  /** The database's write count when it was suspended after a read. */
+  writeCountAtSuspend: number | undefined
+  /** The sequence values before its first write. */
+  sequenceValues: SequenceValues = []
+  /** The identifier of its prepared transaction while it is suspended. */
+  gid = ''
+  /** True while its COMMIT is in progress. */
   isCommitting = false
-  /** True if it has not waited for those whose COMMIT was under way, and so commits right behind them. */
-  isBehind = false
-  /** While a statement is a transaction of its own: what it gave, once it has. */
-  alone: { answer?: Answer } | undefined
+  /**
+   * True if it skipped waiting for commits in progress, so it must commit immediately after them.
+   */
+  followsPendingCommits = false
+  /**
+   * Set while an autocommit statement runs as an explicit transaction. Holds the statement's result
+   * once there is one.
+   */
+  autocommit: { result?: QueryResult } | undefined
 
-  /** The transaction is over. */
+  /** Resets the state when the transaction ends. */
   clear(): void {
-    this.deeds.length = 0
+    this.log.length = 0
     this.state = 'none'
     this.isFailed = false
     this.hasRead = false
-    this.keepsSnapshot = false
-    this.writesBefore = undefined
+    this.isRepeatableRead = false
+    this.writeCountAtSuspend = undefined
     this.isCommitting = false
-    this.isBehind = false
-    this.alone = undefined
-    this.#hasDoneNothing()
+    this.followsPendingCommits = false
+    this.autocommit = undefined
+    this.#clearEffects()
   }
 
-  /** Remembers what was done, as far as it matters. */
-  did(work: Work, traits: Traits, { answer, moment, isCall }: Done): void {
-    if (traits.undoesPart) this.#undid(work)
-    this.stays ||= traits.stays
-    if (traits.undoesPart) return
-    this.isStrict ||= traits.isStrict
-    if (traits.writes && !traits.claims) this.isSuspect = false
-    if (traits.writes || isCall || (this.isFrail && traits.looks))
-      this.deeds.push({ work, moment, print: printOf(answer), isCall: !traits.writes })
-    else if (traits.steers) this.deeds.push({ work, moment: { atUs: this.beganAtUs } })
+  /** Records a successful statement, and logs it if a replay needs it. */
+  record(query: Query, info: StatementInfo, { result, context, isCall }: CompletedStatement): void {
+    if (info.rollsBackToSavepoint) this.#truncateLog(query)
+    this.keepsBackend ||= info.keepsBackend
+    if (info.rollsBackToSavepoint) return
+    this.isSerializable ||= info.isSerializable
+    if (info.writes && !info.claimsInboxKey) this.hasUnconfirmedWrites = false
+    if (info.writes || isCall || (this.isUnsafeToReplay && info.takesSnapshot))
+      this.log.push({ query, context, resultHash: hashResult(result), isCall: !info.writes })
+    else if (info.isControl) this.log.push({ query, context: { atUs: this.beganAtUs } })
   }
 
-  /** The functions that it called have not written anything. */
-  hasOnlyRead(): void {
-    this.isSuspect = false
-    this.isFrail = false
+  /** Records that the functions that it called did not write. */
+  markReadOnly(): void {
+    this.hasUnconfirmedWrites = false
+    this.isUnsafeToReplay = false
     this.hasWritten = false
-    const kept = this.deeds.filter(({ isCall }) => !isCall)
-    this.deeds.splice(0, Infinity, ...kept)
+    const remaining = this.log.filter(({ isCall }) => !isCall)
+    this.log.splice(0, Infinity, ...remaining)
   }
 
-  /** A statement failed. Nothing is left of the transaction then, unless it can go back to a savepoint. */
-  failed(): void {
+  /**
+   * Records a failed statement. The log is discarded unless the transaction can roll back to a
+   * savepoint.
+   */
+  markFailed(): void {
     this.isFailed = true
-    const [begin] = this.deeds
-    if (begin === undefined || this.canGoBack) return
-    this.deeds.splice(1, Infinity, { work: FAILING, moment: {}, fails: true })
-    this.#hasDoneNothing()
+    const [begin] = this.log
+    if (begin === undefined || this.hasSavepoint) return
+    this.log.splice(1, Infinity, { query: ABORT_QUERY, context: {}, fails: true })
+    this.#clearEffects()
   }
 
-  /** True if a part of it can be undone. */
-  get canGoBack(): boolean {
-    return this.deeds.some(({ work }) =>
-      partsOf(work).some((part) => part.startsWith('savepoint ')),
+  /** True if the transaction has a savepoint. */
+  get hasSavepoint(): boolean {
+    return this.log.some(({ query }) =>
+      splitStatements(query).some((part) => part.startsWith('savepoint ')),
     )
   }
 
-  /** True if it is open, and whoever commits gets the engine from it. */
-  get makesRoom(): boolean {
-    const keepsIt = this.stays || this.isFrail || this.isStrict || this.isFailed
-    return this.state !== 'none' && !keepsIt
+  /** True if the transaction is open and would give up the backend to one that is committing. */
+  get canYield(): boolean {
+    const mustKeepBackend = this.keepsBackend || this.isUnsafeToReplay || this.isSerializable || this.isFailed
+    return this.state !== 'none' && !mustKeepBackend
   }
 
-  /** True if its client may go back to a savepoint of his own. */
-  get hasOwnSavepoint(): boolean {
-    return this.deeds.some(({ work }) =>
-      partsOf(work).some((part) => part.startsWith('savepoint ') && !part.includes(' hf_')),
+  /** True if the application, rather than the framework, has set a savepoint. */
+  get hasUserSavepoint(): boolean {
+    return this.log.some(({ query }) =>
+      splitStatements(query).some((part) => part.startsWith('savepoint ') && !part.includes(' hf_')),
     )
   }
 
-  #hasDoneNothing(): void {
-    this.stays = false
-    this.isFrail = false
-    this.isStrict = false
+  #clearEffects(): void {
+    this.keepsBackend = false
+    this.isUnsafeToReplay = false
+    this.isSerializable = false
     this.hasWritten = false
-    this.isGenerous = false
-    this.hasMadeRoom = false
-    this.isSuspect = false
-    this.hasLooked = false
+    this.yieldsAfterWrite = false
+    this.wasPrepared = false
+    this.hasUnconfirmedWrites = false
+    this.hasSnapshot = false
     this.snapshot = undefined
-    this.places = []
+    this.sequenceValues = []
   }
 
-  /** What was done since a savepoint never was. */
-  #undid({ text }: Work): void {
+  /** Removes the statements after a savepoint from the log. */
+  #truncateLog({ text }: Query): void {
     this.isFailed = false
     const [, name = ''] = /\bto\s+(?:savepoint\s+)?([^\s;]+)/i.exec(text) ?? []
-    const set = this.deeds.findLastIndex(({ work }) =>
-      partsOf(work).includes(`savepoint ${name.toLowerCase()}`),
+    const savepointIndex = this.log.findLastIndex(({ query }) =>
+      splitStatements(query).includes(`savepoint ${name.toLowerCase()}`),
     )
-    if (set < 0) this.stays = true
-    else this.deeds.length = set + 1
+    if (savepointIndex < 0) this.keepsBackend = true
+    else this.log.length = savepointIndex + 1
   }
 }
 
-/** What steers a transaction may be sent in one: `begin; set local lock_timeout = 5; savepoint a`. */
-function partsOf({ text }: Work): readonly string[] {
+/**
+ * Splits control statements that were sent together, such as `begin; set local lock_timeout = 5;
+ * savepoint a`.
+ */
+function splitStatements({ text }: Query): readonly string[] {
   return text.split(';').map((part) => part.trim().toLowerCase())
 }
 
-/** Has it done. A script has no rows, but with the shape `texts` they are what each of its statements gave. */
-export function answerOf(postgres: Postgres, { text, params, shape }: Work): Answer {
+/**
+ * Runs a query or script. A script returns no rows, except with the shape `texts`, where each row
+ * is the result of one statement.
+ */
+export function runQuery(postgres: Postgres, { text, params, shape }: Query): QueryResult {
   if (params !== undefined) return postgres.query(text, params, shape)
   const rows = postgres.script(text)
-  // Whoever asks for texts says so in the type of its rows, too.
+  // A caller that requests `texts` reads the rows as `TextResult` values.
   return {
-    rows: shape === 'texts' ? (rows as readonly unknown[] as Answer['rows']) : [],
+    rows: shape === 'texts' ? (rows as readonly unknown[] as QueryResult['rows']) : [],
     rowCount: 0,
   }
 }
 
-/** An answer in a few letters. */
-export function printOf({ rows, rowCount }: Answer): string {
-  return `${rowCount} ${digest(rows)}`
+/** Returns the row count and a short hash of the rows. */
+export function hashResult({ rows, rowCount }: QueryResult): string {
+  return `${rowCount} ${hashRows(rows)}`
 }
 
-/** Rows in a few letters; two that differ have different ones, but for chance. */
-export function digest(rows: readonly unknown[]): string {
+/** Returns a short hash of the rows. Collisions are possible but unlikely. */
+export function hashRows(rows: readonly unknown[]): string {
   if (rows.length === 0) return ''
   return fnv1aString(JSON.stringify(rows)).toString(16).padStart(8, '0')
 }

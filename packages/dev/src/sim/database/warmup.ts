@@ -1,15 +1,16 @@
 /**
- * Which statements the framework itself sends, found out by letting it send them.
+ * Collects the framework's own SQL statements by running a small service, so that they can be
+ * prepared in advance.
  *
- * Intuition: a database that has just been set back knows no statement, so that the first use of each
- * costs one to four milliseconds of parsing, planning and reading the catalogue, in every seed anew. So
- * one small service is run before the first seed: it is asked, something happens, and it hears of it. What
- * it sends to its database is prepared in every picture that is taken from then on.
+ * A freshly restored database has no prepared statements, so in every run the first use of each
+ * statement costs 1 to 4 ms of parsing, planning and catalog reads. Before the first seed, a
+ * warm-up service therefore handles a command, emits an event and consumes it. The statements that
+ * it sends are prepared in every later database snapshot.
  *
  * Invariants:
- *   H1. The statements depend on nothing but the framework: not on the user's system, nor on the seeds
- *       that ran before. Otherwise two processes would not agree on a seed.
- *   H2. No statement of a user's is among them, since nothing here sends one.
+ *   H1. The statements depend only on the framework, not on the user's system or on earlier seeds.
+ *       Otherwise the same seed could behave differently in two processes.
+ *   H2. The list contains no application statements, because the warm-up service sends none.
  */
 import {
   command,
@@ -20,62 +21,62 @@ import {
   sql,
   type System,
   system,
-  when,
+  subscribe,
 } from 'holdfast/internal'
 import type { Postgres } from './postgres.ts'
-import type { Fleet } from './instance-pool.ts'
+import type { InstancePool } from './instance-pool.ts'
 import { Run } from '../run.ts'
 
-/** The seed of the rehearsal. Any will do, as it has no faults. */
+/** The seed of the warm-up run. Any value works, because no faults are injected. */
 const SEED = 1
 
-/** Longer than every interval at which the framework looks after its tables while something happens. */
+/** This exceeds every interval at which the framework maintains its tables while it is active. */
 const DURATION = '40s'
 
-/** Statements that are learned at most; the framework has some thirty. */
+/** The maximum number of statements to collect. The framework has about 30. */
 const STATEMENTS_MAX = 256
 
-const anything: Schema<string> = {
+const stringSchema: Schema<string> = {
   '~standard': { version: 1, vendor: 'holdfast', validate: (value) => ({ value: String(value) }) },
 }
 
-/** Never read: the database is given with nothing but the framework's own tables. */
-const NOWHERE = new URL('file:///nowhere/')
+/** This path is never read, because the warm-up database has only the framework's tables. */
+const UNUSED_MIGRATIONS = new URL('file:///nowhere/')
 
 const speaker = contract('speaker', {
-  speak: command({ input: anything, key: (words) => words }),
-  said: event({ payload: anything, key: (words) => words }),
+  speak: command({ input: stringSchema, idempotencyKey: (text) => text }),
+  said: event({ payload: stringSchema, orderingKey: (text) => text }),
 })
 
-const monologue: System = system('rehearsal', {
+const warmupSystem: System = system('rehearsal', {
   services: [
-    service(speaker, sql({ migrations: NOWHERE }), {
-      handle: {
+    service(speaker, sql({ migrations: UNUSED_MIGRATIONS }), {
+      handlers: {
         speak: ({ input, emit }) => {
           emit.said(input)
         },
       },
-      when: [when(speaker.said, () => {})],
+      subscriptions: [subscribe(speaker.said, () => {})],
     }),
   ],
 })
 
-/** The texts of the statements, in the order of their first use. */
-export async function rehearsed(fleet: Fleet): Promise<readonly string[]> {
+/** Runs the warm-up service and returns the text of its statements in order of first use. */
+export async function collectFrameworkStatements(pool: InstancePool): Promise<readonly string[]> {
   const texts = new Set<string>()
-  const [database] = await fleet.fresh([[]])
-  const [speaking] = monologue.services
-  if (database === undefined || speaking === undefined) return []
-  const { name } = speaking
-  const tenants = [{ name, service: speaking }]
-  const prepared = { name, migrations: [], tenants, postgres: listenedTo(database, texts) }
-  await new Run(SEED, monologue, [prepared], {
-    duration: DURATION,
+  const [database] = await pool.resetDatabases([[]])
+  const [warmupService] = warmupSystem.services
+  if (database === undefined || warmupService === undefined) return []
+  const { name } = warmupService
+  const users = [{ name, service: warmupService }]
+  const prepared = { name, migrations: [], users, postgres: recordQueries(database, texts) }
+  await new Run(SEED, warmupSystem, [prepared], {
+    faultDuration: DURATION,
     faults: [],
-    load: async (w) => {
+    workload: async (w) => {
       const { speak } = w.client(speaker)
       await speak('one')
-      // With the same key: it finds its answer.
+      // Repeat the idempotency key to exercise the lookup of a stored response.
       await speak('one')
       await w.sleep(DURATION)
     },
@@ -83,8 +84,8 @@ export async function rehearsed(fleet: Fleet): Promise<readonly string[]> {
   return [...texts].slice(0, STATEMENTS_MAX)
 }
 
-/** The database, with every parameterised statement noted. */
-function listenedTo(postgres: Postgres, texts: Set<string>): Postgres {
+/** Wraps a database so that the text of every parameterized statement is added to `texts`. */
+function recordQueries(postgres: Postgres, texts: Set<string>): Postgres {
   return {
     query: (text, params, shape) => {
       texts.add(text)
@@ -96,7 +97,7 @@ function listenedTo(postgres: Postgres, texts: Set<string>): Postgres {
     },
     cancel: () => postgres.cancel(),
     seed: (bits) => postgres.seed(bits),
-    keep: async (statements) => postgres.keep(statements),
-    restore: async (kept) => postgres.restore(kept),
+    takeSnapshot: async (statements) => postgres.takeSnapshot(statements),
+    restore: async (snapshot) => postgres.restore(snapshot),
   }
 }

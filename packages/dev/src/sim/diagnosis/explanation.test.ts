@@ -1,41 +1,41 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RACE } from '../database/interleaver.ts'
+import { RACE_TRACE_DETAIL } from '../database/interleaver.ts'
 import type { SeedResult } from '../options.ts'
-import type { Step } from '../trace.ts'
-import { storyOf } from './explanation.ts'
+import type { TraceStep } from '../trace.ts'
+import { summarizeFailure } from './explanation.ts'
 
-const step = (kind: string, detail: string): Step => ({ atUs: 0, who: 'db:shop', kind, detail })
+const step = (kind: string, detail: string): TraceStep => ({ atUs: 0, source: 'db:shop', kind, detail })
 
-/** One read while another wrote, and an event was overtaken: a usual day. */
-const USUAL: readonly Step[] = [
-  step('fact', 'fact=emitted event=counted id=1 key=a'),
-  step('fact', 'fact=emitted event=sold id=2 key=b'),
-  step('fact', 'fact=consumed edge=stock>shop event=sold id=2 duplicate=false'),
-  step('fact', 'fact=consumed edge=stock>shop event=counted id=1 duplicate=false'),
-  step('engine', RACE),
+/** A trace with a stale read and a reordered event. Both also occur in healthy runs. */
+const STEPS: readonly TraceStep[] = [
+  step('telemetry', 'type=event.emitted event=counted id=1 key=a'),
+  step('telemetry', 'type=event.emitted event=sold id=2 key=b'),
+  step('telemetry', 'type=event.consumed edge=stock>shop event=sold id=2 duplicate=false'),
+  step('telemetry', 'type=event.consumed edge=stock>shop event=counted id=1 duplicate=false'),
+  step('engine', RACE_TRACE_DETAIL),
   step('sql', 'update sale set cents = $1 -> 1'),
-  step('violation', 'settled: all is well'),
+  step('violation', 'finally: all is well'),
 ]
 
-const BROKEN = {
+const VIOLATION = {
   seed: 1,
-  kind: 'settled',
+  kind: 'finally',
   check: 'all is well',
   detail: '',
   atMs: 1,
   faults: [],
 } as const
 
-function resultWith(steps: readonly Step[]): SeedResult {
+function resultWith(steps: readonly TraceStep[]): SeedResult {
   return {
-    violations: [BROKEN],
+    violations: [VIOLATION],
     simulatedMs: 1,
     events: steps.length,
     hash: '',
     faultsFired: [],
-    faultsWithheld: [],
-    places: {
+    faultsSuppressed: [],
+    faultTargets: {
       edges: [],
       processes: [],
       databases: [],
@@ -44,22 +44,22 @@ function resultWith(steps: readonly Step[]): SeedResult {
       serviceOf: {},
     },
     reached: [],
-    whyNot: {},
+    unreachedReasons: {},
     trace: undefined,
     steps,
-    occasions: [],
-    operationsStruck: [],
+    injectionPoints: [],
+    operationsFaulted: [],
     operations: 0,
     outcomes: {},
     clients: 2,
   }
 }
 
-/** What is told of such a day that ended badly, beside a run that passes or none. */
-function toldBeside(passing: SeedResult | undefined): readonly string[] {
-  return storyOf({
+/** Summarizes a failure with that trace, with or without a passing run for comparison. */
+function summarizeWith(passing: SeedResult | undefined): readonly string[] {
+  return summarizeFailure({
     seed: 1,
-    violation: BROKEN,
+    violation: VIOLATION,
     faults: [],
     halvings: {},
     clients: [0, 1],
@@ -67,19 +67,19 @@ function toldBeside(passing: SeedResult | undefined): readonly string[] {
     faultsBefore: 0,
     runs: 1,
     token: '',
-    result: resultWith(USUAL),
+    result: resultWith(STEPS),
     passing,
-    aside: undefined,
+    otherViolation: undefined,
     isMinimal: true,
   })
 }
 
-test('B2: what happens every day is to blame only beside a run that passes without it', () => {
-  const [, alone = '', lastWrite = ''] = toldBeside(undefined)
-  const [, beside = '', race = ''] = toldBeside(resultWith([]))
+test('B2: behavior that occurs in healthy runs is reported only if a run passes without it', () => {
+  const [, withoutPassing = '', lastWrite = ''] = summarizeWith(undefined)
+  const [, withPassing = '', race = ''] = summarizeWith(resultWith([]))
 
-  assert.match(alone, /good weather/)
-  assert.match(lastWrite, /the last to write/)
-  assert.match(beside, /a race/)
-  assert.match(race, /wrote what had been decided before/)
+  assert.match(withoutPassing, /^Reproduces with no injected faults and 2 clients\.$/)
+  assert.match(lastWrite, /made the last write/)
+  assert.match(withPassing, /a race/)
+  assert.match(race, /may have used stale data/)
 })

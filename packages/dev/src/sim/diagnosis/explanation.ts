@@ -1,150 +1,152 @@
 /**
- * A failing run in three sentences: what is not true, what it took, and which arrow it went wrong on.
+ * Summarizes a failing run in three lines: what failed, what is needed to reproduce it, and where
+ * to look.
  *
- * They are made from the trace of the shrunk run, so they say what happened, not what might have.
+ * The summary is built from the trace of the shrunk run, so it describes what actually happened.
  */
-import { blamed } from './root-cause.ts'
+import { diagnose } from './root-cause.ts'
 import { NO_DETAIL } from '../invariants/invariants.ts'
-import { loggedAt, raceIn } from './trace-queries.ts'
+import { findLoggedError, findRace } from './trace-queries.ts'
 import { kindOf } from '../faults/coverage.ts'
-import type { Drawing } from '../report/space-time-diagram.ts'
+import type { ReportInput } from '../report/space-time-diagram.ts'
 import type { Violation } from '../options.ts'
-import type { Shrunk } from '../shrink/shrink.ts'
+import type { ShrinkResult } from '../shrink/shrink.ts'
 
-/** Faults that are named one by one; more are counted. */
-const NAMED_MAX = 3
+/** The maximum number of faults that are described individually. The rest are only counted. */
+const DESCRIBED_FAULTS_MAX = 3
 
-/** The three sentences. */
-export function storyOf(shrunk: Shrunk): readonly [string, string, string] {
+/** Returns the three lines of the failure summary. */
+export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string, string] {
   const [violation] = shrunk.result.violations
-  return [whatFailed(violation), whatItTook(shrunk), whereItFailed(shrunk)]
+  return [describeViolation(violation), describeReproduction(shrunk), describeCause(shrunk)]
 }
 
-/** What there is to draw of it, the nearest passing run beside the failing one. */
-export function pictured({ result, passing, faults }: Shrunk): Pick<Drawing, 'steps' | 'passing'> {
+/** Returns the steps to draw for the failing run and, if there is one, the closest passing run. */
+export function selectDiagramSteps({ result, passing, faults }: ShrinkResult): Pick<ReportInput, 'steps' | 'passing'> {
   const [last] = faults.slice(-1)
-  const without = last === undefined ? 'its last client' : 'that fault'
+  const without = last === undefined ? 'the last client' : 'the last fault'
   const steps = result.steps ?? []
   if (passing === undefined) return { steps }
   return { steps, passing: { steps: passing.steps ?? [], without } }
 }
 
-function whatFailed(violation: Violation | undefined): string {
+function describeViolation(violation: Violation | undefined): string {
   if (violation === undefined) return 'Nothing failed.'
   const { check, detail, atMs } = violation
-  const why = detail === NO_DETAIL ? '' : `: ${detail}`
-  return `After ${seconds(atMs)} of simulated time “${check}” was not true${why}.`
+  const suffix = detail === NO_DETAIL ? '' : `: ${detail}`
+  return `“${check}” failed after ${formatDuration(atMs)} of simulated time${suffix}.`
 }
 
-/** True if the code is wrong in itself: it needs neither a fault nor somebody else. */
-/** An error ends with the line of the user's that it comes from. */
-const PLACE = / \([^()\s]+:\d+\)$/
+/** Matches the source location at the end of an error that was thrown by the user's code. */
+const SOURCE_LOCATION = / \([^()\s]+:\d+\)$/
 
-function isMistake({ faults, result }: Shrunk): boolean {
+/** Returns true if the failure needs no fault and is not about data, such as an error thrown by a handler. */
+function isPlainError({ faults, result }: ShrinkResult): boolean {
   const [violation] = result.violations
-  const isOfData = /^(?:always|settled|eventually|ledger)$/.test(violation?.kind ?? '')
-  return faults.length === 0 && !isOfData
+  const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant)$/.test(violation?.kind ?? '')
+  return faults.length === 0 && !isDataInvariant
 }
 
-function whatItTook(shrunk: Shrunk): string {
+function describeReproduction(shrunk: ShrinkResult): string {
   const { faults, faultsBefore, clients } = shrunk
-  const who = clients === undefined ? '' : ` and ${counted(clients.length, 'client')}`
-  if (isMistake(shrunk)) return 'It takes no fault: the world was kind when it happened.'
+  const withClients = clients === undefined ? '' : ` and ${pluralize(clients.length, 'client')}`
+  if (isPlainError(shrunk)) return 'Reproduces with no injected faults.'
   if (faults.length === 0) {
-    // Overlapping alone is no harm: with one client less it has to pass.
-    return shrunk.passing === undefined || raceIn(shrunk.result.steps ?? []) === undefined
-      ? `It takes no fault${who}: it goes wrong in good weather, too.`
-      : `It takes no fault${who}: requests that overlap are enough, so this is a race.`
+    // Overlapping requests are normal. They are a race only if the run passes with one client
+    // fewer.
+    return shrunk.passing === undefined || findRace(shrunk.result.steps ?? []) === undefined
+      ? `Reproduces with no injected faults${withClients}.`
+      : `Reproduces with no injected faults${withClients}. Concurrent requests are enough, so this is a race condition.`
   }
-  const named = faults.slice(0, NAMED_MAX).map(inWords).join('; ')
-  const more = faults.length > NAMED_MAX ? `; and ${faults.length - NAMED_MAX} more` : ''
+  const described = faults.slice(0, DESCRIBED_FAULTS_MAX).map(describeFault).join('; ')
+  const more = faults.length > DESCRIBED_FAULTS_MAX ? `; and ${faults.length - DESCRIBED_FAULTS_MAX} more` : ''
   if (!shrunk.isMinimal)
-    return `Reproduces with ${counted(faults.length, 'fault')} of ${faultsBefore}${who}: ${named}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
-  return `It takes ${counted(faults.length, 'fault')} of ${faultsBefore}${who}: ${named}${more}.`
+    return `Reproduces with ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
+  return `The failure needs ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}.`
 }
 
-function whereItFailed(shrunk: Shrunk): string {
+function describeCause(shrunk: ShrinkResult): string {
   const [violation] = shrunk.result.violations
   if (violation?.edge !== undefined)
-    return `Look at ${violation.edge}: it breaks a rule that every arrow has, whatever the world did.`
-  const logged = loggedAt(shrunk.result.steps ?? [], violation?.detail ?? '')
+    return `Look at ${violation.edge}: it violated a built-in invariant that every edge must satisfy under any fault.`
+  const logged = findLoggedError(shrunk.result.steps ?? [], violation?.detail ?? '')
   if (logged !== undefined)
-    return `Look at ${logged.work}: its log says ${logged.error.split(' <- ', 1)[0]}.`
-  if (isMistake(shrunk) || PLACE.test(violation?.detail ?? ''))
-    return 'Look at the place that is named in the first sentence.'
-  return blamed(shrunk)
+    return `Look at ${logged.operation}: it logged ${logged.error.split(' <- ', 1)[0]}.`
+  if (isPlainError(shrunk) || SOURCE_LOCATION.test(violation?.detail ?? ''))
+    return 'Look at the error described above.'
+  return diagnose(shrunk)
 }
 
-/** The two ends of an edge, or of a link. */
-function ends(where: string): readonly [string, string] {
-  const [one = '', other = ''] = where.split(/[>|]/)
+/** Splits the name of an edge or a link into its two endpoints. */
+function splitEndpoints(target: string): readonly [string, string] {
+  const [one = '', other = ''] = target.split(/[>|]/)
   return [one, other]
 }
 
-const way =
-  (what: string, fate: string) =>
-  (where: string): string => {
-    const [from, to] = ends(where)
-    return `${what} from ${from} to ${to} ${fate}`
+const requestFault =
+  (subject: string, outcome: string) =>
+  (target: string): string => {
+    const [from, to] = splitEndpoints(target)
+    return `${subject} from ${from} to ${to} ${outcome}`
   }
 
-const back =
-  (what: string, fate: string) =>
-  (where: string): string => {
-    const [from, to] = ends(where)
-    return `${what} of ${to} to ${from} ${fate}`
+const responseFault =
+  (subject: string, outcome: string) =>
+  (target: string): string => {
+    const [from, to] = splitEndpoints(target)
+    return `${subject} from ${to} to ${from} ${outcome}`
   }
 
-const link =
-  (fate: string) =>
-  (where: string): string =>
-    `the link between ${ends(where).join(' and ')} ${fate}`
+const linkFault =
+  (outcome: string) =>
+  (target: string): string =>
+    `the network link between ${splitEndpoints(target).join(' and ')} ${outcome}`
 
-const WORDS: Readonly<Record<string, (where: string) => string>> = {
-  loss: way('a request', 'was lost'),
-  'lost-answer': back('an answer', 'was lost'),
-  duplicate: way('a request', 'arrived twice'),
-  delay: way('a request', 'was late'),
-  refused: way('a connection', 'was refused'),
-  reset: way('a connection', 'was reset'),
-  'corrupted-answer': back('an answer', 'arrived spoilt'),
-  leave: (where) => `the client left while it waited for ${ends(where)[1]}`,
-  'slow-link': link('was slow'),
-  'dns-flip': (where) => `the name of ${ends(where)[1]} led ${ends(where)[0]} astray`,
-  'dns-flicker': (where) =>
-    `${ends(where)[0]} was told wrongly where the instances of ${ends(where)[1]} are`,
-  crash: (where) =>
-    `${where.replace(/ at commit$/, '')} crashed${where.endsWith(' at commit') ? ' at a commit' : ''}`,
-  pause: (where) => `${where.replace(/>.* sending$/, '')} stood still`,
-  partition: link('was cut'),
-  'one-way-partition': (where) =>
-    `the way from ${ends(where)[0]} to ${ends(where)[1].replace(/ at .*/, '')} was cut`,
-  flapping: link('flapped'),
-  skew: (where) => `the clock of ${where} was wrong`,
-  jump: (where) => `the clock of ${where} was set`,
-  'connection-lost': (where) => {
-    const [when = '', database = ''] = where.split(' ')
-    return `the connection to the database of ${database} broke ${when} a statement`
+const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> = {
+  'request-loss': requestFault('a request', 'was lost'),
+  'response-loss': responseFault('a response', 'was lost'),
+  duplicate: requestFault('a request', 'arrived twice'),
+  delay: requestFault('a request', 'was delayed'),
+  'connection-refused': requestFault('a connection', 'was refused'),
+  'connection-reset': requestFault('a connection', 'was reset'),
+  'response-corruption': responseFault('a response', 'was corrupted'),
+  'client-disconnect': (target) => `the client disconnected while waiting for ${splitEndpoints(target)[1]}`,
+  'slow-link': linkFault('was slow'),
+  'dns-misroute': (target) => `DNS gave ${splitEndpoints(target)[0]} the wrong address for ${splitEndpoints(target)[1]}`,
+  'discovery-flap': (target) =>
+    `service discovery gave ${splitEndpoints(target)[0]} an incorrect list of ${splitEndpoints(target)[1]} instances`,
+  crash: (target) =>
+    `${target.replace(/ at commit$/, '')} crashed${target.endsWith(' at commit') ? ' at a commit' : ''}`,
+  'process-pause': (target) => `${target.replace(/>.* sending$/, '')} was paused`,
+  partition: linkFault('was down'),
+  'one-way-partition': (target) =>
+    `traffic from ${splitEndpoints(target)[0]} to ${splitEndpoints(target)[1].replace(/ at .*/, '')} was blocked`,
+  flapping: linkFault('went down repeatedly'),
+  'clock-skew': (target) => `the clock of ${target} was skewed`,
+  'clock-jump': (target) => `the clock of ${target} jumped`,
+  'db-connection-lost': (target) => {
+    const [when = '', database = ''] = target.split(' ')
+    return `the connection to the ${database} database was lost ${when} a statement`
   },
-  'sql-error': (where) => `a statement failed in the database of ${where}`,
-  'slow-statement': (where) => `a statement took long in the database of ${where}`,
-  'broker-loss': (where) => `the broker lost what it had acknowledged on ${where}`,
-  'broker-duplicate': (where) => `the broker doubled an event on ${where}`,
-  'broker-reorder': (where) => `the broker turned two events round on ${where}`,
-  'replica-lag': (where) => `the replica ${where} lagged`,
-  failover: (where) => `the database of ${where} failed over to a standby that lagged`,
+  'sql-error': (target) => `a statement failed in the ${target} database`,
+  'slow-statement': (target) => `a statement was slow in the ${target} database`,
+  'broker-loss': (target) => `the broker lost an acknowledged event on ${target}`,
+  'broker-duplicate': (target) => `the broker duplicated an event on ${target}`,
+  'broker-reorder': (target) => `the broker reordered two events on ${target}`,
+  'replica-lag': (target) => `the replica ${target} lagged`,
+  failover: (target) => `the ${target} database failed over to a lagging standby`,
 }
 
-/** `an answer of payments to orders was lost`. */
-function inWords(fault: string): string {
-  const [, where = ''] = /:(.+?)(?:#\d+)?$/.exec(fault) ?? []
-  return WORDS[kindOf(fault)]?.(where) ?? fault
+/** Describes a fault, for example as `a response from payments to orders was lost`. */
+function describeFault(fault: string): string {
+  const [, target = ''] = /:(.+?)(?:#\d+)?$/.exec(fault) ?? []
+  return FAULT_DESCRIPTIONS[kindOf(fault)]?.(target) ?? fault
 }
 
-function counted(count: number, noun: string): string {
+function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-function seconds(ms: number): string {
+function formatDuration(ms: number): string {
   return ms < 1_000 ? `${ms.toFixed(0)} ms` : `${(ms / 1_000).toFixed(1)} s`
 }

@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { overtakenIn } from './reordering.ts'
+import { findReorderings } from './reordering.ts'
 
-const fact = (detail: string) => ({
+const telemetryStep = (detail: string) => ({
   atUs: 0,
-  who: 'shop#1',
-  kind: 'fact',
-  detail: `fact=${detail}`,
+  source: 'shop#1',
+  kind: 'telemetry',
+  detail: `type=event.${detail}`,
 })
-const said = (event: string, id: string) => fact(`emitted event=${event} id=${id} key=k`)
-const heard = (event: string, id: string) =>
-  fact(`consumed edge=stock>shop event=${event} id=${id} duplicate=false`)
+const emitted = (event: string, id: string) => telemetryStep(`emitted event=${event} id=${id} key=k`)
+const consumed = (event: string, id: string) =>
+  telemetryStep(`consumed edge=stock>shop event=${event} id=${id} duplicate=false`)
 
-test('an event that is heard before what was said earlier has overtaken it', () => {
-  const steps = [said('counted', '1'), said('sold', '2'), heard('sold', '2'), heard('counted', '1')]
+test('reports an event that is consumed before one that was emitted earlier', () => {
+  const steps = [emitted('counted', '1'), emitted('sold', '2'), consumed('sold', '2'), consumed('counted', '1')]
 
-  assert.deepEqual(overtakenIn(steps), [{ edge: 'stock>shop', late: 'counted', early: 'sold' }])
+  assert.deepEqual(findReorderings(steps), [{ edge: 'stock>shop', late: 'counted', early: 'sold' }])
 })
 
-test('events that are heard as they were said have not', () => {
-  const steps = [said('counted', '1'), heard('counted', '1'), said('sold', '2'), heard('sold', '2')]
+test('reports nothing when events are consumed in the order of emission', () => {
+  const steps = [emitted('counted', '1'), consumed('counted', '1'), emitted('sold', '2'), consumed('sold', '2')]
 
-  assert.deepEqual(overtakenIn(steps), [])
+  assert.deepEqual(findReorderings(steps), [])
 })

@@ -1,34 +1,35 @@
 /**
- * Events that were heard in another order than they were said: only those of one key keep theirs.
+ * Finds events that were consumed in a different order than they were emitted. Only events with the
+ * same ordering key are guaranteed to stay in order.
  */
-import type { Step } from '../trace.ts'
+import type { TraceStep } from '../trace.ts'
 
-/** An event that came before one that had been said earlier. */
-export interface Overtaken {
-  /** `warehouse>shop`. */
+/** A pair of events that were consumed out of order. */
+export interface Reordering {
+  /** For example, `warehouse>shop`. */
   readonly edge: string
-  /** What was said first, and heard second. */
+  /** The event that was emitted first but consumed second. */
   readonly late: string
   readonly early: string
 }
 
-const EMITTED = /^fact=emitted event=(\S+) id=(\S+) /
-const CONSUMED = /^fact=consumed edge=(\S+) event=(\S+) id=(\S+) duplicate=false/
+const EMITTED = /^type=event\.emitted event=(\S+) id=(\S+) /
+const CONSUMED = /^type=event\.consumed edge=(\S+) event=(\S+) id=(\S+) duplicate=false/
 
-/** Each event that was overtaken, in the order in which they were heard at last. */
-export function overtakenIn(steps: readonly Step[]): readonly Overtaken[] {
-  const facts = steps.filter(({ kind }) => kind === 'fact').map(({ detail }) => detail)
-  const said = facts.flatMap((detail) => EMITTED.exec(detail)?.[2] ?? [])
-  const places = new Map(said.map((id, place) => [id, place]))
-  const furthest = new Map<string, { readonly event: string; readonly place: number }>()
-  return facts.flatMap((detail) => {
+/** Returns one entry for each event that a later event overtook, in the order of consumption. */
+export function findReorderings(steps: readonly TraceStep[]): readonly Reordering[] {
+  const telemetry = steps.filter(({ kind }) => kind === 'telemetry').map(({ detail }) => detail)
+  const emittedIds = telemetry.flatMap((detail) => EMITTED.exec(detail)?.[2] ?? [])
+  const positions = new Map(emittedIds.map((id, position) => [id, position]))
+  const furthest = new Map<string, { readonly event: string; readonly position: number }>()
+  return telemetry.flatMap((detail) => {
     const [, edge = '', event = '', id = ''] = CONSUMED.exec(detail) ?? []
-    const place = places.get(id)
-    if (place === undefined) return []
+    const position = positions.get(id)
+    if (position === undefined) return []
     const before = furthest.get(edge)
-    if (before !== undefined && before.place > place)
+    if (before !== undefined && before.position > position)
       return [{ edge, late: event, early: before.event }]
-    furthest.set(edge, { event, place })
+    furthest.set(edge, { event, position })
     return []
   })
 }

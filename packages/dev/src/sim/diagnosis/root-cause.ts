@@ -1,204 +1,214 @@
 /**
- * The third sentence about a failing run: which arrow, process or database to look at, and what happened there.
+ * Heuristics that suggest where a failing run went wrong: which edge, process or database, and what
+ * happened there.
  *
- * Intuition: the shrunk run fails and its neighbour passes, so what the two differ in is to blame: a request
- * that wrote once more, a transaction that wrote too late, or the one thing that was struck and for which
- * nothing made up.
+ * The shrunk run fails and an almost identical run passes, so the cause is likely to be in the
+ * difference: a request that wrote once more, a transaction that wrote after a stale read, or a
+ * fault from which the system did not recover.
  *
  * Invariants:
- *   B1. What is said happened in the shrunk run. Whether it is a mistake is for the reader to judge.
- *   B2. What happens in healthy runs, too, is said only where there is a run that passes.
+ *   B1. The diagnosis describes only what happened in the shrunk run. The reader decides whether it
+ *       is a bug.
+ *   B2. Behavior that also occurs in healthy runs is reported only if there is a passing run to
+ *       compare with.
  */
 import {
   edgeOf,
   hasDatabase,
-  inVain,
+  findNoOpWrite,
   isHarmful,
-  lastOwnBefore,
-  lastServed,
-  lastWrite,
-  raceIn,
-  type Repeated,
-  repeatedIn,
+  findLastWriteBefore,
+  describeLastRequest,
+  describeLastWrite,
+  findRace,
+  type RepeatedRequest,
+  findRepeatedRequests,
   requestOf,
-  slowStatement,
-  statementStruck,
-  swallowedIn,
-  wasUnheard,
+  findSlowStatement,
+  findInterruptedStatement,
+  findIgnoredUnknownOutcome,
+  wasResponseLost,
 } from './trace-queries.ts'
-import { kindOf, placesOf } from '../faults/coverage.ts'
-import { overtakenIn } from './reordering.ts'
-import type { Shrunk } from '../shrink/shrink.ts'
-import type { Step } from '../trace.ts'
+import { kindOf, parseFaultTargets } from '../faults/coverage.ts'
+import { findReorderings } from './reordering.ts'
+import type { ShrinkResult } from '../shrink/shrink.ts'
+import type { TraceStep } from '../trace.ts'
 
-/** A run that fails, and what is known of one that nearly does. */
+/** A failing run and the closest passing run. */
 interface Evidence {
-  readonly shrunk: Shrunk
-  readonly steps: readonly Step[]
-  /** Of the nearest run that passes; empty where there is none. */
-  readonly passing: readonly Step[]
-  /** The last of the faults that it takes, if it takes any. */
+  readonly shrunk: ShrinkResult
+  readonly steps: readonly TraceStep[]
+  /** The steps of the closest passing run, or an empty list if there is none. */
+  readonly passing: readonly TraceStep[]
+  /** The last fault that the failure needs, if it needs any. */
   readonly fault: string | undefined
 }
 
-type Suspicion = (evidence: Evidence) => string | undefined
+type Heuristic = (evidence: Evidence) => string | undefined
 
-/** What may have gone wrong if a run passes that is nearly the same, the surest first (B2). */
-const besidePassing: readonly Suspicion[] = [raced, overtaken, swallowed, changedNothing]
+/** The heuristics that need a passing run for comparison, most reliable first (B2). */
+const COMPARATIVE_HEURISTICS: readonly Heuristic[] = [explainRace, explainReordering, explainIgnoredOutcome, explainNoOpWrite]
 
-/** Where the world struck, and who wrote after that, if nothing else is seen. */
-const atLast: readonly Suspicion[] = [ofLastFault, wroteLast]
+/** The heuristics to use when no other one applies. */
+const FALLBACK_HEURISTICS: readonly Heuristic[] = [explainLastFault, explainLastWrite]
 
-/** Names the place where the failing run went wrong. */
-export function blamed(shrunk: Shrunk): string {
+/** Returns the line of the failure summary that says where to look. */
+export function diagnose(shrunk: ShrinkResult): string {
   const steps = shrunk.result.steps ?? []
   const passing = shrunk.passing?.steps ?? []
   const evidence = { shrunk, steps, passing, fault: shrunk.faults.at(-1) }
-  const compared = shrunk.passing === undefined ? [] : besidePassing
-  for (const suspicion of [servedTwice, ...compared, ...atLast]) {
-    const words = suspicion(evidence)
-    if (words !== undefined) return words
+  const comparative = shrunk.passing === undefined ? [] : COMPARATIVE_HEURISTICS
+  for (const heuristic of [explainRepeatedRequest, ...comparative, ...FALLBACK_HEURISTICS]) {
+    const diagnosis = heuristic(evidence)
+    if (diagnosis !== undefined) return diagnosis
   }
-  return `Look at ${lastServed(steps) ?? 'the handler that ran last'}: it was served last.`
+  return `Look at ${describeLastRequest(steps) ?? 'the handler that ran last'}: it was the last request handled before the failure.`
 }
 
-function servedTwice({ shrunk, steps, passing, fault }: Evidence): string | undefined {
-  const repeated = fault === undefined ? undefined : guiltyRepeat(shrunk, steps)
+function explainRepeatedRequest({ shrunk, steps, passing, fault }: Evidence): string | undefined {
+  const repeated = fault === undefined ? undefined : findSuspectRepeat(shrunk, steps)
   if (repeated === undefined) return undefined
   const { edge, request, exchanges } = repeated
   const [, callee = 'the callee'] = edge.split('>')
   const effect = isHarmful(repeated, steps, passing)
-    ? 'and wrote more than once, for nothing told it that they are one'
-    : 'so unless a key tells that they are one, its effect happened as often'
-  return `Look at the edge ${edge}: ${callee} served ${request} ${exchanges.length} times, ${effect}.`
+    ? 'and wrote to its database more than once, because no idempotency key deduplicated the requests'
+    : 'and repeated its effect unless an idempotency key deduplicated the requests'
+  return `Look at the edge ${edge}: ${callee} handled the same ${request} request ${exchanges.length} times ${effect}.`
 }
 
-function raced({ steps, fault }: Evidence): string | undefined {
-  const race = fault === undefined || ONLY_DELAYS.has(kindOf(fault)) ? raceIn(steps) : undefined
+function explainRace({ steps, fault }: Evidence): string | undefined {
+  const race = fault === undefined || TIMING_FAULTS.has(kindOf(fault)) ? findRace(steps) : undefined
   return (
     race &&
-    `Look at ${race.database}: \`${race.statement}\` wrote what had been decided before another transaction wrote.`
+    `Look at ${race.database}: \`${race.statement}\` may have used stale data, because another transaction wrote after this transaction had read.`
   )
 }
 
-function overtaken({ steps, passing }: Evidence): string | undefined {
-  const found = overtakenIn(steps).at(-1)
-  if (found === undefined || overtakenIn(passing).length > 0) return undefined
+function explainReordering({ steps, passing }: Evidence): string | undefined {
+  const found = findReorderings(steps).at(-1)
+  if (found === undefined || findReorderings(passing).length > 0) return undefined
   const { edge, late, early } = found
-  return `Look at the edge ${edge}: ${early} was heard before ${late}, which had been said first; only events of one key keep their order.`
+  return `Look at the edge ${edge}: ${early} was consumed before ${late}, although ${late} was emitted first. Only events with the same ordering key are delivered in order.`
 }
 
-function swallowed({ steps, passing }: Evidence): string | undefined {
-  const found = swallowedIn(steps)
-  if (found === undefined || swallowedIn(passing) !== undefined) return undefined
-  return `Look at ${found.operation}: it was answered as done, though nobody knew what had become of ${found.edge}.`
+function explainIgnoredOutcome({ steps, passing }: Evidence): string | undefined {
+  const found = findIgnoredUnknownOutcome(steps)
+  if (found === undefined || findIgnoredUnknownOutcome(passing) !== undefined) return undefined
+  return `Look at ${found.operation}: it returned success although the outcome of its call ${found.edge} was unknown.`
 }
 
-function changedNothing({ steps, passing }: Evidence): string | undefined {
-  const found = inVain(steps, passing)
+function explainNoOpWrite({ steps, passing }: Evidence): string | undefined {
+  const found = findNoOpWrite(steps, passing)
   return (
     found &&
-    `Look at ${found.database}: \`${found.statement}\` found nothing to change, though without that fault it does.`
+    `Look at ${found.database}: \`${found.statement}\` changed no rows, although it does change rows in the closest passing run.`
   )
-}
-
-/** The client is who asks: what it did late is no mistake of its own. */
-function ofLastFault({ steps, fault }: Evidence): string | undefined {
-  return fault === undefined || placesOf(fault).includes('client')
-    ? undefined
-    : ofFault(fault, steps)
-}
-
-function wroteLast({ steps }: Evidence): string | undefined {
-  const write = lastWrite(steps)
-  return write && `Look at ${write}: it was the last to write what the sentence speaks of.`
 }
 
 /**
- * Of the requests that were served more than once, the one to look at: it wrote more than in the run that
- * passes, or it is the very one that was struck.
+ * Faults that involve the client are skipped, because the client is not part of the system under
+ * test.
  */
-function guiltyRepeat({ faults, passing }: Shrunk, steps: readonly Step[]): Repeated | undefined {
-  const struck = new Set(faults.map((name) => name.slice(name.indexOf(':') + 1)))
-  const places = new Set(faults.flatMap(placesOf))
-  const repeated = repeatedIn(steps)
+function explainLastFault({ steps, fault }: Evidence): string | undefined {
+  return fault === undefined || parseFaultTargets(fault).includes('client')
+    ? undefined
+    : explainFault(fault, steps)
+}
+
+function explainLastWrite({ steps }: Evidence): string | undefined {
+  const write = describeLastWrite(steps)
+  return write && `Look at ${write}: it made the last write to the data that this invariant reads.`
+}
+
+/**
+ * Picks the repeated request that most likely caused the failure: one that wrote more than in the
+ * passing run, or one that a fault affected.
+ */
+function findSuspectRepeat({ faults, passing }: ShrinkResult, steps: readonly TraceStep[]): RepeatedRequest | undefined {
+  const faultedExchanges = new Set(faults.map((name) => name.slice(name.indexOf(':') + 1)))
+  const targets = new Set(faults.flatMap(parseFaultTargets))
+  const repeated = findRepeatedRequests(steps)
   const harmful = repeated.filter((each) => isHarmful(each, steps, passing?.steps ?? []))
-  // Where nothing was written down, or nothing is known to compare with, being struck has to be enough.
+  // Without a database or a passing run, writes cannot be compared, so a fault on the edge is the
+  // only evidence.
   const suspects = repeated.filter(
-    ({ edge }) => places.has(edge) && (passing === undefined || !hasDatabase(steps, edge)),
+    ({ edge }) => targets.has(edge) && (passing === undefined || !hasDatabase(steps, edge)),
   )
-  const isItself = ({ exchanges }: Repeated): boolean => exchanges.some((each) => struck.has(each))
-  // Whoever is asked again asks others again: the effect is where nobody is asked any more.
-  const isLast = ({ edge }: Repeated): boolean => !harmful.some((each) => isBehind(each.edge, edge))
+  const wasFaulted = ({ exchanges }: RepeatedRequest): boolean => exchanges.some((each) => faultedExchanges.has(each))
+  // A repeated request also repeats its downstream calls, so prefer the last edge in the chain.
+  const isLast = ({ edge }: RepeatedRequest): boolean => !harmful.some((each) => isDownstream(each.edge, edge))
   return (
-    harmful.find(isItself) ?? harmful.findLast(isLast) ?? suspects.find(isItself) ?? suspects[0]
+    harmful.find(wasFaulted) ?? harmful.findLast(isLast) ?? suspects.find(wasFaulted) ?? suspects[0]
   )
 }
 
-/** True if `edge` begins where `before` ends. */
-function isBehind(edge: string, before: string): boolean {
+/** Returns true if `edge` starts at the service where `before` ends. */
+function isDownstream(edge: string, before: string): boolean {
   return edge.slice(0, edge.indexOf('>')) === before.slice(before.indexOf('>') + 1)
 }
 
-function ofFault(fault: string, steps: readonly Step[]): string {
+function explainFault(fault: string, steps: readonly TraceStep[]): string {
   const exchange = fault.slice(fault.indexOf(':') + 1)
-  if (wasUnheard(steps, exchange)) {
+  if (wasResponseLost(steps, exchange)) {
     const edge = edgeOf(exchange)
     const [caller = '', callee = ''] = edge.split('>')
-    return `Look at the edge ${edge}: ${callee} did ${requestOf(steps, exchange)}, and ${caller} never heard that it had.`
+    return `Look at the edge ${edge}: ${callee} completed ${requestOf(steps, exchange)}, but ${caller} never received the response.`
   }
-  const [place = 'the system'] = placesOf(fault)
-  const statement = statementStruck(steps, fault)
+  const [target = 'the system'] = parseFaultTargets(fault)
+  const statement = findInterruptedStatement(steps, fault)
   if (statement !== undefined) {
-    return `Look at ${place}: whoever sent \`${statement}\` could not know whether it took effect.`
+    return `Look at ${target}: the connection was lost after \`${statement}\`, so the service could not know whether it took effect.`
   }
-  const slow = slowStatement(steps, fault)
-  const uncommitted = OF_COMMIT.test(slow ?? '') ? lastOwnBefore(steps, fault) : undefined
+  const slow = findSlowStatement(steps, fault)
+  const uncommitted = COMMIT_STATEMENT.test(slow ?? '') ? findLastWriteBefore(steps, fault) : undefined
   if (uncommitted !== undefined)
-    return `Look at ${place}: while \`${uncommitted}\` was not yet committed, others went ahead.`
-  if (slow !== undefined) return `Look at ${place}: while \`${slow}\` took long, others went ahead.`
-  const write = lastWrite(steps)
-  const also =
-    write === undefined ? '' : `; the last to write what the sentence speaks of was ${write}`
-  return `Look at ${place}: ${AFTERMATH[kindOf(fault)] ?? UNMENDED}${also}.`
+    return `Look at ${target}: other work continued while \`${uncommitted}\` was still uncommitted.`
+  if (slow !== undefined) return `Look at ${target}: other work continued while \`${slow}\` was delayed.`
+  const write = describeLastWrite(steps)
+  const lastWriteNote =
+    write === undefined ? '' : `. The last write to the data that this invariant reads came from ${write}`
+  return `Look at ${target}: ${CONSEQUENCES[kindOf(fault)] ?? DEFAULT_CONSEQUENCE}${lastWriteNote}.`
 }
 
-/** What only moves things in time. If something was overtaken then, that is to blame, and not the delay. */
-const ONLY_DELAYS: ReadonlySet<string> = new Set([
-  'loss',
-  'refused',
+/**
+ * Faults that only change timing. If such a fault exposes a race, the diagnosis reports the race
+ * instead of the fault.
+ */
+const TIMING_FAULTS: ReadonlySet<string> = new Set([
+  'request-loss',
+  'connection-refused',
   'delay',
   'slow-link',
   'slow-statement',
-  'pause',
+  'process-pause',
   'partition',
   'one-way-partition',
   'flapping',
 ])
 
-/** What travels with a commit. */
-const OF_COMMIT = /^commit\b|\bhf\./i
+/** Matches a commit and the framework's statements that are sent with it. */
+const COMMIT_STATEMENT = /^commit\b|\bhf\./i
 
-const UNMENDED = 'nothing made up for what did not arrive there'
+const DEFAULT_CONSEQUENCE = 'a message was not delivered, and the system did not recover'
 
-/** What is true of a place that was struck, if without that everything would have been well. */
-const AFTERMATH: Readonly<Record<string, string>> = {
-  'lost-answer': 'whoever had asked did not learn what became of it',
-  'corrupted-answer': 'whoever had asked did not learn what became of it',
-  reset: 'whoever had asked did not learn what became of it',
-  leave: 'what the client no longer waited for was left half done, or done unseen',
-  duplicate: 'what arrives there twice is done twice',
-  delay: 'it matters there how long a message takes',
-  'slow-link': 'it matters there how long a message takes',
-  crash: 'what it had only in memory, or had not finished, nobody took up again',
-  pause: 'when it went on, it believed what had been true before it stood still',
-  skew: 'something there is decided by the time of day, and clocks differ',
-  jump: 'something there is decided by the time of day, and clocks are set',
-  'sql-error': 'a statement failed, and nothing made up for it',
-  'slow-statement': 'it matters there how long a statement takes',
-  'connection-lost': 'a statement did not get through, and nothing made up for it',
-  failover: 'the last commits were gone, though they had been acknowledged',
-  'replica-lag': 'whoever read there saw the past, and believed it to be the present',
-  'broker-duplicate': 'what arrives there twice is done twice',
-  'broker-reorder': 'it matters there which event comes first',
+/** The likely consequence of each kind of fault, given that the run passes without it. */
+const CONSEQUENCES: Readonly<Record<string, string>> = {
+  'response-loss': 'the caller never learned the outcome of its request',
+  'response-corruption': 'the caller never learned the outcome of its request',
+  'connection-reset': 'the caller never learned the outcome of its request',
+  'client-disconnect': 'the client disconnected, and its request was either left incomplete or completed without its knowledge',
+  duplicate: 'a request that arrives twice is processed twice',
+  delay: 'the result depends on how long a message takes to arrive',
+  'slow-link': 'the result depends on how long a message takes to arrive',
+  crash: 'in-memory state or unfinished work was not recovered after the crash',
+  'process-pause': 'after the pause, the process acted on state that was out of date',
+  'clock-skew': 'the code depends on wall-clock time, which differs between machines',
+  'clock-jump': 'the code depends on wall-clock time, which can jump',
+  'sql-error': 'a statement failed, and the system did not recover',
+  'slow-statement': 'the result depends on how long a statement takes',
+  'db-connection-lost': 'the database connection was lost, and the system did not recover',
+  failover: 'the failover lost commits that had already been acknowledged',
+  'replica-lag': 'a read from the replica returned stale data, which was treated as current',
+  'broker-duplicate': 'an event that arrives twice is processed twice',
+  'broker-reorder': 'the result depends on the order in which events arrive',
 }

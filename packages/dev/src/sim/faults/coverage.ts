@@ -1,148 +1,161 @@
 /**
- * Which faults struck where: what a hunt has tried, and what it never did.
+ * Fault coverage: how often each kind of fault was injected into each target.
  *
- * "payments never lost an answer in your tests" is worth more than a thousand green seeds that lost none.
+ * Passing seeds say nothing about a fault that was never injected, so the report also shows the
+ * gaps.
  *
  * Invariants:
- *   O1. Every place that could have been struck is listed, with a zero for what never happened to it.
- *   O2. What strikes a message or a link between two instances counts for the edge between their services.
+ *   O1. Every possible target is listed, with a zero for each kind of fault that was never injected
+ *       into it.
+ *   O2. A fault on a message or link between two instances counts for the edge between their
+ *       services.
  */
 import type { FaultKind } from './fault.ts'
 
-/** How often each kind of fault struck one place. */
-export interface Struck {
+/** The number of faults of each kind that were injected into one target. */
+export interface FaultCoverage {
   /**
-   * An operation `payments.charge` or `inventory<orders.placed`, an edge `orders>payments`, a process
-   * `payments`, a database `db:payments`, or an edge as the broker has it, `broker:orders>inventory`.
+   * An operation (`payments.charge` or `inventory<orders.placed`), an edge (`orders>payments`), a
+   * process (`payments`), a database (`db:payments`), or an edge through the broker
+   * (`broker:orders>inventory`).
    */
-  readonly place: string
+  readonly target: string
   readonly faults: Readonly<Record<string, number>>
 }
 
-/** Edges that carried a request, processes, and the services with a database. */
-export interface Places {
+/**
+ * The possible fault targets of a run, such as the edges that carried a request, the processes and
+ * the databases.
+ */
+export interface FaultTargets {
   readonly edges: readonly string[]
   readonly processes: readonly string[]
   readonly databases: readonly string[]
-  /** Edges whose events a broker carries, if there is one. */
+  /** The edges whose events pass through the broker, if there is one. */
   readonly brokered: readonly string[]
-  /** What can be asked for, or subscribed to. */
+  /** The commands, queries and subscriptions. */
   readonly operations: readonly string[]
-  /** The service of each process that is one of several. */
+  /** Maps each process to its service, for services with several instances. */
   readonly serviceOf: Readonly<Record<string, string>>
 }
 
-const OF_MESSAGES = [
-  'loss',
-  'lost-answer',
+const MESSAGE_FAULTS = [
+  'request-loss',
+  'response-loss',
   'duplicate',
   'delay',
-  'refused',
-  'reset',
-  'corrupted-answer',
+  'connection-refused',
+  'connection-reset',
+  'response-corruption',
 ] as const
 
-/** Faults that are named after a database alone. */
-const OF_DATABASE: ReadonlySet<string> = new Set([
+/** Faults whose target is a bare database name. */
+const DATABASE_FAULTS: ReadonlySet<string> = new Set([
   'sql-error',
   'slow-statement',
   'failover',
   'replica-lag',
 ])
 
-const OF_BROKER = ['broker-loss', 'broker-duplicate', 'broker-reorder'] as const
+const BROKER_FAULTS = ['broker-loss', 'broker-duplicate', 'broker-reorder'] as const
 
-/** Where the kinds of fault strike. Only clients leave, and only a standby takes over. */
-const KINDS_OF: Readonly<
+/**
+ * The kinds of fault that apply to every target of a type. `client-disconnect` and `failover` apply
+ * only to some.
+ */
+const KINDS_BY_TARGET: Readonly<
   Record<'operation' | 'edge' | 'process' | 'database', readonly FaultKind[]>
 > = {
-  operation: OF_MESSAGES,
-  edge: [...OF_MESSAGES, 'one-way-partition', 'partition', 'flapping', 'slow-link', 'dns-flip'],
-  process: ['crash', 'pause', 'skew', 'jump'],
-  database: ['connection-lost', 'sql-error', 'slow-statement', 'skew', 'jump'],
+  operation: MESSAGE_FAULTS,
+  edge: [...MESSAGE_FAULTS, 'one-way-partition', 'partition', 'flapping', 'slow-link', 'dns-misroute'],
+  process: ['crash', 'process-pause', 'clock-skew', 'clock-jump'],
+  database: ['db-connection-lost', 'sql-error', 'slow-statement', 'clock-skew', 'clock-jump'],
 }
 
-/** Adds up what fired, for every edge that carried a request, every process and every database. */
-export function coverageOf(ground: {
+/** Counts the injected faults for every target. */
+export function computeCoverage(input: {
   readonly fired: readonly string[]
   readonly edges: readonly string[]
   readonly processes: readonly string[]
   readonly databases: readonly string[]
-  /** Those with a standby that lags. */
+  /** The databases that have an asynchronous standby. */
   readonly standbys: readonly string[]
   /** Read replicas, by host. */
   readonly replicas: readonly string[]
-  /** Edges whose events a broker carries that lies. */
+  /** The edges whose events pass through a faulty broker. */
   readonly brokered: readonly string[]
   readonly operations: readonly string[]
-  /** The service of each process that is one of several. */
+  /** Maps each process to its service, for services with several instances. */
   readonly serviceOf: Readonly<Record<string, string>>
-  /** `lost-answer payments.charge`, once for each time. */
-  readonly operationsStruck: readonly string[]
+  /** One entry for each injection, such as `response-loss payments.charge`. */
+  readonly operationsFaulted: readonly string[]
   readonly allowed: readonly FaultKind[]
-}): readonly Struck[] {
-  const { edges, processes, databases, operations, serviceOf, allowed } = ground
-  const edgeOf = (place: string): string =>
-    place.includes('>') && !place.includes(':')
-      ? place
+}): readonly FaultCoverage[] {
+  const { edges, processes, databases, operations, serviceOf, allowed } = input
+  const toServiceEdge = (location: string): string =>
+    location.includes('>') && !location.includes(':')
+      ? location
           .split('>')
           .map((name) => serviceOf[name] ?? name)
           .join('>')
-      : place
+      : location
   const counts = new Map<string, number>()
-  const struck = ground.fired.flatMap((name) =>
-    placesOf(name).map((place) => `${kindOf(name)} ${edgeOf(place)}`),
+  const injected = input.fired.flatMap((name) =>
+    parseFaultTargets(name).map((location) => `${kindOf(name)} ${toServiceEdge(location)}`),
   )
-  for (const key of [...struck, ...ground.operationsStruck]) {
+  for (const key of [...injected, ...input.operationsFaulted]) {
     counts.set(key, (counts.get(key) ?? 0) + 1)
   }
-  const row = (place: string, kinds: readonly FaultKind[]): Struck => {
-    const own = kinds.filter((kind) => allowed.includes(kind))
+  const row = (target: string, kinds: readonly FaultKind[]): FaultCoverage => {
+    const applicable = kinds.filter((kind) => allowed.includes(kind))
     return {
-      place,
-      faults: Object.fromEntries(own.map((kind) => [kind, counts.get(`${kind} ${place}`) ?? 0])),
+      target,
+      faults: Object.fromEntries(applicable.map((kind) => [kind, counts.get(`${kind} ${target}`) ?? 0])),
     }
   }
   return [
-    ...unique(operations).map((operation) => row(operation, KINDS_OF.operation)),
-    ...unique(edges).map((edge) => row(edge, kindsOfEdge(edge, Object.values(serviceOf)))),
-    ...unique(ground.brokered).map((edge) => row(`broker:${edge}`, OF_BROKER)),
+    ...unique(operations).map((operation) => row(operation, KINDS_BY_TARGET.operation)),
+    ...unique(edges).map((edge) => row(edge, listEdgeFaultKinds(edge, Object.values(serviceOf)))),
+    ...unique(input.brokered).map((edge) => row(`broker:${edge}`, BROKER_FAULTS)),
     ...unique(processes).map((name) =>
-      row(name, name === 'client' ? ['skew', 'jump'] : KINDS_OF.process),
+      row(name, name === 'client' ? ['clock-skew', 'clock-jump'] : KINDS_BY_TARGET.process),
     ),
-    ...unique(ground.replicas).map((name) => row(`db:${name}`, ['replica-lag'])),
+    ...unique(input.replicas).map((name) => row(`db:${name}`, ['replica-lag'])),
     ...unique(databases).map((name) =>
       row(
         `db:${name}`,
-        ground.standbys.includes(name) ? [...KINDS_OF.database, 'failover'] : KINDS_OF.database,
+        input.standbys.includes(name) ? [...KINDS_BY_TARGET.database, 'failover'] : KINDS_BY_TARGET.database,
       ),
     ),
   ]
 }
 
-/** Only clients leave, and only who has several instances is looked up. */
-function kindsOfEdge(edge: string, several: readonly string[]): readonly FaultKind[] {
+/** Only the client disconnects, and only services with several instances use service discovery. */
+function listEdgeFaultKinds(edge: string, multiInstanceServices: readonly string[]): readonly FaultKind[] {
   const [from = '', to = ''] = edge.split('>')
-  if (from === 'client') return [...KINDS_OF.edge, 'leave']
-  return several.includes(to) ? [...KINDS_OF.edge, 'dns-flicker'] : KINDS_OF.edge
+  if (from === 'client') return [...KINDS_BY_TARGET.edge, 'client-disconnect']
+  return multiInstanceServices.includes(to) ? [...KINDS_BY_TARGET.edge, 'discovery-flap'] : KINDS_BY_TARGET.edge
 }
 
-/** `lost-answer` of `lost-answer:orders>payments#4`. */
+/** Returns the kind of a fault, such as `response-loss` for `response-loss:orders>payments#4`. */
 export function kindOf(name: string): string {
   return name.slice(0, name.indexOf(':'))
 }
 
-/** Where a fault struck: `orders>payments` of `lost-answer:orders>payments#4`; a cut link is two ways. */
-export function placesOf(name: string): readonly string[] {
-  const where = name.slice(name.indexOf(':') + 1).replace(/#\d+$/, '')
-  if (kindOf(name).startsWith('broker-')) return [`broker:${where}`]
-  const [one = '', other] = where.split('|')
+/**
+ * Returns the targets of a fault, such as `orders>payments` for `response-loss:orders>payments#4`.
+ * A fault on a two-way link has one target for each direction.
+ */
+export function parseFaultTargets(name: string): readonly string[] {
+  const location = name.slice(name.indexOf(':') + 1).replace(/#\d+$/, '')
+  if (kindOf(name).startsWith('broker-')) return [`broker:${location}`]
+  const [one = '', other] = location.split('|')
   if (other !== undefined) return [`${one}>${other}`, `${other}>${one}`]
-  const ofDatabase = /^(?:before|after) (.+)$/.exec(where)?.[1]
-  if (ofDatabase !== undefined) return [`db:${ofDatabase}`]
-  if (OF_DATABASE.has(kindOf(name))) return [`db:${where}`]
-  if (where.endsWith(' sending')) return [where.slice(0, where.indexOf('>'))]
-  return [where.replace(/ at (?:commit|request|answer)$/, '')]
+  const database = /^(?:before|after) (.+)$/.exec(location)?.[1]
+  if (database !== undefined) return [`db:${database}`]
+  if (DATABASE_FAULTS.has(kindOf(name))) return [`db:${location}`]
+  if (location.endsWith(' sending')) return [location.slice(0, location.indexOf('>'))]
+  return [location.replace(/ at (?:commit|request|answer)$/, '')]
 }
 
 function unique(names: readonly string[]): readonly string[] {

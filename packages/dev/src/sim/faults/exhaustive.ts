@@ -1,43 +1,43 @@
 /**
- * One fault, at every moment at which it could strike: a run for each.
+ * Exhaustive fault injection: one run for each point at which a single fault could occur.
  *
- * Intuition: chance finds the common failures first. But between two particular statements there is one
- * moment at which a crash does harm, and the surest way to it is to try them all. A first run without
- * faults lists the moments; each further run has one fault, at one of them.
+ * Random injection finds common failures first, but some bugs need a crash between two particular
+ * statements. An initial run without faults lists the injection points, and each further run
+ * injects a fault at one of them.
  *
  * Invariants:
- *   J1. At most `runsMax` runs besides the first; if there are more moments, they are spread evenly, and the
- *       result says how many there were.
+ *   J1. There are at most `runsMax` runs after the first. If there are more injection points, they
+ *       are sampled evenly and the result reports the total.
  */
 import type { System } from 'holdfast/internal'
-import type { SeedResult, SimulateWith, SimulationResult } from '../options.ts'
+import type { SeedResult, SimulateOptionsWithEngine, SimulationResult } from '../options.ts'
 import { stopwatchMs } from '../real-timers.ts'
 import { simulateEach } from '../simulate.ts'
-import { summarized } from '../summary.ts'
+import { summarize } from '../summary.ts'
 
-/** What is tried at every moment: a crash at each commit, or a cut before each request and answer. */
-export type Everywhere = 'crash' | 'one-way-partition'
+/** The fault to inject: a crash at each commit, or a partition before each request and response. */
+export type ExhaustiveFaultKind = 'crash' | 'one-way-partition'
 
-/** Tries one kind of fault at every moment of one seed. */
-export async function everywhere(
+/** Tries one kind of fault at every injection point of one seed. */
+export async function simulateExhaustively(
   system: System,
-  options: SimulateWith & { readonly kind: Everywhere; readonly runsMax: number },
+  options: SimulateOptionsWithEngine & { readonly kind: ExhaustiveFaultKind; readonly runsMax: number },
 ): Promise<SimulationResult> {
   const startedMs = stopwatchMs()
   const { kind, runsMax } = options
-  const [calm] = await simulateEach(system, { ...options, plan: [] })
-  const moments = (calm?.occasions ?? []).filter((name) => name.startsWith(`${kind}:`))
-  const results: SeedResult[] = calm === undefined ? [] : [calm]
-  const tried = spread(moments, runsMax)
+  const [baseline] = await simulateEach(system, { ...options, plan: [] })
+  const points = (baseline?.injectionPoints ?? []).filter((name) => name.startsWith(`${kind}:`))
+  const results: SeedResult[] = baseline === undefined ? [] : [baseline]
+  const tried = sampleEvenly(points, runsMax)
   for (const plan of tried) {
-    // oxlint-disable-next-line no-await-in-loop -- the worlds share databases and globals.
+    // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
     results.push(...(await simulateEach(system, { ...options, plan: [plan] })))
   }
-  const result = summarized(results, { ...options, faults: [kind] }, stopwatchMs() - startedMs)
-  return { ...result, moments: { tried: tried.length, all: moments.length } }
+  const result = summarize(results, { ...options, faults: [kind] }, stopwatchMs() - startedMs)
+  return { ...result, injectionPoints: { tried: tried.length, all: points.length } }
 }
 
-function spread<Item>(items: readonly Item[], countMax: number): readonly Item[] {
+function sampleEvenly<Item>(items: readonly Item[], countMax: number): readonly Item[] {
   const count = Math.min(items.length, countMax)
   return Array.from({ length: count }, (_, index) => {
     const [item] = items.slice(Math.floor((index * items.length) / count))

@@ -4,7 +4,7 @@ import { outageMs } from './fault-duration.ts'
 
 const LEASE_MS = 10_000
 
-test('in some worlds an outage outlasts a lease, in most it does not, and short ones are as common', () => {
+test('outages can outlast a lease in about a quarter of seeds, and short outages occur in all', () => {
   const seeds = Array.from({ length: 400 }, (_, seed) => seed)
   const long = seeds.filter((seed) => outageMs(seed, 0.999) > LEASE_MS)
 

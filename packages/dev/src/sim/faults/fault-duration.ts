@@ -1,19 +1,23 @@
 /**
- * How long a process stands still, or a link is cut.
+ * Chooses how long a process pause or a partition lasts.
  *
- * In every fourth world it may be longer than most leases, deadlines and timeouts. If it were so in each, all
- * of them would spend their time on clients that ask in vain, and a hunt would see fewer worlds.
+ * In a quarter of seeds, an outage can outlast most leases, deadlines and timeouts. Allowing that
+ * in every seed would spend most of the time on failing requests, and a fuzzing run would cover
+ * fewer seeds.
  */
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 
-const SHARE_OF_LONG = 0.25
+const LONG_OUTAGE_PROBABILITY = 0.25
 
 const OUTAGE_MS = { min: 50, usual: 3_000, long: 40_000 }
 
-/** The length of an outage in the world of this seed, in ms: spread evenly over the orders of magnitude. */
-export function outageMs(seed: number, at: number): number {
+/**
+ * Maps a quantile in [0, 1) to an outage duration for this seed, in milliseconds. The distribution
+ * is log-uniform.
+ */
+export function outageMs(seed: number, quantile: number): number {
   const { min, usual, long } = OUTAGE_MS
-  const max = chance(seed, 'how long outages last') < SHARE_OF_LONG ? long : usual
-  // The last digit of a power differs between machines.
-  return Math.round(min * (max / min) ** at)
+  const max = randomFor(seed, 'how long outages last') < LONG_OUTAGE_PROBABILITY ? long : usual
+  // Round, because the last digit of a power differs between machines.
+  return Math.round(min * (max / min) ** quantile)
 }

@@ -1,41 +1,43 @@
 /**
- * What may go wrong, how often, and what did.
+ * Defines the kinds of fault, decides when each is injected, and records the injections.
  *
- * Each seed draws its own weather: which of the allowed faults it has, and how strong they are. A
- * run with every fault at full strength finds less than many runs with a few each, because one fault
- * hides another (swarm testing).
+ * Each seed has its own swarm configuration: a subset of the allowed kinds, each with its own
+ * probability. Many runs with a few kinds each find more bugs than runs with all kinds at full
+ * strength, because one fault can mask another.
  *
  * Invariants:
- *   F1. Whether a fault fires depends on the seed, on its name and on nothing else; taking one out
- *       with `only` moves no other.
- *   F2. No fault fires before `begin` or after `heal`; but a clock that is wrong is so all the time.
+ *   F1. Whether a fault is injected depends only on the seed and the fault's name. Excluding one
+ *       fault with `only` does not change any other.
+ *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
+ *       whole run.
  *
- * Source: Groce et al., Swarm Testing, ISSTA 2012; the two phases are TigerBeetle's.
+ * Based on Groce et al., Swarm Testing (ISSTA 2012). The fault and recovery phases follow
+ * TigerBeetle.
  */
 import { fnv1aString } from 'holdfast/internal'
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 
-/** Every kind of fault that the simulation knows. */
+/** All kinds of fault that the simulator can inject. */
 export const FAULT_KINDS = [
-  'loss',
-  'lost-answer',
+  'request-loss',
+  'response-loss',
   'duplicate',
   'delay',
-  'refused',
-  'reset',
-  'corrupted-answer',
-  'leave',
+  'connection-refused',
+  'connection-reset',
+  'response-corruption',
+  'client-disconnect',
   'crash',
-  'pause',
+  'process-pause',
   'partition',
   'one-way-partition',
   'flapping',
   'slow-link',
-  'dns-flip',
-  'dns-flicker',
-  'skew',
-  'jump',
-  'connection-lost',
+  'dns-misroute',
+  'discovery-flap',
+  'clock-skew',
+  'clock-jump',
+  'db-connection-lost',
   'sql-error',
   'slow-statement',
   'failover',
@@ -46,34 +48,44 @@ export const FAULT_KINDS = [
 ] as const
 
 /**
- * A kind of fault: of messages (the first eight), of processes (crash, pause), of links (partition,
- * one-way-partition, flapping, slow-link, dns-flip), of directories (dns-flicker), of clocks (skew,
- * jump), of databases (connection-lost, sql-error, slow-statement, failover where a standby is declared,
- * replica-lag where a replica is), of a broker that lies (broker-loss, broker-duplicate, broker-reorder).
+ * A kind of fault.
+ *
+ * - Messages: `request-loss`, `response-loss`, `duplicate`, `delay`, `connection-refused`,
+ *   `connection-reset`, `response-corruption`, `client-disconnect`.
+ * - Processes: `crash`, `process-pause`.
+ * - Links: `partition`, `one-way-partition`, `flapping`, `slow-link`, `dns-misroute`.
+ * - Service discovery: `discovery-flap`.
+ * - Clocks: `clock-skew`, `clock-jump`.
+ * - Databases: `db-connection-lost`, `sql-error`, `slow-statement`, `failover` (requires
+ *   `standby`), `replica-lag` (requires `replicas`).
+ * - A faulty broker: `broker-loss`, `broker-duplicate`, `broker-reorder`.
  */
 export type FaultKind = (typeof FAULT_KINDS)[number]
 
-/** The probability of a fault per occasion (a message, a commit, a statement), in its worst weather. */
-const SHARE_MAX: Readonly<Record<FaultKind, number>> = {
-  loss: 0.1,
-  'lost-answer': 0.1,
+/**
+ * The maximum probability of each kind of fault per injection point (a message, commit or
+ * statement).
+ */
+const PROBABILITY_MAX: Readonly<Record<FaultKind, number>> = {
+  'request-loss': 0.1,
+  'response-loss': 0.1,
   duplicate: 0.1,
   delay: 0.06,
-  refused: 0.06,
-  reset: 0.06,
-  'corrupted-answer': 0.06,
-  leave: 0.1,
+  'connection-refused': 0.06,
+  'connection-reset': 0.06,
+  'response-corruption': 0.06,
+  'client-disconnect': 0.1,
   crash: 0.04,
-  pause: 0.03,
+  'process-pause': 0.03,
   partition: 0.04,
   'one-way-partition': 0.04,
   flapping: 0.02,
   'slow-link': 0.04,
-  'dns-flip': 0.04,
-  'dns-flicker': 0.3,
-  skew: 1,
-  jump: 0.02,
-  'connection-lost': 0.02,
+  'dns-misroute': 0.04,
+  'discovery-flap': 0.3,
+  'clock-skew': 1,
+  'clock-jump': 0.02,
+  'db-connection-lost': 0.02,
   'sql-error': 0.02,
   'slow-statement': 0.02,
   failover: 0.03,
@@ -83,156 +95,181 @@ const SHARE_MAX: Readonly<Record<FaultKind, number>> = {
   'broker-reorder': 0.1,
 }
 
-/** How often a seed that may have several kinds of fault has a given one. */
-const SHARE_OF_SEEDS = 0.6
+/** The probability that a seed enables a given kind, when several kinds are allowed. */
+const ENABLE_PROBABILITY = 0.6
 
-/** Occasions that are kept of one kind at most: messages and statements are many more than commits. */
-const OCCASIONS_MAX = 10_000
+/**
+ * The limit on recorded injection points. It applies per kind because messages and statements far
+ * outnumber commits.
+ */
+const INJECTION_POINTS_MAX = 10_000
 
-/** The faults of one run. */
+/** Decides which faults are injected in one run, and records them. */
 export class Faults {
   readonly #seed: number
-  /** What is left in, and how often its length is halved. */
+  /** Maps each permitted fault to the number of times that its duration is halved. */
   readonly #only: ReadonlyMap<string, number> | undefined
   readonly #plan: ReadonlySet<string> | undefined
-  readonly #occasions = new Map<FaultKind, string[]>()
-  readonly #shares: ReadonlyMap<FaultKind, number>
+  readonly #injectionPoints = new Map<FaultKind, string[]>()
+  readonly #probabilities: ReadonlyMap<FaultKind, number>
   readonly #fired: string[] = []
-  readonly #withheld = new Set<string>()
-  readonly #note: (name: string) => void
-  #isOpen = false
+  readonly #suppressed = new Set<string>()
+  readonly #onInject: (name: string) => void
+  #isActive = false
 
   constructor(options: {
     readonly seed: number
     readonly allowed: readonly FaultKind[]
-    /** If present, nothing but the faults with these names fires; `…~3`: an eighth as long. */
+    /**
+     * Permits only the faults with these names. A suffix such as `~3` halves the duration three
+     * times.
+     */
     readonly only: readonly string[] | undefined
-    /** If present, chance decides nothing: the faults with these names fire, and every occasion is kept. */
+    /**
+     * Injects exactly the named faults instead of random ones, and records every injection point.
+     */
     readonly plan?: readonly string[] | undefined
-    readonly note: (name: string) => void
+    readonly onInject: (name: string) => void
   }) {
     this.#seed = options.seed
-    this.#only = options.only && new Map(options.only.map(readHalved))
+    this.#only = options.only && new Map(options.only.map(parseHalvings))
     this.#plan = options.plan && new Set(options.plan)
-    this.#shares = draw(options.seed, options.allowed)
-    this.#note = options.note
+    this.#probabilities = chooseSwarmConfiguration(options.seed, options.allowed)
+    this.#onInject = options.onInject
   }
 
-  /** From now on faults fire. */
+  /** Starts the fault phase. */
   begin(): void {
-    this.#isOpen = true
+    this.#isActive = true
   }
 
-  /** From now on none fires any more. */
+  /** Ends the fault phase. */
   heal(): void {
-    this.#isOpen = false
+    this.#isActive = false
   }
 
-  /** True if they were planned, and chance decides nothing. */
+  /** True if the faults come from a plan instead of the seed. */
   get isPlanned(): boolean {
     return this.#plan !== undefined
   }
 
-  /** True as long as faults fire. */
-  get isOpen(): boolean {
-    return this.#isOpen
+  /** True during the fault phase. */
+  get isActive(): boolean {
+    return this.#isActive
   }
 
-  /** The names of those that fired, in order: `lost-answer:orders>payments#4`. */
+  /** The names of the injected faults in order, such as `response-loss:orders>payments#4`. */
   get fired(): readonly string[] {
     return this.#fired
   }
 
-  /** The names of those that were taken out, and would have fired in this very run. */
-  get withheld(): ReadonlySet<string> {
-    return this.#withheld
+  /** The names of the faults that would have been injected if `only` had not excluded them. */
+  get suppressed(): ReadonlySet<string> {
+    return this.#suppressed
   }
 
-  /** With a plan: every fault that could have fired, by name, kind after kind. */
-  get occasions(): readonly string[] {
-    return [...this.#occasions.values()].flat()
+  /**
+   * The names of all faults that could have been injected, grouped by kind. Recorded only with a
+   * plan.
+   */
+  get injectionPoints(): readonly string[] {
+    return [...this.#injectionPoints.values()].flat()
   }
 
-  /** The probability of this kind per occasion in this seed's weather; 0 if the seed has none. */
-  share(kind: FaultKind): number {
-    return this.#plan === undefined ? (this.#shares.get(kind) ?? 0) : 0
+  /**
+   * Returns the probability of this kind per injection point, or 0 if the seed does not enable it.
+   */
+  probability(kind: FaultKind): number {
+    return this.#plan === undefined ? (this.#probabilities.get(kind) ?? 0) : 0
   }
 
-  /** Decides about one occasion, `where#ordinal`; `weight` makes it likelier than others of its kind. */
-  fires(kind: FaultKind, where: string, ordinal: number, weight = 1): boolean {
-    if (this.#plan !== undefined) return this.#isPlanned(kind, `${kind}:${where}#${ordinal}`)
-    const share = this.share(kind) * weight
-    if (share === 0 || chance(this.#seed, `${kind}:${where}`, ordinal) >= share) return false
-    return this.strike(`${kind}:${where}#${ordinal}`)
+  /**
+   * Decides whether to inject a fault at `target#ordinal`, and records it if so. `weight` scales
+   * the probability.
+   */
+  maybeInject(kind: FaultKind, target: string, ordinal: number, weight = 1): boolean {
+    if (this.#plan !== undefined) return this.#injectIfPlanned(kind, `${kind}:${target}#${ordinal}`)
+    const probability = this.probability(kind) * weight
+    if (probability === 0 || randomFor(this.#seed, `${kind}:${target}`, ordinal) >= probability) return false
+    return this.inject(`${kind}:${target}#${ordinal}`)
   }
 
-  #isPlanned(kind: FaultKind, name: string): boolean {
-    if (this.#isOpen) this.#keep(kind, name)
+  #injectIfPlanned(kind: FaultKind, name: string): boolean {
+    if (this.#isActive) this.#recordInjectionPoint(kind, name)
     return (
-      (this.#plan?.has(name) === true || this.#plan?.has(printOf(name)) === true) &&
-      this.strike(name)
+      (this.#plan?.has(name) === true || this.#plan?.has(shortHash(name)) === true) &&
+      this.inject(name)
     )
   }
 
-  #keep(kind: FaultKind, name: string): void {
-    const kept = this.#occasions.get(kind)
-    if (kept === undefined) this.#occasions.set(kind, [name])
-    else if (kept.length < OCCASIONS_MAX) kept.push(name)
+  #recordInjectionPoint(kind: FaultKind, name: string): void {
+    const points = this.#injectionPoints.get(kind)
+    if (points === undefined) this.#injectionPoints.set(kind, [name])
+    else if (points.length < INJECTION_POINTS_MAX) points.push(name)
   }
 
-  /** Decides about something that holds for the whole run, such as a clock that is wrong. */
-  lasts(kind: FaultKind, where: string): boolean {
-    const name = `${kind}:${where}`
-    const share = this.share(kind)
-    if (share === 0 || chance(this.#seed, name) >= share || !this.#isKept(name)) return false
+  /**
+   * Decides whether to inject a fault that lasts for the whole run, such as clock skew, and records
+   * it if so.
+   */
+  maybeInjectPermanent(kind: FaultKind, target: string): boolean {
+    const name = `${kind}:${target}`
+    const probability = this.probability(kind)
+    if (probability === 0 || randomFor(this.#seed, name) >= probability || !this.#isPermitted(name)) return false
     this.#fired.push(name)
-    this.#note(name)
+    this.#onInject(name)
     return true
   }
 
-  /** True unless it was taken out; what is left in goes by its name or by its print. */
-  #isKept(name: string): boolean {
+  /** Returns true unless `only` excludes the fault. `only` may list it by name or by hash. */
+  #isPermitted(name: string): boolean {
     const only = this.#only
-    if (only === undefined || only.has(name) || only.has(printOf(name))) return true
-    this.#withheld.add(name)
+    if (only === undefined || only.has(name) || only.has(shortHash(name))) return true
+    this.#suppressed.add(name)
     return false
   }
 
-  /** How long the named fault lasts that would last `ms`: as long, unless it was shortened. */
-  lasting(name: string, ms: number): number {
-    return ms / 2 ** (this.#only?.get(name) ?? this.#only?.get(printOf(name)) ?? 0)
+  /** Returns the duration of the named fault: `ms`, or less if shrinking has shortened it. */
+  scaleDuration(name: string, ms: number): number {
+    return ms / 2 ** (this.#only?.get(name) ?? this.#only?.get(shortHash(name)) ?? 0)
   }
 
-  /** Lets the named fault happen, unless it is not its time or it was taken out. */
-  strike(name: string): boolean {
-    if (!this.#isOpen || !this.#isKept(name)) return false
+  /**
+   * Records the named fault and returns true, unless it is excluded or the fault phase is not
+   * active.
+   */
+  inject(name: string): boolean {
+    if (!this.#isActive || !this.#isPermitted(name)) return false
     this.#fired.push(name)
-    this.#note(name)
+    this.#onInject(name)
     return true
   }
 }
 
-/** A fault's name or print, and how often its length is halved: `pause:orders#3~2` is a quarter. */
-export function halved(name: string, times: number): string {
+/**
+ * Appends a number of halvings to a fault's name or hash. `process-pause:orders#3~2` lasts a
+ * quarter as long.
+ */
+export function formatHalvings(name: string, times: number): string {
   return times === 0 ? name : `${name}~${times}`
 }
 
-function readHalved(text: string): readonly [name: string, times: number] {
+function parseHalvings(text: string): readonly [name: string, times: number] {
   const [, name = text, times = '0'] = /^(.*)~(\d)$/.exec(text) ?? []
   return [name, Number(times)]
 }
 
-/** A fault's name in eight letters that every shell takes as they are. */
-export function printOf(name: string): string {
+/** Hashes a fault's name to eight hexadecimal digits, which need no quoting in a shell. */
+export function shortHash(name: string): string {
   return fnv1aString(name).toString(16).padStart(8, '0')
 }
 
-/** A seed that may have one kind of fault has it; one that may have several has a part of them. */
-function draw(seed: number, allowed: readonly FaultKind[]): ReadonlyMap<FaultKind, number> {
-  const isIn = (kind: FaultKind): boolean =>
-    allowed.length === 1 || chance(seed, `weather ${kind}`) < SHARE_OF_SEEDS
-  const strength = (kind: FaultKind): number => 0.1 + 0.9 * chance(seed, `strength ${kind}`)
+/** Chooses a seed's swarm configuration. If only one kind is allowed, it is always enabled. */
+function chooseSwarmConfiguration(seed: number, allowed: readonly FaultKind[]): ReadonlyMap<FaultKind, number> {
+  const isEnabled = (kind: FaultKind): boolean =>
+    allowed.length === 1 || randomFor(seed, `weather ${kind}`) < ENABLE_PROBABILITY
+  const strength = (kind: FaultKind): number => 0.1 + 0.9 * randomFor(seed, `strength ${kind}`)
   return new Map(
-    allowed.filter(isIn).map((kind) => [kind, SHARE_MAX[kind] * strength(kind)] as const),
+    allowed.filter(isEnabled).map((kind) => [kind, PROBABILITY_MAX[kind] * strength(kind)] as const),
   )
 }

@@ -1,28 +1,29 @@
 /**
- * A process that falls asleep in the middle of sending: what it believed to be true arrives when it wakes.
+ * Pauses a process while it is sending, so that a message based on stale state arrives after it
+ * resumes.
  *
- * That is the pause that breaks leases. One that comes between two steps is noticed by whoever looks at the
- * clock again before he acts.
+ * This is the kind of pause that breaks leases. Code can detect a pause between two steps by
+ * checking the clock again before it acts, but it cannot detect this one.
  */
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 import type { Incarnation } from '../process/process.ts'
 import type { Faults } from './fault.ts'
 import { outageMs } from './fault-duration.ts'
 
-/** Whoever plans a pause looks for one that does harm: longer than a lease of ten seconds. */
-const PLANNED_MS = 15_000
+/** A planned pause is long enough to outlast a 10-second lease. */
+const PLANNED_PAUSE_MS = 15_000
 
-/** How much later the nth thing leaves that is sent there, in µs; the sender stands still until then. */
-export function asleepUs(
+/** May pause the sender of a message. Returns how long the message is delayed, in microseconds. */
+export function maybePauseSender(
   { process, seed }: Incarnation,
   faults: Faults,
   { edge, ordinal, weight }: { readonly edge: string; readonly ordinal: number; weight: number },
 ): number {
-  const where = `${edge} sending`
-  if (!faults.fires('pause', where, ordinal, weight)) return 0
-  const drawnMs = outageMs(seed, chance(seed, `how long ${where}`, ordinal))
-  const longMs = faults.isPlanned ? PLANNED_MS : drawnMs
-  const lastingMs = faults.lasting(`pause:${where}#${ordinal}`, longMs)
-  process.pause(lastingMs)
-  return lastingMs * 1_000
+  const target = `${edge} sending`
+  if (!faults.maybeInject('process-pause', target, ordinal, weight)) return 0
+  const randomMs = outageMs(seed, randomFor(seed, `how long ${target}`, ordinal))
+  const fullMs = faults.isPlanned ? PLANNED_PAUSE_MS : randomMs
+  const pauseMs = faults.scaleDuration(`process-pause:${target}#${ordinal}`, fullMs)
+  process.pause(pauseMs)
+  return pauseMs * 1_000
 }

@@ -1,34 +1,35 @@
 /**
- * Where the faults of one run could have struck and where they did, for the coverage report.
+ * Collects the possible fault targets of one run and the operations that faults affected, for the
+ * coverage report.
  */
 import type { System } from 'holdfast/internal'
 import type { SimulatedNetwork } from '../network/network.ts'
 import type { SeedResult } from '../options.ts'
-import type { Plant } from '../cluster.ts'
-import { operationIn, operationsOf } from '../shrink/operations.ts'
+import type { Cluster } from '../cluster.ts'
+import { findOperationName, listOperations } from '../shrink/operations.ts'
 
-/** The coverage fields of a seed's result. */
-export function faultPlaces(
+/** Returns the coverage fields of a seed's result. */
+export function collectFaultTargets(
   system: System,
-  { everybody, servers }: Plant,
+  { processes, servers }: Cluster,
   network: SimulatedNetwork,
   hasBroker: boolean,
-): Pick<SeedResult, 'places' | 'operationsStruck'> {
-  const places = {
+): Pick<SeedResult, 'faultTargets' | 'operationsFaulted'> {
+  const faultTargets = {
     edges: network.edges,
-    processes: everybody.map(({ name }) => name),
+    processes: processes.map(({ name }) => name),
     databases: [...servers.keys()],
     brokered: hasBroker ? system.eventEdges.map(({ name }) => name) : [],
-    operations: operationsOf(system),
+    operations: listOperations(system),
     serviceOf: Object.fromEntries(
-      everybody
+      processes
         .filter(({ name, service }) => name !== service)
         .map(({ name, service }) => [name, service]),
     ),
   }
-  const operationsStruck = network.messagesStruck.flatMap(({ kind, target, request }) => {
-    const operation = operationIn(system, target, request)
+  const operationsFaulted = network.faultedMessages.flatMap(({ kind, target, request }) => {
+    const operation = findOperationName(system, target, request)
     return operation === undefined ? [] : [`${kind} ${operation}`]
   })
-  return { places, operationsStruck }
+  return { faultTargets, operationsFaulted }
 }

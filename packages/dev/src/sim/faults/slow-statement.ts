@@ -1,16 +1,16 @@
 /**
- * How much longer a statement takes because a disk is busy, a page is cold, or a log is being written.
+ * The `slow-statement` fault, which models a busy disk, a cold page or a slow log write.
  */
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 import type { Faults } from './fault.ts'
 
-/** In ms, spread over the orders of magnitude. */
-const SLOWER_MS = { min: 20, max: 2_000 }
+/** The range of the delay, in milliseconds. The distribution is log-uniform. */
+const DELAY_MS = { min: 20, max: 2_000 }
 
-/** So much longer the nth statement of this database takes, in µs; nearly always 0. */
-export function slowerUs(seed: number, faults: Faults, database: string, ordinal: number): number {
-  if (!faults.fires('slow-statement', database, ordinal)) return 0
-  const { min, max } = SLOWER_MS
-  const ms = min * (max / min) ** chance(seed, `how slow ${database}`, ordinal)
-  return 1_000 * faults.lasting(`slow-statement:${database}#${ordinal}`, ms)
+/** Returns the extra latency of a database's nth statement, in microseconds. It is usually 0. */
+export function chooseStatementDelayUs(seed: number, faults: Faults, database: string, ordinal: number): number {
+  if (!faults.maybeInject('slow-statement', database, ordinal)) return 0
+  const { min, max } = DELAY_MS
+  const ms = min * (max / min) ** randomFor(seed, `how slow ${database}`, ordinal)
+  return 1_000 * faults.scaleDuration(`slow-statement:${database}#${ordinal}`, ms)
 }

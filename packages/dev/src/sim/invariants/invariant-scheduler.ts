@@ -1,98 +1,101 @@
 /**
- * All sentences of a scenario in one world, and when they are looked at.
+ * Decides when the checks of a scenario run.
  *
  * Invariants:
- *   L1. None is looked at before the load has begun. What a load keeps in variables it makes anew when it
- *       begins; until then they are those of the world before.
+ *   L1. No check runs before the workload has started. A workload resets its variables when it
+ *       starts, so until then they hold the values of the previous run.
  */
-import type { Actor } from '../current-process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { ExecutionContext } from '../current-process.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import type { SimulateOptions } from '../options.ts'
-import { type Broken, Vigil } from './invariants.ts'
-import { Hopes } from './sometimes.ts'
+import { type CheckFailure, InvariantRunner } from './invariants.ts'
+import { ReachabilityTracker } from './sometimes.ts'
 
-/** For how long a transaction may keep all sentences from being looked at, in µs: usual ones are over by then. */
-const PATIENCE_US = 500_000
+/**
+ * How long an open transaction may postpone all checks, in microseconds. Most transactions finish
+ * sooner.
+ */
+const POSTPONE_US_MAX = 500_000
 
-/** What a sentence says of the time at which it is true. */
-type Tense = 'always' | 'settled' | 'eventually'
+/** The scenario option under which a check is declared. */
+type CheckKind = 'always' | 'finally' | 'eventually'
 
-/** The sentences of one world. */
-export class Sentences {
+/** Schedules the checks of one run. */
+export class InvariantScheduler {
   readonly #servers: ReadonlyMap<string, DatabaseServer>
-  readonly #vigils: Readonly<Record<Tense, Vigil>>
-  readonly #hopes: Hopes
+  readonly #runners: Readonly<Record<CheckKind, InvariantRunner>>
+  readonly #reachability: ReachabilityTracker
   #hasBegun = false
-  readonly #schedule: Schedule
-  /** Since when something that was committed has not been looked at. */
-  #stirredAtUs: number | undefined
+  readonly #scheduler: Scheduler
+  /** The time of the oldest change that has not been checked. */
+  #changedAtUs: number | undefined
 
   constructor(
-    { always = {}, settled = {}, eventually = {}, sometimes = {} }: SimulateOptions,
-    world: {
+    { always = {}, finally: finalChecks = {}, eventually = {}, sometimes = {} }: SimulateOptions,
+    context: {
       readonly servers: ReadonlyMap<string, DatabaseServer>
-      readonly observer: Actor
-      readonly schedule: Schedule
+      readonly observer: ExecutionContext
+      readonly scheduler: Scheduler
     },
   ) {
-    this.#schedule = world.schedule
-    this.#servers = world.servers
-    this.#vigils = {
-      always: new Vigil({ checks: always, ...world }),
-      settled: new Vigil({ checks: settled, ...world }),
-      eventually: new Vigil({ checks: eventually, ...world }),
+    this.#scheduler = context.scheduler
+    this.#servers = context.servers
+    this.#runners = {
+      always: new InvariantRunner({ checks: always, ...context }),
+      finally: new InvariantRunner({ checks: finalChecks, ...context }),
+      eventually: new InvariantRunner({ checks: eventually, ...context }),
     }
-    this.#hopes = new Hopes({ checks: sometimes, ...world })
+    this.#reachability = new ReachabilityTracker({ checks: sometimes, ...context })
   }
 
-  /** Those of `sometimes` that came true, and what was wrong with the others. */
-  get hopes(): Pick<Hopes, 'reached' | 'whyNot'> {
-    return this.#hopes
+  /** The `sometimes` checks that were satisfied, and the failure details of the others. */
+  get reachability(): Pick<ReachabilityTracker, 'reached' | 'unreachedReasons'> {
+    return this.#reachability
   }
 
-  /** The load has begun, and run up to its first `await`. */
+  /** Enables the checks. Call it once the workload has run up to its first `await`. */
   begin(): void {
     this.#hasBegun = true
   }
 
-  /** Something was committed, or lost. */
-  stir(): void {
-    this.#stirredAtUs ??= this.#schedule.nowUs
+  /** Records that data was committed, or lost in a failover. */
+  markChanged(): void {
+    this.#changedAtUs ??= this.#scheduler.nowUs
   }
 
-  /** True if `look` has something to see: something was committed, and nothing is about to be. */
-  get areDue(): boolean {
-    if (!this.#hasBegun || this.#stirredAtUs === undefined) return false
-    if (this.#isAtRest) return true
-    const isLong = this.#schedule.nowUs - this.#stirredAtUs > PATIENCE_US
-    return isLong && this.#vigils.always.hasSight
+  /** True if there are unchecked changes and `runDue` can check them now. */
+  get hasDueChecks(): boolean {
+    if (!this.#hasBegun || this.#changedAtUs === undefined) return false
+    if (this.#isIdle) return true
+    const isOverdue = this.#scheduler.nowUs - this.#changedAtUs > POSTPONE_US_MAX
+    return isOverdue && this.#runners.always.hasRunnableChecks
   }
 
-  get #isAtRest(): boolean {
-    return [...this.#servers.values()].every((server) => server.isAtRest)
+  get #isIdle(): boolean {
+    return [...this.#servers.values()].every((server) => server.isIdle)
   }
 
-  /** Looks at what may have changed. Gives the first sentence that should always be true, and is not. */
-  async look(): Promise<Broken | undefined> {
-    if (!this.#isAtRest) return this.#vigils.always.dueInSight()
-    this.#stirredAtUs = undefined
-    await this.#hopes.look()
-    return this.#vigils.always.due()
+  /** Runs the checks whose data may have changed. Returns the first `always` check that fails. */
+  async runDue(): Promise<CheckFailure | undefined> {
+    if (!this.#isIdle) return this.#runners.always.runOnIdleDatabases()
+    this.#changedAtUs = undefined
+    await this.#reachability.runDue()
+    return this.#runners.always.runDue()
   }
 
-  /** True if everything has come true that has time to. */
-  async haveComeTrue(): Promise<boolean> {
-    return (await this.#vigils.eventually.all()) === undefined
+  /** Returns true if all `eventually` checks pass. */
+  async checkEventually(): Promise<boolean> {
+    return (await this.#runners.eventually.runAll()) === undefined
   }
 
-  /** Looks at all of them once everything is over. Gives the first one that is not true. */
-  async judge(): Promise<(Broken & { readonly tense: Tense }) | undefined> {
-    await this.#hopes.look({ isLast: true })
-    for (const tense of ['always', 'settled', 'eventually'] as const) {
-      // oxlint-disable-next-line no-await-in-loop -- in order, so that the same one is found each time.
-      const broken = await this.#vigils[tense].all()
-      if (broken !== undefined) return { ...broken, tense }
+  /** Runs all checks at the end of the run. Returns the first failure. */
+  async runFinal(): Promise<(CheckFailure & { readonly kind: CheckKind }) | undefined> {
+    await this.#reachability.runDue({ isLast: true })
+    for (const kind of ['always', 'finally', 'eventually'] as const) {
+      // oxlint-disable-next-line no-await-in-loop -- a fixed order makes the first failure deterministic.
+      const failure = await this.#runners[kind].runAll()
+      if (failure !== undefined) return { ...failure, kind }
     }
     return undefined
   }

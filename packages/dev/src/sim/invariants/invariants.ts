@@ -1,227 +1,247 @@
 /**
- * The sentences that must be true of the system: `always`, and once it has `settled`.
+ * Runs a scenario's invariant checks, such as those under `always` and `finally`.
  *
- * A check looks at the world from outside: it reads any database, no time passes meanwhile, and no
- * fault touches it. It fails by throwing, or by answering `false`.
+ * A check observes the system from outside. It can read any database, no simulated time passes
+ * while it runs, and faults do not affect it. It fails by throwing or by returning `false`.
  *
  * Invariants:
- *   C1. A check reads committed rows only: it runs when every database is between two transactions, or, where one
- *       is not for long, when those are that it had read last.
- *   C3. It runs after each commit that may have changed a table in a database that it reads, after every
- *       `COMMITS_BETWEEN` commits anyway, and at the end.
- *   C2. A check that waits for time to pass is refused, for none does.
+ *   C1. A check reads only committed rows. It runs when no database has an open transaction. If a
+ *       transaction stays open for long, the check runs when the databases that it last read have
+ *       none.
+ *   C2. A check that waits for time to pass fails, because simulated time is stopped.
+ *   C3. A check runs after each commit that may have changed a table in a database that it reads,
+ *       at least every `FULL_CHECK_COMMITS` commits, and at the end of the run.
  */
 import { AssertionError } from 'node:assert'
 import { inspect } from 'node:util'
-import { type Actor, runAs } from '../current-process.ts'
-import { describedWithPlace, firstLine } from '../process/process.ts'
-import { wholeTurn } from '../real-timers.ts'
+import { type ExecutionContext, runAs } from '../current-process.ts'
+import { describeErrorWithLocation, firstLine } from '../process/process.ts'
+import { yieldToEventLoop } from '../real-timers.ts'
 import type { DatabaseServer } from '../database/server.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
-/** A service, by its name or as it was declared. */
-export type Named = string | { readonly name: string }
+/** A service's name or declaration. */
+export type ServiceReference = string | { readonly name: string }
 
-/** Reads a service's database: `sql('orders')` with a template, or with text and parameters. */
+/**
+ * Queries a service's database. Use `sql('orders')` as a template tag, or pass the SQL text and
+ * parameters.
+ */
 export interface ReadSql {
-  (service: Named): (text: TemplateStringsArray, ...params: unknown[]) => Promise<Row[]>
-  (service: Named, text: string, params?: readonly unknown[]): Promise<Row[]>
+  (service: ServiceReference): (text: TemplateStringsArray, ...params: unknown[]) => Promise<Row[]>
+  (service: ServiceReference, text: string, params?: readonly unknown[]): Promise<Row[]>
 }
 
-/** What a check gets. */
-export interface Look {
+/** The argument passed to a check. */
+export interface CheckContext {
   readonly sql: ReadSql
 }
 
-/** One check. `false` or a thrown error is a violation. */
-export type Check = (look: Look) => unknown
+/** A check of an invariant. Returning `false` or throwing is a violation. */
+export type Check = (context: CheckContext) => unknown
 
-/** Checks by the sentence that they hold true. */
+/** Checks by name. Each name states the invariant, such as `'every order is paid once'`. */
 export type Checks = Readonly<Record<string, Check>>
 
-/** Turns of the event loop that a check may take. One is enough for anything that needs no time. */
-const TURNS_MAX = 100
+/**
+ * The event-loop iterations that a check may take. One is enough unless it waits for time to pass.
+ */
+const TICKS_MAX = 100
 
-/** Longer values are cut, in characters. */
-const VALUE_MAX = 100
+/** Longer values are truncated to this many characters. */
+const VALUE_CHARS_MAX = 100
 
-/** Looks of one check that are remembered. */
+/** The maximum number of queries recorded for one check. */
 const READS_MAX = 16
 
-/** What is said of a check that only answered `false`. */
+/** The failure detail of a check that returned `false`. */
 export const NO_DETAIL = 'is not true'
 
-/** A sentence that is not true, and why. */
-export interface Broken {
+/** A failed check and the reason. */
+export interface CheckFailure {
   readonly check: string
   readonly detail: string
-  /** What it had read. */
-  readonly reads: readonly Read[]
+  /** The queries that the check ran. */
+  readonly reads: readonly CheckQuery[]
 }
 
-/** A look into a database. */
-export interface Read {
+/** A query that a check ran. */
+export interface CheckQuery {
   readonly database: string
   readonly text: string
 }
 
-/** Commits after which every check runs, whatever it had read: it may also look at things outside. */
-const COMMITS_BETWEEN = 25
+/**
+ * All checks run after this many commits, whatever they read, because they may also depend on other
+ * state.
+ */
+const FULL_CHECK_COMMITS = 25
 
-/** The checks of one world, each run when something that it had read may have changed. */
-export class Vigil {
+/** Runs a set of checks, each when the data that it read may have changed. */
+export class InvariantRunner {
   readonly #checks: Checks
   readonly #servers: ReadonlyMap<string, DatabaseServer>
-  readonly #observer: Actor
-  /** What each check had read when it last ran, as it was then. */
-  readonly #seen = new Map<string, Reading>()
-  #thoroughAt = 0
+  readonly #observer: ExecutionContext
+  /** What each check read the last time that it ran. */
+  readonly #readSets = new Map<string, ReadSet>()
+  #commitsAtFullCheck = 0
 
   constructor(options: {
     readonly checks: Checks
     readonly servers: ReadonlyMap<string, DatabaseServer>
-    readonly observer: Actor
+    readonly observer: ExecutionContext
   }) {
     this.#checks = options.checks
     this.#servers = options.servers
     this.#observer = options.observer
   }
 
-  /** Runs the checks that are due, in order. Gives the first one that is broken. */
-  async due(): Promise<Broken | undefined> {
+  /** Runs the checks that are due, in order. Returns the first failure. */
+  async runDue(): Promise<CheckFailure | undefined> {
     const commits = [...this.#servers.values()].reduce((sum, server) => sum + server.commits, 0)
-    if (commits - this.#thoroughAt >= COMMITS_BETWEEN) {
-      this.#thoroughAt = commits
-      return this.all()
+    if (commits - this.#commitsAtFullCheck >= FULL_CHECK_COMMITS) {
+      this.#commitsAtFullCheck = commits
+      return this.runAll()
     }
-    return this.#firstBroken((sentence) => this.#seen.get(sentence)?.isStale() !== false)
+    return this.#findFirstFailure((name) => this.#readSets.get(name)?.isStale() !== false)
   }
 
-  /** True if one of them had read only databases that are at rest, and something changed there. */
-  get hasSight(): boolean {
-    return [...this.#seen.values()].some((reading) => reading.isStale() && reading.isAtRest)
+  /** True if some check is stale and read only databases that are now idle. */
+  get hasRunnableChecks(): boolean {
+    return [...this.#readSets.values()].some((readSet) => readSet.isStale() && readSet.isIdle)
   }
 
-  /** Runs those alone, in order, while other databases are not at rest. */
-  async dueInSight(): Promise<Broken | undefined> {
-    return this.#firstBroken((sentence) => {
-      const reading = this.#seen.get(sentence)
-      return reading?.isStale() === true && reading.isAtRest
+  /**
+   * Runs only the stale checks whose databases are idle, for use while other databases are busy.
+   */
+  async runOnIdleDatabases(): Promise<CheckFailure | undefined> {
+    return this.#findFirstFailure((name) => {
+      const readSet = this.#readSets.get(name)
+      return readSet?.isStale() === true && readSet.isIdle
     })
   }
 
-  /** Runs all checks, in order. Gives the first one that is broken. */
-  async all(): Promise<Broken | undefined> {
-    return this.#firstBroken(() => true)
+  /** Runs all checks, in order. Returns the first failure. */
+  async runAll(): Promise<CheckFailure | undefined> {
+    return this.#findFirstFailure(() => true)
   }
 
-  async #firstBroken(isDue: (sentence: string) => boolean): Promise<Broken | undefined> {
-    for (const [sentence, check] of Object.entries(this.#checks)) {
-      if (!isDue(sentence)) continue
-      const reading = new Reading()
-      this.#seen.set(sentence, reading)
-      // oxlint-disable-next-line no-await-in-loop -- in order, so that the same one is found each time.
-      const detail = await lookedAt(check, this.#servers, reading, this.#observer)
-      // It may have read another database this time, and rows that nobody has committed.
-      if (!reading.isAtRest) this.#seen.delete(sentence)
-      else if (detail !== undefined) return { check: sentence, detail, reads: reading.reads }
+  async #findFirstFailure(isDue: (name: string) => boolean): Promise<CheckFailure | undefined> {
+    for (const [name, check] of Object.entries(this.#checks)) {
+      if (!isDue(name)) continue
+      const readSet = new ReadSet()
+      this.#readSets.set(name, readSet)
+      // oxlint-disable-next-line no-await-in-loop -- a fixed order makes the first failure deterministic.
+      const detail = await runCheck(check, this.#servers, readSet, this.#observer)
+      // Discard the result if the check queried a database with an open transaction this time.
+      if (!readSet.isIdle) this.#readSets.delete(name)
+      else if (detail !== undefined) return { check: name, detail, reads: readSet.reads }
     }
     return undefined
   }
 }
 
-/** Which databases a check has read, and how far they were. */
-export class Reading {
-  readonly reads: Read[] = []
-  readonly #seen = new Map<() => number, number>()
+/** The databases that a check read, and their versions at the time. */
+export class ReadSet {
+  readonly reads: CheckQuery[] = []
+  readonly #versions = new Map<() => number, number>()
   readonly #servers = new Set<DatabaseServer>()
 
-  /** Of the framework's own tables every commit may change something, of the user's only some. */
+  /**
+   * Records a query. Any commit may change the framework's tables, but only some commits change the
+   * user's.
+   */
   add(server: DatabaseServer, text: string): void {
     if (this.reads.length < READS_MAX) this.reads.push({ database: server.name, text })
     const count = /\bhf\./i.test(text) ? () => server.commits : () => server.changes
-    this.#seen.set(count, count())
+    this.#versions.set(count, count())
     this.#servers.add(server)
   }
 
-  /** True if none of the databases is in a transaction. */
-  get isAtRest(): boolean {
-    return [...this.#servers].every((server) => server.isAtRest)
+  /** True if none of the databases has an open transaction. */
+  get isIdle(): boolean {
+    return [...this.#servers].every((server) => server.isIdle)
   }
 
   isStale(): boolean {
-    return [...this.#seen].some(([count, then]) => count() !== then)
+    return [...this.#versions].some(([count, recorded]) => count() !== recorded)
   }
 }
 
-function lookAt(servers: ReadonlyMap<string, DatabaseServer>, reading: Reading): Look {
-  const read = async (service: Named, text: string, params: readonly unknown[]): Promise<Row[]> => {
+function createCheckContext(servers: ReadonlyMap<string, DatabaseServer>, readSet: ReadSet): CheckContext {
+  const read = async (service: ServiceReference, text: string, params: readonly unknown[]): Promise<Row[]> => {
     const name = typeof service === 'string' ? service : service.name
     const server = servers.get(name)
     if (server === undefined) {
       const known = [...servers.keys()].join(', ')
-      throw new Error(`a check reads the database of '${name}'; the services are ${known}`)
+      throw new Error(`a check queried the database of the unknown service '${name}'; use one of: ${known}`)
     }
-    reading.add(server, text)
-    // Within somebody's transaction it would read what nobody has committed. Whoever asked looks again later.
-    if (!server.isAtRest) throw new Error(`the database of '${name}' is in a transaction`)
+    readSet.add(server, text)
+    // The query would see the open transaction's uncommitted rows. The check runs again later.
+    if (!server.isIdle) throw new Error(`the database of '${name}' is in a transaction`)
     try {
       return server.peek(text, params)
     } catch (error) {
-      // The line of the user's is the one that asked, and it is on the stack only here.
+      // Capture the stack here, where it still includes the user's line that ran the query.
       if (error instanceof Error) Error.captureStackTrace(error)
       throw error
     }
   }
   const template =
-    (service: Named) =>
+    (service: ServiceReference) =>
     async (text: TemplateStringsArray, ...params: unknown[]): Promise<Row[]> =>
-      read(service, numbered(text), params)
-  // One function for both forms: with a text it reads at once, without it waits for the template.
-  const sql = ((service: Named, text?: string, params: readonly unknown[] = []) =>
+      read(service, numberPlaceholders(text), params)
+  // One function implements both overloads. Without SQL text, it returns a template tag.
+  const sql = ((service: ServiceReference, text?: string, params: readonly unknown[] = []) =>
     text === undefined ? template(service) : read(service, text, params)) as ReadSql
   return { sql }
 }
 
-/** Looks at one check. Gives what is wrong, if anything is. */
-export async function lookedAt(
+/** Runs one check. Returns the failure detail, or `undefined` if the check passes. */
+export async function runCheck(
   check: Check,
   servers: ReadonlyMap<string, DatabaseServer>,
-  reading: Reading,
-  observer: Actor,
+  readSet: ReadSet,
+  observer: ExecutionContext,
 ): Promise<string | undefined> {
-  const look = lookAt(servers, reading)
-  const judged = runAs(observer, async () => await check(look)).then(
-    (answer) => (answer === false ? NO_DETAIL : undefined),
-    whyNot,
+  const context = createCheckContext(servers, readSet)
+  const outcome = runAs(observer, async () => await check(context)).then(
+    (result) => (result === false ? NO_DETAIL : undefined),
+    describeCheckError,
   )
-  const progress = { isOver: false }
-  void judged.finally(() => {
-    progress.isOver = true
+  const progress = { isDone: false }
+  void outcome.finally(() => {
+    progress.isDone = true
   })
-  // oxlint-disable-next-line no-await-in-loop -- one after another is the point.
-  for (let count = 0; count < TURNS_MAX && !progress.isOver; count += 1) await wholeTurn()
-  return progress.isOver ? judged : 'waits for time to pass, and none does'
+  // oxlint-disable-next-line no-await-in-loop -- event-loop iterations are sequential.
+  for (let count = 0; count < TICKS_MAX && !progress.isDone; count += 1) await yieldToEventLoop()
+  return progress.isDone ? outcome : 'the check waits for time to pass, but simulated time is stopped while checks run'
 }
 
-/** An assertion says by itself what is not true; any other error is a mistake of the check, and has a place. */
-function whyNot(error: unknown): string {
-  if (error instanceof AssertionError && error.generatedMessage) return compared(error)
+/**
+ * An assertion describes the violation. Any other error is a bug in the check, so its location is
+ * included.
+ */
+function describeCheckError(error: unknown): string {
+  if (error instanceof AssertionError && error.generatedMessage) return describeComparison(error)
   const isAssertion = error instanceof Error && error.name === 'AssertionError'
-  return isAssertion ? firstLine(error.message) : describedWithPlace(error)
+  return isAssertion ? firstLine(error.message) : describeErrorWithLocation(error)
 }
 
-/** What Node tells of it in several lines: `2990 instead of 3000`. */
-function compared({ actual, expected, operator }: AssertionError): string {
+/**
+ * Condenses a multi-line assertion message from Node.js to one line, such as `2990 instead of
+ * 3000`.
+ */
+function describeComparison({ actual, expected, operator }: AssertionError): string {
   const [one, other] = [actual, expected].map((each) =>
-    inspect(each, { breakLength: Infinity }).slice(0, VALUE_MAX),
+    inspect(each, { breakLength: Infinity }).slice(0, VALUE_CHARS_MAX),
   )
   return /^(?:deep)?(?:strict)?equal$/i.test(operator)
     ? `${one} instead of ${other}`
     : `${operator}: ${one}, ${other}`
 }
 
-function numbered(text: TemplateStringsArray): string {
+function numberPlaceholders(text: TemplateStringsArray): string {
   return text.reduce((whole, part, index) => `${whole}$${index}${part}`)
 }

@@ -1,71 +1,77 @@
 /**
- * What keeps a world from being settled: the liveness half of a simulation.
+ * The liveness check, which finds work that is still unfinished after the faults have stopped.
  *
- * Safety is checked by the user's sentences; that everything promised also comes to pass is checked
- * here, for every system alike, once nothing stands in its way any more.
+ * The scenario's own checks cover safety. This check is the same for every system.
  */
-import { declaredRoutes, without, type System } from 'holdfast/internal'
-import type { Plant } from '../cluster.ts'
+import { declaredRoutes, subtractRoutes, type System } from 'holdfast/internal'
+import type { Cluster } from '../cluster.ts'
 
 /**
- * The outbox by edge. A row without end in sight is a dead letter. Events of `removed` subscriptions (`edge event`)
- * do not count: they accumulate by design until an operator retires the subscription.
+ * Builds a query that counts outbox rows by edge. A row that is never due is a dead letter. Events
+ * of `removed` subscriptions (`edge event`) do not count, because they accumulate by design until
+ * an operator retires the subscription.
  */
-const outboxWithout = (removed: readonly string[]): string => `
+const buildOutboxQuery = (removed: readonly string[]): string => `
   select edge, due_at is not distinct from 'infinity' as dead, count(*)::int as messages,
-    max(attempts) as attempts, max(error) as error
+    max(attempts) as attempts, max(last_error) as error
   from hf.outbox
-  where concat(edge, ' ', head ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')
+  where concat(edge, ' ', headers ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')
   group by 1, 2 order by 1, 2`
 
-/** The subscriptions of an older release that the current one no longer declares, as `edge event`. */
-export function removedSubscriptions(system: System, older: System | undefined): readonly string[] {
-  if (older === undefined) return []
-  return without(declaredRoutes(older), declaredRoutes(system)).map(
+/**
+ * Returns the subscriptions of the previous version that the current one no longer declares, as
+ * `edge event`.
+ */
+export function findRemovedSubscriptions(system: System, previousVersion: System | undefined): readonly string[] {
+  if (previousVersion === undefined) return []
+  return subtractRoutes(declaredRoutes(previousVersion), declaredRoutes(system)).map(
     ({ edge, event }) => `${edge} ${event}`,
   )
 }
 
-/** What stands in the way of rest, in words. */
-export interface Unfinished {
-  /** May yet come to an end by itself. */
+/** Descriptions of the work that is unfinished. */
+export interface UnfinishedWork {
+  /** Work that may still finish without intervention. */
   readonly pending: readonly string[]
-  /** Was given up: only an operator can help. */
+  /** Dead-lettered events, which need an operator. */
   readonly dead: readonly string[]
 }
 
-/** What is unfinished; `underWay` is between the services. `undefined` while a transaction is open: then nobody can tell. */
-export function unfinished(
-  plant: Plant,
-  underWay: readonly string[],
-  isLoadDone: boolean,
+/**
+ * Lists unfinished work, including the requests and messages in `inFlight`. Returns `undefined`
+ * while a transaction is open, because the outboxes cannot be inspected then.
+ */
+export function findUnfinishedWork(
+  cluster: Cluster,
+  inFlight: readonly string[],
+  isWorkloadFinished: boolean,
   removed: readonly string[],
-): Unfinished | undefined {
-  const servers = [...plant.servers.values()]
-  if (!servers.every((server) => server.isAtRest && !server.isWrittenTo)) return undefined
-  const visible = isLoadDone ? plant.down() : ['the load still runs', ...plant.down()]
-  const outboxes = servers.flatMap((server) => server.peekCommitted(outboxWithout(removed)))
+): UnfinishedWork | undefined {
+  const servers = [...cluster.servers.values()]
+  if (!servers.every((server) => server.isIdle && !server.hasUncommittedWrites)) return undefined
+  const processProblems = isWorkloadFinished ? cluster.describeUnavailable() : ['the workload is still running', ...cluster.describeUnavailable()]
+  const outboxes = servers.flatMap((server) => server.peekCommitted(buildOutboxQuery(removed)))
   return {
     pending: [
-      ...visible,
-      ...outboxes.filter(({ dead }) => dead !== true).map(undelivered),
-      ...unanswered(underWay),
+      ...processProblems,
+      ...outboxes.filter(({ dead }) => dead !== true).map(describeUndelivered),
+      ...summarizeInFlight(inFlight),
     ],
-    dead: outboxes.filter(({ dead }) => dead === true).map(undelivered),
+    dead: outboxes.filter(({ dead }) => dead === true).map(describeUndelivered),
   }
 }
 
-/** Requests that are listed; the rest is counted. */
+/** The number of requests that are listed individually. The rest are only counted. */
 const LISTED_MAX = 3
 
-function unanswered(requests: readonly string[]): readonly string[] {
+function summarizeInFlight(requests: readonly string[]): readonly string[] {
   const more = requests.length - LISTED_MAX
   const listed = requests.slice(0, LISTED_MAX)
-  return more <= 0 ? listed : [...listed, `${more} more requests have no answer yet`]
+  return more <= 0 ? listed : [...listed, `${more} more requests have no response yet`]
 }
 
-function undelivered({ edge, dead, messages, attempts, error }: Record<string, unknown>): string {
-  const fate = dead === true ? 'given up' : 'undelivered'
-  const why = typeof error === 'string' ? `, last error: ${error}` : ''
-  return `${String(edge)}: ${String(messages)} events ${fate} after ${String(attempts)} attempts${why}`
+function describeUndelivered({ edge, dead, messages, attempts, error }: Record<string, unknown>): string {
+  const state = dead === true ? 'dead-lettered' : 'undelivered'
+  const reason = typeof error === 'string' ? `, last error: ${error}` : ''
+  return `${String(edge)}: ${String(messages)} events ${state} after ${String(attempts)} attempts${reason}`
 }

@@ -1,61 +1,63 @@
 /**
- * What should come to pass in some world: the test of the test.
+ * Tracks the `sometimes` checks, which verify that a scenario reaches the situations it is meant to
+ * test.
  *
- * A run in which no account was ever empty says nothing about empty accounts. `sometimes` names the
- * situations that a scenario means to reach; what no seed reached is told at the end.
+ * For example, runs in which no account is ever empty say nothing about empty accounts. The checks
+ * that no seed satisfied are reported at the end.
  *
  * Invariants:
- *   M1. A sentence that was true once in a world is not looked at again in that world.
- *   M2. One that reads no database is looked at after each commit, and all are once more at the end.
+ *   M1. Once a check has passed in a run, it is not evaluated again in that run.
+ *   M2. A check that reads no database is evaluated after each commit. All remaining checks are
+ *       evaluated at the end.
  */
-import type { Actor } from '../current-process.ts'
-import { type Checks, lookedAt, NO_DETAIL, Reading } from './invariants.ts'
+import type { ExecutionContext } from '../current-process.ts'
+import { type Checks, runCheck, NO_DETAIL, ReadSet } from './invariants.ts'
 import type { DatabaseServer } from '../database/server.ts'
 
-/** The hopes of one world. */
-export class Hopes {
+/** Tracks which `sometimes` checks have been satisfied in one run. */
+export class ReachabilityTracker {
   readonly #servers: ReadonlyMap<string, DatabaseServer>
-  readonly #observer: Actor
-  readonly #open: Map<string, { readonly check: Checks[string]; reading: Reading | undefined }>
+  readonly #observer: ExecutionContext
+  readonly #pending: Map<string, { readonly check: Checks[string]; readSet: ReadSet | undefined }>
   readonly #reached: string[] = []
-  readonly #whyNot = new Map<string, string>()
+  readonly #unreachedReasons = new Map<string, string>()
 
   constructor(options: {
     readonly checks: Checks
     readonly servers: ReadonlyMap<string, DatabaseServer>
-    readonly observer: Actor
+    readonly observer: ExecutionContext
   }) {
     this.#servers = options.servers
     this.#observer = options.observer
-    const open = Object.entries(options.checks).map(
-      ([sentence, check]) => [sentence, { check, reading: undefined }] as const,
+    const pending = Object.entries(options.checks).map(
+      ([name, check]) => [name, { check, readSet: undefined }] as const,
     )
-    this.#open = new Map(open)
+    this.#pending = new Map(pending)
   }
 
-  /** The sentences that were true at some moment, in the order in which they came true. */
+  /** The names of the satisfied checks, in the order in which they first passed. */
   get reached(): readonly string[] {
     return this.#reached
   }
 
-  /** What was wrong with each of the others when it was last looked at, where it says so. */
-  get whyNot(): Readonly<Record<string, string>> {
-    return Object.fromEntries(this.#whyNot)
+  /** The most recent failure detail of each remaining check that reported one. */
+  get unreachedReasons(): Readonly<Record<string, string>> {
+    return Object.fromEntries(this.#unreachedReasons)
   }
 
-  /** Looks at those that may have come true since; the last time at all. */
-  async look({ isLast }: { readonly isLast: boolean } = { isLast: false }): Promise<void> {
-    for (const [sentence, hope] of this.#open) {
-      const isUnmoved = hope.reading?.isStale() === false && hope.reading.reads.length > 0
-      if (isUnmoved && !isLast) continue
-      hope.reading = new Reading()
-      // oxlint-disable-next-line no-await-in-loop -- in order, as every check.
-      const detail = await lookedAt(hope.check, this.#servers, hope.reading, this.#observer)
-      this.#whyNot.delete(sentence)
+  /** Runs the remaining checks whose data may have changed, or all of them if `isLast` is set. */
+  async runDue({ isLast }: { readonly isLast: boolean } = { isLast: false }): Promise<void> {
+    for (const [name, entry] of this.#pending) {
+      const isUnchanged = entry.readSet?.isStale() === false && entry.readSet.reads.length > 0
+      if (isUnchanged && !isLast) continue
+      entry.readSet = new ReadSet()
+      // oxlint-disable-next-line no-await-in-loop -- checks run in a fixed order.
+      const detail = await runCheck(entry.check, this.#servers, entry.readSet, this.#observer)
+      this.#unreachedReasons.delete(name)
       if (detail === undefined) {
-        this.#open.delete(sentence)
-        this.#reached.push(sentence)
-      } else if (detail !== NO_DETAIL) this.#whyNot.set(sentence, detail)
+        this.#pending.delete(name)
+        this.#reached.push(name)
+      } else if (detail !== NO_DETAIL) this.#unreachedReasons.set(name, detail)
     }
   }
 }

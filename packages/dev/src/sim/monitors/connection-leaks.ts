@@ -1,46 +1,50 @@
 /**
- * A program gives back the connections that it borrows from its pool.
+ * Detects database connections that a program checks out of its pool and never releases.
  *
- * Intuition: whoever forgets it on one path, mostly that of an error, notices nothing until the pool is empty, which
- * takes days; a run is over before. But in a calm world nobody has a use for what he took while he was asked.
+ * Such a leak is usually on an error path, and exhausting the pool can take days, far longer than a
+ * run. After the recovery phase, however, a program has no reason to hold a connection that it
+ * acquired while serving requests.
  *
  * Invariants:
- *   B1. What a program took before anybody asked it for anything is its own business, and so is a single connection:
- *       that of a leader, or one that is made at its first use and serves all.
+ *   B1. Connections acquired before the workload started are not leaks. Neither is a single
+ *       connection, which may belong to a leader or be opened lazily and shared.
  */
 import type { DatabaseServer } from '../database/server.ts'
 import type { Process } from '../process/process.ts'
-import type { Breach } from './observed-message.ts'
+import type { MonitorViolation } from './observed-message.ts'
 
-/** Connections that are kept on purpose. */
-const KEPT_MAX = 1
+/** The number of connections that a process may hold on purpose. */
+const HELD_CONNECTIONS_MAX = 1
 
-/** What a program takes so soon after its start, it takes for itself, in µs. */
-const STARTING_US = 2_000_000
+/** Connections acquired this soon after a process starts are not leaks, in microseconds. */
+const STARTUP_US = 2_000_000
 
-/** Who polls uses his connections more often than this, in ms. */
+/** A polling process is assumed to use its connections more often than this, in milliseconds. */
 const UNUSED_MS = 15_000
 
-/** Tells of a process that keeps what it took after `sinceUs` and has no use for. `wait` lets the world go on. */
-export async function keptForGood(
+/**
+ * Finds a process that holds unused connections acquired after `sinceUs`. `wait` advances the
+ * simulation.
+ */
+export async function findConnectionLeak(
   processes: readonly Process[],
   servers: ReadonlyMap<string, DatabaseServer>,
   { sinceUs, wait }: { readonly sinceUs: number; readonly wait: (ms: number) => Promise<void> },
-): Promise<Breach | undefined> {
-  const kept = (process: Process, unusedMs: number): number => {
+): Promise<MonitorViolation | undefined> {
+  const countHeld = (process: Process, unusedMs: number): number => {
     const { alive } = process
     if (alive === undefined) return 0
-    const bounds = { sinceUs: Math.max(sinceUs, alive.beganUs + STARTING_US), unusedMs }
-    const counts = [...servers.values()].map((each) => each.keptBy(alive, bounds))
+    const bounds = { sinceUs: Math.max(sinceUs, alive.startedAtUs + STARTUP_US), unusedMs }
+    const counts = [...servers.values()].map((each) => each.countUnusedConnections(alive, bounds))
     return counts.reduce((sum, each) => sum + each, 0)
   }
-  if (!processes.some((each) => kept(each, 0) > KEPT_MAX)) return undefined
+  if (!processes.some((each) => countHeld(each, 0) > HELD_CONNECTIONS_MAX)) return undefined
   await wait(UNUSED_MS)
-  const guilty = processes.find((each) => kept(each, UNUSED_MS) > KEPT_MAX)
-  if (guilty === undefined) return undefined
+  const leaking = processes.find((each) => countHeld(each, UNUSED_MS) > HELD_CONNECTIONS_MAX)
+  if (leaking === undefined) return undefined
   return {
-    edge: guilty.service,
-    sentence: 'a service gives back the connections that it borrows',
-    detail: `${guilty.name} keeps ${kept(guilty, UNUSED_MS)} connections that it took while it was asked, and does not use them`,
+    edge: leaking.service,
+    check: 'a service releases the connections that it acquires',
+    detail: `${leaking.name} still holds ${countHeld(leaking, UNUSED_MS)} unused connections that it acquired while serving requests`,
   }
 }

@@ -1,82 +1,83 @@
 /**
- * A deadline only shrinks along a path: whoever is asked has less time than who asks him has left.
+ * Checks deadline propagation: an outgoing call never has more time than remains for the request
+ * that caused it.
  *
- * Intuition: a callee that works for longer than its caller waits works for nobody. What was asked within
- * the work for a request has that request's trace, so both deadlines are seen on the wire; and both are
- * measured on one clock, that of the service in the middle, so that skew and drift do not count.
+ * Work that continues after the caller has given up is wasted. An outgoing call has the same trace
+ * ID as the incoming request, so both deadlines are visible on the wire. Both are measured on the
+ * clock of the service in the middle, so skew and drift do not matter.
  *
  * Invariants:
- *   D1. Of several requests of one trace at one process, the one with the most time left is the caller.
- *   D2. Whoever has no caller in sight (a client, a job) is not judged.
- *   D3. Nor is a question whose answer is kept: it is asked for all who want to know, and has the time of its
- *       edge.
+ *   D1. If a process receives several requests with one trace ID, the latest deadline applies.
+ *   D2. Calls without an incoming request, such as those of a client or a job, are not checked.
+ *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
+ *       edge's deadline.
  */
 import { header, type System, EVENTS_PATH } from 'holdfast/internal'
-import { operationAt } from '../shrink/operations.ts'
-import { declaredBetween } from './declared-edges.ts'
+import { findOperationByRoute } from '../shrink/operations.ts'
+import { findDeclaredEdges } from './declared-edges.ts'
 import {
-  asked,
-  type Breach,
+  describeRequest,
+  type MonitorViolation,
   callHeaders,
   edgeOf,
   type Monitor,
   nowMsOf,
-  type Party,
-  remember,
+  type Participant,
+  setBounded,
   serviceOf,
-  type Sight,
+  type ObservedMessage,
 } from './observed-message.ts'
 
-/** A caller counts whole milliseconds. */
+/** Callers round deadlines to whole milliseconds. */
 const ROUNDING_MS = 1
 
-const TRACE_OF_EVENT = /"traceparent":"00-([0-9a-f]{32})-/g
+const EVENT_TRACE_ID = /"traceparent":"00-([0-9a-f]{32})-/g
 
 const utf8 = new TextDecoder()
 
-/** Watches the deadlines on all arrows. */
-export class Deadlines implements Monitor {
-  /** Until when the callers of each trace wait, on the clock of the process that works for them. */
-  readonly #untilMs = new WeakMap<Party, Map<string, number>>()
+/** Monitors deadline propagation on all edges. */
+export class DeadlineMonitor implements Monitor {
+  /** The deadline of each trace, measured on the clock of the process that serves it. */
+  readonly #deadlinesMs = new WeakMap<Participant, Map<string, number>>()
   readonly #systems: readonly System[]
 
-  /** `systems`: all versions that run. */
+  /** `systems` lists all versions that are running. */
   constructor(systems: readonly System[]) {
     this.#systems = systems
   }
 
-  served({ request }: Sight, by: Party): void {
-    const leftMs = leftMsOf(request) ?? Infinity
-    const known = this.#untilMs.get(by) ?? new Map<string, number>()
-    this.#untilMs.set(by, known)
-    for (const trace of tracesOf(request)) {
-      remember(known, trace, Math.max(known.get(trace) ?? 0, nowMsOf(by) + leftMs))
+  onServe({ request }: ObservedMessage, server: Participant): void {
+    const remainingMs = parseRemainingMs(request) ?? Infinity
+    const deadlines = this.#deadlinesMs.get(server) ?? new Map<string, number>()
+    this.#deadlinesMs.set(server, deadlines)
+    for (const trace of findTraceIds(request)) {
+      setBounded(deadlines, trace, Math.max(deadlines.get(trace) ?? 0, nowMsOf(server) + remainingMs))
     }
   }
 
-  sent(sight: Sight): Breach | undefined {
-    const { from, request } = sight
-    const leftMs = leftMsOf(request)
+  onSend(message: ObservedMessage): MonitorViolation | undefined {
+    const { from, request } = message
+    const remainingMs = parseRemainingMs(request)
     const traceId = traceIdOf(request)
-    if (leftMs === undefined || traceId === undefined || request.path === EVENTS_PATH)
+    if (remainingMs === undefined || traceId === undefined || request.path === EVENTS_PATH)
       return undefined
-    const untilMs = this.#untilMs.get(from)?.get(traceId)
-    if (untilMs === undefined) return undefined
-    const callerLeftMs = untilMs - nowMsOf(from)
-    if (leftMs <= callerLeftMs + ROUNDING_MS || this.#isKept(sight)) return undefined
+    const deadlineMs = this.#deadlinesMs.get(from)?.get(traceId)
+    if (deadlineMs === undefined) return undefined
+    const callerRemainingMs = deadlineMs - nowMsOf(from)
+    if (remainingMs <= callerRemainingMs + ROUNDING_MS || this.#isCached(message)) return undefined
     return {
-      edge: edgeOf(sight),
-      sentence: 'no deadline outlives that of the caller',
-      detail: `${edgeOf(sight)} gives ${asked(sight)} ${leftMs} ms, but who asked ${from.process.service} waits only ${Math.max(0, callerLeftMs).toFixed(0)} ms more`,
+      edge: edgeOf(message),
+      check: "a call's deadline does not exceed its caller's",
+      detail: `${edgeOf(message)} sent ${describeRequest(message)} with a deadline of ${remainingMs} ms, but the caller of ${from.process.service} has only ${Math.max(0, callerRemainingMs).toFixed(0)} ms left`,
     }
   }
 
-  /** True if the service that asks keeps answers to this. */
-  #isKept(sight: Sight): boolean {
-    const [from, to] = [sight.from.process.service, serviceOf(sight)]
+  /** Returns true if the calling service caches responses to this operation. */
+  #isCached(message: ObservedMessage): boolean {
+    const [from, to] = [message.from.process.service, serviceOf(message)]
     return this.#systems.some((system) => {
-      const name = operationAt(system, to, sight.request)?.name
-      const declared = declaredBetween(system, from, to).flat()
+      const name = findOperationByRoute(system, to, message.request)?.name
+      const declared = findDeclaredEdges(system, from, to).flat()
       return declared.some(
         ({ operation, policy }) => operation.name === name && policy.cache !== undefined,
       )
@@ -84,20 +85,26 @@ export class Deadlines implements Monitor {
   }
 }
 
-function leftMsOf(request: Sight['request']): number | undefined {
+function parseRemainingMs(request: ObservedMessage['request']): number | undefined {
   const ms = Number(callHeaders(request)[header.deadline])
   return ms > 0 ? ms : undefined
 }
 
-/** The trace of a call; of a delivery, also that of each event in its body, where there are several. */
-function tracesOf({ path, headers, body }: Sight['request']): readonly string[] {
-  const inBody = path === EVENTS_PATH ? utf8.decode(body).matchAll(TRACE_OF_EVENT) : []
+/**
+ * Returns the request's trace ID and, for a batch of events, the trace ID of each event in the
+ * body.
+ */
+function findTraceIds({ path, headers, body }: ObservedMessage['request']): readonly string[] {
+  const inBody = path === EVENTS_PATH ? utf8.decode(body).matchAll(EVENT_TRACE_ID) : []
   const traceIds = Array.from(inBody, ([, traceId = '']) => traceId)
   const traceId = traceIdOf({ headers })
   return traceId === undefined ? traceIds : [traceId, ...traceIds]
 }
 
-/** Where it stands in the header. Nothing is checked: of what is no trace nobody hears again. */
-function traceIdOf({ headers }: Pick<Sight['request'], 'headers'>): string | undefined {
+/**
+ * Extracts the trace ID by position. Validation is unnecessary, because an invalid ID never matches
+ * a later call.
+ */
+function traceIdOf({ headers }: Pick<ObservedMessage['request'], 'headers'>): string | undefined {
   return headers[header.traceparent]?.slice(3, 35)
 }

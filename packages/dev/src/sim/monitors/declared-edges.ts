@@ -1,10 +1,10 @@
 /**
- * What services declare of their arrows, for whoever judges what travels on them.
+ * Looks up edge declarations for the monitors.
  */
 import { type EdgeOperation, edgeOperations, type System } from 'holdfast/internal'
 
-/** The operations of each edge that one service declares to another. */
-export function declaredBetween(
+/** Returns the operations of each edge that one service declares to another. */
+export function findDeclaredEdges(
   { services }: System,
   from: string,
   to: string,

@@ -1,98 +1,104 @@
 /**
- * One key, one effect: a command is executed once for each key, and an event once for each consumer.
+ * Checks that a command executes once per idempotency key, and that each consumer processes an
+ * event once.
  *
- * Intuition: a repeated command is answered with the kept reply, and says so in a header; whoever answers
- * one key twice without it has acted twice. The answer is seen where it leaves, so also one that is lost.
+ * A repeated command returns the stored response with the `idempotency-replayed` header. Two
+ * successful responses for one key without that header mean that the command executed twice.
+ * Responses are observed when they are sent, so lost responses count too.
  *
  * Invariants:
- *   E1. Only our own services are judged: a foreign one may see keys as it likes.
- *   E2. A key that the caller chose belongs to that caller, a derived one to the operation.
- *   E3. A refusal is no effect.
- *   E4. Where a database went back in time, only what was begun after that counts: the rest is lost with it, even if
- *       it is answered later, by a process that had stood still.
+ *   E1. Only Holdfast services are checked. External services may treat keys differently.
+ *   E2. A key chosen by the caller is scoped to that caller. A derived key is scoped to the
+ *       operation.
+ *   E3. A refusal does not count as an effect.
+ *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
+ *       even if a paused process responds to it afterward.
  */
 import {
   header,
   type Operation,
   type System,
-  type Fact,
+  type TelemetryEvent,
   type WireResponse,
 } from 'holdfast/internal'
-import { operationAt } from '../shrink/operations.ts'
-import { type Breach, edgeOf, type Monitor, remember, type Sight } from './observed-message.ts'
+import { findOperationByRoute } from '../shrink/operations.ts'
+import { type MonitorViolation, edgeOf, type Monitor, setBounded, type ObservedMessage } from './observed-message.ts'
 
-const SENTENCE = 'one key has one effect'
+const CHECK_NAME = 'each idempotency key has at most one effect'
 
-/** Watches who acted for which key. */
-export class Effects implements Monitor {
+/** Monitors executions by idempotency key and event ID. */
+export class IdempotencyMonitor implements Monitor {
   readonly #system: System
   readonly #nowMs: () => number
-  /** By service: what it did, and for whom first. */
-  readonly #done = new Map<string, Map<string, string>>()
+  /** For each service, maps each execution to the edge on which it first occurred. */
+  readonly #executions = new Map<string, Map<string, string>>()
 
-  /** When the work for a request was begun first. */
-  readonly #begunMs = new WeakMap<Sight, number>()
-  /** When the database of a service last went back. */
-  readonly #backMs = new Map<string, number>()
+  /** The time at which each request was first served. */
+  readonly #startedAtMs = new WeakMap<ObservedMessage, number>()
+  /** The time of the most recent failover of each service's database. */
+  readonly #failoverAtMs = new Map<string, number>()
 
   constructor(system: System, nowMs: () => number) {
     this.#system = system
     this.#nowMs = nowMs
   }
 
-  served(sight: Sight): void {
-    if (!this.#begunMs.has(sight)) this.#begunMs.set(sight, this.#nowMs())
+  onServe(message: ObservedMessage): void {
+    if (!this.#startedAtMs.has(message)) this.#startedAtMs.set(message, this.#nowMs())
   }
 
-  answered(sight: Sight, { status, headers }: WireResponse): Breach | undefined {
-    const key = sight.request.headers[header.key]
+  onResponse(message: ObservedMessage, { status, headers }: WireResponse): MonitorViolation | undefined {
+    const key = message.request.headers[header.key]
     if (key === undefined || status >= 300 || headers[header.replayed] === 'true') return undefined
-    const operation = this.#keyed(sight)
+    const operation = this.#findIdempotentCommand(message)
     if (operation === undefined) return undefined
     const { name } = operation
-    if (this.#isLost(sight.target.service, this.#begunMs.get(sight))) return undefined
-    const owner = operation.key === 'from-caller' ? sight.request.headers[header.caller] : 'anybody'
-    return this.#acted(sight.target.service, `${name} ${owner} ${key}`, {
-      edge: edgeOf(sight),
-      words: `${sight.target.service}.${name} was executed twice for the key ${key}`,
+    if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
+    const owner = operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
+    return this.#recordExecution(message.target.service, `${name} ${owner} ${key}`, {
+      edge: edgeOf(message),
+      description: `${message.target.service}.${name} was executed twice for the key ${key}`,
     })
   }
 
-  heard(fact: Fact): Breach | undefined {
-    if (fact.fact !== 'consumed' || fact.duplicate) return undefined
-    const { service, edge, event, id, tookMs } = fact
-    if (this.#isLost(service, this.#nowMs() - tookMs)) return undefined
-    const words = `${service} consumed the event ${event} ${id} twice`
-    return this.#acted(service, `${edge} ${id}`, { edge, words })
+  onTelemetry(telemetry: TelemetryEvent): MonitorViolation | undefined {
+    if (telemetry.type !== 'event.consumed' || telemetry.duplicate) return undefined
+    const { service, edge, event, id, durationMs } = telemetry
+    if (this.#isLost(service, this.#nowMs() - durationMs)) return undefined
+    const description = `${service} consumed the event ${event} ${id} twice`
+    return this.#recordExecution(service, `${edge} ${id}`, { edge, description })
   }
 
-  /** What a service did is lost with its database, and may be done again. */
-  forget(service: string): void {
-    this.#done.delete(service)
-    this.#backMs.set(service, this.#nowMs())
+  /**
+   * Forgets a service's executions after a failover, because lost work may legitimately be
+   * repeated.
+   */
+  onFailover(service: string): void {
+    this.#executions.delete(service)
+    this.#failoverAtMs.set(service, this.#nowMs())
   }
 
-  #isLost(service: string, begunMs = Infinity): boolean {
-    return begunMs <= (this.#backMs.get(service) ?? -Infinity)
+  #isLost(service: string, startedAtMs = Infinity): boolean {
+    return startedAtMs <= (this.#failoverAtMs.get(service) ?? -Infinity)
   }
 
-  #acted(
+  #recordExecution(
     service: string,
-    what: string,
-    { edge, words }: { readonly edge: string; readonly words: string },
-  ): Breach | undefined {
-    const done = this.#done.get(service) ?? new Map<string, string>()
-    this.#done.set(service, done)
-    const first = done.get(what)
-    if (first === undefined) remember(done, what, edge)
+    executionKey: string,
+    { edge, description }: { readonly edge: string; readonly description: string },
+  ): MonitorViolation | undefined {
+    const executions = this.#executions.get(service) ?? new Map<string, string>()
+    this.#executions.set(service, executions)
+    const first = executions.get(executionKey)
+    if (first === undefined) setBounded(executions, executionKey, edge)
     if (first === undefined) return undefined
-    const ways = first === edge ? `both over ${edge}` : `first over ${first}, now over ${edge}`
-    return { edge, sentence: SENTENCE, detail: `${words}, ${ways}` }
+    const edges = first === edge ? `both over ${edge}` : `first over ${first}, now over ${edge}`
+    return { edge, check: CHECK_NAME, detail: `${description}, ${edges}` }
   }
 
-  #keyed({ target, request }: Sight): (Operation & { readonly kind: 'command' }) | undefined {
-    const isOurs = this.#system.services.some(({ name }) => name === target.service)
-    const operation = isOurs ? operationAt(this.#system, target.service, request) : undefined
-    return operation?.kind === 'command' && operation.key !== undefined ? operation : undefined
+  #findIdempotentCommand({ target, request }: ObservedMessage): (Operation & { readonly kind: 'command' }) | undefined {
+    const isHoldfastService = this.#system.services.some(({ name }) => name === target.service)
+    const operation = isHoldfastService ? findOperationByRoute(this.#system, target.service, request) : undefined
+    return operation?.kind === 'command' && operation.idempotencyKey !== undefined ? operation : undefined
   }
 }

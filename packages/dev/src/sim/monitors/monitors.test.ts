@@ -1,6 +1,6 @@
 /**
- * Goal: each monitor speaks when its rule is broken, and keeps silent when it nearly is. Method: the
- * messages of one arrow are shown to the ledger by hand, on a clock that the test moves.
+ * Tests that each monitor reports a violation just past its limit and none just within it. The
+ * tests pass the messages of one edge to the monitors directly and advance the clock manually.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,19 +13,19 @@ import {
   sql,
   system,
 } from '../../../../holdfast/src/model/index.ts'
-import type { Fact } from '../../../../holdfast/src/telemetry/index.ts'
+import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts'
 import type { OutgoingRequest, WireResponse } from '../../../../holdfast/src/world/index.ts'
 import { z } from 'zod'
 import { Incarnation, Process } from '../process/process.ts'
-import { Schedule } from '../time/scheduler.ts'
+import { Scheduler } from '../time/scheduler.ts'
 import { Trace } from '../trace.ts'
-import { Ledger } from './monitors.ts'
-import type { Breach, Sight } from './observed-message.ts'
+import { Monitors } from './monitors.ts'
+import type { MonitorViolation, ObservedMessage } from './observed-message.ts'
 
 const In = z.object({ id: z.string() })
 const payments = contract('payments', {
-  charge: command({ input: In, key: ({ id }) => id }),
-  book: command({ input: In, key: 'from-caller' }),
+  charge: command({ input: In, idempotencyKey: ({ id }) => id }),
+  book: command({ input: In, idempotencyKey: 'from-caller' }),
   rate: query({ input: In, output: In }),
 })
 const orders = contract('orders', { look: query({ input: In, output: In }) })
@@ -33,245 +33,245 @@ const database = sql({ migrations: new URL('./none/', import.meta.url) })
 const shop = system('shop', {
   services: [
     service(orders, database, {
-      uses: [edge(payments, { deadline: '3s', ops: { rate: { cache: { fresh: '1s' } } } })],
-      handle: { look: ({ input }) => input },
+      uses: [edge(payments, { deadline: '3s', ops: { rate: { cache: { maxAge: '1s' } } } })],
+      handlers: { look: ({ input }) => input },
     }),
     service(payments, database, {
-      handle: { charge: () => {}, book: () => {}, rate: ({ input }) => input },
+      handlers: { charge: () => {}, book: () => {}, rate: ({ input }) => input },
     }),
   ],
 })
 
 const TRACE = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
 
-interface Books {
-  readonly ledger: Ledger
-  readonly breaches: readonly Breach[]
-  readonly sight: (headers: Record<string, string>, path?: string) => Sight
+interface Fixture {
+  readonly monitors: Monitors
+  readonly violations: readonly MonitorViolation[]
+  readonly createMessage: (headers: Record<string, string>, path?: string) => ObservedMessage
   readonly orders: Incarnation
-  readonly pass: (ms: number) => Promise<void>
+  readonly advance: (ms: number) => Promise<void>
 }
 
-function books(): Books {
-  const breaches: Breach[] = []
-  const schedule = new Schedule(1, new Trace({ keeps: false }))
+function createFixture(): Fixture {
+  const violations: MonitorViolation[] = []
+  const scheduler = new Scheduler(1, new Trace({ keepSteps: false }))
   const surroundings = {
     seed: 1,
-    schedule,
-    networkOf: () => ({ send: async () => assert.fail(), listen: async () => assert.fail() }),
-    died: () => {},
-    violated: () => {},
+    scheduler,
+    connectNetwork: () => ({ send: async () => assert.fail(), listen: async () => assert.fail() }),
+    onCrash: () => {},
+    onViolation: () => {},
   }
   const process = (name: string): Process => new Process(name, () => {}, surroundings)
   const from = new Incarnation(process('orders'), 1, surroundings)
   const target = process('payments')
-  const sight = (headers: Record<string, string>, path = '/payments/charge'): Sight => {
+  const createMessage = (headers: Record<string, string>, path = '/payments/charge'): ObservedMessage => {
     const request: OutgoingRequest = {
       method: 'POST',
       path,
       headers: { 'holdfast-deadline-ms': '100', ...headers },
       body: undefined,
       signal: new AbortController().signal,
-      answerBytesMax: 1,
+      responseBytesMax: 1,
     }
     return { from, target, request }
   }
   return {
-    ledger: new Ledger({
+    monitors: new Monitors({
       system: shop,
-      older: undefined,
-      nowMs: () => schedule.nowUs / 1_000,
-      breached: (breach) => void breaches.push(breach),
+      previousVersion: undefined,
+      nowMs: () => scheduler.nowUs / 1_000,
+      onViolation: (violation) => void violations.push(violation),
     }),
-    breaches,
-    sight,
+    violations,
+    createMessage,
     orders: from,
-    pass: async (ms) =>
-      schedule.run({
-        untilUs: schedule.nowUs + ms * 1_000,
-        isOver: () => false,
-        between: () => undefined,
+    advance: async (ms) =>
+      scheduler.run({
+        untilUs: scheduler.nowUs + ms * 1_000,
+        isDone: () => false,
+        afterEvent: () => undefined,
       }),
   }
 }
 
-const answer = (status: number, headers: Record<string, string> = {}): WireResponse => ({
+const createResponse = (status: number, headers: Record<string, string> = {}): WireResponse => ({
   status,
   headers,
   body: new Uint8Array(),
 })
 
-/** What an attempt says about itself: the first has nothing but its span. */
-function attemptOf(call: string, attempt: number): Record<string, string> {
+/** Returns the headers of an attempt. A first attempt is identified only by its span ID. */
+function attemptHeaders(call: string, attempt: number): Record<string, string> {
   const callId = call.padStart(16, '0')
   if (attempt === 1) return { traceparent: `00-${'1'.repeat(32)}-${callId}-01` }
   return { 'holdfast-call-id': callId, 'holdfast-attempt': String(attempt) }
 }
 
-test('R1: a first attempt that a name led astray is a call of the arrow that it was meant for', () => {
-  const { ledger, breaches, sight } = books()
-  const strayed = { name: 'ledger', service: 'ledger' }
+test('R1: a misrouted first attempt counts as a call on the intended edge', () => {
+  const { monitors, violations, createMessage } = createFixture()
+  const wrongTarget = { name: 'ledger', service: 'ledger' }
   for (let call = 0; call < 11; call += 1) {
-    const first = sight(attemptOf(`c${call}`, 1))
-    const { target: meant } = first
-    ledger.sent({ ...first, target: strayed, meant })
-    ledger.ended({ ...first, target: strayed, meant }, answer(503))
-    ledger.sent(sight(attemptOf(`c${call}`, 2)))
+    const first = createMessage(attemptHeaders(`c${call}`, 1))
+    const { target: intended } = first
+    monitors.onSend({ ...first, target: wrongTarget, intended })
+    monitors.onCallEnd({ ...first, target: wrongTarget, intended }, createResponse(503))
+    monitors.onSend(createMessage(attemptHeaders(`c${call}`, 2)))
   }
 
-  assert.deepEqual(breaches, [])
+  assert.deepEqual(violations, [])
 })
 
-test('R1: retries beyond floor, share and trickle are a breach, those within are none', async () => {
-  const { ledger, breaches, sight } = books()
+test('R1: retries are a violation only when they exceed the budget', async () => {
+  const { monitors, violations, createMessage } = createFixture()
   const fail = (callId: string, attempt: number): void => {
-    const seen = sight(attemptOf(callId, attempt))
-    ledger.sent(seen)
-    ledger.ended(seen, 'HF_CALL_LOST')
+    const seen = createMessage(attemptHeaders(callId, attempt))
+    monitors.onSend(seen)
+    monitors.onCallEnd(seen, 'HF_CONNECTION_LOST')
   }
   for (let call = 0; call < 10; call += 1) fail(`c${call}`, 1)
 
   for (let call = 0; call < 10; call += 1) fail(`c${call}`, 2)
   fail('c0', 3)
-  assert.equal(breaches.length, 0)
+  assert.equal(violations.length, 0)
   fail('c1', 3)
 
-  assert.equal(breaches[0]?.sentence, 'retries stay within the budget of their edge')
-  assert.match(breaches[0]?.detail ?? '', /^orders>payments sent 12 retries with 10 calls/)
+  assert.equal(violations[0]?.check, 'retries stay within the budget of their edge')
+  assert.match(violations[0]?.detail ?? '', /^orders>payments sent 12 retries with 10 calls/)
 })
 
-test('R2: a retry of what was never sent is free, once for each call', async () => {
-  const { ledger, breaches, sight } = books()
+test('R2: each call gets one free retry of an attempt that was not sent', async () => {
+  const { monitors, violations, createMessage } = createFixture()
 
   for (let call = 0; call < 100; call += 1) {
-    const [first, second] = [1, 2].map((attempt) => sight(attemptOf(`c${call}`, attempt)))
+    const [first, second] = [1, 2].map((attempt) => createMessage(attemptHeaders(`c${call}`, attempt)))
     assert.ok(first && second)
-    ledger.sent(first)
-    ledger.ended(first, 'HF_CALL_NOT_SENT')
-    ledger.sent(second)
+    monitors.onSend(first)
+    monitors.onCallEnd(first, 'HF_CALL_NOT_SENT')
+    monitors.onSend(second)
   }
 
-  assert.equal(breaches.length, 0)
+  assert.equal(violations.length, 0)
 })
 
-test('R3: an attempt before Retry-After is over is a breach, one after it is none', async () => {
-  const { ledger, breaches, sight, pass } = books()
-  const refused = answer(503, { 'retry-after': '2' })
-  const [first, second, third] = [1, 2, 3].map((attempt) => sight(attemptOf('c', attempt)))
+test('R3: a retry is a violation only before the Retry-After delay ends', async () => {
+  const { monitors, violations, createMessage, advance } = createFixture()
+  const refused = createResponse(503, { 'retry-after': '2' })
+  const [first, second, third] = [1, 2, 3].map((attempt) => createMessage(attemptHeaders('c', attempt)))
   assert.ok(first && second && third)
-  ledger.sent(first)
-  ledger.ended(first, refused)
+  monitors.onSend(first)
+  monitors.onCallEnd(first, refused)
 
-  await pass(1_999)
-  ledger.sent(second)
-  assert.equal(breaches.length, 1)
-  assert.match(breaches[0]?.detail ?? '', /repeated POST \/payments\/charge 1 ms before/)
-  ledger.ended(second, refused)
-  await pass(2_000)
-  ledger.sent(third)
+  await advance(1_999)
+  monitors.onSend(second)
+  assert.equal(violations.length, 1)
+  assert.match(violations[0]?.detail ?? '', /retried POST \/payments\/charge 1 ms before/)
+  monitors.onCallEnd(second, refused)
+  await advance(2_000)
+  monitors.onSend(third)
 
-  assert.equal(breaches.length, 1)
+  assert.equal(violations.length, 1)
 })
 
-test('D1: a call that has longer than its caller waits is a breach', async () => {
-  const { ledger, breaches, sight, orders: process, pass } = books()
-  ledger.served(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
-  await pass(300)
+test("D1: a deadline that exceeds the caller's remaining time is a violation", async () => {
+  const { monitors, violations, createMessage, orders: process, advance } = createFixture()
+  monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
+  await advance(300)
 
-  ledger.sent(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '700' }))
-  assert.equal(breaches.length, 0)
-  ledger.sent(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '702' }))
+  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '700' }))
+  assert.equal(violations.length, 0)
+  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '702' }))
 
-  assert.equal(breaches[0]?.edge, 'orders>payments')
-  assert.match(breaches[0]?.detail ?? '', /702 ms, but who asked orders waits only 700 ms more/)
+  assert.equal(violations[0]?.edge, 'orders>payments')
+  assert.match(violations[0]?.detail ?? '', /702 ms, but the caller of orders has only 700 ms left/)
 })
 
-test('D3: a question whose answer is kept is asked for all, and has the time of its edge', () => {
-  const { ledger, breaches, sight, orders: process } = books()
-  ledger.served(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
+test('D3: a cached query may use the full deadline of its edge', () => {
+  const { monitors, violations, createMessage, orders: process } = createFixture()
+  monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
 
-  ledger.sent(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }, '/payments/rate'))
+  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }, '/payments/rate'))
 
-  assert.deepEqual(breaches, [])
+  assert.deepEqual(violations, [])
 })
 
-test('D1: an event that has its trace in the header is a caller, too', () => {
-  const { ledger, breaches, sight, orders: process } = books()
-  ledger.served(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
+test('D1: an event delivery with the trace ID in its header also counts as a caller', () => {
+  const { monitors, violations, createMessage, orders: process } = createFixture()
+  monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
   const event = { traceparent: TRACE, 'holdfast-deadline-ms': '10000' }
-  ledger.served(sight(event, '/holdfast/events'), process)
+  monitors.onServe(createMessage(event, '/holdfast/events'), process)
 
-  ledger.sent(sight({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }))
+  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }))
 
-  assert.deepEqual(breaches, [])
+  assert.deepEqual(violations, [])
 })
 
-test('E2: one key that is executed twice is a breach, a replayed one is none', () => {
-  const { ledger, breaches, sight } = books()
-  const keyed = sight({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
-  ledger.answered(keyed, answer(204))
+test('E2: executing a key twice is a violation, but replaying its response is not', () => {
+  const { monitors, violations, createMessage } = createFixture()
+  const keyed = createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
+  monitors.onResponse(keyed, createResponse(204))
 
-  ledger.answered(keyed, answer(204, { 'idempotency-replayed': 'true' }))
-  ledger.answered(keyed, answer(503))
-  assert.equal(breaches.length, 0)
-  ledger.answered(sight({ 'idempotency-key': '"k"', 'holdfast-caller': 'who' }), answer(204))
+  monitors.onResponse(keyed, createResponse(204, { 'idempotency-replayed': 'true' }))
+  monitors.onResponse(keyed, createResponse(503))
+  assert.equal(violations.length, 0)
+  monitors.onResponse(createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'who' }), createResponse(204))
 
-  assert.equal(breaches[0]?.sentence, 'one key has one effect')
+  assert.equal(violations[0]?.check, 'each idempotency key has at most one effect')
 })
 
-test('E2: a key that the caller chose is one of that caller', () => {
-  const { ledger, breaches, sight } = books()
-  const by = (caller: string): Sight =>
-    sight({ 'idempotency-key': '"k"', 'holdfast-caller': caller }, '/payments/book')
+test('E2: a key chosen by the caller is scoped to that caller', () => {
+  const { monitors, violations, createMessage } = createFixture()
+  const by = (caller: string): ObservedMessage =>
+    createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': caller }, '/payments/book')
 
-  ledger.answered(by('one'), answer(204))
-  ledger.answered(by('other'), answer(204))
-  assert.equal(breaches.length, 0)
-  ledger.answered(by('one'), answer(204))
+  monitors.onResponse(by('one'), createResponse(204))
+  monitors.onResponse(by('other'), createResponse(204))
+  assert.equal(violations.length, 0)
+  monitors.onResponse(by('one'), createResponse(204))
 
-  assert.equal(breaches.length, 1)
+  assert.equal(violations.length, 1)
 })
 
-test('an event that is consumed twice is a breach, a duplicate that was noticed is none', () => {
-  const { ledger, breaches } = books()
-  for (const duplicate of [false, true]) ledger.heard(consumed(duplicate))
-  assert.equal(breaches.length, 0)
-  ledger.heard(consumed(false))
+test('consuming an event twice is a violation, but a detected duplicate is not', () => {
+  const { monitors, violations } = createFixture()
+  for (const duplicate of [false, true]) monitors.onTelemetry(createConsumedEvent(duplicate))
+  assert.equal(violations.length, 0)
+  monitors.onTelemetry(createConsumedEvent(false))
 
-  assert.match(breaches[0]?.detail ?? '', /ledger consumed the event charged 7 twice/)
+  assert.match(violations[0]?.detail ?? '', /ledger consumed the event charged 7 twice/)
 })
 
-test('E4: what was begun before a database went back is lost, however late it is told', async () => {
-  const { ledger, breaches, sight, orders: process, pass } = books()
-  const keyed = (): Sight => sight({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
+test('E4: work that started before a failover does not count, even if it is reported later', async () => {
+  const { monitors, violations, createMessage, orders: process, advance } = createFixture()
+  const keyed = (): ObservedMessage => createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
   const [late, again, twice] = [keyed(), keyed(), keyed()]
-  ledger.served(late, process)
-  await pass(10)
-  for (const name of ['payments', 'ledger']) ledger.forget(name)
-  ledger.answered(late, answer(204))
-  ledger.heard(consumed(false))
-  await pass(10)
+  monitors.onServe(late, process)
+  await advance(10)
+  for (const name of ['payments', 'ledger']) monitors.onFailover(name)
+  monitors.onResponse(late, createResponse(204))
+  monitors.onTelemetry(createConsumedEvent(false))
+  await advance(10)
 
-  ledger.served(again, process)
-  ledger.answered(again, answer(204))
-  ledger.heard(consumed(false))
-  assert.deepEqual(breaches, [])
-  ledger.served(twice, process)
-  ledger.answered(twice, answer(204))
-  ledger.heard(consumed(false))
+  monitors.onServe(again, process)
+  monitors.onResponse(again, createResponse(204))
+  monitors.onTelemetry(createConsumedEvent(false))
+  assert.deepEqual(violations, [])
+  monitors.onServe(twice, process)
+  monitors.onResponse(twice, createResponse(204))
+  monitors.onTelemetry(createConsumedEvent(false))
 
-  assert.equal(breaches.length, 2)
+  assert.equal(violations.length, 2)
 })
 
-function consumed(duplicate: boolean): Fact {
+function createConsumedEvent(duplicate: boolean): TelemetryEvent {
   return {
-    fact: 'consumed',
+    type: 'event.consumed',
     service: 'ledger',
     edge: 'payments>ledger',
     event: 'charged',
     id: '7',
     duplicate,
-    tookMs: 1,
+    durationMs: 1,
     traceId: 't',
   }
 }

@@ -1,71 +1,71 @@
 /**
- * The ledger of a world: rules that hold on every arrow, whatever the user's checks say.
+ * The built-in invariants, which are checked on every edge in addition to the scenario's own
+ * checks.
  *
- * Promise: what the policies of `edge` claim about load, time and effect is checked from outside, in every
- * simulation, and a breach is told in a sentence that names the arrow.
- *
- * Intuition: an accountant who reads the post. Messages carry deadline, attempt, call id and key anyway, so
- * nobody has to be asked, and nothing behaves otherwise because it is watched.
+ * Every simulation verifies from outside what edge policies guarantee about retries, deadlines and
+ * idempotency. A violation names the edge. Messages already carry the deadline, attempt number,
+ * call ID and idempotency key, so the services need no instrumentation and behave the same when
+ * monitored.
  *
  * Invariants:
- *   G1. Monitors draw no chance, set no timer and change no message.
- *   G2. Each monitor errs in favour of the arrow: a breach is one, whatever the faults were.
+ *   G1. Monitors draw no random numbers, set no timers and modify no messages.
+ *   G2. Monitors are conservative. A reported violation is real, regardless of the injected faults.
  */
-import type { System, Fact, WireResponse } from 'holdfast/internal'
-import { Deadlines } from './deadlines.ts'
-import { Effects } from './idempotency.ts'
-import { Retries } from './retry-budget.ts'
-import type { Breach, Monitor, Party, Sight } from './observed-message.ts'
+import type { System, TelemetryEvent, WireResponse } from 'holdfast/internal'
+import { DeadlineMonitor } from './deadlines.ts'
+import { IdempotencyMonitor } from './idempotency.ts'
+import { RetryMonitor } from './retry-budget.ts'
+import type { MonitorViolation, Monitor, Participant, ObservedMessage } from './observed-message.ts'
 
-/** All monitors of one world. */
-export class Ledger implements Monitor {
-  readonly #deadlines: Deadlines
-  readonly #retries: Retries
-  readonly #effects: Effects
-  readonly #breached: (breach: Breach) => void
+/** Forwards each observation to all monitors of one run. */
+export class Monitors implements Monitor {
+  readonly #deadlines: DeadlineMonitor
+  readonly #retries: RetryMonitor
+  readonly #idempotency: IdempotencyMonitor
+  readonly #onViolation: (violation: MonitorViolation) => void
 
   constructor(options: {
     readonly system: System
-    readonly older: System | undefined
-    /** The time of the world, not that of any clock in it. */
+    readonly previousVersion: System | undefined
+    /** Returns the true simulated time, which clock faults do not affect. */
     readonly nowMs: () => number
-    readonly breached: (breach: Breach) => void
+    readonly onViolation: (violation: MonitorViolation) => void
   }) {
-    const { system, older, nowMs } = options
-    const systems = older === undefined ? [system] : [system, older]
-    this.#deadlines = new Deadlines(systems)
-    this.#retries = new Retries(systems)
-    this.#effects = new Effects(system, nowMs)
-    this.#breached = options.breached
+    const { system, previousVersion, nowMs } = options
+    const systems = previousVersion === undefined ? [system] : [system, previousVersion]
+    this.#deadlines = new DeadlineMonitor(systems)
+    this.#retries = new RetryMonitor(systems)
+    this.#idempotency = new IdempotencyMonitor(system, nowMs)
+    this.#onViolation = options.onViolation
   }
 
-  sent(sight: Sight): undefined {
-    this.#tell(this.#deadlines.sent(sight) ?? this.#retries.sent(sight))
+  onSend(message: ObservedMessage): undefined {
+    this.#report(this.#deadlines.onSend(message) ?? this.#retries.onSend(message))
   }
 
-  served(sight: Sight, by: Party): void {
-    this.#deadlines.served(sight, by)
-    this.#effects.served(sight)
+  onServe(message: ObservedMessage, server: Participant): void {
+    this.#deadlines.onServe(message, server)
+    this.#idempotency.onServe(message)
   }
 
-  answered(sight: Sight, answer: WireResponse): undefined {
-    this.#tell(this.#effects.answered(sight, answer))
+  onResponse(message: ObservedMessage, response: WireResponse): undefined {
+    this.#report(this.#idempotency.onResponse(message, response))
   }
 
-  ended(sight: Sight, how: WireResponse | string): void {
-    this.#retries.ended(sight, how)
+  onCallEnd(message: ObservedMessage, outcome: WireResponse | string): void {
+    this.#retries.onCallEnd(message, outcome)
   }
 
-  heard(fact: Fact): undefined {
-    this.#tell(this.#effects.heard(fact))
+  onTelemetry(event: TelemetryEvent): undefined {
+    this.#report(this.#idempotency.onTelemetry(event))
   }
 
-  /** A service's database went back in time. */
-  forget(service: string): void {
-    this.#effects.forget(service)
+  /** Reports that a service's database failed over and may have lost commits. */
+  onFailover(service: string): void {
+    this.#idempotency.onFailover(service)
   }
 
-  #tell(breach: Breach | undefined): void {
-    if (breach !== undefined) this.#breached(breach)
+  #report(violation: MonitorViolation | undefined): void {
+    if (violation !== undefined) this.#onViolation(violation)
   }
 }

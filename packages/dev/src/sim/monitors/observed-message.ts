@@ -1,91 +1,97 @@
 /**
- * What a monitor sees: one message of an exchange, and the parties to it.
+ * The monitor interface and the messages that monitors observe.
  *
- * A monitor reads headers, clocks and answers, and touches nothing: a world with monitors goes the way
- * that it would go without them.
+ * A monitor only reads headers, clocks and responses, so a run behaves the same with or without
+ * monitors.
  */
-import type { Fact, Clock, OutgoingRequest, WireResponse } from 'holdfast/internal'
+import type { TelemetryEvent, Clock, OutgoingRequest, WireResponse } from 'holdfast/internal'
 
-/** Who is asked: one instance of a service. */
-export interface Named {
+/** Identifies one instance of a service. */
+export interface InstanceIdentity {
   readonly name: string
   readonly service: string
 }
 
-/** Who asks, and by which clock: an incarnation, or a service in a real process (`test/chaos`). */
-export interface Party {
-  readonly process: Named
+/**
+ * A sender or receiver with its clock. It is an incarnation, or a service in a real process
+ * (`test/chaos`).
+ */
+export interface Participant {
+  readonly process: InstanceIdentity
   readonly world: { readonly clock: Pick<Clock, 'monotonicMs'> }
 }
 
-/** A request on its way. */
-export interface Sight {
-  readonly from: Party
-  /** Who is asked. */
-  readonly target: Named
-  /** Who should have been, if a name led elsewhere. @defaultValue `target` */
-  readonly meant?: Named
+/** A request in transit. */
+export interface ObservedMessage {
+  readonly from: Participant
+  /** The instance that receives the request. */
+  readonly target: InstanceIdentity
+  /** The instance that the sender addressed, if the name was misrouted. @defaultValue `target` */
+  readonly intended?: InstanceIdentity
   readonly request: Pick<
     OutgoingRequest,
     'method' | 'path' | 'headers' | 'withheldHeaders' | 'body'
   >
 }
 
-/** The headers that describe the call, including those that an external service does not receive. */
+/**
+ * Returns the headers that describe the call, including those that an external service does not
+ * receive.
+ */
 export function callHeaders({
   headers,
   withheldHeaders,
-}: Sight['request']): OutgoingRequest['headers'] {
+}: ObservedMessage['request']): OutgoingRequest['headers'] {
   return withheldHeaders === undefined ? headers : { ...headers, ...withheldHeaders }
 }
 
-/** What is wrong with an arrow: which one, which sentence is not true, and the numbers. */
-export interface Breach {
+/** A violation of a built-in invariant, with the edge, the name of the check and the details. */
+export interface MonitorViolation {
   readonly edge: string
-  readonly sentence: string
+  readonly check: string
   readonly detail: string
 }
 
-/** One rule that holds on every arrow. Each of its ears gives a breach where the rule is broken. */
+/** Checks one invariant on every edge. A hook returns a violation if it detects one. */
 export interface Monitor {
-  /** A request left. */
-  sent?(sight: Sight): Breach | undefined
-  /** It arrived, and this one begins to work on it. */
-  served?(sight: Sight, by: Party): void
-  /** It was answered; whether the answer arrives is another matter. */
-  answered?(sight: Sight, answer: WireResponse): Breach | undefined
-  /** The caller learned how it ended: by an answer, or by the code of a failure. */
-  ended?(sight: Sight, how: WireResponse | string): void
-  /** A service stated something. */
-  heard?(fact: Fact): Breach | undefined
+  /** Called when a request is sent. */
+  onSend?(message: ObservedMessage): MonitorViolation | undefined
+  /** Called when `server` starts handling a request. */
+  onServe?(message: ObservedMessage, server: Participant): void
+  /** Called when a response is sent, whether or not it arrives. */
+  onResponse?(message: ObservedMessage, response: WireResponse): MonitorViolation | undefined
+  /** Called when the caller receives a response or an error code. */
+  onCallEnd?(message: ObservedMessage, outcome: WireResponse | string): void
+  /** Called for each telemetry event from a service. */
+  onTelemetry?(event: TelemetryEvent): MonitorViolation | undefined
 }
 
-/** The arrow that the request was sent on, whichever instance was asked, and wherever a name led. */
-export function edgeOf(sight: Sight): string {
-  return `${sight.from.process.service}>${serviceOf(sight)}`
+/** Returns the edge on which the request was sent, regardless of which instance received it. */
+export function edgeOf(message: ObservedMessage): string {
+  return `${message.from.process.service}>${serviceOf(message)}`
 }
 
-/** The service that the caller wanted. */
-export function serviceOf({ target, meant = target }: Sight): string {
-  return meant.service
+/** Returns the service that the caller addressed. */
+export function serviceOf({ target, intended = target }: ObservedMessage): string {
+  return intended.service
 }
 
-/** `payments.charge` for `/payments/charge`: how a sentence names what was asked. */
-export function asked({ request }: Sight): string {
+/** Describes a request by its method and path, such as `POST /payments/charge`. */
+export function describeRequest({ request }: ObservedMessage): string {
   return `${request.method} ${request.path}`
 }
 
-/** Now, as this one measures time. */
-export function nowMsOf({ world }: Party): number {
+/** Returns the current time on a participant's monotonic clock. */
+export function nowMsOf({ world }: Participant): number {
   return world.clock.monotonicMs()
 }
 
-/** Makes room: a monitor remembers so many things of one kind, and forgets the oldest first. */
-export function remember<Key, Value>(memory: Map<Key, Value>, key: Key, value: Value): void {
-  memory.set(key, value)
-  if (memory.size <= REMEMBERED_MAX) return
-  const [oldest] = memory.keys()
-  if (oldest !== undefined) memory.delete(oldest)
+/** Sets a map entry, and evicts the oldest entry if the map exceeds its size limit. */
+export function setBounded<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+  map.set(key, value)
+  if (map.size <= ENTRIES_MAX) return
+  const [oldest] = map.keys()
+  if (oldest !== undefined) map.delete(oldest)
 }
 
-const REMEMBERED_MAX = 10_000
+const ENTRIES_MAX = 10_000

@@ -1,18 +1,20 @@
 /**
- * Retries stay within the budget of their edge, and none is sent before `Retry-After` is over.
+ * Checks that retries stay within their edge's budget and respect `Retry-After`.
  *
- * Intuition: the budget is an inequality over a whole run, so it can be checked from outside: retries ≤
- * floor + calls / callsPerRetry + time / trickleMs. Whatever the machine inside believes, this is what the
- * callee suffers.
+ * The budget is an inequality over a whole run, so it can be checked from outside: retries ≤
+ * retriesMax + calls / callsPerRetry + time / refillIntervalMs. This measures the load on the
+ * callee, independently of the caller's own accounting.
  *
  * Invariants:
- *   R1. Counted by process, since each has a jar of its own; edges to one callee are counted together.
- *   R2. Every count errs in favour of the caller: a retry whose first attempt was not seen to fail, or
- *       perhaps never left, is not counted, and every call counts as a success.
- *   R3. `Retry-After` binds the call that got it towards the process that said it; where the answer sends
- *       elsewhere and there is an elsewhere, it binds nobody.
+ *   R1. Counts are per process, because each process has its own budget. Edges to one callee are
+ *       counted together.
+ *   R2. Counts favor the caller. A retry is not counted if the first attempt was not seen to fail
+ *       or may not have been sent, and every call counts as a success.
+ *   R3. `Retry-After` applies to the call that received it and the instance that sent it. It does
+ *       not apply if the response says to retry elsewhere and the service has other instances.
  *
- * Source: Finagle's retry budgets, as in `policy/retry-budget.ts`; RFC 9110, 10.2.3, for `Retry-After`.
+ * Based on Finagle's retry budgets, as in `policy/retry-budget.ts`, and on RFC 9110, section
+ * 10.2.3.
  */
 import {
   header,
@@ -21,110 +23,116 @@ import {
   type System,
   type WireResponse,
 } from 'holdfast/internal'
-import { declaredBetween } from './declared-edges.ts'
+import { findDeclaredEdges } from './declared-edges.ts'
 import {
-  asked,
-  type Breach,
+  describeRequest,
+  type MonitorViolation,
   callHeaders,
   edgeOf,
   type Monitor,
   nowMsOf,
-  type Party,
-  remember,
+  type Participant,
+  setBounded,
   serviceOf,
-  type Sight,
+  type ObservedMessage,
 } from './observed-message.ts'
 
-/** What a process did over its edges to one service. */
-interface Account {
+/** The calls and retries from one process to one service. */
+interface BudgetUsage {
   readonly budgets: readonly EdgePolicy['budget'][]
   calls: number
-  /** Retries that were paid for. */
+  /** The retries that count against the budget. */
   retries: number
 }
 
-/** A call of which an attempt failed. */
-interface Trouble {
-  /** True if the attempt that failed last may not have left. */
-  isUnsent: boolean
-  /** One retry of what did not leave is free. */
+/** A call with at least one failed attempt. */
+interface FailedCall {
+  /** True if the most recent failed attempt may not have been sent. */
+  wasNotSent: boolean
+  /** Each call gets one free retry of an attempt that was not sent. */
   hadFreeRetry: boolean
-  /** Who said `Retry-After`, and until when it holds on the caller's clock. */
+  /** The instance that sent `Retry-After`, and when the delay ends on the caller's clock. */
   notBefore: { readonly target: string; readonly atMs: number } | undefined
 }
 
-/** A clock that drifts is read in fractions. */
+/** Allows for rounding errors in the readings of a drifting clock. */
 const ROUNDING_MS = 0.001
 
-/** A failure of these codes, told by the callee of its own callee, may count as one that did not leave. */
-const PERHAPS_UNSENT = /"code":"HF_CALL_/
+/**
+ * When the callee reports one of these codes for its own dependency, the caller may treat the
+ * attempt as not sent.
+ */
+const POSSIBLY_NOT_SENT = /"code":"HF_CALL_/
 
 const utf8 = new TextDecoder()
 
-/** Watches the repetitions on all arrows. */
-export class Retries implements Monitor {
+/** Monitors retries on all edges. */
+export class RetryMonitor implements Monitor {
   readonly #systems: readonly System[]
-  readonly #accounts = new WeakMap<Party, Map<string, Account>>()
-  /** By call id. */
-  readonly #troubles = new Map<string, Trouble>()
+  readonly #usage = new WeakMap<Participant, Map<string, BudgetUsage>>()
+  /** Failed calls by call ID. */
+  readonly #failedCalls = new Map<string, FailedCall>()
 
-  /** `systems`: all versions that run; of two budgets for one edge the sum holds. */
+  /**
+   * `systems` lists all versions that are running. If they declare different budgets for an edge,
+   * the sum applies.
+   */
   constructor(systems: readonly System[]) {
     this.#systems = systems
   }
 
-  sent(sight: Sight): Breach | undefined {
-    const callId = callIdOf(sight.request)
+  onSend(message: ObservedMessage): MonitorViolation | undefined {
+    const callId = callIdOf(message.request)
     if (callId === undefined) return undefined
-    const account = this.#accountOf(sight)
-    const isRepeated = callHeaders(sight.request)[header.attempt] !== undefined
-    if (isRepeated) return this.#repeated(sight, account, this.#troubles.get(callId))
-    account.calls += 1
+    const usage = this.#getUsage(message)
+    const isRetry = callHeaders(message.request)[header.attempt] !== undefined
+    if (isRetry) return this.#checkRetry(message, usage, this.#failedCalls.get(callId))
+    usage.calls += 1
     return undefined
   }
 
-  ended(sight: Sight, how: WireResponse | string): void {
-    const { request, from, target } = sight
+  onCallEnd(message: ObservedMessage, outcome: WireResponse | string): void {
+    const { request, from, target } = message
     const callId = callIdOf(request)
-    if (callId === undefined || (typeof how !== 'string' && how.status < 400)) return undefined
-    const known = this.#troubles.get(callId)
-    const trouble: Trouble = known ?? { isUnsent: false, hadFreeRetry: false, notBefore: undefined }
-    trouble.isUnsent = isPerhapsUnsent(how)
-    const retryAfterMs = typeof how === 'string' ? undefined : bindingMs(how, sight)
+    if (callId === undefined || (typeof outcome !== 'string' && outcome.status < 400)) return undefined
+    const known = this.#failedCalls.get(callId)
+    const failedCall: FailedCall = known ?? { wasNotSent: false, hadFreeRetry: false, notBefore: undefined }
+    failedCall.wasNotSent = isPossiblyNotSent(outcome)
+    const retryAfterMs = typeof outcome === 'string' ? undefined : findRetryAfterMs(outcome, message)
     if (retryAfterMs !== undefined)
-      trouble.notBefore = { target: target.name, atMs: nowMsOf(from) + retryAfterMs }
-    if (known === undefined) remember(this.#troubles, callId, trouble)
+      failedCall.notBefore = { target: target.name, atMs: nowMsOf(from) + retryAfterMs }
+    if (known === undefined) setBounded(this.#failedCalls, callId, failedCall)
   }
 
-  #repeated(sight: Sight, account: Account, trouble: Trouble | undefined): Breach | undefined {
-    if (trouble === undefined) return undefined
-    const { notBefore, isUnsent, hadFreeRetry } = trouble
-    const earlyMs = notBefore === undefined ? 0 : notBefore.atMs - nowMsOf(sight.from)
-    if (notBefore?.target === sight.target.name && earlyMs > ROUNDING_MS)
-      return early(sight, earlyMs)
-    if (isUnsent && !hadFreeRetry) trouble.hadFreeRetry = true
-    else account.retries += 1
-    return overdrawn(sight, account)
+  #checkRetry(message: ObservedMessage, usage: BudgetUsage, failedCall: FailedCall | undefined): MonitorViolation | undefined {
+    if (failedCall === undefined) return undefined
+    const { notBefore, wasNotSent, hadFreeRetry } = failedCall
+    const earlyMs = notBefore === undefined ? 0 : notBefore.atMs - nowMsOf(message.from)
+    if (notBefore?.target === message.target.name && earlyMs > ROUNDING_MS)
+      return createRetryAfterViolation(message, earlyMs)
+    if (wasNotSent && !hadFreeRetry) failedCall.hadFreeRetry = true
+    else usage.retries += 1
+    return checkBudget(message, usage)
   }
 
-  #accountOf(sight: Sight): Account {
-    const { from } = sight
-    const service = serviceOf(sight)
-    const accounts = this.#accounts.get(from) ?? new Map<string, Account>()
-    this.#accounts.set(from, accounts)
-    const known = accounts.get(service)
+  #getUsage(message: ObservedMessage): BudgetUsage {
+    const { from } = message
+    const service = serviceOf(message)
+    const usageByService = this.#usage.get(from) ?? new Map<string, BudgetUsage>()
+    this.#usage.set(from, usageByService)
+    const known = usageByService.get(service)
     if (known !== undefined) return known
     const budgets = this.#systems.flatMap((system) =>
-      budgetsOf(system, from.process.service, service),
+      findBudgets(system, from.process.service, service),
     )
-    const account = { budgets, calls: 0, retries: 0 }
-    accounts.set(service, account)
-    return account
+    const usage = { budgets, calls: 0, retries: 0 }
+    usageByService.set(service, usage)
+    return usage
   }
 }
 
-/** Of which call this is an attempt: the first is known by its span, and others name it. Events are no calls. */
-function callIdOf(request: Sight['request']): string | undefined {
+/** Returns the call ID, which is the span ID of the first attempt. Event deliveries have none. */
+function callIdOf(request: ObservedMessage['request']): string | undefined {
   const headers = callHeaders(request)
   if (headers[header.attempt] !== undefined) return headers[header.callId]
   return headers[header.deadline] === undefined
@@ -132,48 +140,48 @@ function callIdOf(request: Sight['request']): string | undefined {
     : headers[header.traceparent]?.slice(36, 52)
 }
 
-function overdrawn(sight: Sight, { budgets, calls, retries }: Account): Breach | undefined {
-  const ms = nowMsOf(sight.from)
+function checkBudget(message: ObservedMessage, { budgets, calls, retries }: BudgetUsage): MonitorViolation | undefined {
+  const ms = nowMsOf(message.from)
   const allowed = budgets.reduce(
-    (sum, { retriesMax, callsPerRetry, trickleMs }) =>
-      sum + retriesMax + calls / callsPerRetry + ms / trickleMs,
+    (sum, { retriesMax, callsPerRetry, refillIntervalMs }) =>
+      sum + retriesMax + calls / callsPerRetry + ms / refillIntervalMs,
     0,
   )
   const [budget] = budgets
-  // A client outside the system has edges that are declared nowhere.
+  // The edges of an external client are not declared, so they have no known budget.
   if (budget === undefined || retries <= allowed) return undefined
-  const { retriesMax, callsPerRetry, trickleMs } = budget
+  const { retriesMax, callsPerRetry, refillIntervalMs } = budget
   return {
-    edge: edgeOf(sight),
-    sentence: 'retries stay within the budget of their edge',
-    detail: `${edgeOf(sight)} sent ${retries} retries with ${calls} calls in ${ms.toFixed(0)} ms; its budget pays for ${Math.floor(allowed)}: ${retriesMax}, one for each ${callsPerRetry} calls, and one for each ${trickleMs} ms`,
+    edge: edgeOf(message),
+    check: 'retries stay within the budget of their edge',
+    detail: `${edgeOf(message)} sent ${retries} retries with ${calls} calls in ${ms.toFixed(0)} ms; its budget allows ${Math.floor(allowed)} (${retriesMax} initially, plus one per ${callsPerRetry} calls and one per ${refillIntervalMs} ms)`,
   }
 }
 
-function early(sight: Sight, earlyMs: number): Breach {
+function createRetryAfterViolation(message: ObservedMessage, earlyMs: number): MonitorViolation {
   return {
-    edge: edgeOf(sight),
-    sentence: 'nobody asks again before Retry-After is over',
-    detail: `${edgeOf(sight)} repeated ${asked(sight)} ${earlyMs.toFixed(0)} ms before the time that ${sight.target.name} had asked for`,
+    edge: edgeOf(message),
+    check: 'retries respect Retry-After',
+    detail: `${edgeOf(message)} retried ${describeRequest(message)} ${earlyMs.toFixed(0)} ms before the Retry-After delay from ${message.target.name} ended`,
   }
 }
 
-function isPerhapsUnsent(how: WireResponse | string): boolean {
-  return typeof how === 'string'
-    ? how === 'HF_CALL_NOT_SENT'
-    : PERHAPS_UNSENT.test(utf8.decode(how.body))
+function isPossiblyNotSent(outcome: WireResponse | string): boolean {
+  return typeof outcome === 'string'
+    ? outcome === 'HF_CALL_NOT_SENT'
+    : POSSIBLY_NOT_SENT.test(utf8.decode(outcome.body))
 }
 
-/** For how long the caller may not ask the same process again. */
-function bindingMs({ headers }: WireResponse, { target }: Sight): number | undefined {
+/** Returns how long the caller must wait before retrying on the same instance. */
+function findRetryAfterMs({ headers }: WireResponse, { target }: ObservedMessage): number | undefined {
   const isElsewhere = headers[header.retry] === 'elsewhere' && target.name !== target.service
   if (isElsewhere) return undefined
   return readRetryAfterMs(headers[header.retryAfter], headers[header.date])
 }
 
-/** One for each edge that the service declares to the other. */
-function budgetsOf(system: System, from: string, to: string): EdgePolicy['budget'][] {
-  return declaredBetween(system, from, to).flatMap(([operation]) =>
+/** Returns the budget of each edge that one service declares to another. */
+function findBudgets(system: System, from: string, to: string): EdgePolicy['budget'][] {
+  return findDeclaredEdges(system, from, to).flatMap(([operation]) =>
     operation === undefined ? [] : [operation.policy.edge.budget],
   )
 }

@@ -1,116 +1,116 @@
 /**
- * A service that stops gives everything back: permits, requests, connections, ports and timers.
+ * Checks that a stopped service has released all permits, requests, connections, ports and timers.
  *
- * Intuition: what leaks is noticed in production after weeks and in a simulation never, for a run takes a
- * minute. But a service that drains at the end of the run, as it would in a deploy, has no reason to hold
- * anything, so a ledger that is not zero then is a leak, however small.
+ * A leak can take weeks to cause a failure, while a run lasts about a minute. A service that has
+ * drained has no reason to hold anything, however, so any nonzero count at the end of the run is a
+ * leak.
  *
  * Invariants:
- *   S1. Only what lives is asked: the dead give nothing back, and need not.
- *   S2. It is asked once the world is calm, so nothing can be under way that would have ended by itself.
- *   S3. A timer of the program's own code is its own business: an `AbortSignal.timeout` that is no longer
- *       needed goes off some time, and nobody hears it. What others have yet to tell it is not
- *       its own, either.
+ *   S1. Only live processes are checked. A crashed process does not need to release anything.
+ *   S2. The check runs after the recovery phase, so no work is in flight that would have finished
+ *       by itself.
+ *   S3. Timers set by the program's own code are ignored, because an unused `AbortSignal.timeout`
+ *       is harmless. Messages in transit to the process are also ignored.
  */
-import type { HostLedger } from 'holdfast/internal'
+import type { HostStats } from 'holdfast/internal'
 import type { DatabaseServer } from '../database/server.ts'
 import type { SimulatedNetwork } from '../network/network.ts'
 import { type Incarnation, PROGRAM_TIMER } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
-import type { Breach } from './observed-message.ts'
+import type { Scheduler } from '../time/scheduler.ts'
+import type { MonitorViolation } from './observed-message.ts'
 
-/** A service that runs, and can be stopped. */
+/** A running service that can be stopped. */
 export interface Stoppable {
   stop(): Promise<void>
-  ledger(): HostLedger
+  stats(): HostStats
 }
 
-/** The same, and who runs it. */
-export interface Running extends Stoppable {
+/** A running service together with its incarnation. */
+export interface RunningService extends Stoppable {
   readonly incarnation: Incarnation
 }
 
-/** Where what a process holds can be seen. */
-export interface Books {
-  readonly schedule: Schedule
+/** The components that count the resources held by a process. */
+export interface ResourceCounters {
+  readonly scheduler: Scheduler
   readonly network: SimulatedNetwork
   readonly servers: ReadonlyMap<string, DatabaseServer>
 }
 
-const SENTENCE = 'a service that stops gives everything back'
+const CHECK_NAME = 'a stopped service releases all its resources'
 
-/** Stops services, and tells what they kept. */
-export class Stopping {
-  readonly #running: readonly Running[]
-  readonly #books: Books
-  readonly #stopped = new Set<Running>()
+/** Stops services and reports the resources that they still hold. */
+export class ShutdownCheck {
+  readonly #running: readonly RunningService[]
+  readonly #counters: ResourceCounters
+  readonly #stopped = new Set<RunningService>()
 
-  constructor(running: readonly Running[], books: Books) {
+  constructor(running: readonly RunningService[], counters: ResourceCounters) {
     this.#running = running
-    this.#books = books
+    this.#counters = counters
     for (const each of running) this.#stop(each)
   }
 
-  /** True once all of them have said that they stopped. */
-  get isOver(): boolean {
+  /** True once all services have stopped. */
+  get isDone(): boolean {
     return this.#stopped.size === this.#running.length
   }
 
-  /** The first service that kept something. */
-  get breach(): Breach | undefined {
-    return this.#running.map((each) => this.#breachOf(each)).find((each) => each !== undefined)
+  /** The violation for the first service that leaked a resource, if any. */
+  get violation(): MonitorViolation | undefined {
+    return this.#running.map((each) => this.#findViolation(each)).find((each) => each !== undefined)
   }
 
-  #stop(running: Running): void {
+  #stop(running: RunningService): void {
     const { incarnation } = running
-    const stopped = (): void => void this.#stopped.add(running)
-    const failed = (error: unknown): void => incarnation.failed(error)
-    const run = (): void => void running.stop().then(stopped, failed)
-    this.#books.schedule.at({ afterUs: 0, actor: incarnation, label: 'stop', run })
+    const onStopped = (): void => void this.#stopped.add(running)
+    const onError = (error: unknown): void => incarnation.onUncaughtError(error)
+    const run = (): void => void running.stop().then(onStopped, onError)
+    this.#counters.scheduler.at({ afterUs: 0, actor: incarnation, label: 'stop', run })
   }
 
-  #breachOf(running: Running): Breach | undefined {
+  #findViolation(running: RunningService): MonitorViolation | undefined {
     const { name, process } = running.incarnation
-    const { permits } = running.ledger()
+    const { permits } = running.stats()
     const leaking = permits.find(({ taken }) => taken > 0)
     const edge = leaking === undefined ? process.service : `${process.service}>${leaking.target}`
-    const kept = [
-      ...this.#keptBy(running),
-      ...(this.#stopped.has(running) ? [] : ['it never stopped']),
+    const leaks = [
+      ...this.#describeLeaks(running),
+      ...(this.#stopped.has(running) ? [] : ['its shutdown never finished']),
     ]
-    if (kept.length === 0) return undefined
-    return { edge, sentence: SENTENCE, detail: `${name} has stopped, but ${kept.join('; ')}` }
+    if (leaks.length === 0) return undefined
+    return { edge, check: CHECK_NAME, detail: `${name} was stopped, but ${leaks.join('; ')}` }
   }
 
-  #keptBy(running: Running): readonly string[] {
+  #describeLeaks(running: RunningService): readonly string[] {
     const { incarnation } = running
-    const { schedule, network, servers } = this.#books
-    const { inFlight, permits } = running.ledger()
-    const timers = schedule.pendingOf(incarnation).filter(isOwn)
-    const connections = [...servers.values()].map((server) => server.heldBy(incarnation))
+    const { scheduler, network, servers } = this.#counters
+    const { inFlight, permits } = running.stats()
+    const timers = scheduler.listPending(incarnation).filter(isFrameworkTimer)
+    const connections = [...servers.values()].map((server) => server.countConnections(incarnation))
     return [
       ...permits
         .filter(({ taken }) => taken > 0)
         .map(({ target, taken }) => `calls to ${target} still hold ${taken} of its permits`),
-      ...counted(inFlight, 'requests are still in its hands'),
-      ...counted(
+      ...describeCount(inFlight, 'requests are still in flight'),
+      ...describeCount(
         connections.reduce((sum, each) => sum + each, 0),
         'database connections are open',
       ),
-      ...counted(
+      ...describeCount(
         timers.length,
-        `things are still to happen to it (${[...new Set(timers)].join(', ')})`,
+        `timers are still pending (${[...new Set(timers)].join(', ')})`,
       ),
-      ...network.heldBy(incarnation),
+      ...network.describeResources(incarnation),
     ]
   }
 }
 
-/** What others have yet to tell it has the number of a message or statement: `reply orders#12`. */
-function isOwn(label: string): boolean {
+/** The label of a message in transit ends with an ordinal, as in `reply orders#12`. */
+function isFrameworkTimer(label: string): boolean {
   return label !== PROGRAM_TIMER && !/#\d+$/.test(label)
 }
 
-function counted(count: number, what: string): readonly string[] {
+function describeCount(count: number, what: string): readonly string[] {
   return count === 0 ? [] : [`${count} ${what}`]
 }

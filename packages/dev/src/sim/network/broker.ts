@@ -1,277 +1,286 @@
 /**
- * A simulated broker: queues that keep messages between services, and lie if the scenario says so.
+ * A simulated message broker, which can be configured to lose, duplicate and reorder messages.
  *
- * Intuition: a broker that loses what it acknowledged is rare and real (a follower is promoted, a disk goes).
- * An edge that believes it loses events; one that waits for its consumer's own word, end to end, does not.
+ * Real brokers occasionally lose acknowledged messages, for example when a follower is promoted or
+ * a disk fails. An edge that trusts the broker's acknowledgment then loses events. An edge that
+ * waits for the consumer's acknowledgment does not.
  *
  * Invariants:
- *   B1. An honest broker keeps what it acknowledged until it is done, and hands it out in its order.
- *   B2. Whatever a process had taken when it died is handed out again.
- *   B3. A lie is a fault: it has the name of its edge, fires by the seed, and none fires in the calm.
- *   B4. The ledger sees what a service is handed, as it sees what the network brings.
+ *   B1. A reliable broker stores each acknowledged message until a consumer completes it, and
+ *       delivers in order.
+ *   B2. Messages that a process held when it crashed are redelivered.
+ *   B3. Each loss, duplicate or reordering is a fault. It is named after its edge, is determined by
+ *       the seed, and never fires in the recovery phase.
+ *   B4. Monitors observe deliveries from the broker just as they observe network requests.
  *
- * It is reached over a network of its own, in which messages take time but none is lost.
+ * Processes reach the broker over a separate network, which adds latency but never loses messages.
  */
 import {
   type Broker,
-  type BrokerOf,
-  type Parcel,
+  type BrokerFactory,
+  type BrokerMessage,
   type Partition,
-  queuedBroker,
+  createQueuedBroker,
   type Queues,
-  type Taken,
-  type BrokerPromises,
+  type ReceivedMessage,
+  type BrokerGuarantees,
   type WireHandler,
 } from 'holdfast/internal'
 import { never } from '../current-process.ts'
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
 import type { Incarnation } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** How it keeps its word. */
-export type Honesty = 'honest' | 'lying'
+/** Whether the broker is reliable, or may lose, duplicate and reorder messages. */
+export type BrokerMode = 'reliable' | 'faulty'
 
-const PROMISES: BrokerPromises = {
+const GUARANTEES: BrokerGuarantees = {
   name: 'a simulated broker',
-  acknowledged: 'broker',
-  durability: 'it lies',
+  ack: 'broker',
+  durability: 'may lose acknowledged messages',
   order: 'per key',
   dedupeMs: 0,
   messageBytesMax: 1_048_576,
-  notPromised: [],
+  notGuaranteed: [],
 }
 
-/** One way to the broker, in µs. */
-const WAY_US = { min: 200, max: 3_000 }
+/** The one-way latency to the broker, in microseconds. */
+const LATENCY_US = { min: 200, max: 3_000 }
 
-interface Kept extends Parcel {
-  returns: number
-  /** Who has it now, or until when it rests. */
-  takenBy: Incarnation | 'rests' | undefined
+interface StoredMessage extends BrokerMessage {
+  redeliveries: number
+  /** The process that holds the message, or `'delayed'` while it waits for redelivery. */
+  heldBy: Incarnation | 'delayed' | undefined
 }
 
-/** A process that waits for the next parcel of a queue. */
+/** A process that is waiting for the next message in a queue. */
 interface Waiter {
-  readonly by: Incarnation
-  /** False if it no longer waited. */
-  readonly take: (taken: Taken | undefined) => boolean
+  readonly incarnation: Incarnation
+  /** Returns false if the process is no longer waiting. */
+  readonly take: (delivery: ReceivedMessage | undefined) => boolean
 }
 
-interface Store {
+interface PartitionQueue {
   readonly name: string
-  readonly parcels: Kept[]
+  readonly messages: StoredMessage[]
   readonly waiters: Set<Waiter>
 }
 
-/** The broker of one world. */
+/** The message broker of one run. */
 export class SimulatedBroker {
   readonly #seed: number
-  readonly #schedule: Schedule
+  readonly #scheduler: Scheduler
   readonly #faults: Faults
-  readonly #ledger: Monitor
-  readonly #honesty: Honesty
-  readonly #stores = new Map<string, Store>()
-  readonly #ears = new Map<string, (ticket: string, body: Uint8Array) => void>()
+  readonly #monitor: Monitor
+  readonly #mode: BrokerMode
+  readonly #stores = new Map<string, PartitionQueue>()
+  readonly #responseListeners = new Map<string, (ticket: string, body: Uint8Array) => void>()
   readonly #ordinals = new Map<string, number>()
 
   constructor(options: {
     readonly seed: number
-    readonly schedule: Schedule
+    readonly scheduler: Scheduler
     readonly faults: Faults
-    readonly ledger: Monitor
-    readonly honesty: Honesty
+    readonly monitor: Monitor
+    readonly mode: BrokerMode
   }) {
     this.#seed = options.seed
-    this.#schedule = options.schedule
+    this.#scheduler = options.scheduler
     this.#faults = options.faults
-    this.#ledger = options.ledger
-    this.#honesty = options.honesty
+    this.#monitor = options.monitor
+    this.#mode = options.mode
   }
 
-  /** The broker as the service of one incarnation has it. */
-  of(by: Incarnation): BrokerOf {
-    const seen = (inbox: WireHandler): WireHandler => {
+  /** Returns the broker factory for the service that runs in `incarnation`. */
+  connect(incarnation: Incarnation): BrokerFactory {
+    const withMonitoring = (inbox: WireHandler): WireHandler => {
       return async (request) => {
         const { method, path, headers, readBody } = request
-        const body = await readBody(PROMISES.messageBytesMax)
-        const sight = { from: by, target: by.process, request: { method, path, headers, body } }
-        this.#ledger.served?.(sight, by)
+        const body = await readBody(GUARANTEES.messageBytesMax)
+        const observed = { from: incarnation, target: incarnation.process, request: { method, path, headers, body } }
+        this.#monitor.onServe?.(observed, incarnation)
         return inbox(request)
       }
     }
-    return (site) => withInbox(queuedBroker(site, this.#queuesOf(by)), seen)
+    return (serviceContext) => withInbox(createQueuedBroker(serviceContext, this.#createQueues(incarnation)), withMonitoring)
   }
 
-  /** What it still keeps, in words. */
-  get kept(): readonly string[] {
-    const count = [...this.#stores.values()].reduce((sum, { parcels }) => sum + parcels.length, 0)
-    return count === 0 ? [] : [`the broker keeps ${count} parcels`]
+  /** Describes the messages that are still stored, for liveness reports. */
+  get pendingWork(): readonly string[] {
+    const count = [...this.#stores.values()].reduce((sum, { messages }) => sum + messages.length, 0)
+    return count === 0 ? [] : [`the broker still holds ${count} messages`]
   }
 
-  /** What the dead had taken is handed out again, and nobody answers them. */
-  died(by: Incarnation): void {
-    this.#ears.delete(by.name)
+  /** Redelivers the messages that a crashed process held, and stops sending it responses. */
+  onCrash(incarnation: Incarnation): void {
+    this.#responseListeners.delete(incarnation.name)
     for (const store of this.#stores.values()) {
-      for (const waiter of store.waiters) if (waiter.by === by) store.waiters.delete(waiter)
-      for (const parcel of store.parcels.filter(({ takenBy }) => takenBy === by)) {
-        parcel.takenBy = undefined
-        parcel.returns += 1
+      for (const waiter of store.waiters) if (waiter.incarnation === incarnation) store.waiters.delete(waiter)
+      for (const message of store.messages.filter(({ heldBy }) => heldBy === incarnation)) {
+        message.heldBy = undefined
+        message.redeliveries += 1
       }
-      this.#handOut(store)
+      this.#deliverNext(store)
     }
   }
 
-  #queuesOf(by: Incarnation): Queues {
+  #createQueues(incarnation: Incarnation): Queues {
     return {
-      promises: PROMISES,
+      guarantees: GUARANTEES,
       open: async () => {},
       close: async () => {
-        this.#ears.delete(by.name)
+        this.#responseListeners.delete(incarnation.name)
       },
-      put: async (queue, parcel) => this.#put(by, queue, parcel),
-      take: async (queue, waitMs, signal) => this.#take(by, queue, { waitMs, signal }),
-      listen: (hear) => {
-        this.#ears.set(by.name, hear)
-        return by.name
+      put: async (queue, message) => this.#put(incarnation, queue, message),
+      take: async (queue, waitMs, signal) => this.#take(incarnation, queue, { waitMs, signal }),
+      listen: (listener) => {
+        this.#responseListeners.set(incarnation.name, listener)
+        return incarnation.name
       },
-      answer: (answerTo, body) => {
-        const at = answerTo.lastIndexOf('.')
-        const [address, ticket] = [answerTo.slice(0, at), answerTo.slice(at + 1)]
-        this.#after('answer', () => this.#ears.get(address)?.(ticket, body))
+      reply: (replyTo, body) => {
+        const at = replyTo.lastIndexOf('.')
+        const [address, ticket] = [replyTo.slice(0, at), replyTo.slice(at + 1)]
+        this.#afterLatency('answer', () => this.#responseListeners.get(address)?.(ticket, body))
       },
     }
   }
 
-  async #put(by: Incarnation, { edge, part }: Partition, parcel: Parcel): Promise<void> {
-    if (by.isDead) return never()
-    const ordinal = this.#next(edge)
-    const store = this.#storeOf(edge, part)
+  async #put(incarnation: Incarnation, { edge, partition }: Partition, message: BrokerMessage): Promise<void> {
+    if (incarnation.isDead) return never()
+    const ordinal = this.#nextOrdinal(edge)
+    const store = this.#getStore(edge, partition)
     return new Promise((resolve) => {
-      this.#after(`put ${edge}#${ordinal}`, () => {
-        this.#keep(store, parcel, { edge, ordinal })
-        this.#handOut(store)
-        this.#after(`kept ${edge}#${ordinal}`, resolve, by)
+      this.#afterLatency(`put ${edge}#${ordinal}`, () => {
+        this.#append(store, message, { edge, ordinal })
+        this.#deliverNext(store)
+        this.#afterLatency(`kept ${edge}#${ordinal}`, resolve, incarnation)
       })
     })
   }
 
-  /** Keeps a parcel: not at all, once, twice, or in front of the one before it. */
-  #keep(
-    { parcels, name }: Store,
-    parcel: Parcel,
+  /**
+   * Stores a message. A faulty broker may drop it, duplicate it, or insert it before the previous
+   * one.
+   */
+  #append(
+    { messages, name }: PartitionQueue,
+    message: BrokerMessage,
     { edge, ordinal }: { readonly edge: string; readonly ordinal: number },
   ): void {
-    const lies = (kind: FaultKind): boolean =>
-      this.#honesty === 'lying' && this.#faults.fires(kind, edge, ordinal)
-    const copy = (): Kept => ({ ...parcel, returns: 0, takenBy: undefined })
-    this.#schedule.note('broker', 'keeps', `${name} ${parcel.body.length} B`)
-    if (lies('broker-loss')) return
-    const at = lies('broker-reorder') ? Math.max(0, parcels.length - 1) : parcels.length
-    parcels.splice(at, 0, copy())
-    if (lies('broker-duplicate')) parcels.push(copy())
+    const fires = (kind: FaultKind): boolean =>
+      this.#mode === 'faulty' && this.#faults.maybeInject(kind, edge, ordinal)
+    const copy = (): StoredMessage => ({ ...message, redeliveries: 0, heldBy: undefined })
+    this.#scheduler.note('broker', 'store', `${name} ${message.body.length} B`)
+    if (fires('broker-loss')) return
+    const at = fires('broker-reorder') ? Math.max(0, messages.length - 1) : messages.length
+    messages.splice(at, 0, copy())
+    if (fires('broker-duplicate')) messages.push(copy())
   }
 
   async #take(
-    by: Incarnation,
-    { edge, part }: Partition,
+    incarnation: Incarnation,
+    { edge, partition }: Partition,
     { waitMs, signal }: { readonly waitMs: number; readonly signal: AbortSignal },
-  ): Promise<Taken | undefined> {
-    if (by.isDead) return never()
+  ): Promise<ReceivedMessage | undefined> {
+    if (incarnation.isDead) return never()
     if (signal.aborted) return undefined
-    const store = this.#storeOf(edge, part)
+    const store = this.#getStore(edge, partition)
     return new Promise((resolve) => {
       let isWaiting = true
-      const giveUp = (): void => void waiter.take(undefined)
+      const stopWaiting = (): void => void waiter.take(undefined)
       const label = `take timeout ${store.name}`
-      const cancel = this.#schedule.at({ afterUs: waitMs * 1_000, actor: by, label, run: giveUp })
-      const take = (taken: Taken | undefined): boolean => {
+      const cancel = this.#scheduler.at({ afterUs: waitMs * 1_000, actor: incarnation, label, run: stopWaiting })
+      const take = (delivery: ReceivedMessage | undefined): boolean => {
         if (!isWaiting) return false
         isWaiting = false
         cancel()
-        signal.removeEventListener('abort', giveUp)
+        signal.removeEventListener('abort', stopWaiting)
         store.waiters.delete(waiter)
-        resolve(taken)
+        resolve(delivery)
         return true
       }
-      const waiter = { by, take }
+      const waiter = { incarnation, take }
       store.waiters.add(waiter)
-      signal.addEventListener('abort', giveUp, { once: true })
-      this.#handOut(store)
+      signal.addEventListener('abort', stopWaiting, { once: true })
+      this.#deliverNext(store)
     })
   }
 
-  /** Hands the first parcel to whoever has waited longest, unless somebody has it. */
-  #handOut(store: Store): void {
-    const [first] = store.parcels
+  /**
+   * Delivers the first message to the longest-waiting process, unless the message is held or
+   * delayed.
+   */
+  #deliverNext(store: PartitionQueue): void {
+    const [first] = store.messages
     const [waiter] = store.waiters
-    if (first === undefined || first.takenBy !== undefined || waiter === undefined) return
+    if (first === undefined || first.heldBy !== undefined || waiter === undefined) return
     store.waiters.delete(waiter)
-    first.takenBy = waiter.by
+    first.heldBy = waiter.incarnation
     const arrive = (): void => {
-      if (!waiter.take(this.#taken(store, first))) this.#giveBack(store, first)
+      if (!waiter.take(this.#createDelivery(store, first))) this.#release(store, first)
     }
-    this.#after(`take ${store.name}`, arrive, waiter.by)
+    this.#afterLatency(`take ${store.name}`, arrive, waiter.incarnation)
   }
 
-  /** Nobody has it any more, so that it is handed out again. */
-  #giveBack(store: Store, parcel: Kept): void {
-    parcel.takenBy = undefined
-    parcel.returns += 1
-    this.#handOut(store)
+  /** Releases a message so that it is redelivered. */
+  #release(store: PartitionQueue, message: StoredMessage): void {
+    message.heldBy = undefined
+    message.redeliveries += 1
+    this.#deliverNext(store)
   }
 
-  #taken(store: Store, parcel: Kept): Taken {
+  #createDelivery(store: PartitionQueue, message: StoredMessage): ReceivedMessage {
     return {
-      ...parcel,
-      keep: () => {},
-      done: async () => {
-        const at = store.parcels.indexOf(parcel)
-        if (at >= 0) store.parcels.splice(at, 1)
-        this.#handOut(store)
+      ...message,
+      keepAlive: () => {},
+      ack: async () => {
+        const at = store.messages.indexOf(message)
+        if (at >= 0) store.messages.splice(at, 1)
+        this.#deliverNext(store)
       },
-      again: (delayMs) => {
-        parcel.returns += 1
-        parcel.takenBy = 'rests'
+      nack: (delayMs) => {
+        message.redeliveries += 1
+        message.heldBy = 'delayed'
         const run = (): void => {
-          parcel.takenBy = undefined
-          this.#handOut(store)
+          message.heldBy = undefined
+          this.#deliverNext(store)
         }
-        this.#schedule.at({ afterUs: delayMs * 1_000, label: `again ${store.name}`, run })
+        this.#scheduler.at({ afterUs: delayMs * 1_000, label: `again ${store.name}`, run })
       },
     }
   }
 
-  #storeOf(edge: string, part: number): Store {
+  #getStore(edge: string, part: number): PartitionQueue {
     const name = `${edge}:${part}`
-    const store = this.#stores.get(name) ?? { name, parcels: [], waiters: new Set() }
+    const store = this.#stores.get(name) ?? { name, messages: [], waiters: new Set() }
     this.#stores.set(name, store)
     return store
   }
 
-  #next(what: string): number {
-    const ordinal = this.#ordinals.get(what) ?? 0
-    this.#ordinals.set(what, ordinal + 1)
+  #nextOrdinal(name: string): number {
+    const ordinal = this.#ordinals.get(name) ?? 0
+    this.#ordinals.set(name, ordinal + 1)
     return ordinal
   }
 
-  #after(what: string, run: () => void, actor?: Incarnation): void {
-    const { min, max } = WAY_US
-    const part = chance(this.#seed, `way to the broker ${what}`, this.#next(`way ${what}`))
-    this.#schedule.at({ afterUs: min + part * (max - min), actor, label: `broker ${what}`, run })
+  #afterLatency(name: string, run: () => void, actor?: Incarnation): void {
+    const { min, max } = LATENCY_US
+    const part = randomFor(this.#seed, `way to the broker ${name}`, this.#nextOrdinal(`way ${name}`))
+    this.#scheduler.at({ afterUs: min + part * (max - min), actor, label: `broker ${name}`, run })
   }
 }
 
-/** The same broker, but that what it hands to the service passes `through`. */
-function withInbox(broker: Broker, through: (inbox: WireHandler) => WireHandler): Broker {
-  const { promises, intake } = broker
+/** Returns the same broker with `wrap` applied to the handler that receives its deliveries. */
+function withInbox(broker: Broker, wrap: (inbox: WireHandler) => WireHandler): Broker {
+  const { guarantees, receiver } = broker
   return {
-    promises,
-    deliver: async (...given) => broker.deliver(...given),
-    deliverAll: async (...given) => broker.deliverAll?.(...given),
-    ...(intake && {
-      intake: { ...intake, start: async (inbox) => intake.start(through(inbox)) },
+    guarantees,
+    deliver: async (...args) => broker.deliver(...args),
+    deliverAll: async (...args) => broker.deliverAll?.(...args),
+    ...(receiver && {
+      receiver: { ...receiver, start: async (inbox) => receiver.start(wrap(inbox)) },
     }),
   }
 }

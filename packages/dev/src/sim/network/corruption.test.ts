@@ -1,26 +1,26 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { corrupted } from './corruption.ts'
+import { corruptResponse } from './corruption.ts'
 
-const share = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
+const fraction = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
-test('B1: whatever was answered, what arrives is no JSON, in each of the three ways', () => {
+test('B1: a corrupted body is never valid JSON, for all three kinds of corruption', () => {
   fc.assert(
-    fc.property(fc.jsonValue(), share, (value, at) => {
+    fc.property(fc.jsonValue(), fraction, (value, random) => {
       const body = new TextEncoder().encode(JSON.stringify(value))
 
-      const arrived = corrupted({ status: 200, headers: {}, body }, at)
+      const response = corruptResponse({ status: 200, headers: {}, body }, random)
 
-      assert.throws(() => JSON.parse(new TextDecoder().decode(arrived.body)))
+      assert.throws(() => JSON.parse(new TextDecoder().decode(response.body)))
     }),
   )
 })
 
-test('B1: where there is nothing to spoil, a proxy answers in the place of the callee', () => {
+test('B1: a response without a body is replaced by a 502 from a proxy', () => {
   fc.assert(
-    fc.property(share, (at) => {
-      const { status } = corrupted({ status: 204, headers: {}, body: new Uint8Array() }, at)
+    fc.property(fraction, (random) => {
+      const { status } = corruptResponse({ status: 204, headers: {}, body: new Uint8Array() }, random)
 
       assert.equal(status, 502)
     }),

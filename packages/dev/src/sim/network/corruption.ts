@@ -1,37 +1,41 @@
 /**
- * An answer that arrives as nobody sent it.
+ * Response corruption for the `response-corruption` fault.
  *
- * Intuition: checksums catch flipped bits, so what really arrives broken was broken by a machine on the
- * way that means well: a proxy that answers in the callee's place, a cache that stored half of it, a
- * gateway that took bytes for text. All of them can be noticed by whoever looks, and so it is here: a
- * number that became another number would accuse everybody.
+ * Checksums catch flipped bits, so real corruption comes from intermediaries: a proxy that sends
+ * its own error page, a cache that stored half of the body, or a gateway that treated bytes as
+ * text. A client can detect all three. Undetectable corruption, such as a changed number, is not
+ * simulated, because every system would fail under it.
  *
  * Invariants:
- *   B1. What arrives is not JSON; if it has no body, it is a proxy's.
+ *   B1. A corrupted body is never valid JSON. A response without a body is replaced by a proxy's
+ *       error page.
  */
 import type { WireResponse } from 'holdfast/internal'
 
 const HTML = '<html><body><h1>502 Bad Gateway</h1></body></html>'
 
-/** What a proxy says that lost its connection, whatever the callee has done. */
-const OF_PROXY: WireResponse = {
+/**
+ * The response of a proxy that lost its upstream connection. The upstream may have handled the
+ * request.
+ */
+const BAD_GATEWAY: WireResponse = {
   status: 502,
   headers: { 'content-type': 'text/html' },
   body: new TextEncoder().encode(HTML),
 }
 
-/** A byte that begins neither JSON nor any other UTF-8. */
-const NO_BYTE = 0xff
+/** A byte that cannot start JSON or any other UTF-8 text. */
+const INVALID_BYTE = 0xff
 
-/** Half of an object, an array or a string is none. */
-const HALVABLE = new Set(['{', '[', '"'].map((each) => each.charCodeAt(0)))
+/** The first bytes of objects, arrays and strings, which are never valid JSON when cut in half. */
+const OPENING_BYTES = new Set(['{', '[', '"'].map((each) => each.charCodeAt(0)))
 
-/** The answer, spoilt in one of three ways. `at` is in [0, 1). */
-export function corrupted({ status, headers, body }: WireResponse, at: number): WireResponse {
+/** Corrupts a response in one of three ways, selected by `random` in [0, 1). */
+export function corruptResponse({ status, headers, body }: WireResponse, random: number): WireResponse {
   const [first] = body
-  if (first === undefined || at < 1 / 3) return OF_PROXY
-  if (at < 2 / 3 && HALVABLE.has(first)) {
+  if (first === undefined || random < 1 / 3) return BAD_GATEWAY
+  if (random < 2 / 3 && OPENING_BYTES.has(first)) {
     return { status, headers, body: body.slice(0, body.length / 2) }
   }
-  return { status, headers, body: Uint8Array.from([NO_BYTE, ...body.slice(1)]) }
+  return { status, headers, body: Uint8Array.from([INVALID_BYTE, ...body.slice(1)]) }
 }

@@ -1,76 +1,76 @@
 /**
- * A simulated directory: says where the instances of a service are, as a name server or a registry does.
+ * Simulated service discovery, which returns the instances of a service as DNS or a registry would.
  *
- * Intuition: a directory is a service like any other. Now and then it is silent, knows nobody or forgets
- * most, and whoever believed that at once would lose neighbours that are well. So the processes of a
- * simulation ask it through the very `Topology` that production runs.
+ * Discovery can fail like any other service: it may not respond, return no instances, or omit most
+ * of them. A client that trusted such a result immediately would drop healthy endpoints. Simulated
+ * processes therefore resolve endpoints with the same code that runs in production.
  *
  * Invariants:
- *   D1. Unless a fault befalls the answer, it names every instance.
- *   D2. It is asked for services with several instances; the only one of a service has an address that
- *       everybody was told.
+ *   D1. A lookup returns every instance unless a fault is injected.
+ *   D2. Only services with several instances are looked up. A service with one instance has a
+ *       static address.
  */
-import type { Located, Lookup } from 'holdfast/internal'
+import type { LookupResult, Lookup } from 'holdfast/internal'
 import { never } from '../current-process.ts'
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 import type { Faults } from '../faults/fault.ts'
 import type { Incarnation } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** A question and its answer take so long, in µs. */
-const ANSWER_US = { min: 300, max: 5_000 }
+/** The round-trip time of a lookup, in microseconds. */
+const LOOKUP_US = { min: 300, max: 5_000 }
 
-/** Where each service is, for all processes of one world. */
-export class Directory {
+/** Service discovery for all processes in one run. */
+export class SimulatedDiscovery {
   readonly #seed: number
-  readonly #schedule: Schedule
+  readonly #scheduler: Scheduler
   readonly #faults: Faults
   readonly #origins: ReadonlyMap<string, readonly string[]>
   readonly #ordinals = new Map<string, number>()
 
   constructor(options: {
     readonly seed: number
-    readonly schedule: Schedule
+    readonly scheduler: Scheduler
     readonly faults: Faults
-    /** Those of each service that has several instances. */
+    /** The origins of each service that has several instances. */
     readonly origins: ReadonlyMap<string, readonly string[]>
   }) {
     this.#seed = options.seed
-    this.#schedule = options.schedule
+    this.#scheduler = options.scheduler
     this.#faults = options.faults
     this.#origins = options.origins
   }
 
-  /** What one process may ask: where its neighbours are. */
-  lookupsOf(by: Incarnation): ReadonlyMap<string, Lookup> {
+  /** Returns a lookup function for every other service that has several instances. */
+  createLookups(caller: Incarnation): ReadonlyMap<string, Lookup> {
     return new Map(
       [...this.#origins]
-        .filter(([name]) => name !== by.process.service)
-        .map(([name, all]) => [name, async () => this.#lookUp(by, name, all)]),
+        .filter(([name]) => name !== caller.process.service)
+        .map(([name, all]) => [name, async () => this.#lookUp(caller, name, all)]),
     )
   }
 
-  #lookUp(by: Incarnation, name: string, origins: readonly string[]): Promise<Located> {
-    const way = `${by.process.name}>${name}`
-    const ordinal = this.#ordinals.get(way) ?? 0
-    this.#ordinals.set(way, ordinal + 1)
-    const said = this.#faults.fires('dns-flicker', way, ordinal)
-      ? forgetful(origins, chance(this.#seed, `forgotten ${way}`, ordinal))
+  #lookUp(caller: Incarnation, name: string, origins: readonly string[]): Promise<LookupResult> {
+    const link = `${caller.process.name}>${name}`
+    const ordinal = this.#ordinals.get(link) ?? 0
+    this.#ordinals.set(link, ordinal + 1)
+    const result = this.#faults.maybeInject('discovery-flap', link, ordinal)
+      ? pickFaultyResult(origins, randomFor(this.#seed, `forgotten ${link}`, ordinal))
       : origins
-    if (said === undefined) return never()
-    const { min, max } = ANSWER_US
-    const afterUs = min + (max - min) * chance(this.#seed, `lookup ${way}`, ordinal)
+    if (result === undefined) return never()
+    const { min, max } = LOOKUP_US
+    const afterUs = min + (max - min) * randomFor(this.#seed, `lookup ${link}`, ordinal)
     return new Promise((resolve) => {
-      const run = (): void => resolve({ origins: said })
-      this.#schedule.at({ afterUs, actor: by, label: `lookup ${way}#${ordinal}`, run })
+      const run = (): void => resolve({ origins: result })
+      this.#scheduler.at({ afterUs, actor: caller, label: `lookup ${link}#${ordinal}`, run })
     })
   }
 }
 
-/** Nothing at all, nobody, or one of them: a third each. */
-function forgetful(origins: readonly string[], at: number): readonly string[] | undefined {
-  if (at < 1 / 3) return undefined
-  if (at < 2 / 3) return []
-  const index = Math.floor((3 * at - 2) * origins.length)
+/** Returns no response (`undefined`), an empty list or a single origin, with equal probability. */
+function pickFaultyResult(origins: readonly string[], random: number): readonly string[] | undefined {
+  if (random < 1 / 3) return undefined
+  if (random < 2 / 3) return []
+  const index = Math.floor((3 * random - 2) * origins.length)
   return origins.slice(index, index + 1)
 }

@@ -1,69 +1,69 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ask, counter, smallWorld } from '../../../../../test/support/small-world.ts'
-import type { Program } from '../process/process.ts'
+import { fetchText, recordingService, smallWorld } from '../../../../../test/support/small-world.ts'
+import type { ProcessMain } from '../process/process.ts'
 
-/** A program that asks once, for so long. */
-function askerOnce(answers: string[], deadlineMs: number): Program {
-  return async ({ world }) => void answers.push(await ask(world, 'http://b', '/', deadlineMs))
+/** Creates a process that sends one request with the given deadline. */
+function singleRequestClient(responses: string[], deadlineMs: number): ProcessMain {
+  return async ({ world }) => void responses.push(await fetchText(world, 'http://b', '/', deadlineMs))
 }
 
-/** A service that answers only once its caller has left. */
-function patient(left: string[]): Program {
+/** Creates a server that responds only after the caller has disconnected. */
+function hangingServer(aborted: string[]): ProcessMain {
   return async ({ world, name }) => {
     await world.network.listen({ host: name, port: 80 }, async ({ signal }) => {
       await new Promise((resolve) => signal.addEventListener('abort', resolve))
-      left.push(name)
+      aborted.push(name)
       return { status: 200, headers: {}, body: new Uint8Array() }
     })
   }
 }
 
-test('X4: of a request that was refused no copy is served', async () => {
-  const [answers, served]: [string[], string[]] = [[], []]
-  const plan = ['duplicate:a>b#0', 'refused:a>b#0']
-  const world = smallWorld({ a: askerOnce(answers, 500), b: counter(served) }, { plan })
+test('X4: no duplicate of a request is served after its connection was refused', async () => {
+  const [responses, served]: [string[], string[]] = [[], []]
+  const plan = ['duplicate:a>b#0', 'connection-refused:a>b#0']
+  const world = smallWorld({ a: singleRequestClient(responses, 500), b: recordingService(served) }, { plan })
 
   await world.run(1_000)
 
-  assert.deepEqual([answers, served], [['HF_CALL_NOT_SENT'], []])
+  assert.deepEqual([responses, served], [['HF_CALL_NOT_SENT'], []])
 })
 
-test('X4: once a copy was served, nobody is told that the request was not sent', async () => {
-  const [answers, served]: [string[], string[]] = [[], []]
+test('X4: a request is not reported as not sent after a duplicate was served', async () => {
+  const [responses, served]: [string[], string[]] = [[], []]
   const plan = ['duplicate:a>b#0', 'delay:a>b#0']
-  const world = smallWorld({ a: askerOnce(answers, 5_000), b: counter(served) }, { plan })
+  const world = smallWorld({ a: singleRequestClient(responses, 5_000), b: recordingService(served) }, { plan })
 
   await world.run(150)
   world.processes.get('b')?.crash('test')
   await world.run(3_000)
 
-  assert.deepEqual([answers, served], [['HF_CALL_LOST'], ['b#1 /']])
+  assert.deepEqual([responses, served], [['HF_CONNECTION_LOST'], ['b#1 /']])
 })
 
-test('X3: who is reached only after the caller gave up hears of it, too', async () => {
-  const left: string[] = []
-  const world = smallWorld({ a: askerOnce([], 100), b: patient(left) }, { plan: ['delay:a>b#0'] })
+test('X3: a server that receives a request after the caller aborted also sees the abort', async () => {
+  const aborted: string[] = []
+  const world = smallWorld({ a: singleRequestClient([], 100), b: hangingServer(aborted) }, { plan: ['delay:a>b#0'] })
 
   await world.run(3_000)
 
-  assert.deepEqual(left, ['b#1'])
+  assert.deepEqual(aborted, ['b#1'])
 })
 
-test('X3: who gives up while the link is cut is missed once it is whole', async () => {
-  const left: string[] = []
-  const world = smallWorld({ a: askerOnce([], 300), b: patient(left) })
+test('X3: an abort during a partition reaches the server after the link heals', async () => {
+  const aborted: string[] = []
+  const world = smallWorld({ a: singleRequestClient([], 300), b: hangingServer(aborted) })
 
   await world.run(100)
   world.network.links.cut('a', 'b', 1_000)
   await world.run(900)
-  assert.deepEqual(left, [])
+  assert.deepEqual(aborted, [])
   await world.run(3_000)
 
-  assert.deepEqual(left, ['b#1'])
+  assert.deepEqual(aborted, ['b#1'])
 })
 
-test('X5: names of headers arrive in lower case, as Node has them', async () => {
+test('X5: header names arrive in lowercase, as they do in Node.js', async () => {
   const seen: unknown[] = []
   const world = smallWorld({
     a: async ({ world: { network } }) => {
@@ -73,7 +73,7 @@ test('X5: names of headers arrive in lower case, as Node has them', async () => 
         headers: { 'Idempotency-Key': 'k' },
         body: undefined,
         signal: new AbortController().signal,
-        answerBytesMax: 1_000,
+        responseBytesMax: 1_000,
       })
       seen.push(headers)
     },

@@ -1,18 +1,21 @@
 /**
- * One exchange: a request on its way, perhaps served twice, and its answer on its way back.
+ * One simulated request and its response, including any duplicate of the request.
  *
- * Each message has a latency of its own and may be lost or late; the caller may give up and the
- * callee may die at any moment in between. What the caller learns is only what its own end shows.
+ * Each message has its own latency and may be lost or delayed. The caller may abort, and the server
+ * may crash, at any point. The caller learns only what its end of a real connection would show.
+ *
+ * The strings in event labels and random stream names determine what each seed does, so changing
+ * them changes every run.
  *
  * Invariants:
- *   X1. The caller's promise settles at most once, and never after its incarnation died.
- *   X2. A request that was lost, or whose answer was lost, is silent: the caller learns of it by its
- *       own signal.
- *   X3. When the caller gives up, everybody who serves the request hears of it one latency later, or once
- *       the link is whole: also whoever it reaches only then.
- *   X4. Of a request that was refused nothing is served, and one that was served, if only a copy of it,
- *       is never said not to have been sent.
- *   X5. Names of headers arrive in lower case, both ways.
+ *   X1. The caller's promise settles at most once, and never after its incarnation has crashed.
+ *   X2. A lost request or response produces no error. The caller finds out only through its own
+ *       abort signal.
+ *   X3. When the caller aborts, every handler of the request is notified one latency later, or
+ *       after the link heals. This includes handlers that receive the request after the abort.
+ *   X4. A request whose connection was refused is never served. A request that was served, even as
+ *       a duplicate, is never reported as not sent.
+ *   X5. Header names arrive in lowercase in both directions.
  */
 import {
   header,
@@ -26,379 +29,391 @@ import {
   type WireHandler,
   type WireResponse,
 } from 'holdfast/internal'
-import { chance } from '../prng.ts'
-import { Arrival, lowerCased } from './incoming-request.ts'
-import { corrupted } from './corruption.ts'
-import { asleepUs } from '../faults/pause-during-send.ts'
+import { randomFor } from '../prng.ts'
+import { SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
+import { corruptResponse } from './corruption.ts'
+import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
-import { isHouseholder } from '../programs/process-environment.ts'
+import { isProgram } from '../programs/process-environment.ts'
 import type { Links } from './links.ts'
 import { CLIENT, type Incarnation, type Process } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** A handler that listens. */
+/** A port on which a handler is listening. */
 export interface OpenPort {
   readonly owner: Incarnation
   readonly handler: WireHandler
 }
 
-/** What an exchange needs of the network. */
-export interface Wire {
+/** The parts of the network that an exchange uses. */
+export interface ExchangeNetwork {
   readonly seed: number
-  readonly schedule: Schedule
+  readonly scheduler: Scheduler
   readonly faults: Faults
   readonly links: Links
-  readonly ledger: Monitor
-  openAt(address: string): OpenPort | undefined
-  neverListened?(service: string): string | undefined
-  ended(exchange: Exchange): void
-  /** A fault befell a message. */
-  struck(kind: FaultKind, target: string, request: OutgoingRequest): void
+  readonly monitor: Monitor
+  findOpenPort(address: string): OpenPort | undefined
+  explainMissingListener?(service: string): string | undefined
+  onExchangeEnd(exchange: Exchange): void
+  /** Records that a fault was injected into a message. */
+  recordFault(kind: FaultKind, target: string, request: OutgoingRequest): void
 }
 
-/** Who asks whom what. */
-export interface Parties {
+/** A request, its sender and its destination. */
+export interface RoutedRequest {
   readonly from: Incarnation
-  /** Who is asked, and who was meant: a name may lead astray. */
+  /** The process that receives the request. It differs from `intended` if the name is misrouted. */
   readonly target: Process
-  readonly meant: Process
-  /** `orders>payments`. */
+  readonly intended: Process
+  /** The link, such as `orders>payments`. */
   readonly edge: string
-  /** How many requests this edge had before. */
+  /** The number of earlier requests on this edge. */
   readonly ordinal: number
-  /** `host:port` of the target. */
+  /** The target's `host:port`. */
   readonly address: string
   readonly request: OutgoingRequest
 }
 
-/** One latency is 0.3 ms and an exponential part with a mean of 0.5 to 6 ms, at most 40 ms. */
+/**
+ * One-way latency is 0.3 ms plus an exponential delay with a mean of 0.5 to 6 ms, capped at 40 ms.
+ */
 const LATENCY_US = { min: 300, meanMin: 500, meanMax: 6_000, max: 40_000 }
 
-/** A straggler is this much later, in µs: a retransmission, or a pause just before the send. */
-const STRAGGLE_US = { min: 200_000, max: 2_200_000 }
+/**
+ * The extra latency of a `delay` fault, in microseconds. It models a retransmission or a pause just
+ * before sending.
+ */
+const DELAY_US = { min: 200_000, max: 2_200_000 }
 
 /**
- * How long after its caller gave up a request may still be worked on and count as under way, in µs:
- * above usual deadlines. Whoever works on it for longer will never answer.
+ * How long a request still counts as in flight after its caller aborted, in microseconds. This
+ * exceeds typical deadlines, so a handler that runs longer is assumed never to respond.
  */
 const ABANDONED_US_MAX = 10_000_000
 
-/** How likely a pause in the middle of sending is beside one that comes from nowhere. */
+/** The probability of a process pause during a send, relative to a pause at an arbitrary time. */
 const PAUSE_WEIGHT = 0.3
 
-/** When the end of a connection is told again that did not get through, in µs: as TCP does. */
-const HANG_UP_AGAIN_US = 500_000
+/**
+ * The interval at which a disconnect is retransmitted over a cut link, as in TCP, in microseconds.
+ */
+const DISCONNECT_RETRY_US = 500_000
 
-/** When a client leaves that does, in µs: spread over the orders of magnitude, as patience is. */
-const LEAVE_US = { min: 1_000, max: 200_000 }
+/**
+ * The delay before a `client-disconnect` fault, in microseconds. It is distributed log-uniformly.
+ */
+const CLIENT_DISCONNECT_US = { min: 1_000, max: 200_000 }
 
-/** How long a way is cut when a plan says so: longer than most attempts wait. */
+/** The duration of a partition from a fault plan. It is longer than most attempt timeouts. */
 const PLANNED_CUT_MS = 1_500
 
-/** How often a dying callee still resets its connections; otherwise it is silent. */
-const SHARE_OF_RESETS = 0.7
+/** The probability that a crashing server resets a connection instead of going silent. */
+const RESET_PROBABILITY = 0.7
 
-interface Serving {
+interface HandlerRun {
   readonly owner: Incarnation
-  readonly request: Arrival
-  readonly isCopy: boolean
+  readonly request: SimulatedRequest
+  readonly isDuplicate: boolean
 }
 
-/** A request under way, and what becomes of it. */
+/** The state of one in-flight request. */
 export class Exchange implements AbortListener {
-  /** What the caller awaits. */
-  readonly answer: Promise<WireResponse>
-  /** Resolves when nobody serves the request any more. */
+  /** The promise that the caller awaits. */
+  readonly response: Promise<WireResponse>
+  /** Resolves when no handler is processing the request and no copy of it is in transit. */
   readonly served: Promise<void>
-  readonly begunAtUs: number
-  readonly #wire: Wire
-  readonly #parties: Parties
+  readonly startedAtUs: number
+  readonly #network: ExchangeNetwork
+  readonly #routed: RoutedRequest
   readonly #body: Uint8Array
-  readonly #servings = new Set<Serving>()
-  readonly #settlers = Promise.withResolvers<WireResponse>()
+  readonly #handlerRuns = new Set<HandlerRun>()
+  readonly #result = Promise.withResolvers<WireResponse>()
   readonly #end = Promise.withResolvers<void>()
-  /** `orders>payments#4`. */
+  /** The edge and ordinal, such as `orders>payments#4`. */
   readonly #id: string
   readonly #abort: Abort
-  #arrivalsToCome = 0
-  #breaksAt: 'request' | 'answer' | undefined
+  #pendingArrivals = 0
+  #resetAt: 'request' | 'response' | undefined
   #isRefused = false
   #isServed = false
-  #hasCallerLeft = false
+  #isCallerDisconnected = false
   #settledAtUs: number | undefined
 
-  constructor(wire: Wire, parties: Parties) {
-    this.#wire = wire
-    this.#parties = parties
-    this.begunAtUs = wire.schedule.nowUs
-    this.#body = new Uint8Array(parties.request.body ?? [])
-    this.#id = `${parties.edge}#${parties.ordinal}`
-    this.#abort = parties.request.abort ?? parties.request.signal
-    this.answer = this.#settlers.promise
+  constructor(network: ExchangeNetwork, routed: RoutedRequest) {
+    this.#network = network
+    this.#routed = routed
+    this.startedAtUs = network.scheduler.nowUs
+    this.#body = new Uint8Array(routed.request.body ?? [])
+    this.#id = `${routed.edge}#${routed.ordinal}`
+    this.#abort = routed.request.abort ?? routed.request.signal
+    this.response = this.#result.promise
     this.served = this.#end.promise
-    this.#depart()
+    this.#send()
   }
 
-  /** True while this incarnation works on the request. */
+  /** Returns true while `owner` is handling the request. */
   isServedBy(owner: Incarnation): boolean {
-    return [...this.#servings].some((serving) => serving.owner === owner)
+    return [...this.#handlerRuns].some((handlerRun) => handlerRun.owner === owner)
   }
 
-  /** True while this incarnation waits for the answer, or works on it. */
+  /** Returns true while `owner` is waiting for the response or handling the request. */
   isHeldBy(owner: Incarnation): boolean {
-    const waits = owner === this.#parties.from && this.#settledAtUs === undefined
-    return waits || this.isServedBy(owner)
+    const isWaiting = owner === this.#routed.from && this.#settledAtUs === undefined
+    return isWaiting || this.isServedBy(owner)
   }
 
-  /** True if somebody still waits for the answer, or works on the request and may yet finish. */
-  get isUnderWay(): boolean {
+  /** True if the caller is still waiting, or if a handler is still running and may finish. */
+  get isInFlight(): boolean {
     const settledAtUs = this.#settledAtUs
-    // A plain service has no deadlines that would end its work: then nobody knows that it never ends.
-    if ([...this.#servings].some(({ owner }) => isHouseholder(owner))) return true
-    return settledAtUs === undefined || this.#wire.schedule.nowUs - settledAtUs < ABANDONED_US_MAX
+    // An unmodified program has no deadlines that end its work, so it may finish at any time.
+    if ([...this.#handlerRuns].some(({ owner }) => isProgram(owner))) return true
+    return settledAtUs === undefined || this.#network.scheduler.nowUs - settledAtUs < ABANDONED_US_MAX
   }
 
-  /** `orders has not answered POST /orders of client`. */
-  get inWords(): string {
-    const { from, target, request } = this.#parties
-    return `${target.name} has not answered ${request.method} ${request.path} of ${from.process.name}`
+  /** A description such as `orders has not responded to POST /orders from client`. */
+  get description(): string {
+    const { from, target, request } = this.#routed
+    return `${target.name} has not responded to ${request.method} ${request.path} from ${from.process.name}`
   }
 
-  /** The caller gives up. */
+  /** Handles the caller's abort signal. */
   handleEvent(): void {
-    this.#hangUp()
-    this.#fail('HF_CALL_LOST', 'the caller gave up before the answer arrived', this.#abort.reason)
+    this.#disconnect()
+    this.#fail('HF_CONNECTION_LOST', 'the caller aborted the request before the response arrived', this.#abort.reason)
   }
 
-  /** Somebody died: the caller, one who serves, or neither. */
-  died(dead: Incarnation): void {
-    if (dead === this.#parties.from) {
-      this.#hangUp()
-      this.#settle('died', () => {})
+  /** Handles the crash of an incarnation, which may be the caller, a server or unrelated. */
+  onCrash(crashed: Incarnation): void {
+    if (crashed === this.#routed.from) {
+      this.#disconnect()
+      this.#settle('caller crashed', () => {})
     }
-    for (const serving of this.#servings) {
-      if (serving.owner !== dead) continue
-      this.#servings.delete(serving)
-      if (!serving.isCopy) this.#reset()
+    for (const handlerRun of this.#handlerRuns) {
+      if (handlerRun.owner !== crashed) continue
+      this.#handlerRuns.delete(handlerRun)
+      if (!handlerRun.isDuplicate) this.#resetAfterCrash()
     }
-    this.#endIfOver()
+    this.#endIfDone()
   }
 
-  #depart(): void {
-    const { edge, ordinal, request } = this.#parties
-    const { faults } = this.#wire
-    if (this.#abort.aborted) return this.#fail('HF_CALL_NOT_SENT', 'was aborted before it left')
+  #send(): void {
+    const { edge, ordinal, request } = this.#routed
+    const { faults } = this.#network
+    if (this.#abort.aborted) return this.#fail('HF_CALL_NOT_SENT', 'the request was aborted before it was sent')
     this.#abort.addEventListener('abort', this, { once: true })
     const key = request.headers[header.key]
-    const keyed = key === undefined ? '' : ` key ${fnv1aString(key).toString(16)}`
-    this.#note('send', `${request.method} ${request.path} ${digest(this.#body)}${keyed}`)
-    this.#wire.ledger.sent?.(this.#parties)
-    if (this.#isStruckBy('duplicate')) {
-      this.#travel(this.#latencyUs('copy') + this.#latencyUs('late copy'), true)
+    const keySuffix = key === undefined ? '' : ` key ${fnv1aString(key).toString(16)}`
+    this.#trace('send', `${request.method} ${request.path} ${digest(this.#body)}${keySuffix}`)
+    this.#network.monitor.onSend?.(this.#routed)
+    if (this.#tryInject('duplicate')) {
+      this.#transmit(this.#latencyUs('copy') + this.#latencyUs('late copy'), true)
     }
-    const { from, target } = this.#parties
-    if (faults.fires('one-way-partition', `${edge} at request`, ordinal, 0)) {
-      this.#wire.links.cutOneWay(from.process.name, target.name, PLANNED_CUT_MS)
+    const { from, target } = this.#routed
+    if (faults.maybeInject('one-way-partition', `${edge} at request`, ordinal, 0)) {
+      this.#network.links.cutOneWay(from.process.name, target.name, PLANNED_CUT_MS)
     }
-    if (this.#isStruckBy('loss')) return
-    if (this.#isStruckBy('refused')) return this.#refuse('the connection was refused')
-    this.#breaksAt = this.#breaking()
-    if (this.#breaksAt === 'request') return this.#break()
-    if (from.process.name === CLIENT && this.#isStruckBy('leave')) this.#leaveLater()
-    const isLate = this.#isStruckBy('delay')
-    const spreadUs = STRAGGLE_US.max - STRAGGLE_US.min
-    const straggleUs = STRAGGLE_US.min + this.#chance('straggle') * spreadUs
-    const lateUs = isLate ? faults.lasting(`delay:${this.#id}`, straggleUs) : 0
-    const pausedUs = asleepUs(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
-    this.#travel(this.#latencyUs('request') + lateUs + pausedUs, false)
+    if (this.#tryInject('request-loss')) return
+    if (this.#tryInject('connection-refused')) return this.#refuse('the connection was refused')
+    this.#resetAt = this.#chooseResetPoint()
+    if (this.#resetAt === 'request') return this.#failWithReset()
+    if (from.process.name === CLIENT && this.#tryInject('client-disconnect')) this.#scheduleClientDisconnect()
+    const isDelayed = this.#tryInject('delay')
+    const rangeUs = DELAY_US.max - DELAY_US.min
+    const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
+    const injectedDelayUs = isDelayed ? faults.scaleDuration(`delay:${this.#id}`, delayUs) : 0
+    const pausedUs = maybePauseSender(from, faults, { edge, ordinal, weight: PAUSE_WEIGHT })
+    this.#transmit(this.#latencyUs('request') + injectedDelayUs + pausedUs, false)
   }
 
-  #isStruckBy(kind: FaultKind): boolean {
-    const { edge, ordinal, target, request } = this.#parties
-    const isStruck = this.#wire.faults.fires(kind, edge, ordinal)
-    if (isStruck) this.#wire.struck(kind, target.service, request)
-    return isStruck
+  #tryInject(kind: FaultKind): boolean {
+    const { edge, ordinal, target, request } = this.#routed
+    const isInjected = this.#network.faults.maybeInject(kind, edge, ordinal)
+    if (isInjected) this.#network.recordFault(kind, target.service, request)
+    return isInjected
   }
 
-  /** Where the connection is reset, if it is: before the request has arrived, or after. */
-  #breaking(): 'request' | 'answer' | undefined {
-    if (!this.#isStruckBy('reset')) return undefined
-    return this.#chance('reset where') < 0.5 ? 'request' : 'answer'
+  /**
+   * Decides whether the connection is reset, and if so, whether before or after the request
+   * arrives.
+   */
+  #chooseResetPoint(): 'request' | 'response' | undefined {
+    if (!this.#tryInject('connection-reset')) return undefined
+    return this.#random('reset where') < 0.5 ? 'request' : 'response'
   }
 
-  #break(): void {
-    this.#failLater('break', 'HF_CALL_LOST', 'the connection was reset')
+  #failWithReset(): void {
+    this.#failLater('break', 'HF_CONNECTION_LOST', 'the connection was reset')
   }
 
-  /** The client will not wait: it closes the page, or the telephone goes through a tunnel. */
-  #leaveLater(): void {
+  /** Schedules a client disconnect, as when a user closes the page or a phone loses its signal. */
+  #scheduleClientDisconnect(): void {
     const run = (): void => {
       if (this.#settledAtUs !== undefined) return
-      this.#hangUp()
-      this.#fail('HF_CALL_LOST', 'the client left')
+      this.#disconnect()
+      this.#fail('HF_CONNECTION_LOST', 'the client disconnected')
     }
-    const { min, max } = LEAVE_US
-    const afterUs = min * (max / min) ** this.#chance('leave when')
-    this.#wire.schedule.at({ afterUs, actor: this.#parties.from, label: `leave ${this.#id}`, run })
+    const { min, max } = CLIENT_DISCONNECT_US
+    const afterUs = min * (max / min) ** this.#random('leave when')
+    this.#network.scheduler.at({ afterUs, actor: this.#routed.from, label: `leave ${this.#id}`, run })
   }
 
-  #travel(afterUs: number, isCopy: boolean): void {
+  #transmit(afterUs: number, isDuplicate: boolean): void {
     if (this.#isCut()) return
-    this.#arrivalsToCome += 1
-    const label = `${isCopy ? 'arrive again' : 'arrive'} ${this.#id}`
-    this.#wire.schedule.at({ afterUs, label, run: () => this.#arrive(isCopy) })
+    this.#pendingArrivals += 1
+    const label = `${isDuplicate ? 'arrive again' : 'arrive'} ${this.#id}`
+    this.#network.scheduler.at({ afterUs, label, run: () => this.#arrive(isDuplicate) })
   }
 
-  #arrive(isCopy: boolean): void {
-    this.#arrivalsToCome -= 1
-    const open = this.#isCut() ? undefined : this.#wire.openAt(this.#parties.address)
-    if (open !== undefined && !this.#isRefused) this.#serve(open, isCopy)
-    else if (!isCopy && !this.#isCut()) {
-      const { name, service } = this.#parties.target
-      this.#refuse(this.#wire.neverListened?.(service) ?? `${name} is down: refused`)
+  #arrive(isDuplicate: boolean): void {
+    this.#pendingArrivals -= 1
+    const openPort = this.#isCut() ? undefined : this.#network.findOpenPort(this.#routed.address)
+    if (openPort !== undefined && !this.#isRefused) this.#serve(openPort, isDuplicate)
+    else if (!isDuplicate && !this.#isCut()) {
+      const { name, service } = this.#routed.target
+      this.#refuse(this.#network.explainMissingListener?.(service) ?? `the connection was refused because ${name} is down`)
     }
-    this.#endIfOver()
+    this.#endIfDone()
   }
 
-  #serve({ owner, handler }: OpenPort, isCopy: boolean): void {
-    const serving = { owner, request: new Arrival(this.#parties.request, this.#body), isCopy }
-    this.#servings.add(serving)
+  #serve({ owner, handler }: OpenPort, isDuplicate: boolean): void {
+    const handlerRun = { owner, request: new SimulatedRequest(this.#routed.request, this.#body), isDuplicate }
+    this.#handlerRuns.add(handlerRun)
     this.#isServed = true
-    if (this.#hasCallerLeft) this.#hangUpOn(serving)
-    if (this.#breaksAt === 'answer') this.#break()
+    if (this.#isCallerDisconnected) this.#notifyDisconnect(handlerRun)
+    if (this.#resetAt === 'response') this.#failWithReset()
     const serve = (): void => {
-      this.#wire.ledger.served?.(this.#parties, owner)
-      handler(serving.request).then(
-        (response) => this.#answered(serving, response),
-        (error: unknown) => owner.failed(error),
+      this.#network.monitor.onServe?.(this.#routed, owner)
+      handler(handlerRun.request).then(
+        (response) => this.#respond(handlerRun, response),
+        (error: unknown) => owner.onUncaughtError(error),
       )
     }
-    const { requestUs } = owner.process.price
+    const { requestUs } = owner.process.cpuCost
     const run = (): void => (requestUs === 0 ? serve() : void owner.occupy(requestUs).then(serve))
-    this.#wire.schedule.now({ actor: owner, label: `serve ${this.#id}`, run })
+    this.#network.scheduler.runWhenFree({ actor: owner, label: `serve ${this.#id}`, run })
   }
 
-  #answered(serving: Serving, given: WireResponse): void {
-    const { edge, ordinal, from } = this.#parties
-    if (serving.owner.isDead) return
-    this.#servings.delete(serving)
-    const answer: WireResponse = {
-      status: given.status,
-      headers: lowerCased(given.headers),
-      body: new Uint8Array(given.body),
+  #respond(handlerRun: HandlerRun, handlerResponse: WireResponse): void {
+    const { edge, ordinal, from } = this.#routed
+    if (handlerRun.owner.isDead) return
+    this.#handlerRuns.delete(handlerRun)
+    const response: WireResponse = {
+      status: handlerResponse.status,
+      headers: lowercaseHeaders(handlerResponse.headers),
+      body: new Uint8Array(handlerResponse.body),
     }
-    this.#wire.ledger.answered?.(this.#parties, answer)
-    const words = `${answer.status} ${digest(answer.body)}`
-    this.#note('answer', `${words}${serving.isCopy ? ' to the copy' : ''}`)
-    if (this.#wire.faults.fires('one-way-partition', `${edge} at answer`, ordinal, 0)) {
-      this.#wire.links.cutOneWay(this.#parties.target.name, from.process.name, PLANNED_CUT_MS)
+    this.#network.monitor.onResponse?.(this.#routed, response)
+    const summary = `${response.status} ${digest(response.body)}`
+    this.#trace('response', `${summary}${handlerRun.isDuplicate ? ' to the duplicate' : ''}`)
+    if (this.#network.faults.maybeInject('one-way-partition', `${edge} at answer`, ordinal, 0)) {
+      this.#network.links.cutOneWay(this.#routed.target.name, from.process.name, PLANNED_CUT_MS)
     }
-    const isLost = serving.isCopy || this.#isStruckBy('lost-answer') || this.#breaksAt !== undefined
-    if (!isLost && !this.#isCutBack()) {
-      const isSpoilt = this.#isStruckBy('corrupted-answer')
-      const arriving = isSpoilt ? corrupted(answer, this.#chance('corrupted how')) : answer
-      const run = (): void => this.#receive(arriving)
+    const isLost = handlerRun.isDuplicate || this.#tryInject('response-loss') || this.#resetAt !== undefined
+    if (!isLost && !this.#isReturnCut()) {
+      const isCorrupted = this.#tryInject('response-corruption')
+      const delivered = isCorrupted ? corruptResponse(response, this.#random('corrupted how')) : response
+      const run = (): void => this.#receive(delivered)
       const label = `answer ${this.#id}`
-      this.#wire.schedule.at({ afterUs: this.#latencyUs('answer'), actor: from, label, run })
+      this.#network.scheduler.at({ afterUs: this.#latencyUs('answer'), actor: from, label, run })
     }
-    this.#endIfOver()
+    this.#endIfDone()
   }
 
   #receive(response: WireResponse): void {
-    const { answerBytesMax } = this.#parties.request
-    if (this.#isCutBack()) return
-    if (response.body.length > answerBytesMax) {
-      const detail = `the answer has ${response.body.length} bytes, more than ${answerBytesMax}`
-      return this.#fail('HF_CALL_LOST', detail)
+    const { responseBytesMax } = this.#routed.request
+    if (this.#isReturnCut()) return
+    if (response.body.length > responseBytesMax) {
+      const detail = `the response has ${response.body.length} bytes, which exceeds the limit of ${responseBytesMax}`
+      return this.#fail('HF_CONNECTION_LOST', detail)
     }
     this.#settle(`received ${response.status}`, () => {
-      this.#wire.ledger.ended?.(this.#parties, response)
-      this.#settlers.resolve(response)
+      this.#network.monitor.onCallEnd?.(this.#routed, response)
+      this.#result.resolve(response)
     })
   }
 
-  #refuse(why: string): void {
+  #refuse(detail: string): void {
     this.#isRefused = !this.#isServed
-    this.#failLater('refusal', this.#isRefused ? 'HF_CALL_NOT_SENT' : 'HF_CALL_LOST', why)
+    this.#failLater('refusal', this.#isRefused ? 'HF_CALL_NOT_SENT' : 'HF_CONNECTION_LOST', detail)
   }
 
-  #reset(): void {
-    if (this.#isCutBack() || this.#chance('reset') >= SHARE_OF_RESETS) return
-    this.#failLater('reset', 'HF_CALL_LOST', `${this.#parties.target.name} died: connection reset`)
+  #resetAfterCrash(): void {
+    if (this.#isReturnCut() || this.#random('reset') >= RESET_PROBABILITY) return
+    this.#failLater('reset', 'HF_CONNECTION_LOST', `the connection was reset because ${this.#routed.target.name} crashed`)
   }
 
-  #hangUp(): void {
-    this.#hasCallerLeft = true
-    for (const serving of this.#servings) this.#hangUpOn(serving)
+  #disconnect(): void {
+    this.#isCallerDisconnected = true
+    for (const handlerRun of this.#handlerRuns) this.#notifyDisconnect(handlerRun)
   }
 
-  #hangUpOn(serving: Serving): void {
-    const { owner: actor, request } = serving
+  #notifyDisconnect(handlerRun: HandlerRun): void {
+    const { owner: actor, request } = handlerRun
     const label = `hang-up ${this.#id}`
     if (!this.#isCut()) {
-      const run = (): void => request.abandon()
-      this.#wire.schedule.at({ afterUs: this.#latencyUs('hang-up'), actor, label, run })
-    } else if (this.#servings.has(serving)) {
-      const run = (): void => this.#hangUpOn(serving)
-      this.#wire.schedule.at({ afterUs: HANG_UP_AGAIN_US, label, run })
+      const run = (): void => request.onDisconnect()
+      this.#network.scheduler.at({ afterUs: this.#latencyUs('hang-up'), actor, label, run })
+    } else if (this.#handlerRuns.has(handlerRun)) {
+      const run = (): void => this.#notifyDisconnect(handlerRun)
+      this.#network.scheduler.at({ afterUs: DISCONNECT_RETRY_US, label, run })
     }
   }
 
   #failLater(message: string, code: Code, detail: string): void {
-    const { from } = this.#parties
-    const run = (): void => (this.#isCutBack() ? undefined : this.#fail(code, detail))
+    const { from } = this.#routed
+    const run = (): void => (this.#isReturnCut() ? undefined : this.#fail(code, detail))
     const label = `${message} ${this.#id}`
-    this.#wire.schedule.at({ afterUs: this.#latencyUs(message), actor: from, label, run })
+    this.#network.scheduler.at({ afterUs: this.#latencyUs(message), actor: from, label, run })
   }
 
   #fail(code: Code, detail: string, cause?: unknown): void {
-    const error = new HoldfastError(code, { edge: this.#parties.edge, detail, cause })
+    const error = new HoldfastError(code, { edge: this.#routed.edge, detail, cause })
     this.#settle(code, () => {
-      this.#wire.ledger.ended?.(this.#parties, code)
-      this.#settlers.reject(error)
+      this.#network.monitor.onCallEnd?.(this.#routed, code)
+      this.#result.reject(error)
     })
   }
 
-  #settle(how: string, settle: () => void): void {
+  #settle(outcome: string, settle: () => void): void {
     if (this.#settledAtUs !== undefined) return
-    this.#settledAtUs = this.#wire.schedule.nowUs
+    this.#settledAtUs = this.#network.scheduler.nowUs
     this.#abort.removeEventListener('abort', this)
-    this.#note('end', how)
+    this.#trace('end', outcome)
     settle()
-    this.#endIfOver()
+    this.#endIfDone()
   }
 
-  #endIfOver(): void {
-    if (this.#servings.size > 0 || this.#arrivalsToCome > 0) return
+  #endIfDone(): void {
+    if (this.#handlerRuns.size > 0 || this.#pendingArrivals > 0) return
     this.#end.resolve()
-    if (this.#settledAtUs !== undefined) this.#wire.ended(this)
+    if (this.#settledAtUs !== undefined) this.#network.onExchangeEnd(this)
   }
 
-  /** True while requests do not get through. */
+  /** Returns true while requests are dropped. */
   #isCut(): boolean {
-    return this.#wire.links.isCut(this.#parties.from.process.name, this.#parties.target.name)
+    return this.#network.links.isCut(this.#routed.from.process.name, this.#routed.target.name)
   }
 
-  /** True while answers do not get through. */
-  #isCutBack(): boolean {
-    return this.#wire.links.isCut(this.#parties.target.name, this.#parties.from.process.name)
+  /** Returns true while responses are dropped. */
+  #isReturnCut(): boolean {
+    return this.#network.links.isCut(this.#routed.target.name, this.#routed.from.process.name)
   }
 
   #latencyUs(message: string): number {
-    const { from, target } = this.#parties
+    const { from, target } = this.#routed
     const { meanMin, meanMax, min, max } = LATENCY_US
-    const meanUs = meanMin + chance(this.#wire.seed, 'latency') * (meanMax - meanMin)
-    const usualUs = Math.min(max, min - Math.log(1 - this.#chance(message)) * meanUs)
-    return usualUs + this.#wire.links.moreUs(from.process.name, target.name)
+    const meanUs = meanMin + randomFor(this.#network.seed, 'latency') * (meanMax - meanMin)
+    const baseUs = Math.min(max, min - Math.log(1 - this.#random(message)) * meanUs)
+    return baseUs + this.#network.links.extraLatencyUs(from.process.name, target.name)
   }
 
-  #chance(about: string): number {
-    return chance(this.#wire.seed, `${about} ${this.#parties.edge}`, this.#parties.ordinal)
+  #random(stream: string): number {
+    return randomFor(this.#network.seed, `${stream} ${this.#routed.edge}`, this.#routed.ordinal)
   }
 
-  #note(kind: string, detail: string): void {
-    this.#wire.schedule.note(this.#id, kind, detail)
+  #trace(kind: string, detail: string): void {
+    this.#network.scheduler.note(this.#id, kind, detail)
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * A request as its callee has it: a copy, whose signal is made only for who asks for it.
+ * The server's copy of a simulated request. Its abort signal is created lazily.
  */
 import {
   HoldfastError,
@@ -8,34 +8,34 @@ import {
   TimedSignal,
 } from 'holdfast/internal'
 
-const CALLER_LEFT = { reason: (): Error => new Error('the caller went away') }
+const CALLER_DISCONNECTED = { reason: (): Error => new Error('the caller disconnected') }
 
-/** Headers as whoever receives them has them: a copy, with names in lower case. */
-export function lowerCased(headers: IncomingRequest['headers']): Record<string, string> {
+/** Returns a copy of the headers with lowercase names, as a receiver sees them. */
+export function lowercaseHeaders(headers: IncomingRequest['headers']): Record<string, string> {
   const copy: Record<string, string> = {}
   for (const [name, value] of Object.entries(headers)) copy[name.toLowerCase()] = value
   return copy
 }
 
-/** One request that has arrived. */
-export class Arrival implements IncomingRequest {
+/** A request that has arrived at a simulated server. */
+export class SimulatedRequest implements IncomingRequest {
   readonly method: string
   readonly path: string
   readonly headers: IncomingRequest['headers']
-  readonly abort: TimedSignal = new TimedSignal(CALLER_LEFT, undefined)
+  readonly abort: TimedSignal = new TimedSignal(CALLER_DISCONNECTED, undefined)
   readonly #body: Uint8Array
 
   constructor({ method, path, headers }: OutgoingRequest, body: Uint8Array) {
     this.method = method
     this.path = path
-    this.headers = lowerCased(headers)
+    this.headers = lowercaseHeaders(headers)
     this.#body = body
   }
 
   readonly readBody = (bytesMax: number): Uint8Array | Promise<Uint8Array> => {
     const { length } = this.#body
     if (length <= bytesMax) return new Uint8Array(this.#body)
-    const detail = `the body has ${length} bytes, more than ${bytesMax}`
+    const detail = `the request body has ${length} bytes, which exceeds the limit of ${bytesMax}`
     return Promise.reject(new HoldfastError('HF_BODY_TOO_LARGE', { detail }))
   }
 
@@ -43,8 +43,8 @@ export class Arrival implements IncomingRequest {
     return this.abort.signal
   }
 
-  /** The caller went away. */
-  abandon(): void {
+  /** Aborts the request's signal because the caller disconnected. */
+  onDisconnect(): void {
     this.abort.onTime()
   }
 }

@@ -1,102 +1,103 @@
 /**
- * The ways between processes, and what is wrong with them for a while: cut, slow, or led astray.
+ * The links between simulated processes, and their temporary faults: partitions, added latency and
+ * misrouted names.
  *
- * Intuition: a way has a direction, `orders>payments`, since in a real network each of them fails by
- * itself. A cut way is a black hole: whoever sends learns nothing.
+ * A link has a direction, such as `orders>payments`, because each direction of a real network can
+ * fail independently. A cut link drops messages without notifying the sender.
  *
  * Invariants:
- *   L1. Whatever is wrong with a way ends by itself, or when the world heals.
- *   L2. Two troubles of one kind on one way last as long as the longer of them.
+ *   L1. Every link fault ends when it expires or when `heal` is called.
+ *   L2. Two faults of the same kind on one link last until the later one expires.
  */
 import type { Process } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** Where a name leads that should lead to a process: nowhere, or to somebody else. */
-export type Astray = 'unknown' | Process
+/** What a misrouted host name resolves to: nothing, or the wrong process. */
+export type Misroute = 'unknown' | Process
 
-interface Trouble<What> {
-  readonly what: What
+interface LinkFault<Value> {
+  readonly value: Value
   readonly untilUs: number
 }
 
-/** All ways of one world. */
+/** The state of all links in one run. */
 export class Links {
-  readonly #schedule: Schedule
-  readonly #cut = new Map<string, Trouble<true>>()
-  readonly #slow = new Map<string, Trouble<number>>()
-  readonly #astray = new Map<string, Trouble<Astray>>()
+  readonly #scheduler: Scheduler
+  readonly #cut = new Map<string, LinkFault<true>>()
+  readonly #slow = new Map<string, LinkFault<number>>()
+  readonly #misroutes = new Map<string, LinkFault<Misroute>>()
 
-  constructor(schedule: Schedule) {
-    this.#schedule = schedule
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
   }
 
-  /** Cuts the link between two processes, both ways. */
+  /** Cuts the link between two processes in both directions. */
   cut(one: string, other: string, forMs: number): void {
     this.cutOneWay(one, other, forMs)
     this.cutOneWay(other, one, forMs)
   }
 
-  /** Cuts the way from one process to another, but not the way back. */
+  /** Cuts the link from one process to another, but not the reverse direction. */
   cutOneWay(from: string, to: string, forMs: number): void {
-    this.#schedule.note(`${from}>${to}`, 'partition', `${forMs.toFixed(0)} ms`)
-    this.#trouble(this.#cut, `${from}>${to}`, { what: true, forMs })
+    this.#scheduler.note(`${from}>${to}`, 'partition', `${forMs.toFixed(0)} ms`)
+    this.#addFault(this.#cut, `${from}>${to}`, { value: true, forMs })
   }
 
-  /** True while no message passes from the one to the other. */
+  /** Returns true while messages from `from` to `to` are dropped. */
   isCut(from: string, to: string): boolean {
-    return this.#now(this.#cut, from, to) !== undefined
+    return this.#activeFault(this.#cut, from, to) !== undefined
   }
 
-  /** Makes each message between two processes take so much longer. */
-  slow(one: string, other: string, { moreMs, forMs }: { moreMs: number; forMs: number }): void {
-    const words = `${moreMs.toFixed(0)} ms more for ${forMs.toFixed(0)} ms`
-    this.#schedule.note(`${one}|${other}`, 'slow', words)
-    for (const way of [`${one}>${other}`, `${other}>${one}`]) {
-      this.#trouble(this.#slow, way, { what: moreMs * 1_000, forMs })
+  /** Adds `extraMs` of latency to every message between two processes. */
+  slow(one: string, other: string, { extraMs, forMs }: { extraMs: number; forMs: number }): void {
+    const detail = `${extraMs.toFixed(0)} ms of extra latency for ${forMs.toFixed(0)} ms`
+    this.#scheduler.note(`${one}|${other}`, 'slow', detail)
+    for (const link of [`${one}>${other}`, `${other}>${one}`]) {
+      this.#addFault(this.#slow, link, { value: extraMs * 1_000, forMs })
     }
   }
 
-  /** How much longer a message takes on this way now, in µs. */
-  moreUs(from: string, to: string): number {
-    return this.#now(this.#slow, from, to) ?? 0
+  /** Returns the latency currently added to this link, in microseconds. */
+  extraLatencyUs(from: string, to: string): number {
+    return this.#activeFault(this.#slow, from, to) ?? 0
   }
 
-  /** Lets the name of `to` lead somewhere else, for whoever asks at `from`. */
-  lead(from: string, to: string, { astray, forMs }: { astray: Astray; forMs: number }): void {
-    const where = astray === 'unknown' ? 'nowhere' : `to ${astray.name}`
-    this.#schedule.note(`${from}>${to}`, 'astray', `${where} for ${forMs.toFixed(0)} ms`)
-    this.#trouble(this.#astray, `${from}>${to}`, { what: astray, forMs })
+  /** Makes the name of `to` resolve incorrectly for requests sent by `from`. */
+  misroute(from: string, to: string, { destination, forMs }: { destination: Misroute; forMs: number }): void {
+    const where = destination === 'unknown' ? 'unknown host' : `to ${destination.name}`
+    this.#scheduler.note(`${from}>${to}`, 'misroute', `${where} for ${forMs.toFixed(0)} ms`)
+    this.#addFault(this.#misroutes, `${from}>${to}`, { value: destination, forMs })
   }
 
-  /** Where the name of `to` leads now, if not to `to`. */
-  astray(from: string, to: string): Astray | undefined {
-    return this.#now(this.#astray, from, to)
+  /** Returns what the name of `to` currently resolves to for `from`, if it is misrouted. */
+  findMisroute(from: string, to: string): Misroute | undefined {
+    return this.#activeFault(this.#misroutes, from, to)
   }
 
-  /** Mends every link, and leads every name back. */
-  mend(): void {
-    for (const troubles of [this.#cut, this.#slow, this.#astray]) troubles.clear()
+  /** Ends all link faults. */
+  heal(): void {
+    for (const faults of [this.#cut, this.#slow, this.#misroutes]) faults.clear()
   }
 
-  #trouble<What>(
-    troubles: Map<string, Trouble<What>>,
-    way: string,
-    { what, forMs }: { readonly what: What; readonly forMs: number },
+  #addFault<Value>(
+    faults: Map<string, LinkFault<Value>>,
+    link: string,
+    { value, forMs }: { readonly value: Value; readonly forMs: number },
   ): void {
-    const untilUs = this.#schedule.nowUs + forMs * 1_000
-    troubles.set(way, { what, untilUs: Math.max(untilUs, troubles.get(way)?.untilUs ?? 0) })
+    const untilUs = this.#scheduler.nowUs + forMs * 1_000
+    faults.set(link, { value, untilUs: Math.max(untilUs, faults.get(link)?.untilUs ?? 0) })
   }
 
-  #now<What>(
-    troubles: ReadonlyMap<string, Trouble<What>>,
+  #activeFault<Value>(
+    faults: ReadonlyMap<string, LinkFault<Value>>,
     from: string,
     to: string,
-  ): What | undefined {
-    // Asked ten times for each message, and nearly always nothing is wrong anywhere.
-    if (troubles.size === 0) return undefined
-    const trouble = troubles.get(`${from}>${to}`)
-    return trouble !== undefined && trouble.untilUs > this.#schedule.nowUs
-      ? trouble.what
+  ): Value | undefined {
+    // This runs about ten times per message, and there is usually no fault on any link.
+    if (faults.size === 0) return undefined
+    const fault = faults.get(`${from}>${to}`)
+    return fault !== undefined && fault.untilUs > this.#scheduler.nowUs
+      ? fault.value
       : undefined
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The simulated network: who listens where, which links are cut, and every exchange under way.
+ * The simulated network, which tracks listening ports, link faults and in-flight requests.
  *
  * Invariants:
- *   N1. A message crosses a cut link neither when it leaves nor when it arrives.
- *   N2. Whoever is down refuses the connection (HF_CALL_NOT_SENT); whoever dies with a request in
- *       hands resets it or is silent for ever (HF_CALL_LOST).
- *   N3. Nothing is shared: headers and bodies are copied when they leave.
- *   N4. A name that stands for several processes leads to one of them, which the seed chooses anew for
- *       each request.
+ *   N1. A message is dropped if its link is cut when it leaves or when it arrives.
+ *   N2. A process that is down refuses connections (HF_CALL_NOT_SENT). A process that crashes while
+ *       handling a request either resets the connection or never responds (HF_CONNECTION_LOST).
+ *   N3. Processes share no memory: headers and bodies are copied when they are sent.
+ *   N4. A name shared by several processes resolves to one of them, chosen by the seed for each
+ *       request.
  */
 import {
   HoldfastError,
@@ -18,104 +18,112 @@ import {
   type WireResponse,
 } from 'holdfast/internal'
 import { never } from '../current-process.ts'
-import { chance } from '../prng.ts'
-import { Exchange, type OpenPort, type Wire } from './exchange.ts'
+import { randomFor } from '../prng.ts'
+import { Exchange, type OpenPort, type ExchangeNetwork } from './exchange.ts'
 import type { FaultKind, Faults } from '../faults/fault.ts'
 import type { Monitor } from '../monitors/observed-message.ts'
 import { Links } from './links.ts'
 import type { Incarnation, Process } from '../process/process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** The port of an origin that names none. */
-const PORT_HTTP = 80
+/** The default port for an origin that does not specify one. */
+const DEFAULT_HTTP_PORT = 80
 
-/** The first port that is given to whoever asks for any. */
-const PORT_ANY = 49_152
+/** The first port assigned to a process that listens on port 0. */
+const FIRST_EPHEMERAL_PORT = 49_152
 
-/** Names of one's own machine. A program that uses one means its neighbour on the developer's laptop. */
+/**
+ * Loopback host names. A program that uses one expects its dependency to run on the same
+ * development machine.
+ */
 const LOOPBACK = new Set(['localhost', '127.0.0.1', '[::1]'])
 
-/** A message that a fault befell. */
-interface Struck {
+/** A message that was affected by an injected fault. */
+interface FaultedMessage {
   readonly kind: FaultKind
   readonly target: string
   readonly request: OutgoingRequest
 }
 
 /** The network between all processes of one run. */
-export class SimulatedNetwork implements Wire {
+export class SimulatedNetwork implements ExchangeNetwork {
   readonly seed: number
-  readonly schedule: Schedule
+  readonly scheduler: Scheduler
   readonly faults: Faults
-  readonly ledger: Monitor
-  /** By the name of the process, and by that of its service, in lower case. */
+  readonly monitor: Monitor
+  /** Processes by lowercase process name and by lowercase service name. */
   readonly #processes = new Map<string, readonly Process[]>()
   readonly links: Links
   readonly #lookups = new Map<string, number>()
   readonly #urls = new Map<string, URL>()
   readonly #ports = new Map<string, OpenPort>()
-  /** Who listened on a port first: whom a program means that asks its own machine. */
-  readonly #homes = new Map<string, string>()
+  /**
+   * The first service that listened on each port. Loopback requests to that port are routed to it.
+   */
+  readonly #loopbackServices = new Map<string, string>()
   readonly #ordinals = new Map<string, number>()
   readonly #edges = new Set<string>()
-  readonly #underWay = new Set<Exchange>()
-  readonly #struck: Struck[] = []
-  /** The services that were sent a request, and those that have listened on a port at some time. */
+  readonly #exchanges = new Set<Exchange>()
+  readonly #faultedMessages: FaultedMessage[] = []
+  /** The services that have been sent a request, and those that have ever listened on a port. */
   readonly #requested = new Set<string>()
   readonly #listened = new Set<string>()
 
   constructor(options: {
     readonly seed: number
-    readonly schedule: Schedule
+    readonly scheduler: Scheduler
     readonly faults: Faults
-    readonly ledger: Monitor
+    readonly monitor: Monitor
   }) {
     this.seed = options.seed
-    this.schedule = options.schedule
+    this.scheduler = options.scheduler
     this.faults = options.faults
-    this.ledger = options.ledger
-    this.links = new Links(options.schedule)
+    this.monitor = options.monitor
+    this.links = new Links(options.scheduler)
   }
 
-  /** Makes a process reachable under its name, and under that of its service. */
-  join(process: Process): void {
+  /** Makes a process reachable by its own name and by its service name. */
+  register(process: Process): void {
     for (const name of new Set([process.name.toLowerCase(), process.service.toLowerCase()])) {
       this.#processes.set(name, [...(this.#processes.get(name) ?? []), process])
     }
   }
 
-  /** The network as one incarnation sees it. */
-  of(incarnation: Incarnation): Network {
+  /** Returns the `Network` implementation for one incarnation. */
+  connect(incarnation: Incarnation): Network {
     return {
       send: (origin, request) => this.#send(incarnation, origin, request),
       listen: async ({ port }, handler) => this.#listen(incarnation, port, handler),
     }
   }
 
-  /** The edges that carried a request so far, between services rather than their instances. */
+  /** The edges that have carried a request, named by service rather than by instance. */
   get edges(): readonly string[] {
     return [...this.#edges]
   }
 
-  /** Requests that somebody waits for or still works on, in words: those that began before `beforeUs`. */
-  underWay(beforeUs: number = Infinity): readonly string[] {
-    return [...this.#underWay]
-      .filter((exchange) => exchange.isUnderWay && exchange.begunAtUs < beforeUs)
-      .map(({ inWords }) => inWords)
+  /** Describes the in-flight requests that started before `beforeUs`. */
+  describeInFlight(beforeUs: number = Infinity): readonly string[] {
+    return [...this.#exchanges]
+      .filter((exchange) => exchange.isInFlight && exchange.startedAtUs < beforeUs)
+      .map(({ description }) => description)
   }
 
-  /** Ports that an incarnation listens on, and requests that it asked or works on, in words. */
-  heldBy(incarnation: Incarnation): readonly string[] {
+  /**
+   * Describes the ports that an incarnation listens on and the requests that it is waiting for or
+   * handling.
+   */
+  describeResources(incarnation: Incarnation): readonly string[] {
     const ports = [...this.#ports].filter(([, { owner }]) => owner === incarnation)
-    const exchanges = [...this.#underWay].filter((each) => each.isHeldBy(incarnation))
+    const exchanges = [...this.#exchanges].filter((each) => each.isHeldBy(incarnation))
     return [
-      ...ports.map(([address]) => `it still listens on ${address}`),
-      ...exchanges.map(({ inWords }) => inWords),
+      ...ports.map(([address]) => `it is still listening on ${address}`),
+      ...exchanges.map(({ description }) => description),
     ]
   }
 
   /** Describes the mistake if a service was sent a request and none of its processes has ever listened. */
-  neverListened(service: string): string | undefined {
+  explainMissingListener(service: string): string | undefined {
     if (!this.#requested.has(service) || this.#listened.has(service)) return undefined
     return (
       `${service} was sent a request but has never listened on a port. Set its entry to the file that calls ` +
@@ -123,57 +131,59 @@ export class SimulatedNetwork implements Wire {
     )
   }
 
-  /** Who answers at `host:port` now. */
-  openAt(address: string): OpenPort | undefined {
-    const open = this.#ports.get(address)
-    return open === undefined || open.owner.isDead ? undefined : open
+  /** Returns the live listener at `host:port`, if there is one. */
+  findOpenPort(address: string): OpenPort | undefined {
+    const openPort = this.#ports.get(address)
+    return openPort === undefined || openPort.owner.isDead ? undefined : openPort
   }
 
-  /** Tells everybody who waits for an answer of the dead. */
-  died(incarnation: Incarnation): void {
+  /** Closes the ports of a crashed incarnation and notifies all in-flight exchanges. */
+  onCrash(incarnation: Incarnation): void {
     for (const [address, { owner }] of this.#ports) {
       if (owner === incarnation) this.#ports.delete(address)
     }
-    for (const exchange of this.#underWay) exchange.died(incarnation)
+    for (const exchange of this.#exchanges) exchange.onCrash(incarnation)
   }
 
-  /** The messages that a fault befell. */
-  get messagesStruck(): readonly Struck[] {
-    return this.#struck
+  /** The messages that were affected by injected faults. */
+  get faultedMessages(): readonly FaultedMessage[] {
+    return this.#faultedMessages
   }
 
-  struck(kind: FaultKind, target: string, request: OutgoingRequest): void {
-    this.#struck.push({ kind, target, request })
+  recordFault(kind: FaultKind, target: string, request: OutgoingRequest): void {
+    this.#faultedMessages.push({ kind, target, request })
   }
 
-  ended(exchange: Exchange): void {
-    this.#underWay.delete(exchange)
+  onExchangeEnd(exchange: Exchange): void {
+    this.#exchanges.delete(exchange)
   }
 
   #send(from: Incarnation, origin: string, request: OutgoingRequest): Promise<WireResponse> {
     if (from.isDead) return never()
-    const { hostname: named, port } = this.#urlOf(origin)
-    const hostname = LOOPBACK.has(named) ? (this.#homes.get(port) ?? named) : named
-    const meant = this.#lookUp(from, hostname)
-    if (meant === undefined) return this.#nowhere(from, hostname)
-    const edge = `${from.process.name}>${meant.name}`
+    const { hostname: urlHostname, port } = this.#parseOrigin(origin)
+    const hostname = LOOPBACK.has(urlHostname) ? (this.#loopbackServices.get(port) ?? urlHostname) : urlHostname
+    const intended = this.#lookUp(from, hostname)
+    if (intended === undefined) return this.#rejectUnknownHost(from, hostname)
+    const edge = `${from.process.name}>${intended.name}`
     const ordinal = this.#ordinals.get(edge) ?? 0
     this.#ordinals.set(edge, ordinal + 1)
-    this.#edges.add(`${from.process.service}>${meant.service}`)
-    this.#requested.add(meant.service)
-    const astray = this.links.astray(from.process.name, meant.name)
-    if (astray === 'unknown') return this.#nowhere(from, hostname)
-    const target = astray ?? meant
-    const address = `${target.name.toLowerCase()}:${port || PORT_HTTP}`
-    const exchange = new Exchange(this, { from, target, meant, edge, ordinal, address, request })
-    this.#underWay.add(exchange)
-    return exchange.answer
+    this.#edges.add(`${from.process.service}>${intended.service}`)
+    this.#requested.add(intended.service)
+    const misroute = this.links.findMisroute(from.process.name, intended.name)
+    if (misroute === 'unknown') return this.#rejectUnknownHost(from, hostname)
+    const target = misroute ?? intended
+    const address = `${target.name.toLowerCase()}:${port || DEFAULT_HTTP_PORT}`
+    const exchange = new Exchange(this, { from, target, intended, edge, ordinal, address, request })
+    this.#exchanges.add(exchange)
+    return exchange.response
   }
 
-  /** Parsed once for each origin: a service has one or two, and asks it at every call. */
-  #urlOf(origin: string): URL {
-    const known = this.#urls.get(origin)
-    if (known !== undefined) return known
+  /**
+   * Parses an origin and caches the result, because the same few origins are used for every call.
+   */
+  #parseOrigin(origin: string): URL {
+    const cached = this.#urls.get(origin)
+    if (cached !== undefined) return cached
     const url = new URL(origin)
     this.#urls.set(origin, url)
     return url
@@ -185,43 +195,43 @@ export class SimulatedNetwork implements Wire {
     const lookup = `lookup ${hostname} by ${from.process.name}`
     const ordinal = this.#lookups.get(lookup) ?? 0
     this.#lookups.set(lookup, ordinal + 1)
-    return found[Math.floor(chance(this.seed, lookup, ordinal) * found.length)]
+    return found[Math.floor(randomFor(this.seed, lookup, ordinal) * found.length)]
   }
 
-  #nowhere(from: Incarnation, hostname: string): Promise<WireResponse> {
+  #rejectUnknownHost(from: Incarnation, hostname: string): Promise<WireResponse> {
     const error = new HoldfastError('HF_CALL_NOT_SENT', {
-      detail: `no process of this simulation is called '${hostname}' here and now`,
+      detail: `the host name '${hostname}' does not currently resolve to a simulated process`,
       cause: Object.assign(new Error(`getaddrinfo ENOTFOUND ${hostname}`), { code: 'ENOTFOUND' }),
     })
     return new Promise((_, reject) => {
       const run = (): void => reject(error)
-      this.schedule.at({ afterUs: 500, actor: from, label: `unknown host ${hostname}`, run })
+      this.scheduler.at({ afterUs: 500, actor: from, label: `unknown host ${hostname}`, run })
     })
   }
 
-  #listen(owner: Incarnation, wanted: number, handler: WireHandler): Listener {
+  #listen(owner: Incarnation, requestedPort: number, handler: WireHandler): Listener {
     const host = owner.process.name.toLowerCase()
-    const port = wanted === 0 ? this.#freePort(host) : wanted
+    const port = requestedPort === 0 ? this.#findFreePort(host) : requestedPort
     const key = `${host}:${port}`
-    if (this.openAt(key) !== undefined) {
-      throw new HoldfastError('HF_PORT_IN_USE', { detail: `${key} is taken by ${owner.name}` })
+    if (this.findOpenPort(key) !== undefined) {
+      throw new HoldfastError('HF_PORT_IN_USE', { detail: `${key} is already in use by ${owner.name}` })
     }
-    if (!this.#homes.has(`${port}`)) this.#homes.set(`${port}`, owner.process.service.toLowerCase())
+    if (!this.#loopbackServices.has(`${port}`)) this.#loopbackServices.set(`${port}`, owner.process.service.toLowerCase())
     this.#listened.add(owner.process.service)
-    const open = { owner, handler }
-    if (!owner.isDead) this.#ports.set(key, open)
-    return { origin: `http://${key}`, close: async () => this.#close(key, open) }
+    const openPort = { owner, handler }
+    if (!owner.isDead) this.#ports.set(key, openPort)
+    return { origin: `http://${key}`, close: async () => this.#close(key, openPort) }
   }
 
-  #freePort(host: string): number {
-    let port = PORT_ANY
+  #findFreePort(host: string): number {
+    let port = FIRST_EPHEMERAL_PORT
     while (this.#ports.has(`${host}:${port}`)) port += 1
     return port
   }
 
-  async #close(key: string, open: OpenPort): Promise<void> {
-    if (this.#ports.get(key) === open) this.#ports.delete(key)
-    const served = [...this.#underWay].filter((exchange) => exchange.isServedBy(open.owner))
+  async #close(key: string, openPort: OpenPort): Promise<void> {
+    if (this.#ports.get(key) === openPort) this.#ports.delete(key)
+    const served = [...this.#exchanges].filter((exchange) => exchange.isServedBy(openPort.owner))
     await Promise.all(served.map(async (exchange) => exchange.served))
   }
 }

@@ -1,29 +1,33 @@
 /**
- * Real work that a simulated process may wait for: reading files, hashing, compressing.
+ * Deterministic wrappers for the real asynchronous work that a simulated process may wait for:
+ * reading files, hashing and compression.
  *
- * Intuition: such work has one outcome but no certain moment. So it gets one: it starts now, its answer
- * is due at a fixed virtual instant, and when that has come the world stands still until it is there.
+ * The result of such work is deterministic, but its duration is not. The work therefore starts
+ * immediately and its result is due at a fixed simulated time. If the result is not ready by then,
+ * simulated time stops until it is.
  *
  * Invariants:
- *   A1. What a gate lets through depends on the arguments alone, and on files that nobody writes.
- *   A2. The answer arrives `GATE_MS` later, in simulated time, however long the machine took.
+ *   A1. The result of a wrapped function depends only on its arguments and on files that are never
+ *       written.
+ *   A2. The result arrives after `IO_DURATION_MS` of simulated time, however long the real work
+ *       took.
  */
 import nodeCrypto from 'node:crypto'
 import nodeFs from 'node:fs'
 import { devNull } from 'node:os'
 import nodeZlib from 'node:zlib'
-import { placeOf } from 'holdfast/internal'
-import { currentActor, never, runAsNobody } from '../current-process.ts'
-import type { Patch } from './install.ts'
+import { findUserLocation } from 'holdfast/internal'
+import { currentExecutionContext, never, runOutsideSimulation } from '../current-process.ts'
 import { Incarnation } from '../process/process.ts'
 import { watchWait } from './watchdog.ts'
+import type { Patch } from './patch.ts'
 
-/** How long gated work takes, in simulated ms. */
-const GATE_MS = 1
+/** The duration of every wrapped operation, in simulated ms. */
+const IO_DURATION_MS = 1
 
-const READS = ['readFile', 'readdir', 'stat', 'lstat', 'access', 'realpath'] as const
-const DIGESTS = ['pbkdf2', 'scrypt', 'hkdf'] as const
-const SUBTLE = [
+const READ_FUNCTIONS = ['readFile', 'readdir', 'stat', 'lstat', 'access', 'realpath'] as const
+const KEY_DERIVATION_FUNCTIONS = ['pbkdf2', 'scrypt', 'hkdf'] as const
+const SUBTLE_FUNCTIONS = [
   'digest',
   'sign',
   'verify',
@@ -34,7 +38,7 @@ const SUBTLE = [
   'deriveBits',
   'deriveKey',
 ] as const
-const ZIPS = [
+const ZLIB_FUNCTIONS = [
   'gzip',
   'gunzip',
   'deflate',
@@ -46,78 +50,79 @@ const ZIPS = [
   'brotliDecompress',
 ] as const
 
-type Work = (...given: readonly unknown[]) => unknown
+type AnyFunction = (...args: readonly unknown[]) => unknown
 type Settled = { readonly value: unknown } | { readonly error: unknown }
 
-/** What is replaced, and by what. */
-export function gatePatches(): readonly Patch[] {
+/** Returns the patches for file reads, cryptography and compression. */
+export function deterministicIoPatches(): readonly Patch[] {
   const { subtle } = globalThis.crypto
   return [
-    ...READS.map((key) => promised(nodeFs.promises, key)),
-    ...SUBTLE.map((key) => promised(subtle, key)),
-    ...READS.map((key) => calledBack(nodeFs, key)),
-    ...ZIPS.map((key) => calledBack(nodeZlib, key)),
-    ...DIGESTS.map((key) => calledBack(nodeCrypto, key)),
+    ...READ_FUNCTIONS.map((key) => patchPromiseFunction(nodeFs.promises, key)),
+    ...SUBTLE_FUNCTIONS.map((key) => patchPromiseFunction(subtle, key)),
+    ...READ_FUNCTIONS.map((key) => patchCallbackFunction(nodeFs, key)),
+    ...ZLIB_FUNCTIONS.map((key) => patchCallbackFunction(nodeZlib, key)),
+    ...KEY_DERIVATION_FUNCTIONS.map((key) => patchCallbackFunction(nodeCrypto, key)),
   ]
 }
 
-/** A function that gives a promise. */
-function promised<T extends object>(target: T, key: keyof T & string): Patch {
-  const real = (target[key] as Work).bind(target)
-  const value = async (...given: readonly unknown[]): Promise<unknown> => {
-    const actor = gated()
-    if (actor === undefined) return real(...given)
-    if (key === 'readFile') refusePipe(actor, given[0])
+/** Wraps a function that returns a promise. */
+function patchPromiseFunction<T extends object>(target: T, key: keyof T & string): Patch {
+  const real = (target[key] as AnyFunction).bind(target)
+  const value = async (...args: readonly unknown[]): Promise<unknown> => {
+    const actor = currentIncarnation()
+    if (actor === undefined) return real(...args)
+    if (key === 'readFile') reportIfPipe(actor, args[0])
     if (actor.isDead) return never()
-    const settled = await later(actor, key, async () => settle(real(...given)))
+    const settled = await runWithFixedDuration(actor, key, async () => settle(real(...args)))
     if ('error' in settled) throw settled.error
     return settled.value
   }
   return { target, key, value }
 }
 
-/** A function whose last argument hears of the answer. */
-function calledBack<T extends object>(target: T, key: keyof T & string): Patch {
-  const real = target[key] as Work
-  const value = (...given: readonly unknown[]): unknown => {
-    const actor = gated()
-    const answered = given.at(-1)
-    if (actor === undefined || typeof answered !== 'function') {
-      return Reflect.apply(real, target, given)
+/** Wraps a function whose last argument is a callback. */
+function patchCallbackFunction<T extends object>(target: T, key: keyof T & string): Patch {
+  const real = target[key] as AnyFunction
+  const value = (...args: readonly unknown[]): unknown => {
+    const actor = currentIncarnation()
+    const callback = args.at(-1)
+    if (actor === undefined || typeof callback !== 'function') {
+      return Reflect.apply(real, target, args)
     }
-    if (key === 'readFile') refusePipe(actor, given[0])
+    if (key === 'readFile') reportIfPipe(actor, args[0])
     if (actor.isDead) return undefined
     const work = async (): Promise<Settled> =>
       new Promise((resolve) => {
-        const done = (...answer: readonly unknown[]): void => resolve({ value: answer })
-        Reflect.apply(real, target, [...given.slice(0, -1), done])
+        const done = (...results: readonly unknown[]): void => resolve({ value: results })
+        Reflect.apply(real, target, [...args.slice(0, -1), done])
       })
-    const told = async (): Promise<void> => {
-      const settled = await later(actor, key, work)
-      const answer = 'value' in settled && Array.isArray(settled.value) ? settled.value : []
-      Reflect.apply(answered, undefined, answer)
+    const deliver = async (): Promise<void> => {
+      const settled = await runWithFixedDuration(actor, key, work)
+      const results = 'value' in settled && Array.isArray(settled.value) ? settled.value : []
+      Reflect.apply(callback, undefined, results)
     }
-    void told()
+    void deliver()
     return undefined
   }
-  // `promisify` of some of these gives something of its own, which is gated by the real function.
-  return { target, key, value: Object.assign(value, customsOf(real)) }
+  // Some of these functions have a custom `promisify` implementation, which is stored under a
+  // symbol.
+  return { target, key, value: Object.assign(value, symbolProperties(real)) }
 }
 
-function customsOf(real: object): object {
+function symbolProperties(real: object): object {
   return Object.fromEntries(
     Object.getOwnPropertySymbols(real).map((key) => [key, Reflect.get(real, key)]),
   )
 }
 
-function gated(): Incarnation | undefined {
-  const actor = currentActor()
+function currentIncarnation(): Incarnation | undefined {
+  const actor = currentExecutionContext()
   return actor instanceof Incarnation ? actor : undefined
 }
 
 /** A read from a pipe or a terminal may never finish, and Node cannot cancel it or exit while it is pending. */
-function refusePipe(actor: Incarnation, file: unknown): void {
-  if (isPipe(file)) actor.escaped('read from a pipe or a terminal', new Error('a read').stack)
+function reportIfPipe(actor: Incarnation, file: unknown): void {
+  if (isPipe(file)) actor.onUnsimulatedIo('read from a pipe or a terminal', new Error('File read').stack)
 }
 
 function isPipe(file: unknown): boolean {
@@ -131,13 +136,13 @@ function isPipe(file: unknown): boolean {
   }
 }
 
-/** Starts the work outside the simulation, and delivers its result `GATE_MS` later in simulated time. */
-function later(actor: Incarnation, name: string, work: () => Promise<Settled>): Promise<Settled> {
-  const real = runAsNobody(work)
-  const place = placeOf(new Error(name).stack)
-  const what = `${name}, called by ${actor.name}${place === undefined ? '' : ` at ${place}`} (seed ${actor.seed})`
+/** Starts the work outside the simulation, and delivers its result `IO_DURATION_MS` later in simulated time. */
+function runWithFixedDuration(actor: Incarnation, name: string, work: () => Promise<Settled>): Promise<Settled> {
+  const real = runOutsideSimulation(work)
+  const location = findUserLocation(new Error(name).stack)
+  const description = `${name}, called by ${actor.name}${location === undefined ? '' : ` at ${location}`} (seed ${actor.seed})`
   return new Promise((resolve) => {
-    actor.holdTimeAfter(GATE_MS, async () => resolve(await watchWait(what, async () => real)))
+    actor.holdTimeAfter(IO_DURATION_MS, async () => resolve(await watchWait(description, async () => real)))
   })
 }
 

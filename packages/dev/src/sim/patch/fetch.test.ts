@@ -1,34 +1,37 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ofOneRequest } from '../../../../holdfast/src/rpc/index.ts'
+import { classifyHttpError } from '../../../../holdfast/src/rpc/index.ts'
 import { smallWorld } from '../../../../../test/support/small-world.ts'
-import type { Program } from '../process/process.ts'
+import type { ProcessMain } from '../process/process.ts'
 
-/** What fetch threw: the code of its cause, and what Holdfast reads from it. */
-async function failureOf(url: string): Promise<unknown> {
+/** Returns the error code of a failed `fetch`, and how Holdfast classifies the error. */
+async function fetchFailure(url: string): Promise<unknown> {
   const error: unknown = await fetch(url).catch((thrown: unknown) => thrown)
   const { cause } = error as { readonly cause: { readonly code: string } }
-  return [cause.code, ofOneRequest(error).means]
+  return [cause.code, classifyHttpError(error).kind]
 }
 
-test('a failure has the code that Node gives it, so that who was refused may ask again', async () => {
+test('a failure has the same error code as in Node.js, so a caller can retry a refused connection', async () => {
   const seen: unknown[] = []
-  const asks: Program = async () => {
-    seen.push(await failureOf('http://nowhere/'), await failureOf('http://b/'))
-    seen.push(await failureOf('http://b/'))
+  const client: ProcessMain = async () => {
+    seen.push(await fetchFailure('http://nowhere/'), await fetchFailure('http://b/'))
+    seen.push(await fetchFailure('http://b/'))
   }
 
-  await smallWorld({ a: asks, b: () => {} }, { plan: ['reset:a>b#1'] }).run(1_000)
+  await smallWorld({ a: client, b: () => {} }, { plan: ['connection-reset:a>b#1'] }).run(1_000)
 
   assert.deepEqual(seen, [
-    ['ENOTFOUND', 'unsent'],
-    ['ECONNREFUSED', 'unsent'],
+    ['ENOTFOUND', 'not-sent'],
+    ['ECONNREFUSED', 'not-sent'],
     ['ECONNRESET', 'unknown'],
   ])
 })
 
-/** Answers `/302` with that status and the place `/end`, and everything else with what was asked. */
-const redirecting: Program = async ({ world, name }) => {
+/**
+ * Responds to a path such as `/302` with that status and a redirect to `/end`. Echoes other
+ * requests.
+ */
+const redirectServer: ProcessMain = async ({ world, name }) => {
   await world.network.listen({ host: name, port: 80 }, async (request) => {
     const { method, path, headers } = request
     const status = Number(path.slice(1))
@@ -36,22 +39,22 @@ const redirecting: Program = async ({ world, name }) => {
     if (path === '/loop')
       return { status: 302, headers: { location: path }, body: new Uint8Array() }
     const text = new TextDecoder().decode(await request.readBody(100))
-    const said = [method, path, text, headers['content-type'], headers['x-key']].join(' ')
-    return { status: 200, headers: {}, body: new TextEncoder().encode(said) }
+    const echo = [method, path, text, headers['content-type'], headers['x-key']].join(' ')
+    return { status: 200, headers: {}, body: new TextEncoder().encode(echo) }
   })
 }
 
-test('redirects are followed, as Node follows them', async () => {
+test('redirects are followed as in Node.js', async () => {
   const seen: string[] = []
-  const asks: Program = async () => {
+  const client: ProcessMain = async () => {
     const headers = { 'content-type': 'a/b', 'x-key': 'k' }
     for (const status of [301, 302, 303, 307, 308]) {
       const request = { method: 'POST', headers, body: 'body' }
       const response = await fetch(`http://b/${status}`, request)
       seen.push(`${response.redirected} ${response.url} ${await response.text()}`)
     }
-    const kept = await fetch('http://b/302', { redirect: 'manual' })
-    seen.push(`${kept.redirected} ${kept.status}`)
+    const manual = await fetch('http://b/302', { redirect: 'manual' })
+    seen.push(`${manual.redirected} ${manual.status}`)
     for (const [path, redirect] of [
       ['302', 'error'],
       ['loop', 'follow'],
@@ -62,17 +65,17 @@ test('redirects are followed, as Node follows them', async () => {
     }
   }
 
-  await smallWorld({ a: asks, b: redirecting }).run(5_000)
+  await smallWorld({ a: client, b: redirectServer }).run(5_000)
 
-  const [got, posted] = ['GET /end   k', 'POST /end body a/b k'].map(
-    (said) => `true http://b/end ${said}`,
+  const [asGet, asPost] = ['GET /end   k', 'POST /end body a/b k'].map(
+    (echo) => `true http://b/end ${echo}`,
   )
   assert.deepEqual(seen, [
-    got,
-    got,
-    got,
-    posted,
-    posted,
+    asGet,
+    asGet,
+    asGet,
+    asPost,
+    asPost,
     'false 302',
     'unexpected redirect',
     'redirect count exceeded',

@@ -1,33 +1,35 @@
 /**
- * `fetch` over the simulated network, for code that calls its neighbours by itself.
+ * An implementation of `fetch` over the simulated network, for code that calls its dependencies
+ * directly.
  *
- * It follows redirects and fails with the codes that Node's own has, because programs ask again by them.
+ * It follows redirects and fails with the same error codes as Node.js, because programs use those
+ * codes to decide whether to retry.
  */
 import { isHoldfastError, withDeadline } from 'holdfast/internal'
-import { type Actor, currentActor, never } from '../current-process.ts'
+import { type ExecutionContext, currentExecutionContext, never } from '../current-process.ts'
 import { checkNetworkAccess } from '../verdict/handler-failures.ts'
-import type { Patch } from './install.ts'
+import type { Patch } from './patch.ts'
 
 const realFetch = globalThis.fetch
 
-/** The largest answer that a program's own `fetch` gets, in bytes. */
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024
+/** The maximum size of a response body, in bytes. */
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
 
-/** How long Node's own `fetch` waits for the head of an answer, in ms. */
-const ANSWER_MS_MAX = 300_000
+/** How long `fetch` in Node.js waits for the response headers, in ms. */
+const HEADERS_TIMEOUT_MS = 300_000
 
-/** Statuses whose answers cannot have a body. */
-const WITHOUT_BODY = new Set([101, 204, 205, 304])
+/** Statuses whose responses cannot have a body. */
+const NULL_BODY_STATUSES = new Set([101, 204, 205, 304])
 
-/** How often an answer may lead elsewhere, as in Node. */
+/** The maximum number of redirects, as in Node.js. */
 const REDIRECTS_MAX = 20
-const REDIRECTS = new Set([301, 302, 303, 307, 308])
+const REDIRECT_STATUSES = new Set([301, 302, 303, 307, 308])
 
-/** Headers that go with a body, and those that are for one origin alone. */
-const OF_BODY = ['content-type', 'content-length', 'content-encoding', 'content-language']
-const OF_ORIGIN = ['authorization', 'cookie', 'proxy-authorization', 'host']
+/** Headers that a redirect drops when it removes the body or changes the origin, respectively. */
+const BODY_HEADERS = ['content-type', 'content-length', 'content-encoding', 'content-language']
+const SAME_ORIGIN_HEADERS = ['authorization', 'cookie', 'proxy-authorization', 'host']
 
-/** What is replaced, and by what. */
+/** Returns the patch for the global `fetch`. */
 export function fetchPatches(): readonly Patch[] {
   return [{ target: globalThis, key: 'fetch', value: simulatedFetch }]
 }
@@ -36,59 +38,59 @@ async function simulatedFetch(
   input: string | URL | Request,
   init?: RequestInit,
 ): Promise<Response> {
-  const actor = currentActor()
+  const actor = currentExecutionContext()
   if (actor === undefined) return realFetch(input, init)
   if (actor.isDead) return never()
   let request = new Request(input, init)
   checkNetworkAccess(actor, request.url)
   for (let redirects = 0; ; redirects += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- each answer says where to ask next.
-    const body = await bodyOf(request)
+    // oxlint-disable-next-line no-await-in-loop -- each response determines the next request.
+    const body = await readBody(request)
     // oxlint-disable-next-line no-await-in-loop -- as above.
     const response = await send(actor, request, body)
-    const location = REDIRECTS.has(response.status) ? response.headers.get('location') : null
+    const location = REDIRECT_STATUSES.has(response.status) ? response.headers.get('location') : null
     if (location === null || request.redirect === 'manual') {
-      const facts = { url: { value: request.url }, redirected: { value: redirects > 0 } }
-      return Object.defineProperties(response, facts)
+      const descriptors = { url: { value: request.url }, redirected: { value: redirects > 0 } }
+      return Object.defineProperties(response, descriptors)
     }
-    if (request.redirect === 'error') throw failed(new Error('unexpected redirect'))
-    if (redirects === REDIRECTS_MAX) throw failed(new Error('redirect count exceeded'))
-    request = redirected(request, { status: response.status, location, body })
+    if (request.redirect === 'error') throw createFetchError(new Error('unexpected redirect'))
+    if (redirects === REDIRECTS_MAX) throw createFetchError(new Error('redirect count exceeded'))
+    request = buildRedirectRequest(request, { status: response.status, location, body })
   }
 }
 
-async function bodyOf(request: Request): Promise<Uint8Array<ArrayBuffer> | undefined> {
+async function readBody(request: Request): Promise<Uint8Array<ArrayBuffer> | undefined> {
   return request.body === null ? undefined : new Uint8Array(await request.arrayBuffer())
 }
 
-/** The request that a redirect asks for. Some become a GET, for which there is no body. */
-function redirected(
-  before: Request,
-  answer: {
+/** Builds the request that follows a redirect. Some redirects turn it into a GET without a body. */
+function buildRedirectRequest(
+  previous: Request,
+  redirect: {
     readonly status: number
     readonly location: string
     readonly body: Uint8Array<ArrayBuffer> | undefined
   },
 ): Request {
-  const { status, location, body } = answer
-  const { method, signal } = before
-  const url = new URL(location, before.url)
-  const headers = new Headers(before.headers)
+  const { status, location, body } = redirect
+  const { method, signal } = previous
+  const url = new URL(location, previous.url)
+  const headers = new Headers(previous.headers)
   const isGet = method !== 'HEAD' && (status === 303 || (status < 303 && method === 'POST'))
-  if (isGet) for (const name of OF_BODY) headers.delete(name)
-  if (url.origin !== new URL(before.url).origin) for (const name of OF_ORIGIN) headers.delete(name)
+  if (isGet) for (const name of BODY_HEADERS) headers.delete(name)
+  if (url.origin !== new URL(previous.url).origin) for (const name of SAME_ORIGIN_HEADERS) headers.delete(name)
   const rest = isGet ? { method: 'GET' } : { method, body: body ?? null }
   return new Request(url, { headers, signal, ...rest })
 }
 
 async function send(
-  actor: Actor,
+  actor: ExecutionContext,
   request: Request,
   body: Uint8Array | undefined,
 ): Promise<Response> {
   const { origin, pathname, search } = new URL(request.url)
-  const late = (): Error => coded('UND_ERR_HEADERS_TIMEOUT', `no answer within ${ANSWER_MS_MAX} ms`)
-  const timed = withDeadline(actor.world.timers, ANSWER_MS_MAX, late, request.signal)
+  const createTimeoutError = (): Error => createErrorWithCode('UND_ERR_HEADERS_TIMEOUT', `No response within ${HEADERS_TIMEOUT_MS} ms.`)
+  const deadline = withDeadline(actor.world.timers, HEADERS_TIMEOUT_MS, createTimeoutError, request.signal)
   try {
     const {
       status,
@@ -99,28 +101,28 @@ async function send(
       path: pathname + search,
       headers: Object.fromEntries(request.headers),
       body,
-      signal: timed.signal,
-      answerBytesMax: ANSWER_BYTES_MAX,
+      signal: deadline.signal,
+      responseBytesMax: RESPONSE_BYTES_MAX,
     })
-    const content = WITHOUT_BODY.has(status) ? null : Uint8Array.from(bytes)
+    const content = NULL_BODY_STATUSES.has(status) ? null : Uint8Array.from(bytes)
     return new Response(content, { status, headers: { ...headers } })
   } catch (cause) {
     if (request.signal.aborted) throw request.signal.reason
-    throw failed(cause)
+    throw createFetchError(cause)
   } finally {
-    timed.release()
+    deadline.release()
   }
 }
 
-/** What Node's own `fetch` throws, whatever it was. */
-function failed(cause: unknown): TypeError {
+/** Wraps any failure in the `TypeError` that `fetch` throws in Node.js. */
+function createFetchError(cause: unknown): TypeError {
   if (!isHoldfastError(cause)) return new TypeError('fetch failed', { cause })
-  const known: unknown = Reflect.get(Object(cause.cause) as object, 'code')
-  const usual = cause.effect === 'none' ? 'ECONNREFUSED' : 'ECONNRESET'
-  const code = typeof known === 'string' ? known : usual
-  return new TypeError('fetch failed', { cause: coded(code, `${code}: ${cause.message}`) })
+  const causeCode: unknown = Reflect.get(Object(cause.cause) as object, 'code')
+  const defaultCode = cause.effect === 'none' ? 'ECONNREFUSED' : 'ECONNRESET'
+  const code = typeof causeCode === 'string' ? causeCode : defaultCode
+  return new TypeError('fetch failed', { cause: createErrorWithCode(code, `${code}: ${cause.message}`) })
 }
 
-function coded(code: string, message: string): Error {
+function createErrorWithCode(code: string, message: string): Error {
   return Object.assign(new Error(message), { code })
 }

@@ -1,9 +1,10 @@
 /**
- * What a simulated process may not do, refused before it begins.
+ * Blocks the Node.js APIs that a simulated process must not use.
  *
- * A file that was written survives a crash and the seed, a socket and a child process do what no seed
- * decides, and an addon of machine code reaches past everything that is replaced here. `escape.ts` sees
- * what of this takes time; here it has the name that the user knows, and what is over at once is seen.
+ * A written file survives a crash and the run, sockets and child processes are not controlled by
+ * the seed, and a native addon bypasses every patch. `real-io-detector.ts` detects asynchronous I/O
+ * in general. This module also catches synchronous calls, and it reports each call in terms that
+ * the user recognizes.
  */
 import nodeChild from 'node:child_process'
 import nodeDgram from 'node:dgram'
@@ -12,13 +13,13 @@ import nodeHttp from 'node:http'
 import nodeHttps from 'node:https'
 import { Socket } from 'node:net'
 import nodeThreads from 'node:worker_threads'
-import { currentActor } from '../current-process.ts'
-import type { Patch } from './install.ts'
+import { currentExecutionContext } from '../current-process.ts'
 import { Incarnation } from '../process/process.ts'
+import type { Patch } from './patch.ts'
 
-type Callable = (...given: readonly unknown[]) => unknown
+type Callable = (...args: readonly unknown[]) => unknown
 
-const WRITES = [
+const WRITE_FUNCTIONS = [
   'writeFile',
   'appendFile',
   'truncate',
@@ -33,7 +34,7 @@ const WRITES = [
   'rm',
   'unlink',
 ] as const
-const CHILDREN = [
+const CHILD_PROCESS_FUNCTIONS = [
   'spawn',
   'exec',
   'execFile',
@@ -43,16 +44,19 @@ const CHILDREN = [
   'spawnSync',
 ] as const
 
-const FILE = 'wrote a real file'
-const DATABASE = 'used a database in a real file (only `:memory:` is gone after a crash)'
-const SOCKET = 'opened a real socket (of the network only `fetch` and servers are simulated)'
+const FILE_VIOLATION = 'wrote a real file'
+const DATABASE_VIOLATION = 'used a database in a real file (use `:memory:`, which does not survive a crash)'
+const SOCKET_VIOLATION = 'opened a real socket (only `fetch` and HTTP servers are simulated)'
 
-const silent = (): void => {}
+const noop = (): void => {}
 
-/** Node's own SQLite. Before 24.15, Node warns whoever loads it, and here nobody uses it. */
-function sqlite(): typeof import('node:sqlite') {
+/**
+ * Loads `node:sqlite` without the warning that Node.js prints before 24.15, since it is only being
+ * patched.
+ */
+function loadSqlite(): typeof import('node:sqlite') {
   const warn: unknown = Reflect.get(process, 'emitWarning')
-  Reflect.set(process, 'emitWarning', silent)
+  Reflect.set(process, 'emitWarning', noop)
   try {
     return process.getBuiltinModule('node:sqlite')
   } finally {
@@ -60,71 +64,75 @@ function sqlite(): typeof import('node:sqlite') {
   }
 }
 
-/** What is replaced, and by what. */
-export function refusalPatches(): readonly Patch[] {
-  const { DatabaseSync } = sqlite()
+/** Returns a patch for each forbidden API. */
+export function forbiddenApiPatches(): readonly Patch[] {
+  const { DatabaseSync } = loadSqlite()
   return [
-    ...WRITES.flatMap((key) => [
-      refused(nodeFs, `${key}Sync`, () => FILE),
-      refused(nodeFs, key, () => FILE),
-      refused(nodeFs.promises, key, () => FILE),
+    ...WRITE_FUNCTIONS.flatMap((key) => [
+      forbid(nodeFs, `${key}Sync`, () => FILE_VIOLATION),
+      forbid(nodeFs, key, () => FILE_VIOLATION),
+      forbid(nodeFs.promises, key, () => FILE_VIOLATION),
     ]),
-    refused(nodeFs, 'openSync', ([, flags]) => (isForReading(flags) ? undefined : FILE)),
-    // Whoever imported the class before has the real one, so its methods are refused.
+    forbid(nodeFs, 'openSync', ([, flags]) => (isReadOnly(flags) ? undefined : FILE_VIOLATION)),
+    // A module that has already imported the class holds the real one, so its methods are patched
+    // instead.
     ...(['exec', 'prepare'] as const).map((key) =>
-      refused(DatabaseSync.prototype, key, (_, database) =>
-        database instanceof DatabaseSync && database.location() === null ? undefined : DATABASE,
+      forbid(DatabaseSync.prototype, key, (_, database) =>
+        database instanceof DatabaseSync && database.location() === null ? undefined : DATABASE_VIOLATION,
       ),
     ),
-    refused(nodeFs, 'createReadStream', () => 'streamed a real file (`readFile` is simulated)'),
-    refused(nodeFs, 'createWriteStream', () => FILE),
-    ...CHILDREN.map((key) => refused(nodeChild, key, () => 'started a real process')),
+    forbid(nodeFs, 'createReadStream', () => 'streamed a real file (`readFile` is simulated)'),
+    forbid(nodeFs, 'createWriteStream', () => FILE_VIOLATION),
+    ...CHILD_PROCESS_FUNCTIONS.map((key) => forbid(nodeChild, key, () => 'started a real process')),
     ...[nodeHttp, nodeHttps].flatMap((module) => [
-      refused(module, 'request', () => SOCKET),
-      refused(module, 'get', () => SOCKET),
+      forbid(module, 'request', () => SOCKET_VIOLATION),
+      forbid(module, 'get', () => SOCKET_VIOLATION),
     ]),
-    refused(Socket.prototype, 'connect', () => SOCKET),
-    refused(nodeDgram, 'createSocket', () => SOCKET),
-    refused(nodeThreads, 'Worker', () => 'started a real thread'),
-    refused(process, 'dlopen', (given) => `loaded the native addon ${addonOf(given)}`),
+    forbid(Socket.prototype, 'connect', () => SOCKET_VIOLATION),
+    forbid(nodeDgram, 'createSocket', () => SOCKET_VIOLATION),
+    forbid(nodeThreads, 'Worker', () => 'started a real thread'),
+    forbid(process, 'dlopen', (args) => `loaded the native addon ${addonName(args)}`),
   ]
 }
 
-/** `r` and `rs`, or no bit that lets write. */
-function isForReading(flags: unknown): boolean {
+/** True for `r` and `rs`, and for numeric flags that do not allow writing. */
+function isReadOnly(flags: unknown): boolean {
   const { O_WRONLY, O_RDWR, O_CREAT, O_TRUNC } = nodeFs.constants
   if (typeof flags === 'string') return !/[wa+]/.test(flags)
   return (Number(flags ?? 0) & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) === 0
 }
 
-/** Functions and constructors alike, so a proxy. `what` says what was done, unless it may be done. */
-function refused<T extends object>(
+/**
+ * Patches a function or constructor so that it throws in a simulated process. `describe` returns
+ * the description of the violation, or `undefined` if the call is allowed.
+ */
+function forbid<T extends object>(
   target: T,
   key: keyof T & string,
-  what: (given: readonly unknown[], self?: unknown) => string | undefined,
+  describe: (args: readonly unknown[], self?: unknown) => string | undefined,
 ): Patch {
-  const refuse = (given: readonly unknown[], self?: unknown): void => {
-    const actor = currentActor()
-    const deed = actor instanceof Incarnation ? what(given, self) : undefined
-    if (actor === undefined || deed === undefined) return
-    const error = new Error(`the simulation refuses ${key}`)
-    actor.escaped(deed, error.stack)
+  const assertAllowed = (args: readonly unknown[], self?: unknown): void => {
+    const actor = currentExecutionContext()
+    const violation = actor instanceof Incarnation ? describe(args, self) : undefined
+    if (actor === undefined || violation === undefined) return
+    const error = new Error(`${key} is not allowed in a simulated process.`)
+    actor.onUnsimulatedIo(violation, error.stack)
     throw error
   }
   const value = new Proxy(target[key] as Callable, {
-    apply: (real, self, given): unknown => {
-      refuse(given, self)
-      return Reflect.apply(real, self, given)
+    apply: (real, self, args): unknown => {
+      assertAllowed(args, self)
+      return Reflect.apply(real, self, args)
     },
-    construct: (real, given, newTarget): object => {
-      refuse(given)
-      // What a constructor gives is an object, though its type does not say so.
-      return Reflect.construct(real, given, newTarget) as object
+    construct: (real, args, newTarget): object => {
+      assertAllowed(args)
+      // `Reflect.construct` returns an object, although its type does not say so.
+      return Reflect.construct(real, args, newTarget) as object
     },
   })
   return { target, key, value }
 }
 
-function addonOf(given: readonly unknown[]): string {
-  return String(given[1]).split('/').at(-1) ?? ''
+function addonName(args: readonly unknown[]): string {
+  return String(args[1]).split('/').at(-1) ?? ''
 }

@@ -1,7 +1,8 @@
 /**
- * Asks V8 where a function is defined. JavaScript itself cannot tell.
+ * Finds the source location of a function through the V8 inspector, since JavaScript does not
+ * expose it.
  */
-import { runAsNobody } from '../current-process.ts'
+import { runOutsideSimulation } from '../current-process.ts'
 
 /** The inspector can only reach a value through an expression, so the function is briefly a global. */
 const GLOBAL_NAME = 'holdfastInspectedFunction'
@@ -16,10 +17,13 @@ interface Properties {
 
 const definitions = new WeakMap<object, string | undefined>()
 
-/** The definition as `file:///srv/app.ts:12`; `undefined` for a native or bound function. */
-export function definitionOf(fn: object): string | undefined {
+/**
+ * Returns a location such as `file:///srv/app.ts:12`, or `undefined` for a native or bound
+ * function.
+ */
+export function findFunctionLocation(fn: object): string | undefined {
   if (!definitions.has(fn) && process.features.inspector) {
-    const definition = runAsNobody(() => inspect(fn))
+    const definition = runOutsideSimulation(() => inspect(fn))
     definitions.set(fn, definition)
   }
   return definitions.get(fn)

@@ -1,48 +1,44 @@
 /**
- * The globals that simulated code sees: they ask who runs and answer for that actor.
+ * Installs the patched globals, which behave according to the simulated process that calls them.
  *
- * Without an actor (the test runner, the user's own test) each of them is the real one, even while a
- * simulation runs. They are put in place for the time of a simulation only, and taken away after it.
+ * Outside a simulated process (in the test runner or the user's test), each global behaves like the
+ * real one, even while a simulation is running. The patches are installed only for the duration of
+ * a simulation.
  *
  * Invariants:
- *   G1. `installGlobals` is undone completely by what it returns.
- *   G2. No replaced function reads a clock, a timer or a random number of the machine for an actor.
+ *   G1. The function that `installGlobals` returns undoes every patch.
+ *   G2. No patched function gives a simulated process a real clock, timer or random number.
  *
- * Limit: whoever kept `Date` or `Date.now` in a variable before the simulation began still has the
- * real one. Running a seed twice shows it: the hashes differ.
+ * Limitation: code that stored `Date` or `Date.now` in a variable before the simulation started
+ * still has the real one. Running a seed twice reveals this, because the trace hashes differ.
  */
 import { syncBuiltinESMExports } from 'node:module'
 import { fetchPatches } from './fetch.ts'
-import { gatePatches } from './deterministic-io.ts'
+import { deterministicIoPatches } from './deterministic-io.ts'
 import { syncZlibPatches } from './sync-zlib.ts'
 import { processPatches } from './process.ts'
 import { randomPatches } from './random.ts'
-import { refusalPatches } from './forbidden-apis.ts'
+import { forbiddenApiPatches } from './forbidden-apis.ts'
 import { serverPatches } from './server.ts'
 import { timePatches } from './time.ts'
 import { timerPatches } from './timers.ts'
-import { unhandledPatch } from './unhandled.ts'
+import { installUnhandledErrorListeners } from './unhandled.ts'
+import type { Patch } from './patch.ts'
 
-/** One property that is replaced: by a value, or by what is said anew each time. */
-export type Patch = { readonly target: object; readonly key: string | symbol } & (
-  | { readonly value: unknown }
-  | { readonly get: () => unknown }
-)
-
-/** Replaces the globals. The result puts the real ones back. */
+/** Patches the globals and returns a function that restores them. */
 export function installGlobals(): () => void {
   const patches = [
     ...timePatches(),
     ...timerPatches(),
     ...randomPatches(),
     ...fetchPatches(),
-    ...gatePatches(),
+    ...deterministicIoPatches(),
     ...syncZlibPatches(),
-    ...refusalPatches(),
+    ...forbiddenApiPatches(),
     ...serverPatches(),
     ...processPatches(),
   ]
-  const restores = [...patches.map(replace), unhandledPatch()]
+  const restores = [...patches.map(applyPatch), installUnhandledErrorListeners()]
   syncBuiltinESMExports()
   return () => {
     for (const restore of restores.toReversed()) restore()
@@ -50,15 +46,15 @@ export function installGlobals(): () => void {
   }
 }
 
-function replace({ target, key, ...by }: Patch): () => void {
-  const before = Object.getOwnPropertyDescriptor(target, key)
+function applyPatch({ target, key, ...replacement }: Patch): () => void {
+  const original = Object.getOwnPropertyDescriptor(target, key)
   Object.defineProperty(target, key, {
     configurable: true,
-    enumerable: before?.enumerable ?? false,
-    ...('value' in by ? { ...by, writable: true } : by),
+    enumerable: original?.enumerable ?? false,
+    ...('value' in replacement ? { ...replacement, writable: true } : replacement),
   })
   return () => {
-    if (before === undefined) Reflect.deleteProperty(target, key)
-    else Object.defineProperty(target, key, before)
+    if (original === undefined) Reflect.deleteProperty(target, key)
+    else Object.defineProperty(target, key, original)
   }
 }

@@ -1,29 +1,29 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { WireResponse } from '../../../../holdfast/src/world/index.ts'
-import { listenerHandler, type NodeListener } from './listener.ts'
+import { adaptNodeListener, type NodeListener } from './listener.ts'
 
 /** Posts a body of three bytes. */
-async function asked(
+async function post(
   listener: NodeListener,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<WireResponse & { readonly text: string }> {
-  const answer = await listenerHandler(listener)({
+  const result = await adaptNodeListener(listener)({
     method: 'POST',
     path: '/',
     headers: {},
     readBody: () => new Uint8Array([1, 2, 3]),
     signal,
   })
-  return { ...answer, text: new TextDecoder().decode(answer.body) }
+  return { ...result, text: new TextDecoder().decode(result.body) }
 }
 
-test('headers arrive wherever they were given', async () => {
-  const early = await asked((_, response) => {
+test('headers from both `setHeader` and `writeHead` are returned', async () => {
+  const early = await post((_, response) => {
     response.setHeader('Set-Cookie', ['a=1', 'b=2'])
     response.end('done')
   })
-  const late = await asked((_, response) => {
+  const late = await post((_, response) => {
     response.writeHead(201, { Location: '/orders/1' }).end('done')
   })
 
@@ -31,8 +31,8 @@ test('headers arrive wherever they were given', async () => {
   assert.deepEqual([late.status, late.headers], [201, { location: '/orders/1' }])
 })
 
-test('the body is what was written, also if it should have gone in chunks', async () => {
-  const { text } = await asked((_, response) => {
+test('a chunked response body is returned without chunk framing', async () => {
+  const { text } = await post((_, response) => {
     response.writeHead(200, { 'Transfer-Encoding': 'chunked' })
     response.write('one ')
     response.end('two')
@@ -41,13 +41,13 @@ test('the body is what was written, also if it should have gone in chunks', asyn
   assert.equal(text, 'one two')
 })
 
-test('request and response close after the answer, once, whether or not the body was read', async () => {
-  for (const reads of [true, false]) {
+test('the request and response close once after the response ends, whether or not the body was read', async () => {
+  for (const readsBody of [true, false]) {
     const seen: string[] = []
-    await asked((request, response) => {
+    await post((request, response) => {
       request.on('close', () => seen.push('request'))
       response.on('close', () => seen.push(`response ${response.writableFinished}`))
-      if (reads) request.resume()
+      if (readsBody) request.resume()
       response.end()
     })
     await new Promise(setImmediate)
@@ -56,10 +56,10 @@ test('request and response close after the answer, once, whether or not the body
   }
 })
 
-test('they close once, too, if the caller leaves before the answer', async () => {
+test('the request and response close once if the caller disconnects before the response', async () => {
   const seen: string[] = []
   const caller = new AbortController()
-  await asked((request, response) => {
+  await post((request, response) => {
     request.on('close', () => seen.push('request'))
     response.on('close', () => {
       seen.push(`response ${response.writableFinished}`)
@@ -72,10 +72,10 @@ test('they close once, too, if the caller leaves before the answer', async () =>
   assert.deepEqual(seen, ['request', 'response false'])
 })
 
-test('a stream that stops when its reader leaves is over, though nobody ends it', async () => {
+test('a streamed response that is never ended completes when the caller disconnects', async () => {
   const seen: string[] = []
   const caller = new AbortController()
-  await asked((request, response) => {
+  await post((request, response) => {
     request.on('close', () => seen.push('request'))
     response.on('close', () => seen.push(`response ${response.writableFinished}`))
     response.writeHead(200, { 'Content-Type': 'text/event-stream' })
@@ -87,9 +87,9 @@ test('a stream that stops when its reader leaves is over, though nobody ends it'
   assert.deepEqual(seen, ['request', 'response false'])
 })
 
-test('so is one that begins only after its reader has left', async () => {
+test('a streamed response that starts after the caller has disconnected also completes', async () => {
   const caller = new AbortController()
-  const { status } = await asked(async (_, response) => {
+  const { status } = await post(async (_, response) => {
     caller.abort()
     await Promise.resolve()
     response.writeHead(200, { 'Content-Type': 'text/event-stream' })

@@ -1,52 +1,59 @@
 /**
- * A request of the simulated network, as a listener of `node:http` has it, and its answer back.
+ * Adapts a `node:http` request listener to the simulated network.
  *
- * Node's own `IncomingMessage` and `ServerResponse` do the work, over a socket that is none: what the
- * listener writes is kept, and its head read. So what Express and others rely on is all there.
+ * The listener receives Node's own `IncomingMessage` and `ServerResponse`, so everything that
+ * frameworks such as Express rely on is available. They are attached to a fake socket that buffers
+ * the output, from which the response is then parsed.
  *
- * Invariant: both emit `close` once, after the answer or when the caller leaves, as Node's do.
+ * Invariant: as in Node.js, both objects emit `close` once, after the response or when the caller
+ * disconnects.
  *
- * Limit: an answer is whole when it ends; whoever streams is read at the end.
+ * Limitation: a response is delivered only when it ends, so a streamed response arrives all at
+ * once.
  */
 import { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { IncomingRequest, WireHandler, WireResponse } from 'holdfast/internal'
 
-/** What `http.createServer` takes, and what an Express app is. */
+/** A request listener as accepted by `http.createServer`, such as an Express app. */
 export type NodeListener = (request: IncomingMessage, response: ServerResponse) => unknown
 
-/** Bodies that a plain service accepts at most, in bytes. */
+/** The maximum size of a request body that a program accepts, in bytes. */
 const BODY_BYTES_MAX = 16 * 1024 * 1024
 
-/** What the caller gets if the program destroys the connection: the simulation has no better word. */
-const DESTROYED: WireResponse = { status: 502, headers: {}, body: new Uint8Array() }
+/**
+ * The response that represents a connection destroyed by the program. A simulated handler cannot
+ * reset one.
+ */
+const DESTROYED_RESPONSE: WireResponse = { status: 502, headers: {}, body: new Uint8Array() }
 
-/** Headers about a connection that there is not. */
-const OF_CONNECTION = new Set(['connection', 'keep-alive', 'transfer-encoding'])
+/** Connection-level headers, which have no meaning on the simulated network. */
+const CONNECTION_HEADERS = new Set(['connection', 'keep-alive', 'transfer-encoding'])
 
-/** The listener, as the simulated network calls it. */
-export function listenerHandler(listener: NodeListener): WireHandler {
+/** Converts a listener to a handler for the simulated network. */
+export function adaptNodeListener(listener: NodeListener): WireHandler {
   return async (incoming) => {
-    const socket = new Written()
-    const request = await requestOf(incoming, socket)
-    const response = responseTo(request, socket)
-    // The caller left. The socket stays, so that the end of the work is seen even if nobody waits; but who
-    // begins to answer and does not end it streams, and nobody ends a stream whose reader left.
-    const left = (): void => {
+    const socket = new BufferingSocket()
+    const request = await createRequest(incoming, socket)
+    const response = createResponse(request, socket)
+    // When the caller disconnects, the socket stays open so that the end of the handler's work is
+    // still observed. The exception is a response that has started but not ended: it is a stream,
+    // and programs do not end a stream after the client has disconnected.
+    const onDisconnect = (): void => {
       if (!request.destroyed) request.emit('close')
       if (response.headersSent) return void socket.destroy()
       response.emit('close')
-      const begin = response.writeHead.bind(response) as (
-        ...given: readonly unknown[]
+      const realWriteHead = response.writeHead.bind(response) as (
+        ...args: readonly unknown[]
       ) => typeof response
-      const beginAndLeave = (...given: readonly unknown[]): typeof response => {
+      const writeHeadAndClose = (...args: readonly unknown[]): typeof response => {
         queueMicrotask(() => response.writableEnded || socket.destroy())
-        return begin(...given)
+        return realWriteHead(...args)
       }
-      Object.assign(response, { writeHead: beginAndLeave })
+      Object.assign(response, { writeHead: writeHeadAndClose })
     }
-    incoming.signal.addEventListener('abort', left, { once: true })
+    incoming.signal.addEventListener('abort', onDisconnect, { once: true })
     const finished = new Promise<void>((resolve) => {
       response.once('finish', resolve)
       socket.once('close', resolve)
@@ -54,17 +61,17 @@ export function listenerHandler(listener: NodeListener): WireHandler {
     void listener(request, response)
     await finished
     if (!incoming.signal.aborted) {
-      incoming.signal.removeEventListener('abort', left)
-      // To its end, since a request closes only then; the response does with its socket.
+      incoming.signal.removeEventListener('abort', onDisconnect)
+      // A request closes only after it is read to the end. The response closes with its socket.
       request.resume()
       socket.destroy()
     }
-    return response.writableFinished ? answerOf(response, socket.text) : DESTROYED
+    return response.writableFinished ? parseResponse(response, socket.text) : DESTROYED_RESPONSE
   }
 }
 
-/** Keeps what is written to it. */
-class Written extends Duplex {
+/** A fake socket that buffers everything written to it. */
+class BufferingSocket extends Duplex {
   readonly remoteAddress = '127.0.0.1'
   readonly encrypted = false
   readonly #chunks: Buffer[] = []
@@ -75,9 +82,9 @@ class Written extends Duplex {
 
   override _read(): void {}
 
-  override _write(chunk: Buffer, _encoding: BufferEncoding, written: () => void): void {
+  override _write(chunk: Buffer, _encoding: BufferEncoding, callback: () => void): void {
     this.#chunks.push(chunk)
-    written()
+    callback()
   }
 
   setTimeout(): this {
@@ -93,12 +100,12 @@ class Written extends Duplex {
   }
 }
 
-async function requestOf(incoming: IncomingRequest, socket: Written): Promise<IncomingMessage> {
+async function createRequest(incoming: IncomingRequest, socket: BufferingSocket): Promise<IncomingMessage> {
   const { method, path, readBody } = incoming
   const body = await readBody(BODY_BYTES_MAX)
   const length = body.length === 0 ? {} : { 'content-length': String(body.length) }
   const headers = { host: 'localhost', ...incoming.headers, ...length }
-  // A socket in all that a request asks of one.
+  // The fake socket implements every part of `Socket` that a request uses.
   const request = new IncomingMessage(socket as unknown as Socket)
   Object.assign(request, { method, url: path, httpVersion: '1.1', complete: true })
   Object.assign(request, { httpVersionMajor: 1, httpVersionMinor: 1 })
@@ -109,15 +116,15 @@ async function requestOf(incoming: IncomingRequest, socket: Written): Promise<In
   return request
 }
 
-function responseTo(request: IncomingMessage, socket: Written): ServerResponse {
+function createResponse(request: IncomingMessage, socket: BufferingSocket): ServerResponse {
   const response = new ServerResponse(request)
   response.useChunkedEncodingByDefault = false
   response.shouldKeepAlive = false
-  // Node would keep the text of the date for a second, by a real timer.
+  // Node.js would cache the `Date` header for a second, using a real timer.
   response.sendDate = false
-  // Nobody would take the frames off again that Node puts around chunks.
+  // The body is read directly from the buffer, so Node.js must not add chunk framing.
   Object.defineProperty(response, 'chunkedEncoding', { get: () => false, set: () => {} })
-  // As above.
+  // The fake socket implements every part of `Socket` that a response uses.
   response.assignSocket(socket as unknown as Socket)
   return response
 }
@@ -125,12 +132,15 @@ function responseTo(request: IncomingMessage, socket: Written): ServerResponse {
 const END_OF_LINE = '\r\n'
 const END_OF_HEAD = END_OF_LINE.repeat(2)
 
-/** What was written, as it would be read: some headers were given to `writeHead` alone. */
-function answerOf({ statusCode: status }: ServerResponse, text: Buffer): WireResponse {
+/**
+ * Parses the response from the socket's output, which also has the headers passed only to
+ * `writeHead`.
+ */
+function parseResponse({ statusCode: status }: ServerResponse, text: Buffer): WireResponse {
   const endOfHead = text.indexOf(END_OF_HEAD)
   const [, ...lines] = text.toString('latin1', 0, endOfHead).split(END_OF_LINE)
-  const headers = new Headers(lines.map((line) => pairOf(line)))
-  const names = [...headers.keys()].filter((name) => !OF_CONNECTION.has(name))
+  const headers = new Headers(lines.map((line) => parseHeaderLine(line)))
+  const names = [...headers.keys()].filter((name) => !CONNECTION_HEADERS.has(name))
   const body = text.subarray(endOfHead + END_OF_HEAD.length)
   return {
     status,
@@ -139,7 +149,7 @@ function answerOf({ statusCode: status }: ServerResponse, text: Buffer): WireRes
   }
 }
 
-function pairOf(line: string): [name: string, value: string] {
+function parseHeaderLine(line: string): [name: string, value: string] {
   const colon = line.indexOf(':')
   return [line.slice(0, colon), line.slice(colon + 1)]
 }

@@ -1,29 +1,31 @@
 /**
- * `process`, the console and `fetch`'s neighbours as a plain service sees them: its own process.
+ * Patches `process`, the console and stack traces so that each simulated program appears to have
+ * its own process.
  *
  * Invariants:
- *   O1. A plain service reads no variable of the machine's environment: only those that its scenario
- *       gives it.
- *   O2. `process.exit`, `process.abort` and a signal to itself end the simulated process, and no other,
- *       whatever it runs.
- *   O3. What a service prints stands in the trace, and nowhere else, even if its logger writes to the
- *       descriptors of the console by itself.
- *   O5. A machine has the name of its process, as a container has, and all processes have one number.
- *   O4. A stack, as a plain service reads it, is the same in each run and on each machine: programs put
- *       it into answers and logs.
+ *   O1. A program sees only the environment variables that its scenario gives it, and none of the
+ *       host's.
+ *   O2. `process.exit`, `process.abort` and a signal to the process's own ID end only the simulated
+ *       process, whatever kind of code it runs.
+ *   O3. A service's output goes only to the trace, even if its logger writes directly to the stdout
+ *       or stderr descriptor.
+ *   O4. A stack trace that a program reads is the same in every run and on every machine, because
+ *       programs put stack traces in responses and logs.
+ *   O5. As in a container, the host name is the name of the process, and all processes have the
+ *       same ID.
  */
 import nodeFs from 'node:fs'
 import nodeOs from 'node:os'
 import { format } from 'node:util'
-import { isOwn } from 'holdfast/internal'
-import { currentActor } from '../current-process.ts'
-import { currentHousehold } from '../programs/process-environment.ts'
+import { isFrameworkFrame } from 'holdfast/internal'
+import { currentExecutionContext } from '../current-process.ts'
+import { currentEnvironment } from '../programs/process-environment.ts'
 import { Incarnation } from '../process/process.ts'
-import type { Patch } from './install.ts'
 import { currentArgv, currentMainModule } from './modules.ts'
+import type { Patch } from './patch.ts'
 
-const LEVELS = ['log', 'info', 'warn', 'error', 'debug', 'trace'] as const
-const LISTENING = [
+const CONSOLE_METHODS = ['log', 'info', 'warn', 'error', 'debug', 'trace'] as const
+const LISTENER_METHODS = [
   'on',
   'once',
   'addListener',
@@ -35,105 +37,127 @@ const LISTENING = [
 
 const { pid: PID } = process
 const MAIN_MODULE: unknown = Reflect.get(process, 'mainModule')
-/** No process of Linux has as high a number: whoever gets to the real `kill` ends nobody. */
+/**
+ * Higher than any Linux process ID, so code that reaches the real `kill` with it cannot end a real
+ * process.
+ */
 const SIMULATED_PID = 4_194_305
 const { hostname } = nodeOs
 
-/** The name of the simulated machine on which this runs, if it is one. */
-function machine(): string | undefined {
-  const actor = currentActor()
+/** Returns the simulated host name, or `undefined` outside a simulated process. */
+function simulatedHostname(): string | undefined {
+  const actor = currentExecutionContext()
   return actor instanceof Incarnation ? actor.process.name : undefined
 }
 
-/** Longer lines are cut, in characters. */
+/** The length at which output lines are truncated, in characters. */
 const LINE_MAX = 500
 
-/** What is replaced, and by what. */
+/** Returns the patches for `process`, the console, the host name and stack traces. */
 export function processPatches(): readonly Patch[] {
   return [
-    { target: process, key: 'env', value: perProcess(process.env, () => currentHousehold()?.env) },
+    { target: process, key: 'env', value: perProcess(process.env, () => currentEnvironment()?.env) },
     { target: process, key: 'argv', value: perProcess(process.argv, currentArgv) },
     {
       target: process,
       key: 'mainModule',
-      get: () => (currentHousehold() === undefined ? MAIN_MODULE : currentMainModule()),
+      get: () => (currentEnvironment() === undefined ? MAIN_MODULE : currentMainModule()),
     },
-    { target: process, key: 'exit', value: ending('exit', ([code = 0]) => String(code)) },
-    { target: process, key: 'abort', value: ending('abort', () => '') },
-    { target: process, key: 'kill', value: ending('kill', signalled) },
-    { target: process, key: 'pid', get: () => (machine() === undefined ? PID : SIMULATED_PID) },
-    { target: nodeOs, key: 'hostname', value: () => machine() ?? hostname() },
+    { target: process, key: 'exit', value: wrapExit('exit', ([code = 0]) => String(code)) },
+    { target: process, key: 'abort', value: wrapExit('abort', () => '') },
+    { target: process, key: 'kill', value: wrapExit('kill', formatKillArgs) },
+    { target: process, key: 'pid', get: () => (simulatedHostname() === undefined ? PID : SIMULATED_PID) },
+    { target: nodeOs, key: 'hostname', value: () => simulatedHostname() ?? hostname() },
     { target: Error, key: 'prepareStackTrace', value: prepareStack },
-    ...LISTENING.map((key) => ({ target: process, key, value: deaf(key) })),
-    ...LEVELS.map((key) => ({ target: console, key, value: told(console[key].bind(console)) })),
-    { target: process.stdout, key: 'write', value: written(process.stdout) },
-    { target: process.stderr, key: 'write', value: written(process.stderr) },
-    { target: nodeFs, key: 'write', value: printing(nodeFs.write, heard) },
-    { target: nodeFs, key: 'writeSync', value: printing(nodeFs.writeSync, (length) => length) },
+    ...LISTENER_METHODS.map((key) => ({ target: process, key, value: ignoreListeners(key) })),
+    ...CONSOLE_METHODS.map((key) => ({ target: console, key, value: wrapConsoleMethod(console[key].bind(console)) })),
+    { target: process.stdout, key: 'write', value: wrapStreamWrite(process.stdout) },
+    { target: process.stderr, key: 'write', value: wrapStreamWrite(process.stderr) },
+    { target: nodeFs, key: 'write', value: wrapDescriptorWrite(nodeFs.write, completeWrite) },
+    { target: nodeFs, key: 'writeSync', value: wrapDescriptorWrite(nodeFs.writeSync, (length) => length) },
   ]
 }
 
 /** A proxy for the running process's own object. A getter would miss `import { env } from 'node:process'`. */
 function perProcess<T extends object>(real: T, own: () => T | undefined): T {
-  const here = (): T => own() ?? real
+  const current = (): T => own() ?? real
   return new Proxy(real, {
-    get: (_, name) => Reflect.get(here(), name),
-    set: (_, name, value) => Reflect.set(here(), name, value),
-    has: (_, name) => Reflect.has(here(), name),
-    deleteProperty: (_, name) => Reflect.deleteProperty(here(), name),
-    ownKeys: () => Reflect.ownKeys(here()),
-    getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(here(), name),
+    get: (_, name) => Reflect.get(current(), name),
+    set: (_, name, value) => Reflect.set(current(), name, value),
+    has: (_, name) => Reflect.has(current(), name),
+    deleteProperty: (_, name) => Reflect.deleteProperty(current(), name),
+    ownKeys: () => Reflect.ownKeys(current()),
+    getOwnPropertyDescriptor: (_, name) => Reflect.getOwnPropertyDescriptor(current(), name),
   })
 }
 
-/** A function that ends the process. `words` says with what; if it says nothing, this call does not. */
-function ending(
+/**
+ * Wraps a function that ends the process. `formatArgs` returns the arguments to show in the trace,
+ * or `undefined` if the call should go to the real function.
+ */
+function wrapExit(
   key: 'exit' | 'abort' | 'kill',
-  words: (given: readonly unknown[]) => string | undefined,
+  formatArgs: (args: readonly unknown[]) => string | undefined,
 ): unknown {
   const real: unknown = process[key].bind(process)
-  return (...given: readonly unknown[]) => {
-    const actor = currentActor()
-    const said = actor instanceof Incarnation ? words(given) : undefined
-    // With an argument, even `undefined`, Node forgets `process.exitCode`.
-    if (!(actor instanceof Incarnation) || said === undefined)
-      return Reflect.apply(real as () => unknown, process, given)
-    const call = `process.${key}(${said})`
+  return (...args: readonly unknown[]) => {
+    const actor = currentExecutionContext()
+    const argsText = actor instanceof Incarnation ? formatArgs(args) : undefined
+    // The arguments are forwarded exactly: with any argument, even `undefined`, Node.js ignores
+    // `process.exitCode`.
+    if (!(actor instanceof Incarnation) || argsText === undefined)
+      return Reflect.apply(real as () => unknown, process, args)
+    const call = `process.${key}(${argsText})`
     actor.exit(call)
-    // Nothing may run after it, and nobody hears what the dead throw.
+    // Throwing stops the code after the call. Errors from a dead incarnation are ignored.
     throw new Error(call)
   }
 }
 
-/** Signal 0 only asks whether somebody lives. */
-function signalled([id, signal = 'SIGTERM']: readonly unknown[]): string | undefined {
-  const isItself = id === PID || id === SIMULATED_PID
-  return isItself && signal !== 0 ? `process.pid, ${String(signal)}` : undefined
+/**
+ * Formats the arguments of a `kill` aimed at the process itself. Signal 0 only tests whether a
+ * process exists.
+ */
+function formatKillArgs([id, signal = 'SIGTERM']: readonly unknown[]): string | undefined {
+  const isOwnPid = id === PID || id === SIMULATED_PID
+  return isOwnPid && signal !== 0 ? `process.pid, ${String(signal)}` : undefined
 }
 
-/** The text that Node makes of a stack, less what only this machine and this run have. */
+/**
+ * Formats a stack trace as Node.js does. For programs, it omits everything specific to the machine
+ * or the run.
+ */
 function prepareStack(error: Error, frames: readonly { toString(): string }[]): string {
   const lines = frames.map((frame) => `    at ${frame.toString()}`)
-  if (currentHousehold() === undefined) return [String(error), ...lines].join('\n')
-  const text = [String(error), ...lines.filter((line) => !isOwn(line))].join('\n')
-  return text.replaceAll(PACKAGE, '/node_modules/').replaceAll(TAGGED, 'file://$1')
+  if (currentEnvironment() === undefined) return [String(error), ...lines].join('\n')
+  const text = [String(error), ...lines.filter((line) => !isFrameworkFrame(line))].join('\n')
+  return text.replaceAll(PACKAGE_PATH, '/node_modules/').replaceAll(TAGGED_URL, 'file://$1')
 }
 
-/** Where packages lie, and a module of the user's, of whose path two parts stay. */
-const PACKAGE = /(?:file:\/\/)?\/[^\s()]*\/node_modules\//g
-const TAGGED = /file:\/\/[^\s()?]*?((?:\/[^/\s()?]+){1,2})\?holdfast=\d+/g
+/**
+ * These match the path to `node_modules`, and a user module's URL, of which the last two segments
+ * are kept.
+ */
+const PACKAGE_PATH = /(?:file:\/\/)?\/[^\s()]*\/node_modules\//g
+const TAGGED_URL = /file:\/\/[^\s()?]*?((?:\/[^/\s()?]+){1,2})\?holdfast=\d+/g
 
-/** Signals and warnings of the machine are not for plain services: what ends them is a crash. */
-function deaf(key: (typeof LISTENING)[number]): unknown {
+/**
+ * Ignores a program's listeners, since the host's signals and warnings are not meant for it.
+ * Programs end by crashing.
+ */
+function ignoreListeners(key: (typeof LISTENER_METHODS)[number]): unknown {
   const real: unknown = process[key].bind(process)
-  return (...given: readonly unknown[]) =>
-    currentHousehold() === undefined
-      ? Reflect.apply(real as () => unknown, process, given)
+  return (...args: readonly unknown[]) =>
+    currentEnvironment() === undefined
+      ? Reflect.apply(real as () => unknown, process, args)
       : process
 }
 
-/** One line of the trace. Loggers write of themselves what they read when they were loaded, whoever uses them now. */
-function lineOf(text: string): string {
+/**
+ * Converts output to a trace line. Loggers cache the process ID and host name when loaded, so both
+ * are normalized.
+ */
+function toTraceLine(text: string): string {
   const [line = ''] = text.split('\n', 1)
   return line
     .replace(/"pid":\d+/, `"pid":${SIMULATED_PID}`)
@@ -141,63 +165,69 @@ function lineOf(text: string): string {
     .slice(0, LINE_MAX)
 }
 
-function told(real: (...given: unknown[]) => void): (...given: unknown[]) => void {
-  return (...given) => {
-    const actor = currentActor()
-    if (actor?.said(lineOf(format(...given))) !== true) real(...given)
+function wrapConsoleMethod(real: (...args: unknown[]) => void): (...args: unknown[]) => void {
+  return (...args) => {
+    const actor = currentExecutionContext()
+    if (actor?.captureOutput(toTraceLine(format(...args))) !== true) real(...args)
   }
 }
 
-function written(stream: NodeJS.WriteStream): unknown {
-  const real = stream.write.bind(stream) as (...given: readonly unknown[]) => boolean
-  return (...given: readonly unknown[]) => {
-    if (currentActor()?.said(lineOf(String(given[0]))) !== true) return real(...given)
-    answerLater(given)
+function wrapStreamWrite(stream: NodeJS.WriteStream): unknown {
+  const real = stream.write.bind(stream) as (...args: readonly unknown[]) => boolean
+  return (...args: readonly unknown[]) => {
+    if (currentExecutionContext()?.captureOutput(toTraceLine(String(args[0]))) !== true) return real(...args)
+    queueCallback(args)
     return true
   }
 }
 
-/** Answers whoever gave a function to hear of it. */
-function answerLater(given: readonly unknown[], ...answer: readonly unknown[]): void {
-  const done = given.findLast((each) => typeof each === 'function')
-  if (done !== undefined) queueMicrotask(() => Reflect.apply(done, undefined, answer))
+/** Calls the callback among the arguments, if there is one, in a microtask. */
+function queueCallback(args: readonly unknown[], ...results: readonly unknown[]): void {
+  const callback = args.findLast((each) => typeof each === 'function')
+  if (callback !== undefined) queueMicrotask(() => Reflect.apply(callback, undefined, results))
 }
 
-/** What `fs.write` says once it has written. */
-function heard(length: number, given: readonly unknown[]): void {
-  answerLater(given, null, length, given[1])
+/** Calls the callback of `fs.write` with the result of a successful write. */
+function completeWrite(length: number, args: readonly unknown[]): void {
+  queueCallback(args, null, length, args[1])
 }
 
-/** A function that writes to a descriptor. Others read more of it than its call, so a proxy. */
-function printing<Real extends (...given: never[]) => unknown>(
+/**
+ * Wraps a function that writes to a descriptor. A proxy preserves the other properties of the
+ * function.
+ */
+function wrapDescriptorWrite<Real extends (...args: never[]) => unknown>(
   real: Real,
-  answer: (length: number, given: readonly unknown[]) => unknown,
+  complete: (length: number, args: readonly unknown[]) => unknown,
 ): Real {
   return new Proxy(real, {
-    apply: (_, self, given: readonly unknown[]): unknown => {
-      const length = printed(given)
-      return length === undefined ? Reflect.apply(real, self, given) : answer(length, given)
+    apply: (_, self, args: readonly unknown[]): unknown => {
+      const length = captureWrite(args)
+      return length === undefined ? Reflect.apply(real, self, args) : complete(length, args)
     },
   })
 }
 
 /** The descriptors of stdout and stderr. */
-const CONSOLE: ReadonlySet<unknown> = new Set([1, 2])
+const CONSOLE_DESCRIPTORS: ReadonlySet<unknown> = new Set([1, 2])
 const { writeSync } = nodeFs
 
-/** Says what an actor writes to the console, and how many bytes it was; nothing if it goes elsewhere. */
-function printed([descriptor, ...what]: readonly unknown[]): number | undefined {
-  const actor = currentActor()
-  if (actor === undefined || !CONSOLE.has(descriptor)) return undefined
-  const bytes = bytesOf(what)
-  if (!actor.said(lineOf(bytes.toString()))) writeSync(Number(descriptor), bytes)
+/**
+ * Captures a simulated write to stdout or stderr and returns its length in bytes. Returns
+ * `undefined` for other writes.
+ */
+function captureWrite([descriptor, ...writeArgs]: readonly unknown[]): number | undefined {
+  const actor = currentExecutionContext()
+  if (actor === undefined || !CONSOLE_DESCRIPTORS.has(descriptor)) return undefined
+  const bytes = toBuffer(writeArgs)
+  if (!actor.captureOutput(toTraceLine(bytes.toString()))) writeSync(Number(descriptor), bytes)
   return bytes.length
 }
 
-/** A text, or a part of some bytes. */
-function bytesOf([what, from, length]: readonly unknown[]): Buffer {
-  if (!ArrayBuffer.isView(what)) return Buffer.from(String(what))
+/** Returns the bytes that the arguments of `fs.write` select: a string, or a slice of a buffer. */
+function toBuffer([data, from, length]: readonly unknown[]): Buffer {
+  if (!ArrayBuffer.isView(data)) return Buffer.from(String(data))
   const start = typeof from === 'number' ? from : 0
   const end = typeof length === 'number' ? start + length : undefined
-  return Buffer.from(what.buffer, what.byteOffset, what.byteLength).subarray(start, end)
+  return Buffer.from(data.buffer, data.byteOffset, data.byteLength).subarray(start, end)
 }

@@ -1,9 +1,10 @@
 /**
- * Randomness from the seed, for code that asks JavaScript, WebCrypto or node:crypto for it.
+ * Patches `Math.random`, Web Crypto and `node:crypto` so that random values are derived from the
+ * seed.
  */
 import nodeCrypto from 'node:crypto'
-import { type Actor, currentActor } from '../current-process.ts'
-import type { Patch } from './install.ts'
+import { type ExecutionContext, currentExecutionContext } from '../current-process.ts'
+import type { Patch } from './patch.ts'
 
 const real = {
   random: Math.random,
@@ -14,9 +15,9 @@ const real = {
   randomInt: nodeCrypto.randomInt,
 }
 
-type Answered<T> = (error: null, value: T) => void
+type Callback<T> = (error: null, value: T) => void
 
-/** What is replaced, and by what. */
+/** Returns the patches for every source of randomness. */
 export function randomPatches(): readonly Patch[] {
   return [
     { target: Math, key: 'random', value: random },
@@ -30,19 +31,19 @@ export function randomPatches(): readonly Patch[] {
 }
 
 function random(): number {
-  return currentActor()?.world.random.float() ?? real.random()
+  return currentExecutionContext()?.world.random.float() ?? real.random()
 }
 
 function getRandomValues<T extends NodeJS.TypedArray>(array: T): T {
-  const actor = currentActor()
-  // The real function wants an integer array over plain memory, and says so itself if it is not.
+  const actor = currentExecutionContext()
+  // The real function requires an integer array over unshared memory, and validates that itself.
   if (actor === undefined) return real.getRandomValues(array as never)
   fill(actor, array)
   return array
 }
 
 function randomUUID(): string {
-  const actor = currentActor()
+  const actor = currentExecutionContext()
   if (actor === undefined) return real.randomUUID()
   const bytes = Buffer.from(actor.world.random.bytes(16))
   bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40
@@ -55,20 +56,20 @@ function randomUUID(): string {
     .join('-')
 }
 
-function randomBytes(size: number, answered?: Answered<Buffer>): Buffer | void {
-  const actor = currentActor()
+function randomBytes(size: number, callback?: Callback<Buffer>): Buffer | void {
+  const actor = currentExecutionContext()
   if (actor === undefined) {
-    return answered === undefined
+    return callback === undefined
       ? real.randomBytes(size)
-      : real.randomBytes(size, answered as never)
+      : real.randomBytes(size, callback as never)
   }
   const bytes = Buffer.from(actor.world.random.bytes(size))
-  if (answered === undefined) return bytes
-  actor.programTimers.after(0, () => answered(null, bytes))
+  if (callback === undefined) return bytes
+  actor.programTimers.after(0, () => callback(null, bytes))
 }
 
 function randomFillSync<T extends NodeJS.ArrayBufferView>(array: T, offset = 0, size?: number): T {
-  const actor = currentActor()
+  const actor = currentExecutionContext()
   if (actor === undefined) {
     return size === undefined
       ? real.randomFillSync(array, offset)
@@ -78,19 +79,19 @@ function randomFillSync<T extends NodeJS.ArrayBufferView>(array: T, offset = 0, 
   return array
 }
 
-function randomInt(...given: readonly (number | Answered<number> | undefined)[]): number | void {
-  const actor = currentActor()
-  if (actor === undefined) return Reflect.apply(real.randomInt, undefined, given)
-  const numbers = given.filter((each) => typeof each === 'number')
+function randomInt(...args: readonly (number | Callback<number> | undefined)[]): number | void {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return Reflect.apply(real.randomInt, undefined, args)
+  const numbers = args.filter((each) => typeof each === 'number')
   const [min, max] =
     numbers.length === 1 ? [0, numbers[0] ?? 0] : [numbers[0] ?? 0, numbers[1] ?? 0]
   const value = min + Math.floor(actor.world.random.float() * (max - min))
-  const answered = given.find((each) => typeof each === 'function')
-  if (answered === undefined) return value
-  actor.programTimers.after(0, () => answered(null, value))
+  const callback = args.find((each) => typeof each === 'function')
+  if (callback === undefined) return value
+  actor.programTimers.after(0, () => callback(null, value))
 }
 
-function fill(actor: Actor, view: NodeJS.ArrayBufferView, offset = 0, size?: number): void {
+function fill(actor: ExecutionContext, view: NodeJS.ArrayBufferView, offset = 0, size?: number): void {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
   const end = size === undefined ? bytes.length : offset + size
   bytes.set(actor.world.random.bytes(end - offset), offset)

@@ -1,17 +1,22 @@
 /**
- * The fence: names every real resource that simulated code creates, with the line that did it.
+ * Reports every real asynchronous resource that simulated code creates, with the source line that
+ * created it.
  *
- * A real timer, socket, file or thread answers at a moment that no seed decides. Node tells of each
- * one through async_hooks, at no measurable cost while promises are left out.
+ * A real timer, socket, file or thread completes at a time that the seed does not control. Node.js
+ * reports each of them through `async_hooks`, which has no measurable cost as long as promises are
+ * not tracked.
  *
- * Limit: what has no such resource (a captured `Date.now`, a module-level cache) is not seen here, but
- * by running a seed twice; what is over at once is refused in `forbidden-apis.ts`.
+ * Limitation: nondeterminism without such a resource (a captured `Date.now`, a module-level cache)
+ * is found only by running a seed twice. Synchronous I/O is blocked in `forbidden-apis.ts`.
  */
 import { AsyncResource, createHook } from 'node:async_hooks'
-import { currentActor } from '../current-process.ts'
+import { currentExecutionContext } from '../current-process.ts'
 
-/** Resources that end with the present turn of the event loop, so that order is not in danger. */
-const HARMLESS = new Set([
+/**
+ * Resources that complete within the current event-loop iteration and therefore cannot affect
+ * ordering.
+ */
+const HARMLESS_TYPES = new Set([
   'TickObject',
   'Microtask',
   'PROMISE',
@@ -19,43 +24,44 @@ const HARMLESS = new Set([
   'BLOBREADER',
 ])
 
-/** What Node calls a resource, and what somebody did who has one; the first that fits. */
-const WORDS: readonly (readonly [RegExp, string])[] = [
-  [/^(?:Timeout|Immediate)$/, 'started a real timer (kept from before the simulation)'],
+/** Maps Node.js resource types to descriptions of the violation. The first match applies. */
+const DESCRIPTIONS: readonly (readonly [RegExp, string])[] = [
+  [/^(?:Timeout|Immediate)$/, 'started a real timer (using a function captured before the simulation)'],
   [/^(?:TCP|PIPE|UDP|TLS|HTTP|QUIC)/, 'opened a real socket'],
-  [/^(?:GETADDRINFO|GETNAMEINFO|QUERYWRAP|DNSCHANNEL)/, 'asked a real name server'],
-  [/^(?:FS|FILEHANDLE|STATWATCHER|DIRHANDLE)/, 'reached for a real file'],
+  [/^(?:GETADDRINFO|GETNAMEINFO|QUERYWRAP|DNSCHANNEL)/, 'made a real DNS query'],
+  [/^(?:FS|FILEHANDLE|STATWATCHER|DIRHANDLE)/, 'accessed a real file'],
   [/^(?:WORKER|MESSAGEPORT)/, 'started a real thread or a channel to one'],
   [/^PROCESSWRAP/, 'started a real process'],
   [/^(?:TTY|WRITE|SHUTDOWN)/, 'wrote to a real stream'],
-  [/^SIGNALWRAP/, 'waits for a real signal'],
+  [/^SIGNALWRAP/, 'listened for a real signal'],
 ]
 
-/** Watches from now on. The result ends it. */
-export function watchEscapes(): () => void {
+/** Starts detecting real I/O and returns a function that stops it. */
+export function installRealIoDetector(): () => void {
   const hook = createHook({
     trackPromises: false,
     init(_id: number, type: string, _trigger: number, resource: object) {
-      // What a library makes by itself only carries its context; it has no moment of its own.
-      if (HARMLESS.has(type) || resource instanceof AsyncResource) return
-      currentActor()?.escaped(`${wordsFor(type)} (${type})`, deepStack())
+      // An `AsyncResource` created by a library only carries context. It does not schedule
+      // anything.
+      if (HARMLESS_TYPES.has(type) || resource instanceof AsyncResource) return
+      currentExecutionContext()?.onUnsimulatedIo(`${describeResource(type)} (${type})`, captureDeepStack())
     },
   })
   hook.enable()
   return () => hook.disable()
 }
 
-/** Lines of Node's own lie above the user's. */
+/** The stack must be deep enough to reach the user's code below the internal frames of Node.js. */
 const FRAMES_MAX = 60
 
-function deepStack(): string | undefined {
-  const before = Error.stackTraceLimit
+function captureDeepStack(): string | undefined {
+  const originalLimit = Error.stackTraceLimit
   Error.stackTraceLimit = FRAMES_MAX
-  const { stack } = new Error('an escape')
-  Error.stackTraceLimit = before
+  const { stack } = new Error('Unsimulated I/O')
+  Error.stackTraceLimit = originalLimit
   return stack
 }
 
-function wordsFor(type: string): string {
-  return WORDS.find(([names]) => names.test(type))?.[1] ?? 'did real work'
+function describeResource(type: string): string {
+  return DESCRIPTIONS.find(([pattern]) => pattern.test(type))?.[1] ?? 'used a real asynchronous resource'
 }

@@ -1,41 +1,41 @@
 /**
- * `http.createServer` for plain services: a server that listens on the simulated network.
+ * Patches `http.createServer` so that a program's server listens on the simulated network.
  */
 import { EventEmitter } from 'node:events'
 import nodeHttp from 'node:http'
 import type { AddressInfo } from 'node:net'
 import {
-  currentHousehold,
-  type Household,
-  type Listening,
+  currentEnvironment,
+  type ProcessEnvironment,
+  type OpenPort,
 } from '../programs/process-environment.ts'
-import { listenerHandler, type NodeListener } from './listener.ts'
-import type { Patch } from './install.ts'
+import { adaptNodeListener, type NodeListener } from './listener.ts'
+import type { Patch } from './patch.ts'
 
 const { createServer: realCreateServer, Server: RealServer } = nodeHttp
 
-/** What is replaced, and by what. */
+/** Returns the patches for `http.createServer` and `http.Server`. */
 export function serverPatches(): readonly Patch[] {
   return [
     { target: nodeHttp, key: 'createServer', value: createServer },
-    { target: nodeHttp, key: 'Server', value: server() },
+    { target: nodeHttp, key: 'Server', value: wrapServerClass() },
   ]
 }
 
-function createServer(...given: readonly unknown[]): unknown {
-  const household = currentHousehold()
-  if (household === undefined) return Reflect.apply(realCreateServer, nodeHttp, given)
-  return new SimulatedServer(household, given.find(isListener))
+function createServer(...args: readonly unknown[]): unknown {
+  const environment = currentEnvironment()
+  if (environment === undefined) return Reflect.apply(realCreateServer, nodeHttp, args)
+  return new SimulatedServer(environment, args.find(isListener))
 }
 
-/** A constructor, so a proxy. */
-function server(): typeof RealServer {
+/** Wraps the `Server` constructor in a proxy that creates simulated servers for programs. */
+function wrapServerClass(): typeof RealServer {
   return new Proxy(RealServer, {
-    construct: (target, given, newTarget): object => {
-      const household = currentHousehold()
-      if (household !== undefined) return new SimulatedServer(household, given.find(isListener))
-      const real: unknown = Reflect.construct(target, given, newTarget)
-      // Reflect.construct of a class gives an object, though its type does not say so.
+    construct: (target, args, newTarget): object => {
+      const environment = currentEnvironment()
+      if (environment !== undefined) return new SimulatedServer(environment, args.find(isListener))
+      const real: unknown = Reflect.construct(target, args, newTarget)
+      // `Reflect.construct` returns an object, although its type does not say so.
       return real as object
     },
   })
@@ -52,32 +52,32 @@ class SimulatedServer extends EventEmitter {
   keepAliveTimeout = 5_000
   headersTimeout = 60_000
   requestTimeout = 300_000
-  readonly #household: Household
-  #open: Listening | undefined
+  readonly #environment: ProcessEnvironment
+  #openPort: OpenPort | undefined
 
-  constructor(household: Household, listener: NodeListener | undefined) {
+  constructor(environment: ProcessEnvironment, listener: NodeListener | undefined) {
     super()
-    this.#household = household
+    this.#environment = environment
     if (listener !== undefined) this.on('request', listener)
   }
 
-  listen(...given: readonly unknown[]): this {
-    const onListening = given.find((each) => typeof each === 'function')
+  listen(...args: readonly unknown[]): this {
+    const onListening = args.find((each) => typeof each === 'function')
     if (onListening !== undefined)
       this.once('listening', () => Reflect.apply(onListening, this, []))
-    void this.#listen(portOf(given[0]))
+    void this.#listen(parsePort(args[0]))
     return this
   }
 
   close(onClose?: (error?: Error) => void): this {
     if (onClose !== undefined) this.once('close', onClose)
     this.listening = false
-    void this.#open?.close().then(() => this.emit('close'))
+    void this.#openPort?.close().then(() => this.emit('close'))
     return this
   }
 
   address(): AddressInfo | null {
-    const port = this.#open?.port
+    const port = this.#openPort?.port
     return port === undefined ? null : { port, address: '::', family: 'IPv6' }
   }
 
@@ -98,13 +98,13 @@ class SimulatedServer extends EventEmitter {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#open?.close()
+    await this.#openPort?.close()
   }
 
   async #listen(port: number): Promise<void> {
-    const handler = listenerHandler((request, response) => this.emit('request', request, response))
+    const handler = adaptNodeListener((request, response) => this.emit('request', request, response))
     try {
-      this.#open = await this.#household.listen(port, handler)
+      this.#openPort = await this.#environment.listen(port, handler)
       this.listening = true
       this.emit('listening')
     } catch (error) {
@@ -113,9 +113,12 @@ class SimulatedServer extends EventEmitter {
   }
 }
 
-/** `listen(3000)`, `listen('3000')`, `listen({ port: 3000 })`; anything else asks for any port. */
-function portOf(wanted: unknown): number {
-  if (typeof wanted === 'object' && wanted !== null && 'port' in wanted) return portOf(wanted.port)
-  const port = Number(wanted)
+/**
+ * Parses `listen(3000)`, `listen('3000')` or `listen({ port: 3000 })`. Anything else means any free
+ * port.
+ */
+function parsePort(requested: unknown): number {
+  if (typeof requested === 'object' && requested !== null && 'port' in requested) return parsePort(requested.port)
+  const port = Number(requested)
   return Number.isInteger(port) && port > 0 ? port : 0
 }

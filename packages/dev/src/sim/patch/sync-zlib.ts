@@ -5,8 +5,8 @@
  * as real I/O. They therefore run outside the simulated process.
  */
 import nodeZlib from 'node:zlib'
-import { runAsNobody } from '../current-process.ts'
-import type { Patch } from './install.ts'
+import { runOutsideSimulation } from '../current-process.ts'
+import type { Patch } from './patch.ts'
 
 const FUNCTIONS = [
   'gzipSync',
@@ -25,7 +25,7 @@ export function syncZlibPatches(): readonly Patch[] {
   return FUNCTIONS.map((key) => {
     const real = nodeZlib[key]
     const value = (...args: readonly unknown[]): unknown =>
-      runAsNobody((): unknown => Reflect.apply(real, nodeZlib, args))
+      runOutsideSimulation((): unknown => Reflect.apply(real, nodeZlib, args))
     return { target: nodeZlib, key, value }
   })
 }

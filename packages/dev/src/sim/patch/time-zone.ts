@@ -1,19 +1,21 @@
 /**
- * The time zone of the simulated world: UTC, as that of most servers.
+ * Sets the time zone to UTC during a simulation, as on most servers.
  *
- * `pg` sends and reads dates in the zone of its process, so that what a `date` column holds would depend on
- * where the machine stands. The variable `TZ` moves the whole machine process while a simulation runs.
+ * `pg` serializes and parses dates in the local time zone, so the value of a `date` column would
+ * otherwise depend on the machine. The `TZ` variable affects the whole host process while the
+ * simulation runs.
  *
- * Limit: in a worker thread the variable is a copy, and the zone stays that of the machine process.
+ * Limitation: a worker thread has only a copy of the environment, so it keeps the time zone of the
+ * host process.
  */
 
-/** Moves the machine process there. The result brings it back. */
-export function moveToUtc(): () => void {
+/** Switches the host process to UTC and returns a function that restores the previous time zone. */
+export function switchToUtc(): () => void {
   const { env } = process
-  const before = env['TZ']
+  const original = env['TZ']
   env['TZ'] = 'UTC'
   return () => {
-    if (before === undefined) delete env['TZ']
-    else env['TZ'] = before
+    if (original === undefined) delete env['TZ']
+    else env['TZ'] = original
   }
 }

@@ -1,8 +1,9 @@
 /**
- * `Date` and `performance` by the clock of whoever asks.
+ * Patches `Date`, `performance.now` and the `process` clocks to read the calling process's
+ * simulated clock.
  */
-import { currentActor } from '../current-process.ts'
-import type { Patch } from './install.ts'
+import { currentExecutionContext } from '../current-process.ts'
+import type { Patch } from './patch.ts'
 
 const RealDate = globalThis.Date
 const realNow = RealDate.now
@@ -10,14 +11,17 @@ const realPerformanceNow = performance.now.bind(performance)
 const realUptime = process.uptime.bind(process)
 const realHrtime = process.hrtime
 
-/** Readings of one clock at one instant after which the reader is waiting for time to pass. */
+/**
+ * The number of clock reads at one simulated instant after which the code is assumed to be
+ * busy-waiting.
+ */
 const READINGS_MAX = 2_000_000
 
-/** What is replaced, and by what. */
+/** Returns the patches for every clock. */
 export function timePatches(): readonly Patch[] {
   return [
     { target: globalThis, key: 'Date', value: simulatedDate() },
-    // Whoever kept the real `Date` still finds this function on it.
+    // This covers code that holds a reference to the real `Date`.
     { target: RealDate, key: 'now', value: now },
     { target: performance, key: 'now', value: monotonic },
     { target: process, key: 'hrtime', value: Object.assign(hrtime, { bigint: hrtimeBigint }) },
@@ -28,53 +32,56 @@ export function timePatches(): readonly Patch[] {
 let readAtMs = -1
 let readings = 0
 
-/** Time stands still while code runs, so code that waits for it without an await would never end. */
-function guarded(monotonicMs: number): number {
+/**
+ * Simulated time does not pass while code runs, so a busy-wait would never end. This turns it into
+ * an error.
+ */
+function detectBusyWait(monotonicMs: number): number {
   readings = monotonicMs === readAtMs ? readings + 1 : 0
   readAtMs = monotonicMs
   if (readings <= READINGS_MAX) return monotonicMs
   readings = 0
-  throw new Error(`the clock was read ${READINGS_MAX} times at one instant: wait with a timer`)
+  throw new Error(`The clock was read ${READINGS_MAX} times without time passing. Use a timer instead of busy-waiting.`)
 }
 
 function now(): number {
-  const actor = currentActor()
+  const actor = currentExecutionContext()
   if (actor === undefined) return realNow()
-  guarded(actor.world.clock.monotonicMs())
+  detectBusyWait(actor.world.clock.monotonicMs())
   return Math.floor(actor.world.clock.wallMs())
 }
 
 function monotonic(): number {
-  const actor = currentActor()
+  const actor = currentExecutionContext()
   if (actor === undefined) return realPerformanceNow()
-  return guarded(actor.world.clock.monotonicMs())
+  return detectBusyWait(actor.world.clock.monotonicMs())
 }
 
-/** A function and a constructor at once, so a proxy: `Date()` gives a text, `new Date()` a moment. */
+/** Uses a proxy because `Date` is both a function, which returns a string, and a constructor. */
 function simulatedDate(): DateConstructor {
   return new Proxy(RealDate, {
     apply: () => new RealDate(now()).toString(),
-    construct: (target, given, newTarget): object => {
-      const moment: unknown = Reflect.construct(
+    construct: (target, args, newTarget): object => {
+      const date: unknown = Reflect.construct(
         target,
-        given.length === 0 ? [now()] : given,
+        args.length === 0 ? [now()] : args,
         newTarget,
       )
-      // Reflect.construct of a class gives an object, though its type does not say so.
-      return moment as object
+      // `Reflect.construct` returns an object, although its type does not say so.
+      return date as object
     },
   })
 }
 
-function hrtime(before?: [number, number]): [number, number] {
-  if (currentActor() === undefined) return realHrtime(before)
-  const [seconds, nanos] = before ?? [0, 0]
-  const sinceNs = nowNs() - BigInt(seconds) * 1_000_000_000n - BigInt(nanos)
-  return [Number(sinceNs / 1_000_000_000n), Number(sinceNs % 1_000_000_000n)]
+function hrtime(previous?: [number, number]): [number, number] {
+  if (currentExecutionContext() === undefined) return realHrtime(previous)
+  const [seconds, nanos] = previous ?? [0, 0]
+  const elapsedNs = nowNs() - BigInt(seconds) * 1_000_000_000n - BigInt(nanos)
+  return [Number(elapsedNs / 1_000_000_000n), Number(elapsedNs % 1_000_000_000n)]
 }
 
 function hrtimeBigint(): bigint {
-  return currentActor() === undefined ? realHrtime.bigint() : nowNs()
+  return currentExecutionContext() === undefined ? realHrtime.bigint() : nowNs()
 }
 
 function nowNs(): bigint {
@@ -82,5 +89,5 @@ function nowNs(): bigint {
 }
 
 function uptime(): number {
-  return currentActor() === undefined ? realUptime() : monotonic() / 1_000
+  return currentExecutionContext() === undefined ? realUptime() : monotonic() / 1_000
 }

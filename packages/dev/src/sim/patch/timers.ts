@@ -1,13 +1,13 @@
 /**
- * Timers in virtual time, for code that uses Node's own.
+ * Patches the Node.js timer APIs to use simulated time.
  */
 import nodeTimers from 'node:timers'
 import nodeTimersPromises from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { type Actor, currentActor, never } from '../current-process.ts'
-import type { Patch } from './install.ts'
+import { type ExecutionContext, currentExecutionContext, never } from '../current-process.ts'
+import type { Patch } from './patch.ts'
 
-type Run = (...given: unknown[]) => void
+type Callback = (...args: unknown[]) => void
 type Clear = (timer: unknown) => void
 
 const real = {
@@ -18,51 +18,54 @@ const real = {
   clearInterval: globalThis.clearInterval,
   clearImmediate: globalThis.clearImmediate,
   delay: nodeTimersPromises.setTimeout,
-  turn: nodeTimersPromises.setImmediate,
-  ticks: nodeTimersPromises.setInterval,
+  immediatePromise: nodeTimersPromises.setImmediate,
+  intervalIterator: nodeTimersPromises.setInterval,
   wait: nodeTimersPromises.scheduler.wait.bind(nodeTimersPromises.scheduler),
-  makeWay: nodeTimersPromises.scheduler.yield.bind(nodeTimersPromises.scheduler),
-  signalAfter: AbortSignal.timeout.bind(AbortSignal),
+  schedulerYield: nodeTimersPromises.scheduler.yield.bind(nodeTimersPromises.scheduler),
+  timeoutSignal: AbortSignal.timeout.bind(AbortSignal),
 }
 
-/** Longer delays overflow in Node and fire at once; so do they here. */
+/** As in Node.js, a longer delay overflows and the timer fires after 1 ms. */
 const DELAY_MS_MAX = 2_147_483_647
 
-/** What is replaced, and by what. */
+/** Returns the patches for every timer API. */
 export function timerPatches(): readonly Patch[] {
-  // Whatever is cleared and not ours came from the real function of the same name.
-  const replaced: Readonly<Record<string, unknown>> = {
+  // The casts are safe: a timer that is not simulated came from the corresponding real function.
+  const replacements: Readonly<Record<string, unknown>> = {
     setTimeout: Object.assign(timeout, { [promisify.custom]: delay }),
     setInterval: interval,
-    setImmediate: Object.assign(immediate, { [promisify.custom]: turn }),
+    setImmediate: Object.assign(immediate, { [promisify.custom]: immediatePromise }),
     clearTimeout: clear(real.clearTimeout as Clear),
     clearInterval: clear(real.clearInterval as Clear),
     clearImmediate: clear(real.clearImmediate as Clear),
   }
   return [
-    ...Object.entries(replaced).flatMap(([key, value]) => [
+    ...Object.entries(replacements).flatMap(([key, value]) => [
       { target: globalThis, key, value },
       { target: nodeTimers, key, value },
     ]),
     { target: nodeTimersPromises, key: 'setTimeout', value: delay },
-    { target: nodeTimersPromises, key: 'setImmediate', value: turn },
-    { target: nodeTimersPromises, key: 'setInterval', value: ticks },
+    { target: nodeTimersPromises, key: 'setImmediate', value: immediatePromise },
+    { target: nodeTimersPromises, key: 'setInterval', value: intervalIterator },
     { target: nodeTimersPromises.scheduler, key: 'wait', value: wait },
-    { target: nodeTimersPromises.scheduler, key: 'yield', value: makeWay },
-    { target: AbortSignal, key: 'timeout', value: signalAfter },
+    { target: nodeTimersPromises.scheduler, key: 'yield', value: schedulerYield },
+    { target: AbortSignal, key: 'timeout', value: timeoutSignal },
   ]
 }
 
-/** What `setTimeout` gives in the simulation: the part of Node's `Timeout` that programs use. */
+/**
+ * The result of `setTimeout` in a simulation. It implements the parts of `Timeout` that programs
+ * use.
+ */
 class SimulatedTimer {
-  readonly #actor: Actor
+  readonly #actor: ExecutionContext
   readonly #delayMs: number
   readonly #isRepeated: boolean
   readonly #run: () => void
   #cancel: () => void = () => {}
 
-  constructor(actor: Actor, wanted: unknown, isRepeated: boolean, run: () => void) {
-    const delayMs = Math.trunc(Number(wanted))
+  constructor(actor: ExecutionContext, requestedMs: unknown, isRepeated: boolean, run: () => void) {
+    const delayMs = Math.trunc(Number(requestedMs))
     this.#actor = actor
     this.#delayMs = delayMs >= 1 && delayMs <= DELAY_MS_MAX ? delayMs : 1
     this.#isRepeated = isRepeated
@@ -109,23 +112,23 @@ class SimulatedTimer {
   }
 }
 
-function timeout(run: Run, delayMs?: number, ...given: unknown[]): unknown {
-  const actor = currentActor()
-  if (actor === undefined) return real.setTimeout(run, delayMs, ...given)
-  return new SimulatedTimer(actor, delayMs, false, () => run(...given))
+function timeout(run: Callback, delayMs?: number, ...args: unknown[]): unknown {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return real.setTimeout(run, delayMs, ...args)
+  return new SimulatedTimer(actor, delayMs, false, () => run(...args))
 }
 
-function interval(run: Run, delayMs?: number, ...given: unknown[]): unknown {
-  const actor = currentActor()
-  if (actor === undefined) return real.setInterval(run, delayMs, ...given)
-  return new SimulatedTimer(actor, delayMs, true, () => run(...given))
+function interval(run: Callback, delayMs?: number, ...args: unknown[]): unknown {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return real.setInterval(run, delayMs, ...args)
+  return new SimulatedTimer(actor, delayMs, true, () => run(...args))
 }
 
-function immediate(run: Run, ...given: unknown[]): unknown {
-  const actor = currentActor()
-  if (actor === undefined) return real.setImmediate(run, ...given)
-  const clearIt = actor.programTimers.after(0, () => run(...given))
-  return { clear: clearIt, ref: () => undefined, unref: () => undefined, hasRef: () => true }
+function immediate(run: Callback, ...args: unknown[]): unknown {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return real.setImmediate(run, ...args)
+  const cancel = actor.programTimers.after(0, () => run(...args))
+  return { clear: cancel, ref: () => undefined, unref: () => undefined, hasRef: () => true }
 }
 
 function clear(realClear: Clear): Clear {
@@ -144,70 +147,70 @@ async function delay<T>(
   value?: T,
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<T> {
-  const actor = currentActor()
+  const actor = currentExecutionContext()
   if (actor === undefined) return real.delay(delayMs, value, options)
   if (actor.isDead) return never()
   const { signal } = options
   await new Promise<void>((resolve, reject) => {
-    if (signal?.aborted) return reject(aborted(signal))
+    if (signal?.aborted) return reject(createAbortError(signal))
     const timer = new SimulatedTimer(actor, delayMs, false, () => resolve())
     const onAbort = (): void => {
       timer.clear()
-      reject(signal && aborted(signal))
+      reject(signal && createAbortError(signal))
     }
     signal?.addEventListener('abort', onAbort, { once: true })
   })
-  // As in Node: without a value the result is undefined, whatever T says.
+  // As in Node.js, the result is `undefined` if no value was passed, regardless of `T`.
   return value as T
 }
 
-async function turn<T>(value?: T): Promise<T> {
-  const actor = currentActor()
-  if (actor === undefined) return real.turn(value)
+async function immediatePromise<T>(value?: T): Promise<T> {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return real.immediatePromise(value)
   if (actor.isDead) return never()
   await new Promise<void>((resolve) => actor.programTimers.after(0, resolve))
-  // As in Node: without a value the result is undefined, whatever T says.
+  // As in Node.js, the result is `undefined` if no value was passed, regardless of `T`.
   return value as T
 }
 
-function ticks<T>(
+function intervalIterator<T>(
   delayMs?: number,
   value?: T,
   options: { readonly signal?: AbortSignal } = {},
 ): AsyncIterable<T> {
-  if (currentActor() === undefined) return real.ticks(delayMs, value, options)
-  return each(delayMs, value, options)
+  if (currentExecutionContext() === undefined) return real.intervalIterator(delayMs, value, options)
+  return generateTicks(delayMs, value, options)
 }
 
-async function* each<T>(
+async function* generateTicks<T>(
   delayMs: number | undefined,
   value: T | undefined,
   options: { readonly signal?: AbortSignal },
 ): AsyncGenerator<T> {
-  // oxlint-disable-next-line no-await-in-loop -- one tick after another; whoever reads decides how many.
+  // oxlint-disable-next-line no-await-in-loop -- ticks are sequential, and the consumer decides when to stop.
   for (;;) yield delay<T>(delayMs, value, options)
 }
 
 async function wait(delayMs: number, options?: { readonly signal?: AbortSignal }): Promise<void> {
-  if (currentActor() === undefined) return real.wait(delayMs, options)
+  if (currentExecutionContext() === undefined) return real.wait(delayMs, options)
   await delay(delayMs, undefined, options)
 }
 
-async function makeWay(): Promise<void> {
-  if (currentActor() === undefined) return real.makeWay()
-  await turn()
+async function schedulerYield(): Promise<void> {
+  if (currentExecutionContext() === undefined) return real.schedulerYield()
+  await immediatePromise()
 }
 
-function aborted({ reason }: AbortSignal): Error {
+function createAbortError({ reason }: AbortSignal): Error {
   return Object.assign(new Error('The operation was aborted', { cause: reason }), {
     name: 'AbortError',
     code: 'ABORT_ERR',
   })
 }
 
-function signalAfter(delayMs: number): AbortSignal {
-  const actor = currentActor()
-  if (actor === undefined) return real.signalAfter(delayMs)
+function timeoutSignal(delayMs: number): AbortSignal {
+  const actor = currentExecutionContext()
+  if (actor === undefined) return real.timeoutSignal(delayMs)
   const controller = new AbortController()
   const reason = new DOMException('The operation was aborted due to timeout', 'TimeoutError')
   actor.programTimers.after(delayMs, () => controller.abort(reason))

@@ -1,29 +1,32 @@
 /**
- * Errors that nobody caught, told to the process they happened in.
+ * Routes uncaught exceptions and unhandled rejections to the simulated process in which they
+ * occurred.
  *
- * Node asks once for the whole machine process. While a simulation runs we answer first: an error with
- * an actor kills that actor's incarnation, one without goes to whoever listened before.
+ * Node.js has one set of listeners for the whole host process, so the simulator replaces them while
+ * it runs. An error in a simulated process crashes that incarnation. Any other error goes to the
+ * original listeners.
  */
-import { currentActor } from '../current-process.ts'
+import { currentExecutionContext } from '../current-process.ts'
 
 const EVENTS = ['unhandledRejection', 'uncaughtException'] as const
 
-/** Takes the listeners' place. The result gives it back. */
-export function unhandledPatch(): () => void {
+/** Replaces the listeners and returns a function that restores them. */
+export function installUnhandledErrorListeners(): () => void {
   const restores = EVENTS.map((event) => {
-    // Node's listeners of both events take the error first, and are called with whatever we get.
-    const before = process.listeners(event as 'uncaughtException')
+    // The cast is safe: listeners for both events take the error first, and all arguments are
+    // forwarded.
+    const originals = process.listeners(event as 'uncaughtException')
     const listener = (error: Error, ...rest: unknown[]): void => {
-      const actor = currentActor()
-      if (actor !== undefined) return actor.failed(error)
-      if (before.length === 0) throw error
-      for (const each of before) Reflect.apply(each, process, [error, ...rest])
+      const actor = currentExecutionContext()
+      if (actor !== undefined) return actor.onUncaughtError(error)
+      if (originals.length === 0) throw error
+      for (const each of originals) Reflect.apply(each, process, [error, ...rest])
     }
     process.removeAllListeners(event)
     process.on(event as 'uncaughtException', listener)
     return () => {
       process.removeListener(event, listener)
-      for (const each of before) process.on(event as 'uncaughtException', each)
+      for (const each of originals) process.on(event as 'uncaughtException', each)
     }
   })
   return () => {

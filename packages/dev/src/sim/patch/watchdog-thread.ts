@@ -9,10 +9,13 @@ import { Session } from 'node:inspector/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 
-/** CPU time without a turn of the event loop after which the stack is inspected, in ms. */
+/** The CPU time without an event-loop iteration after which the stack is inspected, in ms. */
 export const CPU_MS_MAX = 4_000
 
-/** CPU time without a turn of the event loop that any code may use, including a SQL statement, in ms. */
+/**
+ * The CPU time that any code, including a SQL statement, may use without an event-loop iteration,
+ * in ms.
+ */
 export const BUSY_CPU_MS_MAX = 60_000
 
 /** How long the simulation may wait while other code in the process keeps using the CPU, in ms. */
@@ -22,15 +25,15 @@ export const WAIT_MS_MAX = 120_000
 export const IDLE_MS_MAX = 10_000
 
 /** The interval of heartbeats and of samples, in ms. */
-export const LOOK_MS = 500
+export const SAMPLE_INTERVAL_MS = 500
 
 /** The key of the global function that receives the paused stack. */
 export const STALLED = 'holdfast.stalled'
 
-/** Positions in the shared counters. */
+/** Indexes into the shared counters. */
 export const SLOT = { waits: 0, beats: 1, isDebugged: 2, length: 3 } as const
 
-/** What the thread is started with. */
+/** The data with which the thread is started. */
 export interface WatchdogData {
   readonly counters: Int32Array
   /** One counter, which changes whenever the simulation advances. */
@@ -67,16 +70,16 @@ const STDERR = 2
 const { holdfastWatchdog: data }: { readonly holdfastWatchdog?: WatchdogData } = workerData ?? {}
 
 async function watch(shared: WatchdogData): Promise<void> {
-  const alarms = new Alarms(shared)
+  const alarms = new AlarmSender(shared)
   for (;;) {
     Atomics.wait(shared.counters, SLOT.waits, 0)
     // oxlint-disable-next-line no-await-in-loop -- samples are sequential.
-    await untilProgress(shared, alarms)
+    await sampleUntilProgress(shared, alarms)
   }
 }
 
 /** Samples until the simulation advances, and raises an alarm if it does not. */
-async function untilProgress(shared: WatchdogData, alarms: Alarms): Promise<void> {
+async function sampleUntilProgress(shared: WatchdogData, alarms: AlarmSender): Promise<void> {
   const { counters } = shared
   const progress = Atomics.load(shared.progress, 0)
   const startCpuMs = cpuMs()
@@ -85,7 +88,7 @@ async function untilProgress(shared: WatchdogData, alarms: Alarms): Promise<void
   let waitedMs = 0
   /* oxlint-disable no-await-in-loop -- samples are sequential. */
   for (;;) {
-    await sleep(LOOK_MS)
+    await sleep(SAMPLE_INTERVAL_MS)
     if (Atomics.load(shared.progress, 0) !== progress) return
     if (Atomics.load(counters, SLOT.waits) === 0) return
     if (Atomics.load(counters, SLOT.isDebugged) === 1) return
@@ -96,20 +99,20 @@ async function untilProgress(shared: WatchdogData, alarms: Alarms): Promise<void
     // Samples are counted instead of elapsed time, so time in which the process was suspended does not count.
     if (!isWaitingForMachine()) {
       idle.samples += 1
-      waitedMs += LOOK_MS
+      waitedMs += SAMPLE_INTERVAL_MS
     }
     if (now - idle.cpuMs > IDLE_CPU_MS) idle = { samples: 0, cpuMs: now }
 
-    if (idle.samples * LOOK_MS >= IDLE_MS_MAX) {
-      if (beat.age === 0) return alarms.waiting({ reason: 'idle', progress })
-      if (beat.age * LOOK_MS >= IDLE_MS_MAX) return alarms.blocked({ reason: 'idle', progress })
+    if (idle.samples * SAMPLE_INTERVAL_MS >= IDLE_MS_MAX) {
+      if (beat.age === 0) return alarms.reportStalledWait({ reason: 'idle', progress })
+      if (beat.age * SAMPLE_INTERVAL_MS >= IDLE_MS_MAX) return alarms.reportBlockedThread({ reason: 'idle', progress })
     } else if (now - beat.cpuMs >= BUSY_CPU_MS_MAX) {
-      return alarms.blocked({ reason: 'busy', progress })
+      return alarms.reportBlockedThread({ reason: 'busy', progress })
     } else if (now - beat.cpuMs >= (beat.pauses + 1) * CPU_MS_MAX) {
       beat.pauses += 1
       await alarms.pause({ cause: beat.pauses * CPU_MS_MAX, progress, beats: beat.count })
     } else if (beat.age === 0 && Math.max(waitedMs, now - startCpuMs) >= WAIT_MS_MAX) {
-      return alarms.waiting({ reason: 'busy', progress })
+      return alarms.reportStalledWait({ reason: 'busy', progress })
     }
   }
   /* oxlint-enable no-await-in-loop */
@@ -139,31 +142,31 @@ export function describeBlocked(reason: Alarm['reason']): string {
     : `has used ${BUSY_CPU_MS_MAX / 1_000} s of CPU time in one function or SQL statement`
 }
 
-/** The ways to reach the simulation's thread. */
-class Alarms {
+/** Delivers alarms to the simulation's thread. */
+class AlarmSender {
   readonly #data: WatchdogData
 
-  constructor(given: WatchdogData) {
-    this.#data = given
+  constructor(workerInput: WatchdogData) {
+    this.#data = workerInput
   }
 
-  /** The event loop still turns, so the wait can be rejected. */
-  waiting(alarm: Alarm): void {
+  /** The event loop is still running, so the wait can be rejected. */
+  reportStalledWait(alarm: Alarm): void {
     // oxlint-disable-next-line require-post-message-target-origin -- this is not a window.
     parentPort?.postMessage(alarm)
   }
 
   /** Ends the process: from the simulation's thread if that can be paused, and otherwise with a signal. */
-  async blocked({ reason, progress }: Alarm): Promise<void> {
+  async reportBlockedThread({ reason, progress }: Alarm): Promise<void> {
     const { counters, activity } = this.#data
     const beats = Atomics.load(counters, SLOT.beats)
     await this.pause({ cause: reason, progress, beats })
     if (Atomics.load(this.#data.progress, 0) !== progress) return
     if (Atomics.load(counters, SLOT.beats) !== beats) return
-    const doing = Buffer.from(activity).toString().replaceAll('\0', '')
+    const activityText = Buffer.from(activity).toString().replaceAll('\0', '')
     writeSync(
       STDERR,
-      `HF_SIM_STALLED  the simulation ${describeBlocked(reason)} while waiting for ${doing}. ` +
+      `HF_SIM_STALLED  the simulation ${describeBlocked(reason)} while waiting for ${activityText}. ` +
         'Look for a synchronous read of standard input or of a pipe, or for an endless loop.\n',
     )
     process.kill(process.pid, 'SIGKILL')
@@ -173,13 +176,13 @@ class Alarms {
   async pause(request: PauseRequest): Promise<void> {
     if (!this.#data.canPause) return
     const state = { isDone: false }
-    const done = callPaused(request).finally(() => {
+    const done = inspectMainThread(request).finally(() => {
       state.isDone = true
     })
     for (let samples = 0; samples < PAUSE_SAMPLES_MAX && !state.isDone;) {
       const before = cpuMs()
       // oxlint-disable-next-line no-await-in-loop -- samples are sequential.
-      await Promise.race([done, sleep(LOOK_MS)])
+      await Promise.race([done, sleep(SAMPLE_INTERVAL_MS)])
       // A thread that is only waiting for a CPU will respond. One that runs native code may never.
       if (!isWaitingForMachine() || cpuMs() - before > IDLE_CPU_MS / 10) samples += 1
     }
@@ -192,7 +195,7 @@ interface Frame {
 }
 
 /** Pauses the main thread, calls `STALLED` there with its stack, and resumes it if the call returns. */
-async function callPaused(request: PauseRequest): Promise<void> {
+async function inspectMainThread(request: PauseRequest): Promise<void> {
   const session = new Session()
   session.connectToMainThread()
   const urls = new Map<string, string>()
@@ -205,8 +208,8 @@ async function callPaused(request: PauseRequest): Promise<void> {
   const lines = frames.map(
     ({ location }) => `at ${urls.get(location.scriptId)}:${location.lineNumber + 1}`,
   )
-  const given = JSON.stringify([lines.join('\n'), request])
-  const expression = `globalThis[Symbol.for('${STALLED}')]?.(...${given})`
+  const args = JSON.stringify([lines.join('\n'), request])
+  const expression = `globalThis[Symbol.for('${STALLED}')]?.(...${args})`
   const [{ callFrameId } = { callFrameId: '' }] = frames
   await session.post('Debugger.evaluateOnCallFrame', { callFrameId, expression })
   session.disconnect()

@@ -1,32 +1,33 @@
 /**
  * Watchdog: turns a simulation that no longer advances into an error.
  *
- * Simulated time stands still while code runs and while the simulator waits for real work, so no simulated
- * deadline can end either. A second thread (`watchdog-thread.ts`) watches a progress counter instead.
+ * Simulated time does not pass while code runs or while the simulator waits for real work, so no
+ * simulated deadline can interrupt either. A second thread (`watchdog-thread.ts`) watches a
+ * progress counter instead.
  *
  * Invariants:
- *   W1. A slow, overloaded or suspended machine causes no alarm: the limits are in CPU time, or in samples
- *       during which the process had nothing to run.
- *   W2. A simulated process may use `CPU_MS_MAX` without awaiting, and `LOADING_TIMES` as much while its
- *       modules load. All other code may use `BUSY_CPU_MS_MAX`.
- *   W3. A stalled wait rejects. If the thread never returns to the event loop, nothing can be rejected, so
- *       the stall is reported and the process exits with a non-zero status.
+ *   W1. A slow, overloaded or suspended machine causes no alarm: the limits are in CPU time, or in
+ *       samples during which the process had nothing to run.
+ *   W2. A simulated process may use `CPU_MS_MAX` without awaiting, and `LOADING_FACTOR` times as
+ *       much while its modules load. All other code may use `BUSY_CPU_MS_MAX`.
+ *   W3. A stalled wait rejects. If the thread never returns to the event loop, nothing can be
+ *       rejected, so the stall is reported and the process exits with a non-zero status.
  *   W4. Nothing is watched outside of `watchWait`, or while a debugger can attach.
  */
 import { closeSync, openSync, writeSync } from 'node:fs'
 import { url as inspectorUrl } from 'node:inspector'
 import { devNull } from 'node:os'
 import { isMainThread, Worker } from 'node:worker_threads'
-import { HoldfastError, placeOf } from 'holdfast/internal'
-import { runAsNobody } from '../current-process.ts'
-import { stalledAt } from '../process/stalled.ts'
+import { HoldfastError, findUserLocation } from 'holdfast/internal'
+import { runOutsideSimulation } from '../current-process.ts'
+import { findStalledProcess } from '../process/stalled.ts'
 import { progress } from '../real-timers.ts'
 import {
   type Alarm,
   CPU_MS_MAX,
   describeBlocked,
   IDLE_MS_MAX,
-  LOOK_MS,
+  SAMPLE_INTERVAL_MS,
   type PauseRequest,
   SLOT,
   STALLED,
@@ -35,7 +36,7 @@ import {
 } from './watchdog-thread.ts'
 
 const STDERR = 2
-const LOADING_TIMES = 5
+const LOADING_FACTOR = 5
 const EXIT_GRACE_MS = 2_000
 const ACTIVITY_BYTES_MAX = 512
 
@@ -48,7 +49,7 @@ const THREAD = new URL(
 const { setInterval, clearInterval, setTimeout } = globalThis
 
 interface Wait {
-  readonly what: string
+  readonly description: string
   readonly reject: (error: HoldfastError) => void
 }
 
@@ -70,13 +71,13 @@ export function onFatalStall(report: (error: HoldfastError) => void): void {
 }
 
 /**
- * Runs `work` under the watchdog. `what` completes the phrase "waiting for".
+ * Runs `work` under the watchdog. `description` completes the phrase "waiting for".
  *
  * @throws HF_SIM_STALLED (effect none) if neither `work` finishes nor the simulation advances.
  */
-export async function watchWait<T>(what: string, work: () => Promise<T>): Promise<T> {
+export async function watchWait<T>(description: string, work: () => Promise<T>): Promise<T> {
   const { promise: stalled, reject } = Promise.withResolvers<never>()
-  const wait = { what, reject }
+  const wait = { description, reject }
   if (waits.length === 0) start()
   waits.push(wait)
   publish()
@@ -110,7 +111,7 @@ function start(): void {
   }
   beat()
   // The timer also keeps the process alive, so a promise that nothing can resolve is reported too.
-  heartbeat = setInterval(beat, LOOK_MS)
+  heartbeat = setInterval(beat, SAMPLE_INTERVAL_MS)
 }
 
 function beat(): void {
@@ -120,7 +121,7 @@ function beat(): void {
 
 /** Shares the current waits with the thread, which has to describe them if this thread is blocked. */
 function publish(): void {
-  activity.fill(0).set(Buffer.from(waits.at(-1)?.what ?? '').subarray(0, ACTIVITY_BYTES_MAX))
+  activity.fill(0).set(Buffer.from(waits.at(-1)?.description ?? '').subarray(0, ACTIVITY_BYTES_MAX))
   Atomics.store(counters, SLOT.waits, waits.length)
   Atomics.add(progress, 0, 1)
   Atomics.notify(counters, SLOT.waits)
@@ -130,30 +131,30 @@ function rejectWait(alarm: Alarm): void {
   const wait = waits.at(-1)
   if (wait === undefined || alarm.progress !== Atomics.load(progress, 0)) return
   hasStalled = true
-  const how =
+  const condition =
     alarm.reason === 'idle'
       ? `has been idle for ${IDLE_MS_MAX / 1_000} s`
       : `has not advanced for ${WAIT_MS_MAX / 1_000} s`
   wait.reject(
     new HoldfastError('HF_SIM_STALLED', {
-      detail: `the simulation ${how} while waiting for ${wait.what}`,
+      detail: `the simulation ${condition} while waiting for ${wait.description}`,
       fix: 'Remove the wait, or make sure that it ends without input from outside the simulation.',
     }),
   )
 }
 
 /** Called while this thread is paused. */
-function inspectStack(stack: string, { cause, ...then }: PauseRequest): void {
+function inspectStack(stack: string, { cause, ...atRequest }: PauseRequest): void {
   // Pausing takes time, and the slow code may have finished meanwhile.
   if (
-    then.progress !== Atomics.load(progress, 0) ||
-    then.beats !== Atomics.load(counters, SLOT.beats)
+    atRequest.progress !== Atomics.load(progress, 0) ||
+    atRequest.beats !== Atomics.load(counters, SLOT.beats)
   )
     return
   const error = typeof cause === 'number' ? loopError(stack, cause) : blockedError(stack, cause)
   if (error === undefined) return
   // Inside a simulated process, `process.exit` would only restart that process.
-  runAsNobody(() => {
+  runOutsideSimulation(() => {
     hasStalled = true
     process.exitCode = 1
     reportFatal(error)
@@ -166,24 +167,24 @@ function inspectStack(stack: string, { cause, ...then }: PauseRequest): void {
 }
 
 function loopError(stack: string, cpuMs: number): HoldfastError | undefined {
-  const found = stalledAt(stack)
+  const found = findStalledProcess(stack)
   const isLoading = stack.includes('at node:internal/modules/')
-  if (found === undefined || (isLoading && cpuMs < LOADING_TIMES * CPU_MS_MAX)) return undefined
-  const { who, place, seed } = found
+  if (found === undefined || (isLoading && cpuMs < LOADING_FACTOR * CPU_MS_MAX)) return undefined
+  const { processName, location, seed } = found
   return new HoldfastError('HF_SIM_STALLED', {
-    detail: `${who} has run for ${cpuMs / 1_000} s of CPU time without awaiting anything at ${place} (seed ${seed})`,
+    detail: `${processName} has run for ${cpuMs / 1_000} s of CPU time without awaiting anything at ${location} (seed ${seed})`,
   })
 }
 
 function blockedError(stack: string, reason: Alarm['reason']): HoldfastError | undefined {
   const wait = waits.at(-1)
   if (wait === undefined) return undefined
-  const who = stalledAt(stack)?.who ?? 'the simulation'
+  const processName = findStalledProcess(stack)?.processName ?? 'the simulation'
   // A line inside the database engine would not help.
-  const place = placeOf(stack.replaceAll(/^.*\/node_modules\/@electric-sql\/.*$/gm, ''))
-  const at = place === undefined ? '' : ` at ${place}`
+  const location = findUserLocation(stack.replaceAll(/^.*\/node_modules\/@electric-sql\/.*$/gm, ''))
+  const at = location === undefined ? '' : ` at ${location}`
   return new HoldfastError('HF_SIM_STALLED', {
-    detail: `${who} ${describeBlocked(reason)}${at}, while waiting for ${wait.what}`,
+    detail: `${processName} ${describeBlocked(reason)}${at}, while waiting for ${wait.description}`,
     fix: 'Remove the blocking call, or end the loop. Simulated time does not pass while code runs.',
   })
 }

@@ -1,73 +1,82 @@
 /**
- * What work costs, so that a service can have more of it than it can do.
+ * CPU model: assigns a CPU cost to requests and handlers, so that a simulated service can be
+ * overloaded.
  *
- * Intuition: an event takes no time, so a simulated process could serve a million requests in an
- * instant, and nothing would ever be overloaded. A process with a price has one processor: a request
- * that is taken in and a handler that runs occupy it for a while, and whatever else happens to the
- * process meanwhile stands in line, as in the event loop of Node.
+ * Simulated events take no time, so a process could otherwise serve any number of requests
+ * instantly. A process with a CPU cost has one CPU. Accepting a request and running a handler each
+ * occupy it for a while, and the process's other events queue in the meantime, as in the Node.js
+ * event loop.
  *
  * Invariants:
- *   C1. Work that costs nothing takes no time, and changes no run.
- *   C2. A process does one piece of work at a time, and what waits for it is done in its order.
+ *   C1. Work with no cost takes no time and does not change a run.
+ *   C2. A process does one piece of work at a time, and queued work runs in order.
  */
 import { durationMs, type Duration, type Handler, type Service } from 'holdfast/internal'
 
-/** What a service's work costs, in time of its processor. One duration is the cost of a handler. */
+/** The CPU time that a service's work takes. A single duration is the cost of a handler. */
 export type Cost =
   | Duration
   | {
-      /** To take a request in, whatever becomes of it. @defaultValue a twentieth of a handler */
+      /**
+       * The cost of accepting a request, even if it is then rejected. @defaultValue 5% of `handler`
+       */
       readonly request?: Duration
-      /** One run of a handler: of a command, a query or an event. A plain service has none. */
+      /**
+       * The cost of running one command, query or event handler. An unmodified program pays it once
+       * per request.
+       */
       readonly handler: Duration
     }
 
-/** The same in microseconds. */
-export interface Price {
+/** A CPU cost in microseconds. */
+export interface CpuCost {
   readonly requestUs: number
   readonly handlerUs: number
 }
 
-/** Work that takes no time. */
-export const FREE: Price = { requestUs: 0, handlerUs: 0 }
-
-/** What is refused is parsed, and not much more: the overload study (ADR 0009) measured a twentieth. */
-const REQUEST_SHARE = 0.05
+/** The cost of work that takes no time. */
+export const ZERO_CPU_COST: CpuCost = { requestUs: 0, handlerUs: 0 }
 
 /**
- * The price of a declared service. For a plain one, whose handlers nobody can see, a request costs
- * both.
+ * A rejected request is only parsed. The overload study (ADR 0009) measured this at 5% of a
+ * handler.
  */
-export function priceOf(cost: Cost | undefined, kind: 'declared' | 'plain'): Price {
-  if (cost === undefined) return FREE
+const REQUEST_COST_RATIO = 0.05
+
+/**
+ * Converts a cost to microseconds. The simulator cannot see the handlers of an unmodified program,
+ * so each of its requests is charged both costs.
+ */
+export function resolveCpuCost(cost: Cost | undefined, kind: 'service' | 'program'): CpuCost {
+  if (cost === undefined) return ZERO_CPU_COST
   const { handler, request } = typeof cost === 'string' ? { handler: cost } : cost
   const handlerUs = durationMs(handler) * 1_000
-  const requestUs = request === undefined ? handlerUs * REQUEST_SHARE : durationMs(request) * 1_000
-  if (kind === 'declared') return { requestUs, handlerUs }
+  const requestUs = request === undefined ? handlerUs * REQUEST_COST_RATIO : durationMs(request) * 1_000
+  if (kind === 'service') return { requestUs, handlerUs }
   return { requestUs: requestUs + handlerUs, handlerUs: 0 }
 }
 
-/** The service, with handlers that first occupy the processor. */
-export function costly(service: Service, occupy: () => Promise<void>): Service {
+/** Returns a copy of the service whose handlers occupy the CPU before they run. */
+export function withCpuCost(service: Service, occupy: () => Promise<void>): Service {
   const handlers = Object.entries(service.handlers).map(
-    ([name, handler]) => [name, after(occupy, handler)] as const,
+    ([name, handler]) => [name, wrapHandler(occupy, handler)] as const,
   )
   return {
     ...service,
     handlers: Object.fromEntries(handlers),
     subscriptions: service.subscriptions.map((each) => ({
       ...each,
-      handler: after(occupy, each.handler),
+      handler: wrapHandler(occupy, each.handler),
     })),
   }
 }
 
-function after<Subject, Context, Result>(
+function wrapHandler<Subject, Context, Result>(
   occupy: () => Promise<void>,
-  { ask, run }: Handler<Subject, Context, Result>,
+  { prepare, run }: Handler<Subject, Context, Result>,
 ): Handler<Subject, Context, Result> {
   return {
-    ask,
+    prepare,
     run: async (context) => {
       await occupy()
       return run(context)

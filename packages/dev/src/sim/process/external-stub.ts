@@ -1,67 +1,76 @@
 /**
- * A service that is not ours, played by a program of the test.
+ * Runs a stub for an external service as a simulated process.
  *
- * What the program keeps in variables is lost when it crashes, like any memory; what it asks `kept`
- * for is its disk.
+ * The stub's variables are lost when it crashes. State obtained from `persistent` survives, like
+ * data on disk.
  */
 import type { WireHandler, World } from 'holdfast/internal'
 import { never } from '../current-process.ts'
-import type { Incarnation, Program } from './process.ts'
+import type { Incarnation, ProcessMain } from './process.ts'
 
-/** What a foreign program gets. */
-export interface ForeignEnvironment {
+/** The context that a stub receives each time it starts. */
+export interface StubContext {
   readonly name: string
   readonly world: World
-  /** Something that survives crashes: the same object each time, made by `initial` the first time. */
-  kept<T>(name: string, initial: () => T): T
+  /**
+   * Returns state that survives crashes. `initial` creates it on first use, and later calls return
+   * the same object.
+   */
+  persistent<T>(name: string, initial: () => T): T
 }
 
-/** A foreign program: answers requests as the wire has them, or as web standards do. */
-export type ForeignProgram = (
-  environment: ForeignEnvironment,
+/**
+ * A stub for an external service. It returns either a wire-level handler or a web-standard `fetch`
+ * handler.
+ */
+export type Stub = (
+  context: StubContext,
 ) => WireHandler | { readonly fetch: (request: Request) => Response | Promise<Response> }
 
 /** The port on which every simulated service listens. */
 export const PORT = 80
 
-/** The program as a process runs it, which is among the `ready` once it listens. Its disk lives as long as the run. */
-export function foreignProgram(
+/**
+ * Creates the main function of a stub's process. Each incarnation is added to `ready` once it is
+ * listening. Persistent state lasts for the whole run.
+ */
+export function createStubMain(
   name: string,
-  program: ForeignProgram,
+  stub: Stub,
   ready: WeakSet<Incarnation>,
-): Program {
+): ProcessMain {
   const disk = new Map<string, unknown>()
   return async (incarnation) => {
     const { world } = incarnation
-    const answers = program({ name, world, kept: diskReader(disk) })
-    const handler = typeof answers === 'function' ? answers : wireHandler(answers.fetch, name)
+    const stubHandler = stub({ name, world, persistent: createPersistentAccessor(disk) })
+    const handler = typeof stubHandler === 'function' ? stubHandler : adaptFetchHandler(stubHandler.fetch, name)
     await world.network.listen({ host: name, port: PORT }, handler)
     ready.add(incarnation)
     await never()
   }
 }
 
-function diskReader(disk: Map<string, unknown>): ForeignEnvironment['kept'] {
+function createPersistentAccessor(disk: Map<string, unknown>): StubContext['persistent'] {
   return <T>(key: string, initial: () => T): T => {
     if (!disk.has(key)) disk.set(key, initial())
-    // Only this function writes the disk, and a key is asked for with one type.
+    // Only this function writes to the map, and each key is used with a single type.
     return disk.get(key) as T
   }
 }
 
-/** Bodies that a foreign program accepts at most, in bytes. */
+/** The maximum size of a request body that a `fetch` handler accepts, in bytes. */
 const BODY_BYTES_MAX = 16 * 1024 * 1024
 
-/** Web standards, as the simulated network calls them. */
-export function wireHandler(
-  answer: (request: Request) => Response | Promise<Response>,
+/** Converts a web-standard `fetch` handler to a handler for the simulated network. */
+export function adaptFetchHandler(
+  handle: (request: Request) => Response | Promise<Response>,
   name: string,
 ): WireHandler {
   return async ({ method, path, headers, readBody, signal }) => {
     const hasBody = method !== 'GET' && method !== 'HEAD'
     const body = hasBody ? { body: Uint8Array.from(await readBody(BODY_BYTES_MAX)) } : {}
     const url = new URL(path, `http://${name}`)
-    const response = await answer(new Request(url, { method, headers, signal, ...body }))
+    const response = await handle(new Request(url, { method, headers, signal, ...body }))
     return {
       status: response.status,
       headers: Object.fromEntries(response.headers),

@@ -1,30 +1,34 @@
 /**
- * Several processes of one service: on one database, under one name, and mortal one by one.
+ * Service instances: several processes of one service that share a database and a name but crash
+ * independently.
  *
  * Invariants:
- *   I1. A service with one instance is a process with the service's name; of several, the instances
- *       are `payments-1`, `payments-2` and so on.
- *   I2. `resolve` names all of them. Whoever asks for the service's name alone is led to one of them,
- *       to another one each time, as by a name server.
+ *   I1. A single instance has the name of its service. Multiple instances are named `payments-1`,
+ *       `payments-2` and so on.
+ *   I2. `resolve` returns all instances. Requests to the bare service name go to a different
+ *       instance each time, as with DNS load balancing.
  */
 import { HoldfastError } from 'holdfast/internal'
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 
-/** Instances of one service at most: more show nothing that these do not. */
+/** The maximum number of instances of one service. More would not reveal additional bugs. */
 const INSTANCES_MAX = 16
 
-/** How many processes services have, by name: so many, or from so many to so many, drawn for each world. */
+/**
+ * The number of instances of each service: either a fixed number or a range from which each run
+ * draws.
+ */
 export type Instances = Readonly<Record<string, number | readonly [least: number, most: number]>>
 
-/** The numbers of one world. */
-export function instancesIn(
+/** Draws the instance counts for one run. */
+export function drawInstanceCounts(
   seed: number,
-  wanted: Instances = {},
+  requested: Instances = {},
 ): Readonly<Record<string, number>> {
   return Object.fromEntries(
-    Object.entries(wanted).map(([name, count]) => {
-      const [least, most] = boundsOf(count)
-      return [name, least + Math.floor(chance(seed, `instances ${name}`) * (most - least + 1))]
+    Object.entries(requested).map(([name, count]) => {
+      const [min, max] = boundsOf(count)
+      return [name, min + Math.floor(randomFor(seed, `instances ${name}`) * (max - min + 1))]
     }),
   )
 }
@@ -33,24 +37,25 @@ function boundsOf(count: Instances[string]): readonly [number, number] {
   return typeof count === 'number' ? [count, count] : count
 }
 
-/** The names that processes of the service have in some world. */
-export function namesInAll(service: string, count: Instances[string] = 1): readonly string[] {
+/** Returns every name that a process of the service can have in any run. */
+export function possibleInstanceNames(service: string, count: Instances[string] = 1): readonly string[] {
   const names = boundsOf(count).flatMap((each) => instanceNames(service, each))
   return [...new Set(names)]
 }
 
-/** The names of a service's processes. */
+/** Returns the names of a service's processes. */
 export function instanceNames(service: string, count = 1): readonly string[] {
   if (count === 1) return [service]
   return Array.from({ length: count }, (_, index) => `${service}-${index + 1}`)
 }
 
 /**
- * Refuses what is said of services that do not exist, and numbers of instances that cannot be.
+ * Checks that `instances` and `cpu` name only existing services, and that the instance counts are
+ * in range.
  *
  * @throws HF_CONFIG_INVALID
  */
-export function refuseStrangers(
+export function validateServiceOptions(
   services: readonly string[],
   {
     instances = {},
@@ -60,19 +65,19 @@ export function refuseStrangers(
     readonly cpu?: Readonly<Record<string, unknown>> | undefined
   },
 ): void {
-  for (const [option, named] of Object.entries({ instances, cpu })) {
-    const stranger = Object.keys(named).find((name) => !services.includes(name))
-    if (stranger === undefined) continue
+  for (const [option, byService] of Object.entries({ instances, cpu })) {
+    const unknownName = Object.keys(byService).find((name) => !services.includes(name))
+    if (unknownName === undefined) continue
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `${option} names '${stranger}'; the services are ${services.join(', ')}`,
+      detail: `the ${option} option names an unknown service '${unknownName}'. Known services: ${services.join(', ')}`,
     })
   }
   for (const [name, count] of Object.entries(instances)) {
-    const [least, most] = boundsOf(count)
-    const areWhole = Number.isInteger(least) && Number.isInteger(most)
-    if (areWhole && least >= 1 && least <= most && most <= INSTANCES_MAX) continue
+    const [min, max] = boundsOf(count)
+    const areIntegers = Number.isInteger(min) && Number.isInteger(max)
+    if (areIntegers && min >= 1 && min <= max && max <= INSTANCES_MAX) continue
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `a service has 1 to ${INSTANCES_MAX} instances, and '${name}' was given ${String(count)}`,
+      detail: `invalid instance count ${String(count)} for '${name}'. A service must have 1 to ${INSTANCES_MAX} instances`,
     })
   }
 }

@@ -1,18 +1,18 @@
 /**
- * The modules of a declared service, evaluated for one process alone: what it keeps in variables is its
- * own, and gone when it crashes.
+ * Loads a Holdfast service's modules separately for each incarnation, so that module-level state is
+ * private and is lost in a crash.
  */
-import { assert, systemIn } from 'holdfast/internal'
+import { assert, findSystem } from 'holdfast/internal'
 import { importFresh } from '../patch/modules.ts'
 import type { Version } from './rolling-deploy.ts'
 
-/** The same version, from modules that nobody else has. */
-export async function withOwnModules(modules: URL, { service, system }: Version): Promise<Version> {
-  const own = systemIn(await importFresh(modules))
-  const found = own?.services.find(({ name }) => name === service.name)
+/** Returns the same service version, loaded from fresh module instances. */
+export async function loadIsolatedVersion(modules: URL, { service, system }: Version): Promise<Version> {
+  const freshSystem = findSystem(await importFresh(modules))
+  const found = freshSystem?.services.find(({ name }) => name === service.name)
   assert(
-    own !== undefined && found !== undefined,
-    `${system.name} declares ${service.name} each time`,
+    freshSystem !== undefined && found !== undefined,
+    `${system.name} must declare ${service.name} every time it is imported`,
   )
-  return { system: own, service: found }
+  return { system: freshSystem, service: found }
 }

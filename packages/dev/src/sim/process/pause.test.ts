@@ -1,36 +1,36 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { never } from '../current-process.ts'
-import { Schedule } from '../time/scheduler.ts'
+import { Scheduler } from '../time/scheduler.ts'
 import { Trace } from '../trace.ts'
 import { Process } from './process.ts'
 
-test('what a pause held back comes in its order, and a shorter pause does not end a longer one', async () => {
+test('events delayed by a pause run in order, and a shorter pause does not end a longer one', async () => {
   const fired: string[] = []
-  const schedule = new Schedule(1, new Trace({ keeps: false }))
+  const scheduler = new Scheduler(1, new Trace({ keepSteps: false }))
   const program = new Process(
     'a',
     ({ world: { timers } }) => {
       for (const afterMs of [10, 60, 20, 30, 104])
-        timers.after(afterMs, () => fired.push(`${afterMs} at ${schedule.nowUs / 1_000}`))
+        timers.after(afterMs, () => fired.push(`${afterMs} at ${scheduler.nowUs / 1_000}`))
     },
     {
       seed: 1,
-      schedule,
-      networkOf: () => ({ send: never, listen: never }),
-      died: () => undefined,
-      violated: () => undefined,
+      scheduler,
+      connectNetwork: () => ({ send: never, listen: never }),
+      onCrash: () => undefined,
+      onViolation: () => undefined,
     },
   )
-  const untilMs = async (ms: number): Promise<void> =>
-    schedule.run({ untilUs: ms * 1_000, isOver: () => false, between: () => undefined })
+  const runUntilMs = async (ms: number): Promise<void> =>
+    scheduler.run({ untilUs: ms * 1_000, isDone: () => false, afterEvent: () => undefined })
 
   program.start()
-  await untilMs(5)
+  await runUntilMs(5)
   program.pause(100)
-  await untilMs(20)
+  await runUntilMs(20)
   program.pause(10)
-  await untilMs(200)
+  await runUntilMs(200)
 
   assert.deepEqual(
     fired,

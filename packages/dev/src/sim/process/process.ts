@@ -1,97 +1,105 @@
 /**
- * A simulated process: a program that is started, dies, and is started again with nothing but what
- * it had written down.
+ * A simulated process: a program that starts, crashes and restarts with only its persisted state.
  *
- * Intuition: one run of the program is an incarnation. A crash cannot unwind JavaScript's stack, but
- * it need not: the only things that can wake a dead incarnation are events, and events of the dead are
- * dropped. Whatever it still asks of the world is never answered, so no `finally` of it runs either.
+ * One execution of the program is an incarnation. A crash cannot unwind the JavaScript stack, but
+ * it does not need to: only events can resume an incarnation, and the events of a dead one are
+ * dropped. Its pending operations never settle, so its `finally` blocks do not run either.
  *
  * Invariants:
- *   P1. After `crash`, no line of the incarnation that awaited anything runs again.
+ *   P1. After `crash`, no code of the incarnation resumes from an `await`.
  *   P2. At most one incarnation of a process is alive.
- *   P3. A clock reads what the process may believe: the wall clock is off by `offsetMs`, both run
- *       fast by `driftPpm`, and the monotonic one begins anew with each incarnation.
- *   P4. What occupies the processor is lost with the incarnation that it worked for.
+ *   P3. The wall clock is off by `offsetMs`, both clocks run fast by `driftPpm`, and the monotonic
+ *       clock restarts with each incarnation.
+ *   P4. Work that occupies the CPU is lost when its incarnation crashes.
  */
-import { isHoldfastError, placeOf, type Clock, type Timers, type World } from 'holdfast/internal'
-import { type Actor, inContext, never } from '../current-process.ts'
-import { Stream } from '../prng.ts'
-import { FREE, type Price } from './cpu-model.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import { isHoldfastError, findUserLocation, type Clock, type Timers, type World } from 'holdfast/internal'
+import { type ExecutionContext, bindTimers, never } from '../current-process.ts'
+import { RandomStream } from '../prng.ts'
+import { ZERO_CPU_COST, type CpuCost } from './cpu-model.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** What a process runs. It has exited when the promise rejects; it serves as long as it likes. */
-export type Program = (incarnation: Incarnation) => Promise<void> | void
+/**
+ * The main function of a process. The process exits if the promise rejects, and otherwise keeps
+ * running.
+ */
+export type ProcessMain = (incarnation: Incarnation) => Promise<void> | void
 
-/** How wrong the clocks of a process are. */
+/** The offset and drift of a process's clocks. */
 export interface ClockError {
-  /** Moves when the wall clock is set. */
+  /** Changes when the wall clock is set. */
   offsetMs: number
   readonly driftPpm: number
 }
 
-/** What a process needs of the world around it. */
-export interface Surroundings {
+/** The simulator facilities that a process depends on. */
+export interface ProcessHost {
   readonly seed: number
-  readonly schedule: Schedule
-  /** The network as this incarnation sees it. */
-  readonly networkOf: (incarnation: Incarnation) => World['network']
-  /** Tells the world that an incarnation died, so that its peers and its database notice. */
-  readonly died: (incarnation: Incarnation) => void
-  /** A bug of simulated code: it threw and nobody caught it, or it reached for the real world. */
-  readonly violated: (kind: 'uncaught' | 'escape', who: string, detail: string) => void
+  readonly scheduler: Scheduler
+  /** Returns the incarnation's view of the network. */
+  readonly connectNetwork: (incarnation: Incarnation) => World['network']
+  /** Called when an incarnation crashes, so that its peers and its database are notified. */
+  readonly onCrash: (incarnation: Incarnation) => void
+  /** Reports a bug in simulated code: an uncaught error or unsimulated I/O. */
+  readonly onViolation: (kind: 'uncaught' | 'unsimulated-io', who: string, detail: string) => void
 }
 
-/** What may make a process differ from an ordinary one: the only instance, right, and infinitely fast. */
-export interface Nature {
+/**
+ * Options for a process. By default it is the only instance of its service, has accurate clocks and
+ * has no CPU cost.
+ */
+export interface ProcessOptions {
   readonly service?: string
   readonly clockError?: ClockError
-  readonly price?: Price
+  readonly cpuCost?: CpuCost
 }
 
-/** The process of the load. */
+/** The name of the process that runs the workload. */
 export const CLIENT = 'client'
 
-/** Monday, 5 January 2026, 00:00 UTC: when every simulated world begins. */
+/** The wall-clock time at which every run starts: Monday, January 5, 2026, 00:00 UTC. */
 export const EPOCH_MS = 1_767_571_200_000
 
-/** The monotonic clock of a fresh incarnation: not 0, which some libraries take for "never". */
+/**
+ * The initial value of an incarnation's monotonic clock. It is not 0, which some libraries treat as
+ * "never".
+ */
 const BOOT_MS = 40
 
-/** How long a supervisor waits before it starts a program again that ended by itself, in ms. */
+/** How long the supervisor waits before restarting a program that exited, in ms. */
 const RESTART_MS = 500
 
-const UNKNOWN_PLACE = 'a line that is not known'
+const UNKNOWN_LOCATION = 'an unknown location'
 
-/** How an event is called that the program's own code waits for. */
+/** The event label of the program's own timers. Labels seed the scheduler's tie-breaking, so keep it stable. */
 export const PROGRAM_TIMER = 'timer of the program'
 
-/** One run of a process's program. */
-export class Incarnation implements Actor {
+/** One execution of a process's program, from start to crash. */
+export class Incarnation implements ExecutionContext {
   readonly process: Process
   readonly name: string
   readonly world: World
   readonly programTimers: Timers
-  /** When it was started. */
-  readonly beganUs: number
+  /** The simulated time at which the incarnation started. */
+  readonly startedAtUs: number
   isDead = false
-  /** What it printed last. */
-  lastSaid = ''
-  readonly #surroundings: Surroundings
+  /** The last line that the incarnation printed. */
+  lastOutput = ''
+  readonly #host: ProcessHost
   #busyUntilUs = 0
 
-  constructor(process: Process, number: number, surroundings: Surroundings) {
-    const { seed, schedule } = surroundings
+  constructor(process: Process, number: number, host: ProcessHost) {
+    const { seed, scheduler } = host
     this.process = process
     this.name = `${process.name}#${number}`
-    this.beganUs = schedule.nowUs
-    this.#surroundings = surroundings
-    const timers = (label: string): Timers => timersOf(schedule, this, process.clockError, label)
-    this.programTimers = inContext(timers(PROGRAM_TIMER))
+    this.startedAtUs = scheduler.nowUs
+    this.#host = host
+    const timers = (label: string): Timers => createTimers(scheduler, this, process.clockError, label)
+    this.programTimers = bindTimers(timers(PROGRAM_TIMER))
     this.world = {
-      clock: clockOf(schedule, process.clockError),
+      clock: createClock(scheduler, process.clockError),
       timers: timers('timer'),
-      random: new Stream(seed, this.name),
-      network: surroundings.networkOf(this),
+      random: new RandomStream(seed, this.name),
+      network: host.connectNetwork(this),
     }
   }
 
@@ -103,15 +111,15 @@ export class Incarnation implements Actor {
     return this.#busyUntilUs
   }
 
-  /** Occupies the processor for so long, behind what occupies it already. */
+  /** Occupies the CPU for `costUs`, after any work that is already queued. */
   async occupy(costUs: number): Promise<void> {
     if (costUs === 0) return
     if (this.isDead) return never()
-    const { schedule } = this.#surroundings
-    this.#busyUntilUs = Math.max(schedule.nowUs, this.#busyUntilUs) + costUs
-    const afterUs = this.#busyUntilUs - schedule.nowUs
+    const { scheduler } = this.#host
+    this.#busyUntilUs = Math.max(scheduler.nowUs, this.#busyUntilUs) + costUs
+    const afterUs = this.#busyUntilUs - scheduler.nowUs
     await new Promise<void>((run) => {
-      schedule.at({ afterUs, actor: this, label: 'worked', run, endsWork: true })
+      scheduler.at({ afterUs, actor: this, label: 'CPU work finished', run, endsWork: true })
     })
   }
 
@@ -119,131 +127,138 @@ export class Incarnation implements Actor {
   holdTimeAfter(delayMs: number, wait: () => Promise<void>): void {
     if (this.isDead) return
     const afterUs = simulatedUs(delayMs, this.process.clockError)
-    this.#surroundings.schedule.at({ afterUs, actor: this, label: 'timer', run: wait })
+    this.#host.scheduler.at({ afterUs, actor: this, label: 'timer', run: wait })
   }
 
-  /** The seed of its world. */
+  /** The seed of the run. */
   get seed(): number {
-    return this.#surroundings.seed
+    return this.#host.seed
   }
 
-  failed(error: unknown): void {
+  onUncaughtError(error: unknown): void {
     if (this.isDead) return
-    this.#surroundings.violated('uncaught', this.name, describedWithPlace(error))
+    this.#host.onViolation('uncaught', this.name, describeErrorWithLocation(error))
     this.process.crash('uncaught error')
   }
 
-  said(words: string): boolean {
+  captureOutput(line: string): boolean {
     if (this.process.name === CLIENT) return false
-    this.lastSaid = words
-    this.#surroundings.schedule.note(this.name, 'said', words)
+    this.lastOutput = line
+    this.#host.scheduler.note(this.name, 'output', line)
     return true
   }
 
-  /** Its own code ends the process, by a call such as `process.exit(1)`. The load has nobody who starts it again. */
+  /**
+   * Handles a call such as `process.exit(1)`. The workload cannot be restarted, so there it is a
+   * violation.
+   */
   exit(call: string): void {
     const { stack } = new Error(call)
-    if (this.process.name === CLIENT) return this.escaped(`called ${call}`, stack)
-    const said = this.lastSaid === '' ? '' : `, after it had said “${this.lastSaid}”`
-    this.process.exit(`${call} at ${placeOf(stack) ?? UNKNOWN_PLACE}${said}`)
+    if (this.process.name === CLIENT) return this.onUnsimulatedIo(`called ${call}`, stack)
+    const outputSuffix = this.lastOutput === '' ? '' : `; last output: "${this.lastOutput}"`
+    this.process.exit(`${call} at ${findUserLocation(stack) ?? UNKNOWN_LOCATION}${outputSuffix}`)
   }
 
-  escaped(what: string, stack: string | undefined): void {
+  onUnsimulatedIo(what: string, stack: string | undefined): void {
     if (this.isDead) return
-    const place = placeOf(stack) ?? UNKNOWN_PLACE
-    this.#surroundings.violated('escape', this.name, `${what} at ${place}`)
-    this.process.crash('it left the simulated world')
+    const location = findUserLocation(stack) ?? UNKNOWN_LOCATION
+    this.#host.onViolation('unsimulated-io', this.name, `${what} at ${location}`)
+    this.process.crash('unsimulated I/O')
   }
 }
 
-/** A process and its program. */
+/** A simulated process, which runs one incarnation of its program at a time. */
 export class Process {
   readonly name: string
-  /** What it is an instance of; its own name if it is the only one. */
+  /** The service of which this process is an instance. For a single instance, it equals `name`. */
   readonly service: string
   readonly clockError: ClockError
-  readonly price: Price
-  readonly #program: Program
-  readonly #surroundings: Surroundings
+  readonly cpuCost: CpuCost
+  readonly #program: ProcessMain
+  readonly #host: ProcessHost
   #alive: Incarnation | undefined
-  #count = 0
+  #incarnationCount = 0
   #pausedUntilUs = 0
-  #lastWords = 'was never started'
+  #lastExitReason = 'was never started'
 
   constructor(
     name: string,
-    program: Program,
-    surroundings: Surroundings,
-    { service = name, clockError = { offsetMs: 0, driftPpm: 0 }, price = FREE }: Nature = {},
+    program: ProcessMain,
+    host: ProcessHost,
+    { service = name, clockError = { offsetMs: 0, driftPpm: 0 }, cpuCost = ZERO_CPU_COST }: ProcessOptions = {},
   ) {
     this.name = name
     this.service = service
     this.clockError = clockError
-    this.price = price
+    this.cpuCost = cpuCost
     this.#program = program
-    this.#surroundings = surroundings
+    this.#host = host
   }
 
-  /** The incarnation that runs now. */
+  /** The running incarnation, if there is one. */
   get alive(): Incarnation | undefined {
     return this.#alive
   }
 
-  /** Why the last incarnation died. */
-  get lastWords(): string {
-    return this.#lastWords
+  /** The reason why the last incarnation ended. */
+  get lastExitReason(): string {
+    return this.#lastExitReason
   }
 
   get pausedUntilUs(): number {
     return this.#pausedUntilUs
   }
 
-  /** Starts the program after `delayMs`, unless it runs by then. */
+  /** Starts the program after `delayMs`, unless it is already running by then. */
   start(delayMs = 0): void {
-    const { schedule } = this.#surroundings
+    const { scheduler } = this.#host
     const label = `start ${this.name}`
-    schedule.at({ afterUs: delayMs * 1000, label, run: () => this.#boot() })
+    scheduler.at({ afterUs: delayMs * 1000, label, run: () => this.#boot() })
   }
 
-  /** Kills the incarnation that runs now, between two of its events. */
-  crash(why: string): void {
+  /** Kills the running incarnation between two of its events. */
+  crash(reason: string): void {
     const dead = this.#alive
     if (dead === undefined) return
     dead.isDead = true
     this.#alive = undefined
     this.#pausedUntilUs = 0
-    this.#lastWords = why
-    this.#surroundings.schedule.note(dead.name, 'crash', why)
-    this.#surroundings.died(dead)
+    this.#lastExitReason = reason
+    this.#host.scheduler.note(dead.name, 'crash', reason)
+    this.#host.onCrash(dead)
   }
 
-  /** The program ends by itself; a supervisor starts it again. */
-  exit(why: string): void {
+  /** Ends the incarnation because the program exited, and schedules a restart. */
+  exit(reason: string): void {
     if (this.#alive === undefined) return
-    this.crash(why)
+    this.crash(reason)
     this.start(RESTART_MS)
   }
 
-  /** Holds all events of the process back for `ms` at least, while the clocks go on. */
+  /** Delays all events of the process for at least `ms`. Its clocks keep running. */
   pause(ms: number): void {
-    const { schedule } = this.#surroundings
-    // What was held back by a longer pause comes when that one ends, so nothing else may come before.
-    this.#pausedUntilUs = Math.max(this.#pausedUntilUs, schedule.nowUs + ms * 1000)
-    schedule.note(this.name, 'pause', `${ms} ms`)
+    const { scheduler } = this.#host
+    // A shorter pause must not end a longer one, or new events would overtake those that are
+    // already delayed.
+    this.#pausedUntilUs = Math.max(this.#pausedUntilUs, scheduler.nowUs + ms * 1000)
+    scheduler.note(this.name, 'pause', `${ms} ms`)
   }
 
-  /** Sets the wall clock `ms` forward, or back. Timers and the monotonic clock do not notice. */
+  /**
+   * Moves the wall clock forward or backward by `ms`. Timers and the monotonic clock are not
+   * affected.
+   */
   jump(ms: number): void {
     this.clockError.offsetMs += ms
-    this.#surroundings.schedule.note(this.name, 'jump', `${ms.toFixed(0)} ms`)
+    this.#host.scheduler.note(this.name, 'jump', `${ms.toFixed(0)} ms`)
   }
 
   #boot(): void {
     if (this.#alive !== undefined) return
-    this.#count += 1
-    const incarnation = new Incarnation(this, this.#count, this.#surroundings)
+    this.#incarnationCount += 1
+    const incarnation = new Incarnation(this, this.#incarnationCount, this.#host)
     this.#alive = incarnation
-    this.#surroundings.schedule.at({
+    this.#host.scheduler.at({
       afterUs: 0,
       actor: incarnation,
       label: 'main',
@@ -252,31 +267,31 @@ export class Process {
   }
 
   #runProgram(incarnation: Incarnation): void {
-    const exited = (error: unknown): void => {
-      if (!incarnation.isDead) this.exit(`exited: ${describedWithPlace(error)}`)
+    const onError = (error: unknown): void => {
+      if (!incarnation.isDead) this.exit(`exited: ${describeErrorWithLocation(error)}`)
     }
     void Promise.resolve()
       .then(() => this.#program(incarnation))
-      .catch(exited)
+      .catch(onError)
   }
 }
 
-function clockOf(schedule: Schedule, error: ClockError): Clock {
-  const bootUs = schedule.nowUs
-  const pace = (1 + error.driftPpm * 1e-6) / 1000
+function createClock(scheduler: Scheduler, error: ClockError): Clock {
+  const bootUs = scheduler.nowUs
+  const rate = (1 + error.driftPpm * 1e-6) / 1000
   return {
-    monotonicMs: () => BOOT_MS + (schedule.nowUs - bootUs) * pace,
-    wallMs: () => EPOCH_MS + error.offsetMs + schedule.nowUs * pace,
+    monotonicMs: () => BOOT_MS + (scheduler.nowUs - bootUs) * rate,
+    wallMs: () => EPOCH_MS + error.offsetMs + scheduler.nowUs * rate,
   }
 }
 
-/** How much simulated time passes while a drifting clock measures `delayMs`. */
+/** Returns how much simulated time passes while a drifting clock measures `delayMs`. */
 function simulatedUs(delayMs: number, { driftPpm }: ClockError): number {
   return (Math.max(0, delayMs) * 1000) / (1 + driftPpm * 1e-6)
 }
 
-function timersOf(
-  schedule: Schedule,
+function createTimers(
+  scheduler: Scheduler,
   actor: Incarnation,
   clockError: ClockError,
   label: string,
@@ -285,34 +300,34 @@ function timersOf(
     after: (delayMs, run) => {
       if (actor.isDead) return () => {}
       const afterUs = simulatedUs(delayMs, clockError)
-      // The callback may be async, and the schedule would wait for its promise with time stopped.
+      // The callback may be async, and the scheduler would wait for its promise with time stopped.
       const runAndForget = (): void => {
         run()
       }
-      return schedule.at({ afterUs, actor, label, run: runAndForget })
+      return scheduler.at({ afterUs, actor, label, run: runAndForget })
     },
   }
 }
 
-/** Further lines of a message draw, compare or quote; one is the sentence. */
+/** Returns the first line of a message. Later lines usually hold a diagram, diff or excerpt. */
 export function firstLine(text: string): string {
   return text.split('\n', 1)[0] ?? ''
 }
 
-/** The same, and the line of the user's that threw it. */
-export function describedWithPlace(error: unknown): string {
-  const place = error instanceof Error ? placeOf(error.stack) : undefined
-  return place === undefined ? described(error) : `${described(error)} (${place})`
+/** Formats an error like `describeError` and appends the location in user code that threw it. */
+export function describeErrorWithLocation(error: unknown): string {
+  const location = error instanceof Error ? findUserLocation(error.stack) : undefined
+  return location === undefined ? describeError(error) : `${describeError(error)} (${location})`
 }
 
-/** Causes that are told of one error. */
+/** The maximum number of causes shown for one error. */
 const CAUSES_MAX = 3
 
-/** An error and its causes in one line, for people. */
-export function described(error: unknown, depth = 0): string {
+/** Formats an error and its causes as one line. */
+export function describeError(error: unknown, depth = 0): string {
   if (!(error instanceof Error)) return String(error)
   const name = isHoldfastError(error) ? error.code : error.name
-  const words = `${name}: ${firstLine(error.message)}`
-  if (error.cause === undefined || depth >= CAUSES_MAX) return words
-  return `${words} <- ${described(error.cause, depth + 1)}`
+  const summary = `${name}: ${firstLine(error.message)}`
+  if (error.cause === undefined || depth >= CAUSES_MAX) return summary
+  return `${summary} <- ${describeError(error.cause, depth + 1)}`
 }

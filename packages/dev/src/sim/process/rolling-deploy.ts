@@ -1,35 +1,39 @@
 /**
- * A rolling deploy: services that begin at an older version and become new ones, each at its own moment.
+ * Simulates a rolling deploy: services start at the previous version and are upgraded at different
+ * times.
  *
- * Intuition: in every deploy there is a time in which the two versions talk to each other, and a test of
- * either of them alone never sees it. So each seed draws who is old when the world begins and when each
- * is replaced. What old services left in outboxes and tables is there when the last of them is gone.
+ * During every deploy the two versions communicate with each other, which a test of either version
+ * alone never covers. Each seed therefore decides which processes start at the previous version and
+ * when each is replaced. Rows that the previous version wrote to outboxes and tables remain after
+ * the deploy.
  *
  * Invariants:
- *   R1. Which version a process runs is decided by the seed, and never goes back.
- *   R2. What one version sends and the other refuses by its contract is a violation, even where the
- *       sender tries again until the deploy is over.
- *   R3. After `finish` every service runs, or starts, the new version: only it has to come to rest.
+ *   R1. The seed decides which version a process runs, and a process is never downgraded.
+ *   R2. A message that one version sends and the other's contract rejects is a violation, even if
+ *       the sender retries until the deploy is over.
+ *   R3. After `finish`, every service is running or starting the new version. Only that version has
+ *       to become idle.
  *
- * The tables are those of the new version from the beginning, as migrations run before their code does.
+ * The tables have the new version's schema from the start, because migrations run before the new
+ * code does.
  */
-import type { Service, System, Fact } from 'holdfast/internal'
-import { chance } from '../prng.ts'
+import type { Service, System, TelemetryEvent } from 'holdfast/internal'
+import { randomFor } from '../prng.ts'
 import { FAULT_KINDS, type FaultKind } from '../faults/fault.ts'
 import type { SimulateOptions } from '../options.ts'
 import type { Process } from './process.ts'
-import type { Schedule } from '../time/scheduler.ts'
+import type { Scheduler } from '../time/scheduler.ts'
 
-/** How often a service is new from the beginning. */
-const SHARE_OF_NEW = 0.25
+/** The probability that a process runs the new version from the start. */
+const NEW_VERSION_RATIO = 0.25
 
-/** When the last of the old ones is replaced, in ms after the faults began. */
-const DEPLOYED_MS_MAX = 8_000
+/** The latest time at which a process is upgraded, in ms after the start of the fault phase. */
+const DEPLOY_MS_MAX = 8_000
 
-/** Codes that say: this is not what my contract declares. */
-const MISUNDERSTOOD = [
+/** Error codes that mean that a message does not match the receiver's contract. */
+const CONTRACT_MISMATCH_CODES = [
   'HF_INPUT_INVALID',
-  'HF_ANSWER_INVALID',
+  'HF_RESPONSE_INVALID',
   'HF_EVENT_INVALID',
   'HF_OPERATION_UNKNOWN',
 ]
@@ -40,73 +44,79 @@ export interface Version {
   readonly system: System
 }
 
-/** Who is old, and until when. */
-export class Rollout {
+/** Tracks which processes run the previous version and upgrades them. */
+export class RollingDeploy {
   readonly #seed: number
-  readonly #schedule: Schedule
-  readonly #older: System | undefined
-  /** Processes that became new. */
+  readonly #scheduler: Scheduler
+  readonly #previousSystem: System | undefined
+  /** The processes that have been upgraded. */
   readonly #replaced = new Set<string>()
 
-  constructor(seed: number, schedule: Schedule, older: System | undefined) {
+  constructor(seed: number, scheduler: Scheduler, previousSystem: System | undefined) {
     this.#seed = seed
-    this.#schedule = schedule
-    this.#older = older
+    this.#scheduler = scheduler
+    this.#previousSystem = previousSystem
   }
 
-  /** What the process runs if it starts now; `present` is its new version. */
-  versionOf(process: string, present: Version): Version {
-    return this.#oldOf(process, present.service.name) ?? present
+  /** Returns the version that the process runs if it starts now. `current` is its new version. */
+  versionOf(process: string, current: Version): Version {
+    return this.#findPreviousVersion(process, current.service.name) ?? current
   }
 
-  /** From now on the old ones are replaced, one after another. */
+  /** Schedules the upgrade of every process that runs the previous version. */
   begin(services: readonly Process[]): void {
     for (const process of services) {
-      if (this.#oldOf(process.name, process.service) === undefined) continue
-      this.#schedule.note(process.name, 'version', 'older')
-      const afterUs = chance(this.#seed, `deploy ${process.name}`) * DEPLOYED_MS_MAX * 1_000
+      if (this.#findPreviousVersion(process.name, process.service) === undefined) continue
+      this.#scheduler.note(process.name, 'version', 'previous')
+      const afterUs = randomFor(this.#seed, `deploy ${process.name}`) * DEPLOY_MS_MAX * 1_000
       const run = (): void => this.#replace(process)
-      this.#schedule.at({ afterUs, label: `deploy ${process.name}`, run })
+      this.#scheduler.at({ afterUs, label: `deploy ${process.name}`, run })
     }
   }
 
-  /** Replaces whoever is still old. */
+  /** Immediately upgrades every process that still runs the previous version. */
   finish(services: readonly Process[]): void {
     for (const process of services) this.#replace(process)
   }
 
   #replace(process: Process): void {
-    if (this.#oldOf(process.name, process.service) === undefined) return
+    if (this.#findPreviousVersion(process.name, process.service) === undefined) return
     this.#replaced.add(process.name)
-    this.#schedule.note(process.name, 'deploy', 'the new version takes over')
+    this.#scheduler.note(process.name, 'deploy', 'upgrading to the new version')
     process.crash('replaced by the new version')
     process.start()
   }
 
-  /** The older version, if that is what the process runs. */
-  #oldOf(process: string, name: string): Version | undefined {
-    const system = this.#older
+  /** Returns the previous version if the process runs it, and otherwise `undefined`. */
+  #findPreviousVersion(process: string, name: string): Version | undefined {
+    const system = this.#previousSystem
     const service = system?.services.find((each) => each.name === name)
     if (system === undefined || service === undefined || this.#replaced.has(process))
       return undefined
-    return chance(this.#seed, `new ${process}`) < SHARE_OF_NEW ? undefined : { service, system }
+    return randomFor(this.#seed, `new ${process}`) < NEW_VERSION_RATIO ? undefined : { service, system }
   }
 }
 
-/** What was not understood, if a fact says so. What the load asks is the load's own business. */
-export function misunderstanding(fact: Fact): string | undefined {
-  if (fact.fact !== 'called' && fact.fact !== 'undelivered') return undefined
-  const words = fact.fact === 'called' ? (fact.code ?? '') : fact.error
-  const isMeant = !fact.edge.startsWith('client>')
-  const isOne = isMeant && MISUNDERSTOOD.some((code) => words.includes(code))
-  return isOne ? `${fact.edge}: ${words}` : undefined
+/**
+ * Describes the contract mismatch that a telemetry event reports, if any. Calls from the workload
+ * are ignored.
+ */
+export function describeContractMismatch(event: TelemetryEvent): string | undefined {
+  if (event.type !== 'call.completed' && event.type !== 'event.delivery_failed') return undefined
+  const errorText = event.type === 'call.completed' ? (event.code ?? '') : event.error
+  const isBetweenServices = !event.edge.startsWith('client>')
+  const isMismatch = isBetweenServices && CONTRACT_MISMATCH_CODES.some((code) => errorText.includes(code))
+  return isMismatch ? `${event.edge}: ${errorText}` : undefined
 }
 
-/** What looks like a misunderstanding of two versions must not happen where that is a violation. */
-export function allowedIn({
+/**
+ * Returns the fault kinds to inject. With a previous version, it omits those that look like a
+ * contract mismatch.
+ */
+export function allowedFaultKinds({
   faults = FAULT_KINDS,
-  older,
-}: Pick<SimulateOptions, 'faults' | 'older'>): readonly FaultKind[] {
-  const misleading: readonly FaultKind[] = ['corrupted-answer', 'dns-flip']
-  return older === undefined ? faults : faults.filter((kind) => !misleading.includes(kind))
+  previousVersion,
+}: Pick<SimulateOptions, 'faults' | 'previousVersion'>): readonly FaultKind[] {
+  const misleading: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
+  return previousVersion === undefined ? faults : faults.filter((kind) => !misleading.includes(kind))
 }

@@ -1,26 +1,27 @@
 /**
- * Whose code holds everything up: asked from outside, while that code is running.
+ * Identifies the simulated process that is blocking the event loop. The watchdog calls it while
+ * that code is paused.
  */
-import { placeOf } from 'holdfast/internal'
-import { currentActor } from '../current-process.ts'
+import { findUserLocation } from 'holdfast/internal'
+import { currentExecutionContext } from '../current-process.ts'
 import { Incarnation } from './process.ts'
 
-/** A simulated process that does not let go. */
-export interface Stalled {
-  /** `orders#2`. */
-  readonly who: string
+/** A simulated process that does not yield to the event loop. */
+export interface StalledProcess {
+  /** The name of the incarnation, such as `orders#2`. */
+  readonly processName: string
   readonly seed: number
-  /** `orders/app.ts:31`. */
-  readonly place: string
+  /** The source location, such as `orders/app.ts:31`. */
+  readonly location: string
 }
 
 /**
- * Who runs now, given the present stack. `undefined` if it is nobody's code but the simulator's: without a
- * line of the user's on the stack it is a database that starts, or a statement that it works on.
+ * Returns the running process and its location in the given stack. Returns `undefined` if the stack
+ * has no user code, which means that the simulator is starting a database or executing a statement.
  */
-export function stalledAt(stack: string): Stalled | undefined {
-  const actor = currentActor()
+export function findStalledProcess(stack: string): StalledProcess | undefined {
+  const actor = currentExecutionContext()
   if (!(actor instanceof Incarnation)) return undefined
-  const place = placeOf(stack)
-  return place === undefined ? undefined : { who: actor.name, seed: actor.seed, place }
+  const location = findUserLocation(stack)
+  return location === undefined ? undefined : { processName: actor.name, seed: actor.seed, location }
 }

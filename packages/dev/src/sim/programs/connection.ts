@@ -1,86 +1,90 @@
 /**
- * What `pg` takes for its connection to a server: a session of the simulated one.
+ * A replacement for the `Connection` class of `pg` that talks to the simulated database server.
  *
- * Intuition: `pg` tells its connection what to send and hears from it, message by message, what came back. So
- * everything that programs rely on (queues, pools, events, timeouts, the shape of a result) is done by `pg`
- * itself, and nothing of it has to be imitated.
+ * `pg` sends protocol commands to its connection and receives protocol messages from it. Replacing
+ * only this layer means that `pg` itself provides everything that programs rely on (queues, pools,
+ * events, timeouts and result shapes), so none of it has to be imitated.
  *
  * Invariants:
- *   C1. A session that goes back in good order ends with no transaction open; else that is a mistake, and named.
- *   C2. An error of the server's is told as one; whatever else fails means that the connection is lost, which
- *       `pg` tells each statement, and the client's listeners of `error`.
+ *   C1. A connection that is returned to the pool normally must have no open transaction. Otherwise
+ *       a violation is reported.
+ *   C2. A server error is reported as a server error. Any other failure means that the connection
+ *       is lost, which `pg` reports to each statement and to the client's `error` listeners.
  */
 import { EventEmitter } from 'node:events'
-import type { Texts } from '../database/postgres.ts'
+import type { TextResult } from '../database/postgres.ts'
 import type { TextConnection } from '../database/session.ts'
-import { ConnectionLost } from '../database/statement.ts'
+import { ConnectionLostError } from '../database/statement.ts'
 import { driver } from '../patch/pg-driver.ts'
-import type { Household } from './process-environment.ts'
+import type { ProcessEnvironment } from './process-environment.ts'
 
-/** A wait that the program does not bound: the longest that a timer knows, in ms. */
+/**
+ * The timeout for waits that the program does not limit: the longest delay that a timer supports,
+ * in ms.
+ */
 const WAIT_MS_MAX = 2_147_483_647
 
-/** Parameters, as `pg` hands them over. */
+/** The parameters that `pg` passes to `bind`. */
 interface Binding {
   readonly statement?: string
   readonly values?: readonly unknown[]
   readonly valueMapper: (value: unknown) => unknown
 }
 
-/** What is left to send once it was sent, or where `pg` could make nothing of the parameters. */
-const NOTHING: { readonly text: string; readonly params: readonly unknown[] } = {
+/** The bound statement after it has been sent, or when `pg` could not serialize the parameters. */
+const EMPTY_STATEMENT: { readonly text: string; readonly params: readonly unknown[] } = {
   text: '',
   params: [],
 }
 
-/** One connection. The names of its members are those that `pg` calls. */
+/** A connection to the simulated database. Its members have the names that `pg` expects. */
 export class Connection extends EventEmitter {
   readonly parsedStatements: Readonly<Record<string, string>> = {}
   readonly submittedNamedStatements: Readonly<Record<string, string>> = {}
   readonly stream: { readonly destroy: (error?: Error) => void } = {
     destroy: (error) => {
-      if (error !== undefined && !this.#isOver) this.emit('error', error)
+      if (error !== undefined && !this.#isClosed) this.emit('error', error)
       this.end()
     },
   }
-  /** So that `pg` ends it in any case. */
+  /** Makes `pg` always call `end` on this connection. */
   readonly _connecting = true
-  /** True once its pool has it back in good order. */
+  /** True once the connection has been returned to its pool without an error. */
   isReturned = false
-  readonly #household: Household
-  readonly #texts = new Map<string | undefined, string>()
-  #bound = NOTHING
-  #session: TextConnection | undefined
-  #underWay = 0
-  #isOver = false
+  readonly #environment: ProcessEnvironment
+  readonly #statementTexts = new Map<string | undefined, string>()
+  #bound = EMPTY_STATEMENT
+  #backend: TextConnection | undefined
+  #inFlight = 0
+  #isClosed = false
 
-  constructor(household: Household) {
+  constructor(environment: ProcessEnvironment) {
     super()
-    this.#household = household
+    this.#environment = environment
   }
 
   connect(_port: number, host?: string): void {
-    this.#household
-      .connectionsTo(host)
+    this.#environment
+      .getPool(host)
       .acquire(WAIT_MS_MAX)
       .then(
-        (session) => this.#opened(session),
+        (backend) => this.#onAcquired(backend),
         (error: unknown) => this.emit('error', error),
       )
   }
 
-  /** Statements without parameters, of which there may be several. */
+  /** Runs a simple query, which has no parameters and may contain several statements. */
   query(text: string): void {
-    // One alone is prepared, which is much faster and has the same answer.
-    void this.#ask(text, /;\s*\S/.test(text) ? undefined : [])
+    // A single statement is prepared, which is much faster and gives the same result.
+    void this.#runStatement(text, /;\s*\S/.test(text) ? undefined : [])
   }
 
   parse({ name, text }: { readonly name?: string; readonly text: string }): void {
-    this.#texts.set(name, text)
+    this.#statementTexts.set(name, text)
   }
 
   bind({ statement, values = [], valueMapper }: Binding): void {
-    const text = this.#texts.get(statement) ?? ''
+    const text = this.#statementTexts.get(statement) ?? ''
     this.#bound = { text, params: values.map((value) => valueMapper(value)) }
   }
 
@@ -92,8 +96,8 @@ export class Connection extends EventEmitter {
 
   sync(): void {
     const { text, params } = this.#bound
-    this.#bound = NOTHING
-    void this.#ask(text, params)
+    this.#bound = EMPTY_STATEMENT
+    void this.#runStatement(text, params)
   }
 
   ref(): void {}
@@ -101,60 +105,62 @@ export class Connection extends EventEmitter {
   unref(): void {}
 
   end(): void {
-    if (this.#isOver) return
-    // Whoever hangs up in the middle of a transaction knows that it is undone.
-    this.#session?.release({ broken: !this.isReturned })
-    this.#lost()
+    if (this.#isClosed) return
+    // Disconnecting during a transaction is a deliberate rollback, so it is not reported as a
+    // violation (C1).
+    this.#backend?.release({ broken: !this.isReturned })
+    this.#markClosed()
   }
 
-  /** True while something is to be answered. Afterwards it emits `quiet`. */
+  /** True while a statement is in flight. The connection emits `idle` when none is left. */
   get isBusy(): boolean {
-    return !this.#isOver && this.#underWay > 0
+    return !this.#isClosed && this.#inFlight > 0
   }
 
-  async #opened(session: TextConnection): Promise<void> {
-    if (this.#isOver) return session.release({ broken: true })
-    this.#session = session
+  async #onAcquired(backend: TextConnection): Promise<void> {
+    if (this.#isClosed) return backend.release({ broken: true })
+    this.#backend = backend
     this.emit('readyForQuery', {})
-    await session.broken
-    // Whoever waits for an answer hears of it in its place.
-    if (this.#underWay === 0) this.#lost()
+    await backend.broken
+    // If a statement is in flight, its failure reports the lost connection instead.
+    if (this.#inFlight === 0) this.#markClosed()
   }
 
-  async #ask(text: string, params: readonly unknown[] | undefined): Promise<void> {
-    this.#underWay += 1
-    const [answer] = await Promise.allSettled([this.#session?.texts(text, params)])
-    if (this.#isOver) return
-    if (answer.status === 'fulfilled')
-      for (const result of answer.value ?? []) this.#tell(text, result)
-    else if (answer.reason instanceof driver.DatabaseError) this.emit('errorMessage', answer.reason)
+  async #runStatement(text: string, params: readonly unknown[] | undefined): Promise<void> {
+    this.#inFlight += 1
+    const [outcome] = await Promise.allSettled([this.#backend?.texts(text, params)])
+    if (this.#isClosed) return
+    if (outcome.status === 'fulfilled')
+      for (const result of outcome.value ?? []) this.#emitResult(text, result)
+    else if (outcome.reason instanceof driver.DatabaseError) this.emit('errorMessage', outcome.reason)
     else {
-      // `pg` has words of its own for a connection that ends, which would hide these.
-      if (answer.reason instanceof ConnectionLost && answer.reason.isOfLimit)
-        this.emit('error', answer.reason)
-      return this.#lost()
+      // `pg` reports a closed connection with its own message, which would hide this one.
+      if (outcome.reason instanceof ConnectionLostError && outcome.reason.isSimulatorLimit)
+        this.emit('error', outcome.reason)
+      return this.#markClosed()
     }
     this.emit('readyForQuery', {})
-    // By now `pg` has sent what stood next in its queue, if anything did.
-    this.#underWay -= 1
-    if (this.#underWay === 0) this.emit('quiet')
+    // By now `pg` has sent the next statement in its queue, if there was one.
+    this.#inFlight -= 1
+    if (this.#inFlight === 0) this.emit('idle')
   }
 
-  #tell(text: string, { columns = [], rows, tag }: Texts): void {
+  #emitResult(text: string, { columns = [], rows, tag }: TextResult): void {
     const fields = columns.map(({ name, type }) => ({ name, dataTypeID: type }))
     if (fields.length > 0) this.emit('rowDescription', { fields })
     for (const row of rows) this.emit('dataRow', { fields: row })
-    // What only opens a transaction or steers it may be answered before PostgreSQL has heard of it.
+    // Transaction control statements may complete before they reach PostgreSQL, and then have no
+    // command tag.
     const command = tag ?? /\w+/.exec(text)?.[0].toUpperCase()
     if (command) this.emit('commandComplete', { text: command })
   }
 
-  #lost(): void {
-    if (this.#isOver) return
-    this.#isOver = true
-    // Not at once: `pg` begins to listen for it after it has hung up.
+  #markClosed(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    // The events are deferred because `pg` adds its `end` listener only after it disconnects.
     void Promise.resolve()
       .then(() => this.emit('end'))
-      .then(() => this.emit('quiet'))
+      .then(() => this.emit('idle'))
   }
 }

@@ -1,128 +1,137 @@
 /**
- * `pg` as a plain service has it: the real one, with a connection to the simulated database of whoever uses it.
+ * The `pg` module that simulated programs import: the real package, connected to the program's
+ * simulated database.
  *
- * Whatever a connection string says, the database is the one that the scenario gives to the service, unless
- * its host is a read replica of the scenario's.
+ * The connection string is ignored and the program gets the database that the scenario assigns to
+ * it, unless the host names one of the scenario's read replicas.
  *
- * Limit: a session lasts while it is checked out, so a pool opens one for each `connect` (and says so, by
- * its event `connect`): what SET and session locks leave behind does not reach the next one. Cursors,
- * streams, COPY and LISTEN are refused by name; the server's own timeouts are not kept.
+ * Limitations: a connection lasts only while it is checked out, so a pool opens a new one, and
+ * emits `connect`, for every checkout. Settings and session locks therefore do not carry over to
+ * the next checkout. Cursors, streams, COPY and LISTEN are rejected with an error that names them.
+ * Server-side timeouts are not enforced.
  *
  * @see https://node-postgres.com
  */
-import { type Driver, driver, type Types } from '../patch/pg-driver.ts'
+import { type Driver, driver, type TypeRegistry } from '../patch/pg-driver.ts'
 import { Connection } from './connection.ts'
-import { currentHousehold, type Household, type Parser } from './process-environment.ts'
+import { currentEnvironment, type ProcessEnvironment, type TypeParser } from './process-environment.ts'
 
-/** What is made of the texts of a database. A program's own parsers are forgotten when it crashes. */
-export const types: Types = {
+/** The type parser registry. A program's custom parsers are lost when it crashes. */
+export const types: TypeRegistry = {
   ...driver.types,
   setTypeParser(type, ...formatAndParser) {
-    // Answers are texts, whatever a program asked for.
+    // Results always use the text format, even if the program requests binary.
     if (formatAndParser[0] === 'binary') return
-    householdHere().parsers.set(type, formatAndParser.at(-1) as Parser)
+    requireEnvironment().parsers.set(type, formatAndParser.at(-1) as TypeParser)
   },
   getTypeParser(type, format) {
-    return currentHousehold()?.parsers.get(type) ?? driver.types.getTypeParser(type, format)
+    return currentEnvironment()?.parsers.get(type) ?? driver.types.getTypeParser(type, format)
   },
 }
 
-/** One session. */
+/** A `pg` client that connects to the simulated database. */
 export class Client extends driver.Client {
   declare readonly connection: Connection
 
-  constructor(options: string | { readonly types?: Types } = {}) {
-    const own = typeof options === 'string' ? { connectionString: options } : options
-    const connection = new Connection(householdHere())
-    super({ ...own, types: ('types' in own && own.types) || types, connection })
+  constructor(options: string | { readonly types?: TypeRegistry } = {}) {
+    const config = typeof options === 'string' ? { connectionString: options } : options
+    const connection = new Connection(requireEnvironment())
+    super({ ...config, types: ('types' in config && config.types) || types, connection })
   }
 
-  override query(...given: readonly unknown[]): unknown {
-    refuseUnknown(given[0])
-    return super.query(...given)
+  override query(...args: readonly unknown[]): unknown {
+    assertSupportedQuery(args[0])
+    return super.query(...args)
   }
 }
 
-/** A bounded set of sessions. */
+/** A `pg` pool of simulated connections. */
 export class Pool extends driver.Pool {
   constructor(options: object = {}) {
-    householdHere()
+    requireEnvironment()
     super({ Client, ...options, maxUses: 1 })
     this.on('release', (error: unknown, { connection }: Client) => {
       connection.isReturned = !error
     })
   }
 
-  /** What was sent before a client came back is answered first; then whoever has waited longest has its place. */
-  override _remove(client: Client, told?: () => void): void {
+  /**
+   * Waits for the client's in-flight statements, then removes it and serves the caller that has
+   * waited longest.
+   */
+  override _remove(client: Client, callback?: () => void): void {
     const { connection } = client
     const remove = (): void => {
       connection.end()
-      // oxlint-disable-next-line no-underscore-dangle -- the name is that of `pg`.
-      super._remove(client, told)
+      // oxlint-disable-next-line no-underscore-dangle -- `pg` defines this name.
+      super._remove(client, callback)
       // oxlint-disable-next-line no-underscore-dangle -- as above.
       this._pulseQueue()
     }
-    if (connection.isReturned && connection.isBusy) connection.once('quiet', remove)
+    if (connection.isReturned && connection.isBusy) connection.once('idle', remove)
     else remove()
   }
 
-  override query(...given: readonly unknown[]): unknown {
-    const text = refuseUnknown(given[0])
-    // Told here, where the line is known: nobody can end it.
-    if (OPENS.test(text)) householdHere().actor.failed(new Error(LEFT_OPEN))
-    return super.query(...given)
+  override query(...args: readonly unknown[]): unknown {
+    const text = assertSupportedQuery(args[0])
+    // A transaction started with `pool.query` can never be ended. It is reported here, where the
+    // source line is known.
+    if (BEGIN_STATEMENT.test(text)) requireEnvironment().actor.onUncaughtError(new Error(OPEN_TRANSACTION_MESSAGE))
+    return super.query(...args)
   }
 }
 
-const OPENS = /^\s*(?:begin|start\s+transaction)\b[^;]*;?\s*$/i
-const LEFT_OPEN = 'a connection is given back with its transaction open'
+const BEGIN_STATEMENT = /^\s*(?:begin|start\s+transaction)\b[^;]*;?\s*$/i
+const OPEN_TRANSACTION_MESSAGE = 'a connection was released with an open transaction'
 
-/** Whatever else programs set here says where the database is. */
+/**
+ * The `pg` defaults. Only `parseInt8` has an effect, since the other settings describe the
+ * database's address.
+ */
 export const defaults: object = Object.defineProperty({ ...driver.defaults }, 'parseInt8', {
-  set: (isWanted: boolean) => {
+  set: (isEnabled: boolean) => {
     const { INT8 = 0, INT4 = 0 } = types.builtins
-    types.setTypeParser(INT8, driver.types.getTypeParser(isWanted ? INT4 : INT8))
+    types.setTypeParser(INT8, driver.types.getTypeParser(isEnabled ? INT4 : INT8))
   },
 })
 
 export { Connection }
 
-/** What the server answers where it refuses, and nothing else is. */
+/** The class of errors that the database server returns. No other error has this class. */
 export const DatabaseError: ErrorConstructor = driver.DatabaseError
-/** A statement that tells of its rows by events. */
+/** A query that reports its rows as events. */
 export const Query: Driver['Query'] = driver.Query
-/** What a statement gives. */
+/** The result of a query. */
 export const Result: unknown = driver.Result
-/** Parsers of one client's own. */
+/** Type parsers for a single client. */
 export const TypeOverrides: unknown = driver.TypeOverrides
-/** A name as it stands in SQL. */
+/** Quotes an identifier for use in SQL. */
 export const escapeIdentifier: Driver['escapeIdentifier'] = driver.escapeIdentifier
-/** A text as it stands in SQL. */
+/** Quotes a string literal for use in SQL. */
 export const escapeLiteral: Driver['escapeLiteral'] = driver.escapeLiteral
 
-function householdHere(): Household {
-  const household = currentHousehold()
-  if (household !== undefined) return household
-  throw new Error('the simulated pg is for plain services of a simulation')
+function requireEnvironment(): ProcessEnvironment {
+  const environment = currentEnvironment()
+  if (environment !== undefined) return environment
+  throw new Error('The simulated pg module can be used only by a program that runs in a simulation.')
 }
 
-/** Gives the text of a statement. */
-function refuseUnknown(statement: unknown): string {
-  if (typeof statement === 'string') return refuseCommand(statement)
+/** Returns the text of a statement, and throws if the simulator does not support it. */
+function assertSupportedQuery(statement: unknown): string {
+  if (typeof statement === 'string') return assertSupportedCommand(statement)
   if (typeof statement !== 'object' || statement === null) return ''
-  const isForeign = 'submit' in statement && !(statement instanceof driver.Query)
-  if (isForeign || ('rows' in statement && statement.rows)) refuse('a cursor or a stream of pg')
-  return 'text' in statement ? refuseCommand(String(statement.text)) : ''
+  const isCustomSubmittable = 'submit' in statement && !(statement instanceof driver.Query)
+  if (isCustomSubmittable || ('rows' in statement && statement.rows)) throwUnsupported('a pg cursor or stream')
+  return 'text' in statement ? assertSupportedCommand(String(statement.text)) : ''
 }
 
-function refuseCommand(text: string): string {
+function assertSupportedCommand(text: string): string {
   const command = /^\s*(listen|copy)\b/i.exec(text)?.[1]
-  return command === undefined ? text : refuse(command.toUpperCase())
+  return command === undefined ? text : throwUnsupported(command.toUpperCase())
 }
 
-function refuse(what: string): never {
-  const error = new Error(`the simulation does not know ${what}`)
-  householdHere().actor.escaped(`used ${what}, which the simulation does not know,`, error.stack)
+function throwUnsupported(feature: string): never {
+  const error = new Error(`The simulator does not support ${feature}.`)
+  requireEnvironment().actor.onUnsimulatedIo(`used ${feature}, which the simulator does not support,`, error.stack)
   throw error
 }

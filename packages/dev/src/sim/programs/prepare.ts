@@ -1,5 +1,6 @@
 /**
- * What a world needs of the user's files, read once: which databases there are, and who lives on each.
+ * Determines which databases a simulation needs, with their migrations and the services that use
+ * them. The user's files are read once for all runs.
  */
 import {
   HoldfastError,
@@ -9,83 +10,90 @@ import {
   type System,
   type Migration,
 } from 'holdfast/internal'
-import { namesInAll, refuseStrangers } from '../process/instances.ts'
+import { possibleInstanceNames, validateServiceOptions } from '../process/instances.ts'
 import type { SimulateOptions } from '../options.ts'
 import { CLIENT } from '../process/process.ts'
-import type { PlainService } from './program.ts'
+import type { Program } from './program.ts'
 
-/** Who uses a database: a declared service, which has it for itself, or plain ones, which may share. */
-export type Tenant =
+/**
+ * A user of a database: either a Holdfast service, which has its own, or a program, which may share
+ * one.
+ */
+export type DatabaseUser =
   | { readonly name: string; readonly service: Service }
-  | { readonly name: string; readonly plain: PlainService }
+  | { readonly name: string; readonly program: Program }
 
-/** A database and its tenants. */
-export interface Preparation {
+/** A database, its migrations and its users. */
+export interface DatabasePlan {
   /** The name of the database. */
   readonly name: string
   readonly migrations: readonly Migration[]
-  readonly tenants: readonly Tenant[]
+  readonly users: readonly DatabaseUser[]
 }
 
-/** Reads what the services bring. @throws HF_MIGRATION_*, HF_CONFIG_INVALID */
-export async function preparationsOf(
+/**
+ * Reads the migrations and schemas of all services and programs, and validates their names.
+ *
+ * @throws HF_MIGRATION_*, HF_CONFIG_INVALID
+ */
+export async function planDatabases(
   system: System,
-  options: Pick<SimulateOptions, 'services' | 'instances' | 'cpu'>,
-): Promise<readonly Preparation[]> {
-  const { services: plain = {}, instances = {} } = options
-  const declared = system.services.map(async (service): Promise<Preparation> => {
+  options: Pick<SimulateOptions, 'programs' | 'instances' | 'cpu'>,
+): Promise<readonly DatabasePlan[]> {
+  const { programs = {}, instances = {} } = options
+  const declared = system.services.map(async (service): Promise<DatabasePlan> => {
     const { name } = service
-    return { name, migrations: await readMigrations(service), tenants: [{ name, service }] }
+    return { name, migrations: await readMigrations(service), users: [{ name, service }] }
   })
-  const databases = Map.groupBy(Object.entries(plain), ([name, { database = name }]) => database)
-  const shared = [...databases].map(async ([name, services]): Promise<Preparation> => {
-    const tenants = services.map(([each, service]) => ({ name: each, plain: service }))
+  const databases = Map.groupBy(Object.entries(programs), ([name, { database = name }]) => database)
+  const shared = [...databases].map(async ([name, services]): Promise<DatabasePlan> => {
+    const users = services.map(([each, program]) => ({ name: each, program }))
     return {
       name,
-      tenants,
-      migrations: await schemaOf(
+      users,
+      migrations: await readSharedSchema(
         name,
         services.map(([, each]) => each),
       ),
     }
   })
   const all = await Promise.all([...declared, ...shared])
-  refuseDoubles(
+  assertUniqueNames(
     all.map(({ name }) => name),
     'databases',
   )
-  const services = all.flatMap(({ tenants }) => tenants.map(({ name }) => name))
-  refuseDoubles(services, 'services')
-  refuseStrangers(services, options)
-  const processes = services.flatMap((name) => namesInAll(name, instances[name]))
-  refuseDoubles(processes, 'processes')
-  refuseLoad([...processes, ...system.foreign.map(({ name }) => name)])
+  const services = all.flatMap(({ users }) => users.map(({ name }) => name))
+  assertUniqueNames(services, 'programs')
+  validateServiceOptions(services, options)
+  const processes = services.flatMap((name) => possibleInstanceNames(name, instances[name]))
+  assertUniqueNames(processes, 'processes')
+  assertNotReserved([...processes, ...system.external.map(({ name }) => name)])
   return all
 }
 
-async function schemaOf(
+async function readSharedSchema(
   database: string,
-  services: readonly PlainService[],
+  services: readonly Program[],
 ): Promise<readonly Migration[]> {
   const [first, second] = [...new Set(services.flatMap(({ schema }) => schema?.href ?? []))]
   if (second === undefined) return first === undefined ? [] : readSchema(new URL(first))
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the services on the database '${database}' bring two schemas, ${first} and ${second}`,
-    fix: 'Give the schema to one of them.',
+    detail: `the programs that share the database '${database}' declare different schemas: ${first} and ${second}`,
+    fix: 'Set `schema` on only one of the programs.',
   })
 }
 
-/** The load has a process, too, and names lead to processes. */
-function refuseLoad(names: readonly string[]): void {
+/** The workload also runs as a process, and process names must be unique. */
+function assertNotReserved(names: readonly string[]): void {
   if (!names.some((name) => name.toLowerCase() === CLIENT)) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `'${CLIENT}' is the name of the load`,
-    fix: 'Give the service another name.',
+    detail: `the name '${CLIENT}' is reserved for the workload`,
+    fix: 'Rename the service.',
   })
 }
 
-function refuseDoubles(names: readonly string[], what: string): void {
-  const double = names.find((name, index) => names.indexOf(name) !== index)
-  if (double === undefined) return
-  throw new HoldfastError('HF_CONFIG_INVALID', { detail: `two ${what} are called '${double}'` })
+function assertUniqueNames(names: readonly string[], noun: string): void {
+  const duplicate = names.find((name, index) => names.indexOf(name) !== index)
+  if (duplicate === undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail: `two ${noun} are named '${duplicate}'` })
 }

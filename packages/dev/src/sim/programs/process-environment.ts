@@ -1,51 +1,51 @@
 /**
- * What a plain service finds around it: its database, its environment, its port.
+ * The environment of a simulated program: its database, environment variables and ports.
  *
- * A program that knows nothing of Holdfast reaches for `process.env`, `new pg.Pool()` and
- * `server.listen()`. What it gets depends on who reaches, so each incarnation has a household of its own.
+ * An unmodified program uses `process.env`, `new pg.Pool()` and `server.listen()` directly. The
+ * result must depend on the calling process, so each incarnation has its own environment.
  */
 import type { WireHandler } from 'holdfast/internal'
-import { type Actor, currentActor } from '../current-process.ts'
-import type { TextConnections } from '../database/session.ts'
+import { type ExecutionContext, currentExecutionContext } from '../current-process.ts'
+import type { TextConnectionPool } from '../database/session.ts'
 
-/** The surroundings of one incarnation of a plain service. */
-export interface Household {
-  readonly actor: Actor
-  /** Its host name. */
+/** The environment of one incarnation of a program. */
+export interface ProcessEnvironment {
+  readonly actor: ExecutionContext
+  /** The host name of the process. */
   readonly host: string
-  /** All that it sees of the environment. It may write to it. */
+  /** The complete, writable contents of `process.env`. */
   readonly env: NodeJS.ProcessEnv
-  /** Its database, or the read replica that has this name. */
-  connectionsTo(host: string | undefined): TextConnections
-  /** What it makes of the texts of a database, by type, where that is not what `pg` does. */
-  readonly parsers: Map<number, Parser>
-  /** Serves requests to this port, and to the default one if that is free. */
-  listen(port: number, handler: WireHandler): Promise<Listening>
+  /** Returns the pool for the read replica named `host`, or else for the program's own database. */
+  getPool(host: string | undefined): TextConnectionPool
+  /** The program's custom `pg` type parsers, by type OID. */
+  readonly parsers: Map<number, TypeParser>
+  /** Serves requests on `port`, and also on the default port if that is free. */
+  listen(port: number, handler: WireHandler): Promise<OpenPort>
 }
 
-/** Makes a value of a text. */
-export type Parser = (text: string) => unknown
+/** Parses a column value from PostgreSQL's text format. */
+export type TypeParser = (text: string) => unknown
 
-/** An open port of a household. */
-export interface Listening {
+/** A port on which a program is listening. */
+export interface OpenPort {
   readonly port: number
   close(): Promise<void>
 }
 
-const households = new WeakMap<Actor, Household>()
+const environments = new WeakMap<ExecutionContext, ProcessEnvironment>()
 
-/** Gives an incarnation its household. */
-export function settle(household: Household): void {
-  households.set(household.actor, household)
+/** Registers the environment of an incarnation. */
+export function registerEnvironment(environment: ProcessEnvironment): void {
+  environments.set(environment.actor, environment)
 }
 
-/** True for an incarnation of a plain service. */
-export function isHouseholder(actor: Actor): boolean {
-  return households.has(actor)
+/** True if the actor is an incarnation of an unmodified program. */
+export function isProgram(actor: ExecutionContext): boolean {
+  return environments.has(actor)
 }
 
-/** The household of whoever runs now; `undefined` for everybody but plain services. */
-export function currentHousehold(): Household | undefined {
-  const actor = currentActor()
-  return actor && households.get(actor)
+/** Returns the environment of the current program, or `undefined` outside a program. */
+export function currentEnvironment(): ProcessEnvironment | undefined {
+  const actor = currentExecutionContext()
+  return actor && environments.get(actor)
 }

@@ -1,30 +1,32 @@
 /**
- * A plain service: a program that does not use Holdfast, run as it is in the simulated world.
+ * Runs an unmodified program, which does not use Holdfast, as a simulated process.
  *
- * Its entry file is imported anew for each incarnation, with all modules that it imports, so what it
- * keeps in memory is lost in a crash and shared with nobody. It serves what it listens on; if it listens
- * on nothing, it serves what it exports: `fetch`, or a listener of `node:http`, such as an Express app.
+ * Each incarnation imports the entry file and its dependencies again, so in-memory state is private
+ * and is lost in a crash. The program serves requests on the ports that it listens on. If it does
+ * not listen, the simulator serves its export: a `fetch` handler or a `node:http` listener, such as
+ * an Express app.
  *
  * Invariants:
- *   P1. Two incarnations share no module of the user's, nor of an isolated package.
- *   P2. A plain service is ready once it listens, or `SETTLE_MS` after its entry was evaluated. Only then is
- *       what it exports served: many programs export, for their tests, what they will listen with.
+ *   P1. Two incarnations never share a user module or a module of an isolated package.
+ *   P2. A program is ready once it listens, or `LISTEN_TIMEOUT_MS` after its entry was evaluated.
+ *       Its export is served only after that timeout, because many programs export their app for
+ *       tests and also listen with it.
  *
- * Limit: packages are shared unless they are isolated; one that keeps state of its own in a variable
- * keeps it across crashes. A seed that is run twice then differs.
+ * Limitation: packages are shared unless they are isolated. Module-level state in a shared package
+ * survives crashes, and two runs of the same seed then differ.
  */
 import { sleep, type WireHandler } from 'holdfast/internal'
 import { never } from '../current-process.ts'
-import { wireHandler } from '../process/external-stub.ts'
-import { type Household, settle } from './process-environment.ts'
-import { listenerHandler, type NodeListener } from '../patch/listener.ts'
+import { adaptFetchHandler } from '../process/external-stub.ts'
+import { type ProcessEnvironment, registerEnvironment } from './process-environment.ts'
+import { adaptNodeListener, type NodeListener } from '../patch/listener.ts'
 import { importMain } from '../patch/modules.ts'
-import { describedWithPlace, type Incarnation, type Program } from '../process/process.ts'
+import { describeErrorWithLocation, type Incarnation, type ProcessMain } from '../process/process.ts'
 import type { Replica } from '../database/replica.ts'
-import { connectionsOf, type DatabaseServer } from '../database/server.ts'
+import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
 
-/** A program of the user's that becomes a process of the simulation. */
-export interface PlainService {
+/** An unmodified program that runs as a process in the simulation. */
+export interface Program {
   /** The file that `node` would run, or one that exports `fetch`, a listener or an app. It runs as the main module. */
   readonly entry: URL
   /**
@@ -35,52 +37,58 @@ export interface PlainService {
    * @defaultValue an empty database
    */
   readonly schema?: URL
-  /** All that `process.env` holds. @defaultValue none */
+  /** The complete contents of `process.env`. @defaultValue no variables */
   readonly env?: Readonly<Record<string, string>>
-  /** Services that name the same database share it. @defaultValue the service's name */
+  /**
+   * The name of the database. Programs that use the same name share it. @defaultValue the program's
+   * name
+   */
   readonly database?: string
 }
 
-/** How long a program has to listen after its entry was evaluated, in ms. Some never listen. */
-const SETTLE_MS = 1_000
+/**
+ * How long a program has to start listening after its entry was evaluated, in ms. Some programs
+ * never listen.
+ */
+const LISTEN_TIMEOUT_MS = 1_000
 
-/** The port of an address that names none. */
-const PORT_DEFAULT = 80
+/** The port of a URL that does not specify one. */
+const DEFAULT_PORT = 80
 
-/** What a process runs to be a plain service. */
-export function plainProgram(options: {
-  readonly service: PlainService
+/** Creates the main function of a program's process. */
+export function createProgramMain(options: {
+  readonly service: Program
   readonly server: DatabaseServer
   readonly replicas: readonly Replica[]
   readonly ready: (incarnation: Incarnation) => void
-}): Program {
+}): ProcessMain {
   const { service, server, replicas, ready } = options
   return async (incarnation) => {
-    const own = connectionsOf(server, incarnation, { areLentOn: true })
+    const primaryPool = createConnectionPool(server, incarnation, { isUserManaged: true })
     const listening = Promise.withResolvers<void>()
-    const household = householdOf(incarnation, {
+    const environment = createEnvironment(incarnation, {
       env: { ...service.env },
-      connectionsTo: (host) =>
-        replicas.find(({ name }) => name === host)?.connectionsOf(incarnation) ?? own,
-      listens: listening.resolve,
+      getPool: (host) =>
+        replicas.find(({ name }) => name === host)?.createConnectionPool(incarnation) ?? primaryPool,
+      onListen: listening.resolve,
     })
-    settle(household)
+    registerEnvironment(environment)
     const exported = await importMain(service.entry)
-    await Promise.race([listening.promise, sleep(incarnation.world.timers, SETTLE_MS)])
-    const handler = household.isListening ? undefined : served(exported, household)
-    if (handler !== undefined) await household.listen(PORT_DEFAULT, handler)
+    await Promise.race([listening.promise, sleep(incarnation.world.timers, LISTEN_TIMEOUT_MS)])
+    const handler = environment.isListening ? undefined : findExportedHandler(exported, environment)
+    if (handler !== undefined) await environment.listen(DEFAULT_PORT, handler)
     ready(incarnation)
     await never()
   }
 }
 
-function householdOf(
+function createEnvironment(
   incarnation: Incarnation,
-  options: Pick<Household, 'env' | 'connectionsTo'> & { readonly listens: () => void },
-): Household & { readonly isListening: boolean } {
+  options: Pick<ProcessEnvironment, 'env' | 'getPool'> & { readonly onListen: () => void },
+): ProcessEnvironment & { readonly isListening: boolean } {
   const { network } = incarnation.world
   const host = incarnation.process.name
-  const { listens, ...rest } = options
+  const { onListen, ...rest } = options
   let isListening = false
   return {
     ...rest,
@@ -90,13 +98,13 @@ function householdOf(
     get isListening() {
       return isListening
     },
-    listen: async (wanted, handler) => {
-      const first = await network.listen({ host, port: wanted }, handler)
-      const port = Number(new URL(first.origin).port || PORT_DEFAULT)
-      const second = isListening || port === PORT_DEFAULT ? undefined : { host, port: PORT_DEFAULT }
+    listen: async (requestedPort, handler) => {
+      const first = await network.listen({ host, port: requestedPort }, handler)
+      const port = Number(new URL(first.origin).port || DEFAULT_PORT)
+      const second = isListening || port === DEFAULT_PORT ? undefined : { host, port: DEFAULT_PORT }
       isListening = true
       const others = second === undefined ? [] : [await network.listen(second, handler)]
-      listens()
+      onListen()
       const close = async (): Promise<void> => {
         await Promise.all([first, ...others].map(async (each) => each.close()))
       }
@@ -105,39 +113,41 @@ function householdOf(
   }
 }
 
-/** The names under which programs export what serves requests, likeliest first. */
-const EXPORTED = ['default', 'app', 'server', 'handler', 'listener', 'fetch']
+/** The names under which programs export a request handler, most likely first. */
+const HANDLER_EXPORT_NAMES = ['default', 'app', 'server', 'handler', 'listener', 'fetch']
 
-function served(
+function findExportedHandler(
   exported: Readonly<Record<string, unknown>>,
-  household: Household,
+  environment: ProcessEnvironment,
 ): WireHandler | undefined {
-  const { host } = household
-  for (const name of EXPORTED) {
+  const { host } = environment
+  for (const name of HANDLER_EXPORT_NAMES) {
     const value = exported[name]
     if (isFetcher(value))
-      return wireHandler(
-        excused(async (request) => value.fetch(request), household),
+      return adaptFetchHandler(
+        catchErrors(async (request) => value.fetch(request), environment),
         host,
       )
     if (typeof value !== 'function') continue
-    // A function takes a request, or a request and a response: only its length tells.
-    if (name !== 'fetch' && value.length >= 2) return listenerHandler(value as NodeListener)
-    const answer = value as (request: Request) => Response | Promise<Response>
-    return wireHandler(excused(answer, household), host)
+    // Only the arity distinguishes a `fetch` handler from a `node:http` listener.
+    if (name !== 'fetch' && value.length >= 2) return adaptNodeListener(value as NodeListener)
+    const handle = value as (request: Request) => Response | Promise<Response>
+    return adaptFetchHandler(catchErrors(handle, environment), host)
   }
   return undefined
 }
 
-type Answer = (request: Request) => Response | Promise<Response>
+type FetchHandler = (request: Request) => Response | Promise<Response>
 
-/** Who runs such a handler answers in its place if it throws, and goes on: Bun, Deno, the adapters of Node. */
-function excused(answer: Answer, household: Household): Answer {
+/**
+ * Logs a handler's error and responds with status 500, as Bun, Deno and the Node.js adapters do.
+ */
+function catchErrors(handle: FetchHandler, environment: ProcessEnvironment): FetchHandler {
   return async (request) => {
     try {
-      return await answer(request)
+      return await handle(request)
     } catch (error) {
-      household.actor.said(describedWithPlace(error))
+      environment.actor.captureOutput(describeErrorWithLocation(error))
       return new Response(null, { status: 500 })
     }
   }

@@ -1,35 +1,37 @@
 /**
- * What a space-time diagram shows of a run: lifelines, messages between them, and what befell whom.
+ * Builds the model of a space-time diagram from a trace: lifelines, the messages between them, and
+ * marks on them.
  *
  * Invariants:
- *   V1. Every message that is shown was sent; one without an arrival is lost, one that arrives for the
- *       second time is a copy.
- *   V2. At most `MESSAGES_MAX` messages: those that a fault names, those around the moment of a fault, and
- *       the last ones before the end; of the latter two only what somebody served.
+ *   V1. Every message shown was sent. A message without an arrival is lost, and a second arrival is
+ *       a duplicate.
+ *   V2. At most `MESSAGES_MAX` messages are shown: those affected by a fault, those near the time
+ *       of a fault, and the last ones in the run. The last two groups include only requests that
+ *       were handled.
  */
-import { RACE } from '../database/interleaver.ts'
-import type { Step } from '../trace.ts'
+import { RACE_TRACE_DETAIL } from '../database/interleaver.ts'
+import type { TraceStep } from '../trace.ts'
 
-/** How a message fared. */
-export type Fate = 'arrived' | 'late' | 'lost' | 'copy'
+/** What happened to a message in transit. */
+export type DeliveryStatus = 'arrived' | 'late' | 'lost' | 'duplicate'
 
-/** A request or an answer between two lifelines. */
+/** A request or a response between two lifelines. */
 export interface Message {
   readonly from: string
   readonly to: string
   readonly sentUs: number
-  /** When it arrived, or would have been noticed. */
+  /** When the message arrived or, if it was lost, where its line ends. */
   readonly arrivedUs: number
-  readonly fate: Fate
+  readonly status: DeliveryStatus
   readonly text: string
-  readonly isAnswer: boolean
-  /** `orders>payments#4`. */
+  readonly isResponse: boolean
+  /** The ID of the request and its response, such as `orders>payments#4`. */
   readonly exchange: string
-  /** True if a fault befell it, or its answer. */
-  readonly isStruck: boolean
+  /** True if a fault affected the request or its response. */
+  readonly isFaulted: boolean
 }
 
-/** Something that happened on one lifeline. */
+/** Something that happened on one lifeline, such as a crash or a commit. */
 export interface Mark {
   readonly line: string
   readonly atUs: number
@@ -37,85 +39,88 @@ export interface Mark {
   readonly text: string
 }
 
-/** All of it. */
-export interface Scene {
+/** Everything that one diagram shows. */
+export interface DiagramModel {
   readonly lines: readonly string[]
   readonly messages: readonly Message[]
   readonly marks: readonly Mark[]
-  /** Messages that are not shown. */
-  readonly leftOut: number
+  /** The number of messages that are not shown. */
+  readonly omittedCount: number
 }
 
 const MESSAGES_MAX = 32
 
-/** Messages that are shown before and after the moment of a fault. */
-const AROUND = { before: 3, after: 5 }
+/** The number of messages shown before and after each fault. */
+const MESSAGES_AROUND_FAULT = { before: 3, after: 5 }
 const MARKS_MAX = 120
 
-/** A message that took longer than this, in µs, is late: no latency is as long. */
+/** A message that takes longer than this is shown as late. Normal latency is always lower. */
 const LATE_US = 150_000
 
-/** What a database does so long after a message arrived, or before an answer left, belongs to it. */
+/**
+ * A statement belongs to a request if it runs within this time after the request arrives or before
+ * the response is sent.
+ */
 const SERVED_US = 30_000
 
-/** How near to a race a statement takes part in it, in µs. */
+/** A statement within this time of a race is considered part of it. */
 const RACE_US = 4_000
 
-/** How much further a lost message is drawn, in µs. */
+/** How far along the time axis a lost message is drawn. */
 const LOST_US = 3_000
 
-/** Finds the scene in a trace. */
-export function sceneOf(steps: readonly Step[]): Scene {
-  const struck = steps.filter(({ kind }) => kind === 'fault')
-  const faults = struck.map(({ detail }) => detail)
-  const exchanges = exchangesOf(steps)
+/** Builds the diagram model for a trace. */
+export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
+  const faultSteps = steps.filter(({ kind }) => kind === 'fault')
+  const faults = faultSteps.map(({ detail }) => detail)
+  const exchanges = collectExchanges(steps)
   const served = new Set(exchanges.filter(({ served: { size } }) => size > 0).map(({ id }) => id))
   const all = exchanges.flatMap((each) =>
-    messagesOf(each, faults.some((fault) => fault.endsWith(`:${each.id}`)) ? 'struck' : 'spared'),
+    toMessages(each, faults.some((fault) => fault.endsWith(`:${each.id}`)) ? 'faulted' : 'unaffected'),
   )
-  const chosen = all.filter((message) => isNamed(message) || served.has(message.exchange))
-  const around = struck.flatMap(({ atUs }) => {
-    const index = chosen.findIndex(({ arrivedUs }) => arrivedUs >= atUs)
-    const from = Math.max(0, index - AROUND.before)
-    return index < 0 ? [] : chosen.slice(from, index + AROUND.after)
+  const candidates = all.filter((message) => hasFault(message) || served.has(message.exchange))
+  const around = faultSteps.flatMap(({ atUs }) => {
+    const index = candidates.findIndex(({ arrivedUs }) => arrivedUs >= atUs)
+    const from = Math.max(0, index - MESSAGES_AROUND_FAULT.before)
+    return index < 0 ? [] : candidates.slice(from, index + MESSAGES_AROUND_FAULT.after)
   })
-  const near = new Set([...chosen.filter(isNamed), ...around].slice(0, MESSAGES_MAX / 2))
-  const last = new Set(chosen.slice(-(MESSAGES_MAX - near.size)))
-  const messages = chosen.filter((message) => near.has(message) || last.has(message))
-  const races = steps.filter(({ kind, detail }) => kind === 'engine' && detail === RACE)
+  const near = new Set([...candidates.filter(hasFault), ...around].slice(0, MESSAGES_MAX / 2))
+  const last = new Set(candidates.slice(-(MESSAGES_MAX - near.size)))
+  const messages = candidates.filter((message) => near.has(message) || last.has(message))
+  const races = steps.filter(({ kind, detail }) => kind === 'engine' && detail === RACE_TRACE_DETAIL)
   const marks = steps
-    .flatMap(markOf)
-    .filter((mark) => isTelling(mark, messages) || races.some((race) => isBeside(mark, race)))
-    .filter((mark, index, told) => !isSaidAgain(mark, told[index - 1]))
-    .reduce(together, [])
+    .flatMap(toMarks)
+    .filter((mark) => isRelevant(mark, messages) || races.some((race) => isNearRace(mark, race)))
+    .filter((mark, index, relevant) => !isRepeat(mark, relevant[index - 1]))
+    .reduce(mergeSimultaneous, [])
     .slice(-MARKS_MAX)
-  return { lines: linesOf(messages, marks), messages, marks, leftOut: all.length - messages.length }
+  return { lines: orderLifelines(messages, marks), messages, marks, omittedCount: all.length - messages.length }
 }
 
-function isNamed({ isStruck }: Message): boolean {
-  return isStruck
+function hasFault({ isFaulted }: Message): boolean {
+  return isFaulted
 }
 
-/** All that the trace says of one request. */
+/** The trace steps that belong to one request. */
 interface Exchange {
   readonly id: string
-  readonly sent: Step
-  readonly arrivals: Step[]
-  /** Those arrivals after which somebody served it, at once or when he was free again. */
-  readonly served: Set<Step>
-  readonly answers: Step[]
-  received: Step | undefined
+  readonly sent: TraceStep
+  readonly arrivals: TraceStep[]
+  /** The arrivals that were handled, immediately or after waiting. */
+  readonly served: Set<TraceStep>
+  readonly responses: TraceStep[]
+  received: TraceStep | undefined
 }
 
-function exchangesOf(steps: readonly Step[]): readonly Exchange[] {
+function collectExchanges(steps: readonly TraceStep[]): readonly Exchange[] {
   const exchanges = new Map<string, Exchange>()
   for (const step of steps) {
-    const { who, kind, detail } = step
+    const { source, kind, detail } = step
     if (kind === 'send') {
-      const nothing = { arrivals: [], served: new Set<Step>(), answers: [], received: undefined }
-      exchanges.set(who, { id: who, sent: step, ...nothing })
+      const empty = { arrivals: [], served: new Set<TraceStep>(), responses: [], received: undefined }
+      exchanges.set(source, { id: source, sent: step, ...empty })
     }
-    if (kind === 'answer') exchanges.get(who)?.answers.push(step)
+    if (kind === 'response') exchanges.get(source)?.responses.push(step)
     const [, what, id = ''] = /^(arrive|arrive again|serve|answer) (\S+)$/.exec(detail) ?? []
     const exchange = kind === 'event' ? exchanges.get(id) : undefined
     if (exchange === undefined) continue
@@ -123,7 +128,7 @@ function exchangesOf(steps: readonly Step[]): readonly Exchange[] {
     if (what === 'answer') exchange.received = step
     else if (what !== 'serve') arrivals.push(step)
     else {
-      // One that found nobody is never served, so a later one is.
+      // An earlier arrival may have found no server, so match the latest unhandled one.
       const arrival = arrivals.findLast((each) => !served.has(each))
       if (arrival !== undefined) served.add(arrival)
     }
@@ -131,112 +136,118 @@ function exchangesOf(steps: readonly Step[]): readonly Exchange[] {
   return [...exchanges.values()]
 }
 
-function messagesOf(
-  { id, sent, arrivals, served, answers, received }: Exchange,
-  luck: 'struck' | 'spared',
+function toMessages(
+  { id, sent, arrivals, served, responses, received }: Exchange,
+  faultState: 'faulted' | 'unaffected',
 ): readonly Message[] {
   const [from = '', to = ''] = id.replace(/#\d+$/, '').split('>')
-  const ask = sent.detail.replace(/ \d+ B \w+(?: key \w+)?$/, '')
-  const common = { exchange: id, isStruck: luck === 'struck' }
-  const lost = { ...common, from, to, isAnswer: false, sentUs: sent.atUs, text: ask }
+  const requestText = sent.detail.replace(/ \d+ B \w+(?: key \w+)?$/, '')
+  const common = { exchange: id, isFaulted: faultState === 'faulted' }
+  const lost = { ...common, from, to, isResponse: false, sentUs: sent.atUs, text: requestText }
   const requests = arrivals.map((step): Message => {
-    const fate = served.has(step) ? fateOf(step, sent) : 'lost'
-    return { ...lost, arrivedUs: step.atUs, fate }
+    const status = served.has(step) ? deliveryStatus(step, sent) : 'lost'
+    return { ...lost, arrivedUs: step.atUs, status }
   })
   const isLost = !arrivals.some(({ detail }) => !detail.startsWith('arrive again'))
-  if (isLost) requests.push({ ...lost, arrivedUs: sent.atUs + LOST_US, fate: 'lost' })
-  const replies = answers
-    .filter(({ detail }) => !detail.endsWith('to the copy'))
+  if (isLost) requests.push({ ...lost, arrivedUs: sent.atUs + LOST_US, status: 'lost' })
+  const responseMessages = responses
+    .filter(({ detail }) => !detail.endsWith('to the duplicate'))
     .map((step): Message => {
       const text = step.detail.split(' ', 1)[0] ?? ''
-      const way = { ...common, from: to, to: from, isAnswer: true, sentUs: step.atUs, text }
-      if (received === undefined) return { ...way, arrivedUs: step.atUs + LOST_US, fate: 'lost' }
-      const fate = received.atUs - step.atUs > LATE_US ? 'late' : 'arrived'
-      return { ...way, arrivedUs: received.atUs, fate }
+      const response = { ...common, from: to, to: from, isResponse: true, sentUs: step.atUs, text }
+      if (received === undefined) return { ...response, arrivedUs: step.atUs + LOST_US, status: 'lost' }
+      const status = received.atUs - step.atUs > LATE_US ? 'late' : 'arrived'
+      return { ...response, arrivedUs: received.atUs, status }
     })
-  return [...requests, ...replies]
+  return [...requests, ...responseMessages]
 }
 
-function fateOf(arrival: Step, sent: Step): Fate {
-  if (arrival.detail.startsWith('arrive again')) return 'copy'
+function deliveryStatus(arrival: TraceStep, sent: TraceStep): DeliveryStatus {
+  if (arrival.detail.startsWith('arrive again')) return 'duplicate'
   return arrival.atUs - sent.atUs > LATE_US ? 'late' : 'arrived'
 }
 
-/** Statements of the framework's own, which would hide the user's. */
-const FRAMEWORK = /\bhf\.|\bpg_|^(?:begin|set|savepoint|release|rollback|select)\b/i
+/** Matches the framework's own statements, which would clutter the diagram. */
+const FRAMEWORK_STATEMENT = /\bhf\.|\bpg_|^(?:begin|set|savepoint|release|rollback|select)\b/i
 
-/** True for what befell somebody, and for what was written while a message was on its way or served. */
-function isTelling({ kind, atUs, line }: Mark, messages: readonly Message[]): boolean {
+/**
+ * Returns true for a write or commit that belongs to a message shown, and for any other mark from
+ * the first message on.
+ */
+function isRelevant({ kind, atUs, line }: Mark, messages: readonly Message[]): boolean {
   const firstUs = messages[0]?.sentUs ?? 0
   if (kind !== 'write' && kind !== 'commit') return atUs >= firstUs
   return messages.some(
-    ({ to, from, isAnswer, sentUs, arrivedUs }) =>
-      line === `db:${isAnswer ? from : to}` &&
-      atUs >= (isAnswer ? sentUs - SERVED_US : arrivedUs) &&
-      atUs <= (isAnswer ? sentUs : arrivedUs + SERVED_US),
+    ({ to, from, isResponse, sentUs, arrivedUs }) =>
+      line === `db:${isResponse ? from : to}` &&
+      atUs >= (isResponse ? sentUs - SERVED_US : arrivedUs) &&
+      atUs <= (isResponse ? sentUs : arrivedUs + SERVED_US),
   )
 }
 
-/** True for what was written in the same database at about the time of a race. */
-function isBeside({ line, atUs }: Mark, race: Step): boolean {
-  return line === race.who && Math.abs(atUs - race.atUs) < RACE_US
+/** Returns true for a mark in the same database as a race and at about the same time. */
+function isNearRace({ line, atUs }: Mark, race: TraceStep): boolean {
+  return line === race.source && Math.abs(atUs - race.atUs) < RACE_US
 }
 
-/** What happened at one moment in one database is one mark, as the first says it. */
-function together(marks: readonly Mark[], mark: Mark): readonly Mark[] {
+/** Merges marks with the same lifeline and time into one, which keeps the kind of the first. */
+function mergeSimultaneous(marks: readonly Mark[], mark: Mark): readonly Mark[] {
   const before = marks.at(-1)
-  const isOne = before?.line === mark.line && before.atUs === mark.atUs && mark.line !== '*'
-  if (!isOne) return [...marks, mark]
+  const isSimultaneous = before?.line === mark.line && before.atUs === mark.atUs && mark.line !== '*'
+  if (!isSimultaneous) return [...marks, mark]
   return [...marks.slice(0, -1), { ...before, text: `${before.text}: ${mark.text}` }]
 }
 
-/** True where the same befell the same again, and nothing else between. */
-function isSaidAgain({ line, kind, text }: Mark, before: Mark | undefined): boolean {
+/** Returns true for a fault mark that is identical to the previous mark. */
+function isRepeat({ line, kind, text }: Mark, before: Mark | undefined): boolean {
   return kind === 'fault' && before?.line === line && before.text === text
 }
 
-function markOf({ atUs, who, kind, detail }: Step): readonly Mark[] {
-  const line = who.replace(/#\d+$/, '')
-  if (kind === 'crash' && detail !== 'the end') {
-    return [{ line, atUs, kind: 'crash', text: `${who} ${detail}` }]
+function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
+  const line = source.replace(/#\d+$/, '')
+  if (kind === 'crash' && detail !== 'end of run') {
+    return [{ line, atUs, kind: 'crash', text: `${source} ${detail}` }]
   }
   if (kind === 'pause' || kind === 'jump') {
     return [
-      { line, atUs, kind, text: kind === 'pause' ? `stands still ${detail}` : `clock ${detail}` },
+      { line, atUs, kind, text: kind === 'pause' ? `paused ${detail}` : `clock ${detail}` },
     ]
   }
   if (kind === 'event' && detail === 'main') {
-    return [{ line, atUs, kind: 'start', text: `${who} starts` }]
+    return [{ line, atUs, kind: 'start', text: `${source} starts` }]
   }
   if (kind === 'partition')
     return [
-      { line: who.replace(/>.*$/, ''), atUs, kind: 'fault', text: `✂ ${who} cut for ${detail}` },
+      { line: source.replace(/>.*$/, ''), atUs, kind: 'fault', text: `✂ ${source} partitioned for ${detail}` },
     ]
   if (kind === 'failover') return [{ line, atUs, kind: 'fault', text: `fails over: ${detail}` }]
   if (kind === 'fault') return faultMark(atUs, detail)
   if (kind === 'sql') return sqlMark(line, atUs, detail)
   if (kind === 'engine') {
-    const text = detail === RACE ? 'too late' : 'others go first'
+    const text = detail === RACE_TRACE_DETAIL ? 'write after a stale read' : 'other transactions run first'
     return [{ line, atUs, kind: 'fault', text }]
   }
   if (kind === 'violation') {
-    const text = detail.replace(/^\w+: (.*?)(?:: is not true)?$/, 'not true: $1')
+    const text = detail.replace(/^\w+: (.*?)(?:: is not true)?$/, 'failed: $1')
     return [{ line: '*', atUs, kind: 'violation', text }]
   }
   return []
 }
 
-const FAULT_OF_STATEMENT: Readonly<Record<string, string>> = {
+const STATEMENT_FAULT_LABELS: Readonly<Record<string, string>> = {
   'sql-error:': 'a statement fails',
-  'slow-statement:': 'a statement takes long',
+  'slow-statement:': 'a statement is slow',
 }
 
-/** What befell a database; faults of messages, processes and links are drawn where they act. */
+/**
+ * Returns the mark for a database fault. Message, process and link faults are drawn where they take
+ * effect.
+ */
 function faultMark(atUs: number, fault: string): readonly Mark[] {
-  const [, words, name] =
-    /^(connection-lost:(?:before|after)|sql-error:|slow-statement:)(?: ?)(\w+)#/.exec(fault) ?? []
+  const [, prefix, name] =
+    /^(db-connection-lost:(?:before|after)|sql-error:|slow-statement:)(?: ?)(\w+)#/.exec(fault) ?? []
   if (name === undefined) return []
-  const text = FAULT_OF_STATEMENT[words ?? ''] ?? `connection lost ${words?.split(':')[1]}`
+  const text = STATEMENT_FAULT_LABELS[prefix ?? ''] ?? `connection lost ${prefix?.split(':')[1]}`
   return [{ line: `db:${name}`, atUs, kind: 'fault', text }]
 }
 
@@ -244,20 +255,23 @@ function sqlMark(line: string, atUs: number, detail: string): readonly Mark[] {
   const [statement = ''] = detail.split(' -> ', 1)
   if (/^commit\b/i.test(statement)) return [{ line, atUs, kind: 'commit', text: 'commit' }]
   if (
-    FRAMEWORK.test(statement) &&
+    FRAMEWORK_STATEMENT.test(statement) &&
     !/^select\b(?!.*\bhf\.|.*\bpg_|.*\bset_config\()/i.test(statement)
   )
     return []
   return [{ line, atUs, kind: 'write', text: statement }]
 }
 
-/** The client first, then in the order of appearance; each database beside its service's last instance. */
-function linesOf(messages: readonly Message[], marks: readonly Mark[]): readonly string[] {
-  const named = [
+/**
+ * Orders the lifelines: the client first, then by first appearance, with each database after the
+ * last instance of its service.
+ */
+function orderLifelines(messages: readonly Message[], marks: readonly Mark[]): readonly string[] {
+  const names = [
     ...messages.flatMap(({ from, to }) => [from, to]),
     ...marks.map(({ line }) => line),
   ]
-  const all = [...new Set(named)].filter((name) => name !== '*' && name !== 'observer')
+  const all = [...new Set(names)].filter((name) => name !== '*' && name !== 'observer')
   const lines = all
     .filter((name) => !name.startsWith('db:'))
     .toSorted((one, other) => Number(other === 'client') - Number(one === 'client'))

@@ -1,10 +1,10 @@
 /**
- * Text in a drawing.
+ * Escapes and truncates text for the HTML report.
  */
 import { escapeLines } from 'holdfast/internal'
 
-/** Text as HTML shows it. */
-export function escaped(text: string): string {
+/** Escapes text for use in HTML content or a quoted attribute. */
+export function escapeHtml(text: string): string {
   return escapeLines(text)
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
@@ -12,7 +12,7 @@ export function escaped(text: string): string {
     .replaceAll('"', '&quot;')
 }
 
-/** At most so many letters. */
-export function clipped(text: string, length: number): string {
+/** Truncates text to at most `length` characters, including the ellipsis. */
+export function truncate(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length - 1)}…`
 }

@@ -1,75 +1,76 @@
 /**
- * The page around the space-time diagrams: the sentences, how to read them, and the walk through the steps.
+ * Renders the HTML page around the space-time diagrams: the failure summary, the legend and the
+ * step slider.
  */
 import { SCRIPT, STYLE } from './assets.ts'
-import { escaped } from './escape.ts'
+import { escapeHtml } from './escape.ts'
 
 /** One diagram with its caption. */
-export interface Picture {
-  readonly words: string
+export interface Figure {
+  readonly caption: string
   readonly kind: string
   readonly svg: string
 }
 
-/** What stands on the page. */
+/** The contents of the page. */
 export interface Page {
   readonly title: string
-  readonly story: readonly string[]
-  /** The command that runs it again. */
-  readonly again: string
-  /** The failing run first. */
-  readonly pictures: readonly Picture[]
-  /** Messages that are not drawn. */
-  readonly leftOut: number
+  readonly summary: readonly string[]
+  /** The command that replays the run. */
+  readonly replayCommand: string
+  /** The diagrams, with the failing run first. */
+  readonly figures: readonly Figure[]
+  /** The number of messages that are not drawn. */
+  readonly omittedCount: number
 }
 
-/** The page as one file. */
-export function page({ title, story, again, pictures, leftOut }: Page): string {
+/** Renders the page as a self-contained HTML document. */
+export function renderPage({ title, summary, replayCommand, figures, omittedCount }: Page): string {
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>${escaped(title)}</title>
+<title>${escapeHtml(title)}</title>
 <style>${STYLE}</style>
 <main>
-<h1>${escaped(title)}</h1>
-<ol>${story.map((sentence) => `<li>${escaped(sentence)}</li>`).join('')}</ol>
-<details open><summary>How to read it</summary>
-<p>${READING}</p>
+<h1>${escapeHtml(title)}</h1>
+<ol>${summary.map((line) => `<li>${escapeHtml(line)}</li>`).join('')}</ol>
+<details open><summary>How to read the diagram</summary>
+<p>${READING_GUIDE}</p>
 <p class="legend">${LEGEND}</p>
 </details>
-<p class="walk"><label>Step <input type="range" id="step" min="0" max="0" value="0"></label>
-<span class="keys"><kbd>←</kbd> <kbd>→</kbd> one step, <kbd>Home</kbd> <kbd>End</kbd> all the way.</span>
-<output id="told" for="step"></output></p>
-<div class="pair">${pictures.map(figure).join('')}</div>
-<p class="dim">${leftOut === 0 ? '' : `${leftOut} messages that are of no account are left out. `}Run it again: <code>${escaped(again)}</code></p>
+<p class="controls"><label>Step <input type="range" id="step" min="0" max="0" value="0"></label>
+<span class="keys"><kbd>←</kbd> <kbd>→</kbd> previous or next step, <kbd>Home</kbd> <kbd>End</kbd> first or last step.</span>
+<output id="step-details" for="step"></output></p>
+<div class="pair">${figures.map(renderFigure).join('')}</div>
+<p class="dim">${omittedCount === 0 ? '' : `${omittedCount} other messages are not shown. `}To replay this run: <code>${escapeHtml(replayCommand)}</code></p>
 </main>
 <script>${SCRIPT}</script>
 </html>
 `
 }
 
-function figure({ words, kind, svg }: Picture): string {
-  return `<figure class="${kind}"><figcaption>${escaped(words)}</figcaption>${svg}</figure>`
+function renderFigure({ caption, kind, svg }: Figure): string {
+  return `<figure class="${kind}"><figcaption>${escapeHtml(caption)}</figcaption>${svg}</figure>`
 }
 
-const READING = `Each column is a program or its database, and time runs down. A slanted arrow is a
-message from one to another: it leaves where it begins and arrives where it ends. A message that
-ends in ✕ never arrives; nobody tells its sender. What the world did to the system is drawn thick, or red. A program that gets no answer cannot know whether what
-it asked for was done. Everything happened in a simulation that the number in the token decides, so it
-happens again exactly so. Point at anything to see all of it.`
+const READING_GUIDE = `Each column is a process or a database, and time runs downward. Each arrow is a message, drawn
+from when it was sent to when it arrived. An arrow that ends in ✕ was lost. Its sender is not notified, and a
+caller that receives no response cannot know whether its request took effect. Injected faults are shown in red or
+with thick lines. The simulation is deterministic, so the replay command below reproduces this run exactly.
+Hover over an element to see its details.`
 
 const LEGEND = [
-  ['request', '→ a request'],
-  ['answer', '→ an answer'],
-  ['lost', '✕ a message that is lost'],
-  ['late', '→ one that is late'],
-  ['copy', '→ a second copy'],
+  ['request', '→ request'],
+  ['response', '→ response'],
+  ['lost', '✕ lost message'],
+  ['late', '→ late message'],
+  ['duplicate', '→ duplicate message'],
 ]
-  .map(([kind, words]) => `<span class="${kind}">${words}</span>`)
+  .map(([kind, label]) => `<span class="${kind}">${label}</span>`)
   .concat(
-    '<span>● a statement runs in the database</span>',
-    '<span>◉ it is committed: now it counts</span>',
+    '<span>● SQL statement</span>',
+    '<span>◉ commit</span>',
   )
-  .concat('<span class="lost">✖ a program crashes</span>', '<span>┄ a long time passes</span>')
+  .concat('<span class="lost">✖ process crash</span>', '<span>┄ time skipped</span>')
   .join(' ')

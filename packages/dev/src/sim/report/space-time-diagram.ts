@@ -1,101 +1,105 @@
 /**
- * A failing run as one HTML file that needs nothing else: three sentences, its space-time diagram, and
- * beside it that of the nearest run that passes.
+ * Renders a failing run as a self-contained HTML report, with the failure summary and space-time
+ * diagrams of the failing run and the closest passing run.
  *
- * Time runs down and is folded: what is near together is drawn apart, and long silence is a short gap
- * with its length beside it. Keys walk through the steps of both; pointing at anything tells all of it.
+ * Time runs downward on a nonlinear scale: steps that are close together are spread out, and a long
+ * interval becomes a short gap labeled with its length. The arrow keys step through both diagrams,
+ * and tooltips show the details.
  *
  * Invariants:
- *   U1. The file loads nothing, and holds nothing that was not escaped.
+ *   U1. The report loads no external resources, and all text in it is escaped.
  *
- * Source: Lamport's space-time diagrams (1978); the folded time is Maelstrom's.
+ * Based on Lamport's space-time diagrams (1978), with Maelstrom's compressed time axis.
  */
-import { type Mark, type Message, type Scene, sceneOf } from './diagram-model.ts'
-import { page } from './page.ts'
-import { clipped, escaped } from './escape.ts'
-import type { Step } from '../trace.ts'
+import { type Mark, type Message, type DiagramModel, buildDiagramModel } from './diagram-model.ts'
+import { renderPage } from './page.ts'
+import { truncate, escapeHtml } from './escape.ts'
+import type { TraceStep } from '../trace.ts'
 
-/** What is drawn. */
-export interface Drawing {
+/** The contents of a failure report. */
+export interface ReportInput {
   readonly title: string
-  readonly steps: readonly Step[]
-  readonly story: readonly string[]
-  /** The command that runs it again. */
-  readonly again: string
-  /** The nearest run that passes, and what it has less. */
-  readonly passing?: { readonly steps: readonly Step[]; readonly without: string } | undefined
+  readonly steps: readonly TraceStep[]
+  readonly summary: readonly string[]
+  /** The command that replays the run. */
+  readonly replayCommand: string
+  /** The closest passing run, and a description of what was removed to make it pass. */
+  readonly passing?: { readonly steps: readonly TraceStep[]; readonly without: string } | undefined
 }
 
-/** From one lifeline to the next, in pixels; a database stands close to its service. */
+/** The distance between lifelines, in pixels. A database is closer to its service. */
 const COLUMN = { usual: 200, database: 130 }
 
-/** Up to how many lifelines two diagrams can be read side by side: on any screen, and on a wide one. */
+/**
+ * The most lifelines with which two diagrams fit side by side, on any screen (`few`) and on a wide
+ * one (`several`).
+ */
 const COLUMNS = { few: 3, several: 5 }
 
 const LEFT = 90
 
-/** How far below the last step its verdict stands. */
-const VERDICT_PX = 14
-/** Width of a letter of it. */
-const VERDICT_LETTER_PX = 8
+/** The distance between the last step and the violation line. */
+const VIOLATION_OFFSET_PX = 14
+/** The width of one character of the violation text. */
+const VIOLATION_CHARACTER_PX = 8
 const TOP = 60
 
-/** A pixel for each step, and more the longer nothing happened, but only with its logarithm. */
+/** The vertical distance between steps, which grows with the logarithm of the time between them. */
 const STEP_PX = { min: 13, perDecade: 9, max: 64 }
 
-/** Silence from here on is told in numbers, in µs. */
-const SILENCE_US = 100_000
+/** An interval of at least this length is labeled with its duration. */
+const LABELED_GAP_US = 100_000
 
-/** The HTML file. */
-export function drawn({ title, steps, story, again, passing }: Drawing): string {
+/** Renders the failure report as an HTML document. */
+export function renderReport({ title, steps, summary, replayCommand, passing }: ReportInput): string {
   const endUs = steps.at(-1)?.atUs ?? 0
-  const beside = passing?.steps.filter(({ atUs }) => atUs <= endUs)
-  const { svg, leftOut } = diagramOf(sceneOf(steps), 'fails')
-  const pictures = [{ words: 'This run fails', kind: 'failing', svg }]
-  if (passing !== undefined && beside !== undefined) {
-    const words = `Without ${passing.without} the same run passes`
-    pictures.push({ words, kind: 'passing', svg: diagramOf(sceneOf(beside), 'passes').svg })
+  const passingSteps = passing?.steps.filter(({ atUs }) => atUs <= endUs)
+  const { svg, omittedCount } = renderDiagram(buildDiagramModel(steps), 'fails')
+  const figures = [{ caption: 'This run fails', kind: 'failing', svg }]
+  if (passing !== undefined && passingSteps !== undefined) {
+    const caption = `Without ${passing.without}, the same run passes`
+    figures.push({ caption, kind: 'passing', svg: renderDiagram(buildDiagramModel(passingSteps), 'passes').svg })
   }
-  return page({ title, story, again, pictures, leftOut })
+  return renderPage({ title, summary, replayCommand, figures, omittedCount })
 }
 
-function diagramOf(
-  scene: Scene,
-  ends: 'fails' | 'passes',
-): { readonly svg: string; readonly leftOut: number } {
-  const place = new Place(scene)
+function renderDiagram(
+  model: DiagramModel,
+  outcome: 'fails' | 'passes',
+): { readonly svg: string; readonly omittedCount: number } {
+  const layout = new DiagramLayout(model)
   const parts = [
-    ...place.axis(),
-    ...scene.lines.map((line) => place.lifeline(line)),
-    ...scene.messages.map((message) => place.message(message)),
-    ...scene.marks.map((mark) => place.mark(mark)),
+    ...layout.axis(),
+    ...model.lines.map((line) => layout.lifeline(line)),
+    ...model.messages.map((message) => layout.message(message)),
+    ...model.marks.map((mark) => layout.mark(mark)),
   ]
-  const size = `width="${place.width}" height="${place.height}"`
-  const box = `viewBox="0 0 ${place.width} ${place.height}"`
-  const count = scene.lines.length
+  const size = `width="${layout.width}" height="${layout.height}"`
+  const box = `viewBox="0 0 ${layout.width} ${layout.height}"`
+  const count = model.lines.length
   const columns = count <= COLUMNS.few ? 'few' : count <= COLUMNS.several ? 'several' : 'many'
-  const label = `data-columns="${columns}" aria-label="space-time diagram of a run that ${ends}"`
+  const label = `data-columns="${columns}" aria-label="space-time diagram of a run that ${outcome}"`
   const svg = `<svg ${size} ${box} role="img" ${label}>${parts.join('\n')}</svg>`
-  return { svg, leftOut: scene.leftOut }
+  return { svg, omittedCount: model.omittedCount }
 }
 
-/** Where everything is. */
-class Place {
+/** Computes the coordinates of a diagram and renders its elements. */
+class DiagramLayout {
   readonly width: number
   readonly height: number
-  /** The x of each lifeline. */
+  /** The x coordinate of each lifeline. */
   readonly #xs = new Map<string, number>()
-  /** The y of each moment at which something happened. */
+  /** The y coordinate of each time at which something happened. */
   readonly #ys = new Map<number, number>()
   readonly #times: readonly number[]
 
-  constructor({ lines, messages, marks }: Scene) {
+  constructor({ lines, messages, marks }: DiagramModel) {
     let x = LEFT + 30
     for (const [index, line] of lines.entries()) {
       this.#xs.set(line, x)
       x += lines[index + 1]?.startsWith('db:') === true ? COLUMN.database : COLUMN.usual
     }
-    const times = [...messages.flatMap((each) => [each.sentUs, each.arrivedUs]), ...marks.map(at)]
+    const times = [...messages.flatMap((each) => [each.sentUs, each.arrivedUs]), ...marks.map(markTimeUs)]
     this.#times = [...new Set(times)].toSorted((one, other) => one - other)
     let y = TOP
     for (const [index, time] of this.#times.entries()) {
@@ -106,62 +110,62 @@ class Place {
     this.height = y + 60
   }
 
-  /** Times on the left, and the silences. */
+  /** Renders the time labels on the left, and the gaps. */
   axis(): readonly string[] {
     return this.#times.map((time, index) => {
       const y = this.#y(time)
-      const silenceUs = time - (this.#times[index - 1] ?? time)
-      const label = `<text class="time" x="${LEFT - 24}" y="${y + 4}">${clockOf(time)}</text>`
-      if (silenceUs < SILENCE_US) return this.#step(time, label)
-      const words = `≈ ${(silenceUs / 1e6).toFixed(1)} s of silence`
+      const gapUs = time - (this.#times[index - 1] ?? time)
+      const label = `<text class="time" x="${LEFT - 24}" y="${y + 4}">${formatTime(time)}</text>`
+      if (gapUs < LABELED_GAP_US) return this.#step(time, label)
+      const caption = `≈ ${(gapUs / 1e6).toFixed(1)} s skipped`
       const middle = (y + this.#y(this.#times[index - 1] ?? time)) / 2
       const fold = `<line class="fold" x1="${LEFT}" x2="${this.width - 20}" y1="${middle}" y2="${middle}"/>`
-      return `${fold}<text class="silence" x="${LEFT + 8}" y="${middle - 4}">${words}</text>${this.#step(time, label)}`
+      return `${fold}<text class="gap" x="${LEFT + 8}" y="${middle - 4}">${caption}</text>${this.#step(time, label)}`
     })
   }
 
   lifeline(name: string): string {
     const x = this.#x(name)
     const kind = name.startsWith('db:') ? 'database' : 'process'
-    const label = name.startsWith('db:') ? `database of ${name.slice(3)}` : name
-    return `<line class="${kind}" x1="${x}" x2="${x}" y1="${TOP - 14}" y2="${this.height - 20}"/><text class="name" x="${x}" y="${TOP - 24}">${escaped(label)}</text>`
+    const label = name.startsWith('db:') ? `${name.slice(3)} database` : name
+    return `<line class="${kind}" x1="${x}" x2="${x}" y1="${TOP - 14}" y2="${this.height - 20}"/><text class="name" x="${x}" y="${TOP - 24}">${escapeHtml(label)}</text>`
   }
 
   message(message: Message): string {
-    const { from, to, sentUs, arrivedUs, fate, text, isAnswer, exchange, isStruck } = message
+    const { from, to, sentUs, arrivedUs, status, text, isResponse, exchange, isFaulted } = message
     const [x1, x2, y1, y2] = [this.#x(from), this.#x(to), this.#y(sentUs), this.#y(arrivedUs)]
     const end =
-      fate === 'lost' ? { x: x1 + (x2 - x1) * 0.6, y: y1 + (y2 - y1) * 0.6 } : { x: x2, y: y2 }
-    const words = fate === 'arrived' ? text : `${text} · ${fate}`
+      status === 'lost' ? { x: x1 + (x2 - x1) * 0.6, y: y1 + (y2 - y1) * 0.6 } : { x: x2, y: y2 }
+    const caption = status === 'arrived' ? text : `${text} · ${status}`
     const cross =
-      fate === 'lost' ? `<text class="cross" x="${end.x}" y="${end.y + 6}">✕</text>` : ''
-    const head = fate === 'lost' ? '' : arrowhead({ x1, y1, x2, y2 })
-    const label = `<text class="label" x="${(x1 + end.x) / 2}" y="${(y1 + end.y) / 2 - 5}">${escaped(words)}</text>`
-    const tip = `${exchange}: ${text}, ${fate}, sent ${sentUs / 1_000} ms${fate === 'lost' ? '' : `, there ${arrivedUs / 1_000} ms`}`
+      status === 'lost' ? `<text class="cross" x="${end.x}" y="${end.y + 6}">✕</text>` : ''
+    const head = status === 'lost' ? '' : arrowhead({ x1, y1, x2, y2 })
+    const label = `<text class="label" x="${(x1 + end.x) / 2}" y="${(y1 + end.y) / 2 - 5}">${escapeHtml(caption)}</text>`
+    const tip = `${exchange}: ${text}, ${status}, sent at ${sentUs / 1_000} ms${status === 'lost' ? '' : `, received at ${arrivedUs / 1_000} ms`}`
     const line = `<line x1="${x1}" y1="${y1}" x2="${end.x}" y2="${end.y}"/>`
-    const kind = `${fate} ${isAnswer ? 'answer' : 'request'}${isStruck ? ' struck' : ''}`
+    const kind = `${status} ${isResponse ? 'response' : 'request'}${isFaulted ? ' faulted' : ''}`
     return this.#step(sentUs, `${tooltip(tip)}${line}${head}${cross}${label}`, kind)
   }
 
   mark({ line, atUs, kind, text }: Mark): string {
     const y = this.#y(atUs)
     if (kind === 'violation') {
-      const below = y + VERDICT_PX
-      const letters = Math.floor((this.width - LEFT - 40) / VERDICT_LETTER_PX)
+      const below = y + VIOLATION_OFFSET_PX
+      const lengthMax = Math.floor((this.width - LEFT - 40) / VIOLATION_CHARACTER_PX)
       const rule = `<line x1="${LEFT}" x2="${this.width - 20}" y1="${below}" y2="${below}"/>`
-      const words = `<text x="${LEFT + 8}" y="${below + 18}">✗ ${escaped(clipped(text, letters))}</text>`
-      return this.#step(atUs, `${tooltip(text)}${rule}${words}`, 'violation')
+      const caption = `<text x="${LEFT + 8}" y="${below + 18}">✗ ${escapeHtml(truncate(text, lengthMax))}</text>`
+      return this.#step(atUs, `${tooltip(text)}${rule}${caption}`, 'violation')
     }
     const x = this.#x(line)
     const symbol =
       kind === 'crash'
         ? `<text class="cross" x="${x}" y="${y + 7}">✖</text>`
         : `<circle cx="${x}" cy="${y}" r="${kind === 'commit' ? 5 : 3.5}"/>`
-    const words = `<text class="note" x="${x + 10}" y="${y + 4}">${escaped(clipped(text, 30))}</text>`
-    return this.#step(atUs, `${tooltip(text)}${symbol}${words}`, kind)
+    const caption = `<text class="note" x="${x + 10}" y="${y + 4}">${escapeHtml(truncate(text, 30))}</text>`
+    return this.#step(atUs, `${tooltip(text)}${symbol}${caption}`, kind)
   }
 
-  /** Shown from this moment on. */
+  /** Wraps elements in a group that the slider shows from `time` on. */
   #step(time: number, inner: string, kind = ''): string {
     return `<g class="step ${kind}" data-us="${time}">${inner}</g>`
   }
@@ -175,12 +179,15 @@ class Place {
   }
 }
 
-/** A time since the world began; of a long one nobody wants the milliseconds. */
-function clockOf(us: number): string {
+/**
+ * Formats the time since the start of the run: in milliseconds below 10 seconds, and in seconds
+ * from then on.
+ */
+function formatTime(us: number): string {
   return us < 10_000_000 ? `${(us / 1_000).toFixed(1)} ms` : `${(us / 1e6).toFixed(1)} s`
 }
 
-function at({ atUs }: Mark): number {
+function markTimeUs({ atUs }: Mark): number {
   return atUs
 }
 
@@ -202,5 +209,5 @@ function arrowhead(line: {
 }
 
 function tooltip(text: string): string {
-  return `<title>${escaped(text)}</title>`
+  return `<title>${escapeHtml(text)}</title>`
 }

@@ -1,46 +1,46 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { minimal } from './ddmin.ts'
+import { ddmin } from './ddmin.ts'
 
-test('what is left fails, and nothing of it can be left out', async () => {
+test('the result still fails, and no item can be removed from it', async () => {
   const items = fc.uniqueArray(fc.nat(99), { minLength: 1, maxLength: 40 })
   const cases = items.chain((all) => fc.tuple(fc.subarray(all), fc.constant(all)))
 
   await fc.assert(
-    fc.asyncProperty(cases, async ([needed, all]) => findsAll(needed, all)),
+    fc.asyncProperty(cases, async ([needed, all]) => assertFindsNeeded(needed, all)),
     { numRuns: 200 },
   )
 })
 
-test('one fault of a hundred is found in few runs', async () => {
+test('one fault among a hundred is found in few runs', async () => {
   let runs = 0
   const items = Array.from({ length: 100 }, (_, index) => index)
 
-  const left = await minimal(items, async (some) => {
+  const remaining = await ddmin(items, async (subset) => {
     runs += 1
-    return some.includes(42) ? some : undefined
+    return subset.includes(42) ? subset : undefined
   })
 
-  assert.deepEqual(left, [42])
+  assert.deepEqual(remaining, [42])
   assert.ok(runs <= 20, `${runs} runs`)
 })
 
-test('what took no part in a failure is not tried again', async () => {
+test('items that were not involved in a failure are not tried again', async () => {
   const tried: (readonly number[])[] = []
 
-  const left = await minimal([1, 2, 3, 4, 5, 6, 7, 8], async (some) => {
-    tried.push(some)
-    return some.includes(7) ? [7] : undefined
+  const remaining = await ddmin([1, 2, 3, 4, 5, 6, 7, 8], async (subset) => {
+    tried.push(subset)
+    return subset.includes(7) ? [7] : undefined
   })
 
-  assert.deepEqual(left, [7])
+  assert.deepEqual(remaining, [7])
   assert.deepEqual(tried, [[], [5, 6, 7, 8]])
 })
 
-async function findsAll(needed: readonly number[], items: readonly number[]): Promise<void> {
-  const left = await minimal(items, async (some) =>
-    needed.every((each) => some.includes(each)) ? some : undefined,
+async function assertFindsNeeded(needed: readonly number[], items: readonly number[]): Promise<void> {
+  const remaining = await ddmin(items, async (subset) =>
+    needed.every((each) => subset.includes(each)) ? subset : undefined,
   )
-  assert.deepEqual(left, needed)
+  assert.deepEqual(remaining, needed)
 }

@@ -1,57 +1,66 @@
 /**
- * Delta debugging: the part of a list that still fails, and of which nothing more can be left out.
+ * Delta debugging (ddmin): reduces a failing list to a subset that still fails and from which no
+ * item can be removed.
  *
- * The later half is tried before the earlier one: a run ends when it fails, so whatever made it fail
- * stands near its end more often than not. Few large parts are tried by themselves, for most failures have
- * several causes that would each be enough; of many small ones only what is left without each.
+ * The second half is tried before the first, because a run ends when it fails, so the cause is
+ * usually near the end. While there are only a few large chunks, each is tried alone, because most
+ * failures have several causes that would each be sufficient. With many small chunks, only their
+ * complements are tried.
  *
- * Source: Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, TSE 2002. Rejected:
- * QuickXplain (Junker 2004), which looks for what is needed and not for what is enough: of fifty faults
- * it kept thirty where two were enough.
+ * Source: Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, TSE 2002.
+ *
+ * Rejected alternative: QuickXplain (Junker 2004) searches for necessary items instead of
+ * sufficient ones. It kept 30 of 50 faults in a case where 2 were sufficient.
  */
 
-/** Tries a part of a list. Gives what of it took part in the failure, or `undefined` if nothing failed. */
-export type Try<Item> = (some: readonly Item[]) => Promise<readonly Item[] | undefined>
+/**
+ * Tests a subset. Returns the items that were involved in the failure, or `undefined` if the subset
+ * passes.
+ */
+export type SubsetTest<Item> = (subset: readonly Item[]) => Promise<readonly Item[] | undefined>
 
-/** Parts that are tried by themselves; smaller ones nearly never fail alone. */
-const PARTS_ALONE_MAX = 8
+/** Chunks are tried alone only up to this many. Smaller chunks almost never fail alone. */
+const SINGLE_CHUNKS_MAX = 8
 
-/** The part of `items` that fails, and of which no one item can be left out. `items` must fail. */
-export async function minimal<Item>(
+/**
+ * Returns a failing subset of `items` from which no single item can be removed. `items` itself must
+ * fail.
+ */
+export async function ddmin<Item>(
   items: readonly Item[],
-  attempt: Try<Item>,
+  testSubset: SubsetTest<Item>,
 ): Promise<readonly Item[]> {
-  if ((await attempt([])) !== undefined || items.length === 0) return []
-  let left = items
-  for (let parts = 2; left.length > 1;) {
-    // oxlint-disable-next-line no-await-in-loop -- what is tried next depends on what failed.
-    const less = await firstFailing(candidates(left, parts), attempt)
-    if (less !== undefined) {
-      parts = less.length <= Math.ceil(left.length / parts) ? 2 : Math.max(parts - 1, 2)
-      left = less
-    } else if (parts < left.length) parts = Math.min(left.length, parts * 2)
-    else return left
+  if ((await testSubset([])) !== undefined || items.length === 0) return []
+  let remaining = items
+  for (let chunkCount = 2; remaining.length > 1;) {
+    // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous result.
+    const reduced = await findFirstFailing(buildCandidates(remaining, chunkCount), testSubset)
+    if (reduced !== undefined) {
+      chunkCount = reduced.length <= Math.ceil(remaining.length / chunkCount) ? 2 : Math.max(chunkCount - 1, 2)
+      remaining = reduced
+    } else if (chunkCount < remaining.length) chunkCount = Math.min(remaining.length, chunkCount * 2)
+    else return remaining
   }
-  return left
+  return remaining
 }
 
-/** Parts of a list, the last one first, and then the list without each part. */
-function candidates<Item>(items: readonly Item[], parts: number): readonly (readonly Item[])[] {
-  const size = Math.ceil(items.length / parts)
-  const starts = Array.from({ length: Math.ceil(items.length / size) }, (_, part) => part * size)
-  const alone = starts.map((start) => items.slice(start, start + size)).toReversed()
-  const without = starts.map((start) => items.toSpliced(start, size))
-  if (parts === 2) return alone
-  return parts <= PARTS_ALONE_MAX ? [...alone, ...without] : without
+/** Returns the subsets to try: the chunks in reverse order, followed by their complements. */
+function buildCandidates<Item>(items: readonly Item[], chunkCount: number): readonly (readonly Item[])[] {
+  const size = Math.ceil(items.length / chunkCount)
+  const starts = Array.from({ length: Math.ceil(items.length / size) }, (_, index) => index * size)
+  const chunks = starts.map((start) => items.slice(start, start + size)).toReversed()
+  const complements = starts.map((start) => items.toSpliced(start, size))
+  if (chunkCount === 2) return chunks
+  return chunkCount <= SINGLE_CHUNKS_MAX ? [...chunks, ...complements] : complements
 }
 
-async function firstFailing<Item>(
+async function findFirstFailing<Item>(
   lists: readonly (readonly Item[])[],
-  attempt: Try<Item>,
+  testSubset: SubsetTest<Item>,
 ): Promise<readonly Item[] | undefined> {
   for (const list of lists) {
-    // oxlint-disable-next-line no-await-in-loop -- one after another: the first is enough.
-    const involved = await attempt(list)
+    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
+    const involved = await testSubset(list)
     if (involved !== undefined) return involved
   }
   return undefined

@@ -1,37 +1,37 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Turnstile } from './operation-limiter.ts'
+import { OperationLimiter } from './operation-limiter.ts'
 
-test('T1: no more operations begin than there may', async () => {
-  const turnstile = new Turnstile(2)
-  const begun: number[] = []
-  const operation = (n: number) => async () => void begun.push(n)
+test('T1: no more operations start than the limit allows', async () => {
+  const limiter = new OperationLimiter(2)
+  const started: number[] = []
+  const operation = (n: number) => async () => void started.push(n)
 
-  await turnstile.pass(operation(1))
-  await turnstile.pass(operation(2))
-  void turnstile.pass(operation(3))
+  await limiter.run(operation(1))
+  await limiter.run(operation(2))
+  void limiter.run(operation(3))
 
-  assert.deepEqual(begun, [1, 2])
-  assert.equal(turnstile.count, 2)
+  assert.deepEqual(started, [1, 2])
+  assert.equal(limiter.count, 2)
 })
 
-test('T2: it is closed once somebody was stopped and nothing is under way', async () => {
-  const turnstile = new Turnstile(1)
+test('T2: the limiter closes once it has blocked an operation and none is in flight', async () => {
+  const limiter = new OperationLimiter(1)
   const { promise, resolve } = Promise.withResolvers<void>()
-  const first = turnstile.pass(async () => promise)
-  void turnstile.pass(async () => undefined)
+  const first = limiter.run(async () => promise)
+  void limiter.run(async () => undefined)
 
-  assert.equal(turnstile.isClosed, false, 'the first is under way')
+  assert.equal(limiter.isClosed, false, 'the first operation is still in flight')
   resolve()
   await first
 
-  assert.equal(turnstile.isClosed, true)
+  assert.equal(limiter.isClosed, true)
 })
 
-test('a turnstile that stopped nobody is not closed', async () => {
-  const turnstile = new Turnstile(Infinity)
+test('a limiter that has blocked nothing is not closed', async () => {
+  const limiter = new OperationLimiter(Infinity)
 
-  await turnstile.pass(async () => undefined)
+  await limiter.run(async () => undefined)
 
-  assert.equal(turnstile.isClosed, false)
+  assert.equal(limiter.isClosed, false)
 })

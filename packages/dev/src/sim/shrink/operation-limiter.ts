@@ -1,49 +1,49 @@
 /**
- * The door through which the clients' operations go out: it counts them, and may close behind the nth.
+ * Counts the workload's operations and blocks those beyond a limit.
  *
- * A failing run is easier to read without what nobody needed. Clients who are stopped behind their nth
- * operation are as clients who left: their next one never begins, and the load is over once those that
- * began have ended.
+ * A failing run is easier to read without unnecessary operations. A blocked client behaves as if it
+ * had stopped: its next operation never starts, and the workload ends when the operations in flight
+ * have finished.
  *
  * Invariants:
- *   T1. At most `operationsMax` operations begin.
- *   T2. `isClosed` is true only if somebody was stopped and no operation is under way.
+ *   T1. At most `operationsMax` operations start.
+ *   T2. `isClosed` is true only if an operation was blocked and none is in flight.
  */
 import { never } from '../current-process.ts'
 
-/** Counts operations, and stops whoever wants to begin one too many. */
-export class Turnstile {
+/** Counts operations and blocks those beyond the limit. */
+export class OperationLimiter {
   readonly #max: number
   #count = 0
-  #underWay = 0
-  #hasStopped = false
+  #inFlight = 0
+  #hasBlocked = false
 
   constructor(operationsMax: number) {
     this.#max = operationsMax
   }
 
-  /** Operations that began. */
+  /** The number of operations that have started. */
   get count(): number {
     return this.#count
   }
 
-  /** True once nothing of the load will happen any more. */
+  /** True once an operation has been blocked and none is in flight, which ends the workload. */
   get isClosed(): boolean {
-    return this.#hasStopped && this.#underWay === 0
+    return this.#hasBlocked && this.#inFlight === 0
   }
 
   /** Runs one operation. Beyond the limit, it does not start and the promise never settles. */
-  async pass<T>(operation: () => Promise<T>): Promise<T> {
+  async run<T>(operation: () => Promise<T>): Promise<T> {
     if (this.#count >= this.#max) {
-      this.#hasStopped = true
+      this.#hasBlocked = true
       return never()
     }
     this.#count += 1
-    this.#underWay += 1
+    this.#inFlight += 1
     try {
       return await operation()
     } finally {
-      this.#underWay -= 1
+      this.#inFlight -= 1
     }
   }
 }

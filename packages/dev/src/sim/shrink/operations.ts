@@ -1,8 +1,9 @@
 /**
- * Which operation a message was about: `payments.charge` for a call, `inventory<orders.placed` for an event.
+ * Maps a message to its operation: `payments.charge` for a call, or `inventory<orders.placed` for
+ * an event.
  *
- * A fault has the name of its edge and a number; what people want to know is whether the charge has
- * ever lost its answer.
+ * A fault is identified only by an edge and a sequence number, but users want coverage by
+ * operation, such as whether a response to `payments.charge` was ever lost.
  */
 import {
   matchRoute,
@@ -12,19 +13,24 @@ import {
   EVENTS_PATH,
 } from 'holdfast/internal'
 
-/** What can be asked of the system's services, and of the foreign ones, and what they subscribe to. */
-export function operationsOf(system: System): readonly string[] {
-  const asked = [...contractsOf(system)].flatMap(([target, operations]) =>
+/**
+ * Lists the commands and queries of all services, including external ones, and all subscriptions.
+ */
+export function listOperations(system: System): readonly string[] {
+  const calls = [...operationsByService(system)].flatMap(([target, operations]) =>
     operations.filter(({ kind }) => kind !== 'event').map(({ name }) => `${target}.${name}`),
   )
-  const heard = system.services.flatMap(({ name, subscriptions }) =>
+  const subscribed = system.services.flatMap(({ name, subscriptions }) =>
     subscriptions.map(({ event }) => `${name}<${event.contract}.${event.name}`),
   )
-  return [...asked, ...heard]
+  return [...calls, ...subscribed]
 }
 
-/** The operation that a request to `target` means; `undefined` if the system declares none. */
-export function operationIn(
+/**
+ * Returns the name of the operation that a request to `target` invokes, or `undefined` if none is
+ * declared.
+ */
+export function findOperationName(
   system: System,
   target: string,
   { method, path, body }: Pick<OutgoingRequest, 'method' | 'path' | 'body'>,
@@ -33,25 +39,28 @@ export function operationIn(
     const [, type] = /"type":"(\w+\.\w+)"/.exec(new TextDecoder().decode(body)) ?? []
     return type === undefined ? undefined : `${target}<${type}`
   }
-  const found = operationAt(system, target, { method, path })
+  const found = findOperationByRoute(system, target, { method, path })
   return found && `${target}.${found.name}`
 }
 
-/** What a call asks for; `undefined` if the contract of `target` has nothing there. */
-export function operationAt(
+/**
+ * Returns the command or query whose route matches the request, or `undefined` if `target` has
+ * none.
+ */
+export function findOperationByRoute(
   system: System,
   target: string,
   { method, path }: Pick<OutgoingRequest, 'method' | 'path'>,
 ): Operation | undefined {
   const [pathname = ''] = path.split('?', 1)
-  return contractsOf(system)
+  return operationsByService(system)
     .get(target)
-    ?.find((operation) => routesOf(operation).some((each) => isAt(each, method, pathname)))
+    ?.find((operation) => routesOf(operation).some((each) => matchesRequest(each, method, pathname)))
 }
 
-function contractsOf({ services, foreign }: System): ReadonlyMap<string, readonly Operation[]> {
+function operationsByService({ services, external }: System): ReadonlyMap<string, readonly Operation[]> {
   return new Map(
-    [...services, ...foreign].map(({ name, contract }) => [
+    [...services, ...external].map(({ name, contract }) => [
       name,
       Object.values(contract['~contract'].operations),
     ]),
@@ -64,6 +73,6 @@ function routesOf(operation: Operation): readonly string[] {
   return [...declared, `POST /${operation.contract}/${operation.name}`]
 }
 
-function isAt(route: string, method: string, pathname: string): boolean {
+function matchesRequest(route: string, method: string, pathname: string): boolean {
   return route.startsWith(`${method} `) && matchRoute(route, pathname) !== undefined
 }

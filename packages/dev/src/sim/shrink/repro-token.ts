@@ -1,48 +1,50 @@
 /**
- * Repro tokens: a seed, and what is left of its faults, clients and operations, in one word.
+ * Repro tokens: a compact encoding of a seed and of the faults, clients and operations that remain
+ * after shrinking.
  *
- * `hf1.51f3.9a8b7c6d~2.c0-3_7.o12` is seed 0x51f3 with one fault, a quarter as long, of the clients
- * the first four and the eighth, and twelve operations; `.v1a2b3c4d` behind it says of which code. No
- * shell takes any of it for something else.
+ * For example, `hf1.51f3.9a8b7c6d~2.c0-3_7.o12` is seed 0x51f3 with one fault whose duration is
+ * halved twice, clients 0 to 3 and 7, and 12 operations. An optional suffix such as `.v1a2b3c4d` is
+ * the hash of the code that failed. A token needs no quoting in a shell.
  *
  * Invariants:
- *   K1. `readToken(writeToken(part))` is the part, with prints in the place of names.
+ *   K1. `parseReproToken(formatReproToken(subset))` returns the subset, with hashes in place of
+ *       fault names.
  */
-import { halved, printOf } from '../faults/fault.ts'
+import { formatHalvings, shortHash } from '../faults/fault.ts'
 
-/** The part of a seed's world that is run. */
-export interface Part {
+/** The subset of a seed's faults, clients and operations to run. */
+export interface RunSubset {
   readonly faults: readonly string[]
-  /** How often the length of a fault was halved, by its name. */
+  /** How many times each fault's duration was halved, by fault name. */
   readonly halvings: Readonly<Record<string, number>>
-  /** The clients that are left; `undefined` for all. */
+  /** The remaining clients, or `undefined` for all of them. */
   readonly clients: readonly number[] | undefined
-  /** Operations after which the clients leave; `undefined` for none. */
+  /** The number of operations after which the clients stop, or `undefined` for no limit. */
   readonly operations: number | undefined
 }
 
-/** What a token says, as options of a simulation. */
+/** The contents of a repro token, as simulation options. */
 export interface Repro {
   readonly seed: number
   readonly onlyFaults: readonly string[]
-  /** Their prints, if they were planned rather than drawn from the seed. */
+  /** The hashes of the faults, if they were planned instead of drawn from the seed. */
   readonly plan: readonly string[] | undefined
   readonly onlyClients: readonly number[] | undefined
   readonly operationsMax: number | undefined
-  /** The print of the code that failed; `undefined` where nobody wrote it down. */
+  /** The hash of the code that failed, or `undefined` if the token does not include one. */
   readonly code: string | undefined
 }
 
-/** Clients that a scenario has at most, as far as shrinking goes. */
+/** The maximum number of clients that shrinking considers. */
 export const CLIENTS_MAX = 64
 
-const PRINT = '[0-9a-f]{8}(?:~\\d)?'
+const FAULT_HASH = '[0-9a-f]{8}(?:~\\d)?'
 const TOKEN = new RegExp(
-  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${PRINT}(?:-${PRINT})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(?:\\.v([0-9a-f]{8}))?$`,
+  `^hf1(p?)\\.([0-9a-f]{1,9})\\.(${FAULT_HASH}(?:-${FAULT_HASH})*|none)(?:\\.c([\\d_-]+))?(?:\\.o(\\d{1,9}))?(?:\\.v([0-9a-f]{8}))?$`,
 )
 
-/** Reads a token; `undefined` if it is none. */
-export function readToken(token: string): Repro | undefined {
+/** Parses a repro token. Returns `undefined` if the text is not a valid token. */
+export function parseReproToken(token: string): Repro | undefined {
   const match = TOKEN.exec(token)
   const [, planned, seed = '', faults = '', clients, operations, code] = match ?? []
   if (match === null) return undefined
@@ -50,38 +52,38 @@ export function readToken(token: string): Repro | undefined {
   return {
     seed: Number.parseInt(seed, 16),
     onlyFaults,
-    // It is planned by its name alone; how long it lasts is said of what is left in.
+    // The plan identifies faults only by hash. Their halvings are carried by `onlyFaults`.
     plan: planned === 'p' ? onlyFaults.map((fault) => fault.replace(/~\d$/, '')) : undefined,
-    onlyClients: clients?.split('_').flatMap(inRange),
+    onlyClients: clients?.split('_').flatMap(parseRange),
     operationsMax: operations === undefined ? undefined : Number(operations),
     code,
   }
 }
 
-/** The token, with the print of the code that it is a token of. */
-export function ofCode(token: string, print: string): string {
-  return `${token}.v${print}`
+/** Appends the hash of the failing code to a repro token. */
+export function appendCodeHash(token: string, hash: string): string {
+  return `${token}.v${hash}`
 }
 
-/** The token of a part of a seed. */
-export function writeToken(
+/** Formats the repro token for a subset of a seed's run. */
+export function formatReproToken(
   seed: number,
-  { faults, halvings, clients, operations }: Part,
+  { faults, halvings, clients, operations }: RunSubset,
   kind: 'drawn' | 'planned',
 ): string {
-  const prints = faults.map((name) => halved(printOf(name), halvings[name] ?? 0))
-  const words = [
+  const hashes = faults.map((name) => formatHalvings(shortHash(name), halvings[name] ?? 0))
+  const segments = [
     `hf1${kind === 'planned' ? 'p' : ''}`,
     seed.toString(16),
-    prints.join('-') || 'none',
-    ...(clients === undefined ? [] : [`c${rangesOf(clients)}`]),
+    hashes.join('-') || 'none',
+    ...(clients === undefined ? [] : [`c${formatRanges(clients)}`]),
     ...(operations === undefined ? [] : [`o${operations}`]),
   ]
-  return words.join('.')
+  return segments.join('.')
 }
 
-/** `0-3_7` for 0, 1, 2, 3 and 7. */
-function rangesOf(numbers: readonly number[]): string {
+/** Formats 0, 1, 2, 3 and 7 as `0-3_7`. */
+function formatRanges(numbers: readonly number[]): string {
   const isFirst = (number: number): boolean => !numbers.includes(number - 1)
   const ranges = numbers.filter(isFirst).map((from) => {
     let to = from
@@ -91,7 +93,7 @@ function rangesOf(numbers: readonly number[]): string {
   return ranges.join('_')
 }
 
-function inRange(range: string): readonly number[] {
+function parseRange(range: string): readonly number[] {
   const [from = 0, to = from] = range.split('-').map(Number)
   return Array.from({ length: Math.min(to - from + 1, CLIENTS_MAX) }, (_, index) => from + index)
 }

@@ -1,109 +1,121 @@
 /**
- * The least that still fails: a failing seed without the faults, the clients, the operations and the
- * lengths that it does not need.
+ * Shrinks a failing seed by removing the faults, clients and operations that the failure does not
+ * need, and by shortening the remaining faults.
  *
- * Intuition: a seed decides each fault by its own name, so taking one out moves no other. A run with
- * half of the faults either still fails, and the other half is forgotten, or it does not, and the next
- * part is tried.
+ * The seed decides each fault independently, by name, so removing one fault does not change the
+ * others. If a run with half of the faults still fails, the other half is discarded. Otherwise the
+ * next subset is tried.
  *
  * Invariants:
- *   K1. What is left fails the same check as the whole did. Where the whole passes now, there is nothing left.
- *   K2. At most `RUNS_MAX` runs; and once the faults are few, at most `EVENTS_MAX` events more. Whoever
- *       is not done by then gives what is smallest so far.
- *   K3. Clients and operations are left out only if what remains passes without faults: a check that
- *       counts them would fail for want of them. Where no fault is needed, all stay if it fails with no
- *       client at all.
- *   K4. What fails only because time is short does not count: the last run has as much as the whole had, or
- *       minutes in which so much happens in vain that more of them would change nothing.
- *   K5. What is seen at once is not waited for until the end, but for half as long again as it took in the whole.
+ *   K1. The shrunk run fails the same check as the original. If the original now passes, there is
+ *       no result.
+ *   K2. Shrinking takes at most `RUNS_MAX` runs, and at most `EVENTS_MAX` further events once the
+ *       faults are minimized. When the budget runs out, the smallest failure so far is returned.
+ *   K3. Clients and operations are removed only if the remainder passes without faults, because a
+ *       check that counts them would fail merely because they are missing. If no fault is needed
+ *       and the run also fails with no clients, all clients are kept.
+ *   K4. A failure caused only by a shortened timeout does not count. The final run has the original
+ *       recovery timeout, or several minutes with so much unproductive activity that more time
+ *       would change nothing.
+ *   K5. For a violation that is detected immediately, a trial stops at 1.5 times the time of the
+ *       original violation.
  */
 import type { Duration, System } from 'holdfast/internal'
 import { kindOf } from '../faults/coverage.ts'
-import { minimal, type Try } from './ddmin.ts'
-import type { SeedResult, SimulateWith, Violation, ViolationKind } from '../options.ts'
-import { Attempt, isAlike, upTo } from './trial-runner.ts'
-import { ofOneClient, Tried } from './single-client.ts'
-import { CLIENTS_MAX, type Part, writeToken } from './repro-token.ts'
+import { ddmin, type SubsetTest } from './ddmin.ts'
+import type { SeedResult, SimulateOptionsWithEngine, Violation, ViolationKind } from '../options.ts'
+import { TrialRunner, isSameCheck, range } from './trial-runner.ts'
+import { findSingleClientFailure, TriedPoints } from './single-client.ts'
+import { CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
 
-/** Events that the finer steps after the search for faults may take. */
+/** The event budget for the steps that follow fault minimization. */
 const EVENTS_MAX = 8_000
 
-/** Events that the search for one fault may take, and that for several. */
-const EVENTS_OF_ONE_MAX = 10_000
-const EVENTS_OF_MANY_MAX = 60_000
+/** The event budgets for the single-fault search and the multiple-fault search. */
+const SINGLE_FAULT_EVENTS_MAX = 10_000
+const MULTIPLE_FAULTS_EVENTS_MAX = 60_000
 
-/** How often a length may be halved, the most ambitious first. */
+/** The numbers of times to try halving a fault's duration, largest reduction first. */
 const HALVINGS: readonly number[] = [6, 3, 1]
 
-/** What needs no more than this is small. */
-export const FAULTS_SMALL = 3
+/** A failure that needs at most this many faults counts as small. */
+export const SMALL_FAULT_COUNT = 3
 
-/** From so many faults on, their kinds are tried first. */
-const FAULTS_MANY = 10
+/** With at least this many faults, whole fault kinds are tried first. */
+const LARGE_FAULT_COUNT = 10
 
-/** Kinds of fault that are often enough by themselves, those first that leave the sender in doubt. */
-const GUILTY_OFTEN: readonly string[] = [
-  'lost-answer',
+/**
+ * Fault kinds that often cause a failure alone. Those that leave the sender with an unknown outcome
+ * come first.
+ */
+const LIKELY_FAULT_KINDS: readonly string[] = [
+  'response-loss',
   'crash',
-  'reset',
-  'connection-lost',
+  'connection-reset',
+  'db-connection-lost',
   'duplicate',
-  'loss',
-  'jump',
+  'request-loss',
+  'clock-jump',
   'delay',
   'one-way-partition',
 ]
 
-/** Wrong clocks harm nobody, unless a bug is about time: all of them are tried together. */
-const OF_CLOCKS: ReadonlySet<string> = new Set(['skew', 'jump'])
+/** Clock faults matter only for time-related bugs, so they are all tried together. */
+const CLOCK_FAULT_KINDS: ReadonlySet<string> = new Set(['clock-skew', 'clock-jump'])
 
-/** Kinds of fault that last. */
-const LASTING: ReadonlySet<string> = new Set([
+/** Fault kinds that have a duration. */
+const FAULT_KINDS_WITH_DURATION: ReadonlySet<string> = new Set([
   'crash',
   'delay',
-  'dns-flip',
+  'dns-misroute',
   'failover',
   'flapping',
-  'jump',
+  'clock-jump',
   'one-way-partition',
   'partition',
-  'pause',
+  'process-pause',
   'replica-lag',
   'slow-link',
   'slow-statement',
 ])
 
-/** What is waited for until the end of a run: minutes in which nothing new happens (K4). */
-const WAITED_FOR: ReadonlySet<ViolationKind> = new Set(['eventually', 'unsettled'])
-const CALM_OF_HASTE = '60s' as const
-const CALM_OF_PATIENCE = '150s' as const
-const CALM_IN_FULL = '600s' as const
+/**
+ * Violations that are detected only when the recovery timeout expires, after minutes without change
+ * (K4).
+ */
+const TIMEOUT_VIOLATIONS: ReadonlySet<ViolationKind> = new Set(['eventually', 'liveness'])
+const RECOVERY_TIMEOUT_SHORT = '60s' as const
+const RECOVERY_TIMEOUT_MEDIUM = '150s' as const
+const RECOVERY_TIMEOUT_FULL = '600s' as const
 
-/** What is seen when it happens, so that nothing after it matters. */
-const SEEN_AT_ONCE: ReadonlySet<ViolationKind> = new Set([
+/** Violations that are detected as they occur, so the rest of the run is irrelevant. */
+const IMMEDIATE_VIOLATIONS: ReadonlySet<ViolationKind> = new Set([
   'always',
-  'ledger',
+  'builtin-invariant',
   'uncaught',
-  'escape',
+  'unsimulated-io',
   'handler',
 ])
-const SOON_AFTER = 1.5
+const CUTOFF_FACTOR = 1.5
 
-/** Whoever only waits does less in `CALM_OF_PATIENCE`. To wait to the end costs little then. */
-const EVENTS_OF_WAITING_MAX = 10_000
+/**
+ * An idle system has fewer events than this in `RECOVERY_TIMEOUT_MEDIUM`, so the full timeout is
+ * cheap to simulate.
+ */
+const IDLE_EVENTS_MAX = 10_000
 
-/** Faults of one violation that are tried alone. */
-const ALONE_MAX = 16
+/** The maximum number of faults that are tried individually for one violation. */
+const SINGLE_FAULT_TRIALS_MAX = 16
 
-/** Everything, but for the faults. */
-const WHOLE = { halvings: {}, clients: undefined, operations: undefined }
+/** The parts of a subset that leave everything except the faults unchanged. */
+const FULL_WORKLOAD = { halvings: {}, clients: undefined, operations: undefined }
 
-/** The least of a failing seed. */
-export interface Shrunk extends Part {
+/** The result of shrinking a failing seed. */
+export interface ShrinkResult extends RunSubset {
   readonly seed: number
-  /** What was shrunk. */
+  /** The original violation. */
   readonly violation: Violation
-  /** How many faults the whole seed had. */
+  /** The number of faults in the original run. */
   readonly faultsBefore: number
   /** True if each remaining fault was shown to be needed. False if the search ran out of budget first. */
   readonly isMinimal: boolean
@@ -111,117 +123,123 @@ export interface Shrunk extends Part {
   readonly token: string
   /** The shrunk run, with its trace. */
   readonly result: SeedResult
-  /** The same without its last fault, or its last client, if that passes. */
+  /** The same run without its last fault or last client, if that run passes. */
   readonly passing: SeedResult | undefined
-  /** Another check that failed on the way, with the fewest faults: one mistake breaks several. */
-  readonly aside: Violation | undefined
+  /**
+   * The violation of a different check with the fewest faults, if a trial found one. One bug often
+   * fails several checks.
+   */
+  readonly otherViolation: Violation | undefined
 }
 
-/** Shrinks a violation that `options` gave. `undefined` if it does not come again. */
+/**
+ * Shrinks a violation that was found with `options`. Returns `undefined` if it cannot be
+ * reproduced.
+ */
 export async function shrink(
   system: System,
-  options: SimulateWith,
+  options: SimulateOptionsWithEngine,
   violation: Violation,
-): Promise<Shrunk | undefined> {
-  const search = new Search(system, options, violation)
-  return (await search.byOne()) ?? search.byMany()
+): Promise<ShrinkResult | undefined> {
+  const search = new ShrinkSearch(system, options, violation)
+  return (await search.shrinkToSingleFault()) ?? search.shrinkMultipleFaults()
 }
 
-/** The search for the least of one violation. */
-export class Search {
+/** The search for the smallest run that reproduces one violation. */
+export class ShrinkSearch {
   readonly violation: Violation
   readonly #system: System
-  readonly #options: SimulateWith
-  readonly #attempt: Attempt
-  readonly #tried: Tried
-  readonly #isHasty: boolean
+  readonly #options: SimulateOptionsWithEngine
+  readonly #runner: TrialRunner
+  readonly #tried: TriedPoints
+  readonly #hasShortTimeout: boolean
 
   constructor(
     system: System,
-    options: SimulateWith,
+    options: SimulateOptionsWithEngine,
     violation: Violation,
-    /** Of the same violation in other seeds. */
-    tried: Tried = new Tried(),
+    /** The injection points that were already tried for the same violation in other seeds. */
+    tried: TriedPoints = new TriedPoints(),
   ) {
     this.#system = system
     this.#tried = tried
     this.#options = { ...options, seeds: [violation.seed] }
     this.violation = violation
-    const hasty = hastened(this.#options, violation)
-    this.#isHasty = hasty !== this.#options
-    this.#attempt = new Attempt(system, cut(hasty, violation), violation)
+    const shortOptions = withShortRecoveryTimeout(this.#options, violation)
+    this.#hasShortTimeout = shortOptions !== this.#options
+    this.#runner = new TrialRunner(system, withCutoff(shortOptions, violation), violation)
   }
 
-  /** Shrinks it if no fault is needed, or only one, or a few wrong clocks: most bugs are like that. */
-  async byOne(): Promise<Shrunk | undefined> {
+  /** Shrinks a violation that needs no fault, one fault or a few clock faults, as most bugs do. */
+  async shrinkToSingleFault(): Promise<ShrinkResult | undefined> {
     const { faults } = this.violation
-    this.#attempt.boundEvents(EVENTS_OF_ONE_MAX)
-    if ((await this.#involved([])) !== undefined) return this.#finished([])
-    const clocks = SEEN_AT_ONCE.has(this.violation.kind) ? await this.#ofClocks() : undefined
-    if (clocks?.length === 1) return this.#finished(clocks)
-    const ofOne = await this.#ofOneClient(suspects(faults))
-    if (ofOne !== undefined || faults.length === 0) return ofOne
-    for (const fault of suspects(faults).slice(0, ALONE_MAX)) {
-      // oxlint-disable-next-line no-await-in-loop -- one after another: the first is enough.
-      if ((await this.#involved([fault])) !== undefined) return this.#finished([fault])
+    this.#runner.setEventBudget(SINGLE_FAULT_EVENTS_MAX)
+    if ((await this.#findInvolvedFaults([])) !== undefined) return this.#finish([])
+    const clocks = IMMEDIATE_VIOLATIONS.has(this.violation.kind) ? await this.#minimizeClockFaults() : undefined
+    if (clocks?.length === 1) return this.#finish(clocks)
+    const singleClient = await this.#shrinkToSingleClient(rankFaults(faults))
+    if (singleClient !== undefined || faults.length === 0) return singleClient
+    for (const fault of rankFaults(faults).slice(0, SINGLE_FAULT_TRIALS_MAX)) {
+      // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
+      if ((await this.#findInvolvedFaults([fault])) !== undefined) return this.#finish([fault])
     }
-    return clocks && this.#finished(clocks)
+    return clocks && this.#finish(clocks)
   }
 
-  /** Shrinks it, however many faults it needs. */
-  async byMany(): Promise<Shrunk | undefined> {
+  /** Shrinks a violation that needs any number of faults. */
+  async shrinkMultipleFaults(): Promise<ShrinkResult | undefined> {
     const { faults } = this.violation
-    this.#attempt.boundEvents(EVENTS_OF_MANY_MAX)
-    const enough = await kindThatIsEnough(faults, this.#involving)
-    return this.#finished(await minimal(enough ?? faults, this.#involving))
+    this.#runner.setEventBudget(MULTIPLE_FAULTS_EVENTS_MAX)
+    const sufficient = await findSufficientKind(faults, this.#testSubset)
+    return this.#finish(await ddmin(sufficient ?? faults, this.#testSubset))
   }
 
-  /** The least of the wrong clocks, where those alone are enough. */
-  async #ofClocks(): Promise<readonly string[] | undefined> {
-    const all = this.violation.faults.filter((name) => OF_CLOCKS.has(kindOf(name)))
-    const clocks = all.length === 0 ? undefined : await this.#involved(all)
-    const least = clocks && (await minimal(clocks, this.#involving))
-    return least !== undefined && least.length <= FAULTS_SMALL ? least : undefined
+  /** Returns a small, minimal set of clock faults, if clock faults alone cause the failure. */
+  async #minimizeClockFaults(): Promise<readonly string[] | undefined> {
+    const all = this.violation.faults.filter((name) => CLOCK_FAULT_KINDS.has(kindOf(name)))
+    const clocks = all.length === 0 ? undefined : await this.#findInvolvedFaults(all)
+    const minimized = clocks && (await ddmin(clocks, this.#testSubset))
+    return minimized !== undefined && minimized.length <= SMALL_FAULT_COUNT ? minimized : undefined
   }
 
-  readonly #involving: Try<string> = async (some) => this.#involved(some)
+  readonly #testSubset: SubsetTest<string> = async (some) => this.#findInvolvedFaults(some)
 
-  async #involved(faults: readonly string[]): Promise<readonly string[] | undefined> {
-    return this.#attempt.involved({ ...WHOLE, faults })
+  async #findInvolvedFaults(faults: readonly string[]): Promise<readonly string[] | undefined> {
+    return this.#runner.findInvolvedFaults({ ...FULL_WORKLOAD, faults })
   }
 
-  async #finished(faults: readonly string[]): Promise<Shrunk | undefined> {
-    const attempt = this.#attempt
-    attempt.boundEvents(EVENTS_MAX)
-    const few = { ...WHOLE, faults }
-    const isMinimal = attempt.isMinimal(few)
-    const fewer = { ...few, clients: await fewerClients(attempt, few) }
-    const short = { ...fewer, halvings: await shorter(attempt, fewer) }
-    const part = { ...short, operations: await fewerOperations(attempt, short) }
-    const result = await attempt.again(part)
+  async #finish(faults: readonly string[]): Promise<ShrinkResult | undefined> {
+    const runner = this.#runner
+    runner.setEventBudget(EVENTS_MAX)
+    const withFewerFaults = { ...FULL_WORKLOAD, faults }
+    const isMinimal = runner.isMinimal(withFewerFaults)
+    const withFewerClients = { ...withFewerFaults, clients: await minimizeClients(runner, withFewerFaults) }
+    const withShorterFaults = { ...withFewerClients, halvings: await shortenFaults(runner, withFewerClients) }
+    const subset = { ...withShorterFaults, operations: await minimizeOperations(runner, withShorterFaults) }
+    const result = await runner.reproduce(subset)
     if (result === undefined) return undefined
     const { seed } = this.violation
     const shrunk = {
-      ...part,
+      ...subset,
       seed,
       violation: this.violation,
-      token: writeToken(seed, part, this.#options.plan === undefined ? 'drawn' : 'planned'),
+      token: formatReproToken(seed, subset, this.#options.plan === undefined ? 'drawn' : 'planned'),
       result,
-      passing: await attempt.passing(part),
-      aside: attempt.aside,
+      passing: await runner.findNearestPassingRun(subset),
+      otherViolation: runner.otherViolation,
       faultsBefore: this.violation.faults.length,
       isMinimal,
-      runs: attempt.runs,
+      runs: runner.runs,
     }
-    return this.#isHasty ? this.#inFull(shrunk) : shrunk
+    return this.#hasShortTimeout ? this.#confirmWithLongerTimeout(shrunk) : shrunk
   }
 
-  async #ofOneClient(faults: readonly string[]): Promise<Shrunk | undefined> {
-    const { runs, clients: count, aside } = this.#attempt
+  async #shrinkToSingleClient(faults: readonly string[]): Promise<ShrinkResult | undefined> {
+    const { runs, clients: count, otherViolation } = this.#runner
     if (faults.length === 0 || this.#options.plan !== undefined) return undefined
     const { violation } = this
-    const isSame = (each: Violation): boolean => isAlike(each, violation)
-    const found = await ofOneClient(this.#system, this.#options, {
+    const isSame = (each: Violation): boolean => isSameCheck(each, violation)
+    const found = await findSingleClientFailure(this.#system, this.#options, {
       faults,
       clients: count,
       isSame,
@@ -229,98 +247,105 @@ export class Search {
     })
     if (found === undefined) return undefined
     const clients = found.client === undefined ? undefined : [found.client]
-    const part = { ...WHOLE, faults: [found.fault], clients }
+    const subset = { ...FULL_WORKLOAD, faults: [found.fault], clients }
     return {
-      ...part,
+      ...subset,
       seed: violation.seed,
       violation,
-      token: writeToken(violation.seed, part, 'planned'),
+      token: formatReproToken(violation.seed, subset, 'planned'),
       result: found.failing,
       passing: found.passing,
-      aside,
+      otherViolation,
       faultsBefore: violation.faults.length,
       isMinimal: true,
       runs: runs + found.runs,
     }
   }
 
-  /** The same with more time, or else what is found if nobody is hasty (K4). */
-  async #inFull(shrunk: Shrunk): Promise<Shrunk | undefined> {
-    const within = (calm: Duration): SimulateWith => ({ ...this.#options, calm })
-    const again = async (calm: Duration): Promise<SeedResult | undefined> =>
-      new Attempt(this.#system, within(calm), this.violation).again(shrunk)
-    const patient = await again(CALM_OF_PATIENCE)
-    const isBusy = patient !== undefined && patient.events > EVENTS_OF_WAITING_MAX
-    const result = isBusy ? patient : await again(CALM_IN_FULL)
+  /**
+   * Confirms the result with a longer recovery timeout. If it then passes, shrinks again with the
+   * full timeout (K4).
+   */
+  async #confirmWithLongerTimeout(shrunk: ShrinkResult): Promise<ShrinkResult | undefined> {
+    const withTimeout = (recoveryTimeout: Duration): SimulateOptionsWithEngine => ({ ...this.#options, recoveryTimeout })
+    const rerun = async (timeout: Duration): Promise<SeedResult | undefined> =>
+      new TrialRunner(this.#system, withTimeout(timeout), this.violation).reproduce(shrunk)
+    const mediumRun = await rerun(RECOVERY_TIMEOUT_MEDIUM)
+    const isBusy = mediumRun !== undefined && mediumRun.events > IDLE_EVENTS_MAX
+    const result = isBusy ? mediumRun : await rerun(RECOVERY_TIMEOUT_FULL)
     return result === undefined
-      ? shrink(this.#system, within(CALM_IN_FULL), this.violation)
+      ? shrink(this.#system, withTimeout(RECOVERY_TIMEOUT_FULL), this.violation)
       : { ...shrunk, result }
   }
 }
 
-/** The same with less time for whatever is waited for, which passes in minutes without anything new (K4). */
-export function hastened(options: SimulateWith, { kind }: Violation): SimulateWith {
-  const isHasty = WAITED_FOR.has(kind) && options.calm === undefined
-  return isHasty ? { ...options, calm: CALM_OF_HASTE } : options
+/**
+ * Shortens the recovery timeout for violations that would otherwise wait for minutes without change
+ * (K4).
+ */
+export function withShortRecoveryTimeout(options: SimulateOptionsWithEngine, { kind }: Violation): SimulateOptionsWithEngine {
+  const shouldShorten = TIMEOUT_VIOLATIONS.has(kind) && options.recoveryTimeout === undefined
+  return shouldShorten ? { ...options, recoveryTimeout: RECOVERY_TIMEOUT_SHORT } : options
 }
 
-/** The same, until what was seen at once has come about or does not come any more (K5). */
-function cut(options: SimulateWith, { kind, atMs }: Violation): SimulateWith {
-  return SEEN_AT_ONCE.has(kind) ? { ...options, untilMs: atMs * SOON_AFTER } : options
+/** Ends runs soon after the time of the original violation, if it is detected immediately (K5). */
+function withCutoff(options: SimulateOptionsWithEngine, { kind, atMs }: Violation): SimulateOptionsWithEngine {
+  return IMMEDIATE_VIOLATIONS.has(kind) ? { ...options, untilMs: atMs * CUTOFF_FACTOR } : options
 }
 
 /**
- * The faults in the order in which they are tried alone: one of each kind, and then the next of each. Kinds
- * that are often guilty come first, and of each kind the latest, for a run ends soon after what broke it.
+ * Orders the faults for individual trials, taking one of each kind per round. Likely kinds come
+ * first. Within a kind the latest fault comes first, because a run ends soon after the fault that
+ * breaks it.
  */
-function suspects(faults: readonly string[]): readonly string[] {
-  const ofKind = Map.groupBy(faults.toReversed(), kindOf)
-  const kinds = [...new Set([...GUILTY_OFTEN, ...ofKind.keys()])]
-  const rounds = faults.map((_, round) => kinds.flatMap((kind) => ofKind.get(kind)?.[round] ?? []))
+function rankFaults(faults: readonly string[]): readonly string[] {
+  const byKind = Map.groupBy(faults.toReversed(), kindOf)
+  const kinds = [...new Set([...LIKELY_FAULT_KINDS, ...byKind.keys()])]
+  const rounds = faults.map((_, round) => kinds.flatMap((kind) => byKind.get(kind)?.[round] ?? []))
   return rounds.flat()
 }
 
 /**
- * The faults of one kind, if they fail without the others. Few bugs need two kinds, and all faults of the
- * right kind fail far more often than as many of any.
+ * Returns the faults of a single kind, if they fail without the others. Few bugs need two kinds,
+ * and all faults of the right kind fail far more often than an arbitrary subset of the same size.
  */
-async function kindThatIsEnough(
+async function findSufficientKind(
   faults: readonly string[],
-  involved: Try<string>,
+  testSubset: SubsetTest<string>,
 ): Promise<readonly string[] | undefined> {
-  if (faults.length < FAULTS_MANY) return undefined
+  if (faults.length < LARGE_FAULT_COUNT) return undefined
   const byKind = Map.groupBy(faults, kindOf)
-  for (const kind of GUILTY_OFTEN) {
+  for (const kind of LIKELY_FAULT_KINDS) {
     const some = byKind.get(kind)
-    // oxlint-disable-next-line no-await-in-loop -- one after another: the first is enough.
-    const found = some && (await involved(some))
+    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
+    const found = some && (await testSubset(some))
     if (found !== undefined) return found
   }
   return undefined
 }
 
-async function fewerClients(attempt: Attempt, part: Part): Promise<Part['clients']> {
-  const count = Math.min(attempt.smallest?.clients ?? 0, CLIENTS_MAX)
+async function minimizeClients(runner: TrialRunner, subset: RunSubset): Promise<RunSubset['clients']> {
+  const count = Math.min(runner.smallest?.clients ?? 0, CLIENTS_MAX)
   if (count < 2) return undefined
-  const all = upTo(count)
-  const isFaultless = part.faults.length === 0
-  if (isFaultless && (await attempt.fails({ ...part, clients: [] }))) return undefined
+  const all = range(count)
+  const isFaultless = subset.faults.length === 0
+  if (isFaultless && (await runner.fails({ ...subset, clients: [] }))) return undefined
   const fails = async (clients: readonly number[]): Promise<boolean> => {
     if (clients.length === 0) return false
-    const some = { ...part, clients }
-    return isFaultless ? attempt.fails(some) : attempt.failsByFaults(some)
+    const some = { ...subset, clients }
+    return isFaultless ? runner.fails(some) : runner.failsOnlyWithFaults(some)
   }
-  const less = await minimal(all, async (some) => ((await fails(some)) ? some : undefined))
-  return less.length === all.length ? undefined : less
+  const reduced = await ddmin(all, async (some) => ((await fails(some)) ? some : undefined))
+  return reduced.length === all.length ? undefined : reduced
 }
 
-async function shorter(attempt: Attempt, part: Part): Promise<Part['halvings']> {
-  let halvings: Part['halvings'] = {}
-  for (const name of part.faults.filter((each) => LASTING.has(kindOf(each)))) {
+async function shortenFaults(runner: TrialRunner, subset: RunSubset): Promise<RunSubset['halvings']> {
+  let halvings: RunSubset['halvings'] = {}
+  for (const name of subset.faults.filter((each) => FAULT_KINDS_WITH_DURATION.has(kindOf(each)))) {
     for (const times of HALVINGS) {
       const tried = { ...halvings, [name]: times }
-      // oxlint-disable-next-line no-await-in-loop -- one after another: the first is enough.
-      if (!(await attempt.fails({ ...part, halvings: tried }))) continue
+      // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
+      if (!(await runner.fails({ ...subset, halvings: tried }))) continue
       halvings = tried
       break
     }
@@ -328,17 +353,20 @@ async function shorter(attempt: Attempt, part: Part): Promise<Part['halvings']> 
   return halvings
 }
 
-/** Where no fault is needed, K3 cannot be judged, and all operations stay. */
-async function fewerOperations(attempt: Attempt, part: Part): Promise<Part['operations']> {
-  if (part.faults.length === 0) return undefined
-  let [enough, tooFew]: [number | undefined, number] = [undefined, 0]
-  let next = Math.floor((attempt.smallest?.operations ?? 0) / 2)
-  while (next > tooFew && next !== enough) {
-    const less = { ...part, operations: next }
-    // oxlint-disable-next-line no-await-in-loop -- what is tried next depends on what failed.
-    if (await attempt.failsByFaults(less)) enough = next
+/**
+ * Finds the operation limit by binary search. Without faults K3 cannot be checked, so all
+ * operations are kept.
+ */
+async function minimizeOperations(runner: TrialRunner, subset: RunSubset): Promise<RunSubset['operations']> {
+  if (subset.faults.length === 0) return undefined
+  let [sufficient, tooFew]: [number | undefined, number] = [undefined, 0]
+  let next = Math.floor((runner.smallest?.operations ?? 0) / 2)
+  while (next > tooFew && next !== sufficient) {
+    const reduced = { ...subset, operations: next }
+    // oxlint-disable-next-line no-await-in-loop -- each trial depends on the previous result.
+    if (await runner.failsOnlyWithFaults(reduced)) sufficient = next
     else tooFew = next
-    next = Math.floor((tooFew + (enough ?? attempt.smallest?.operations ?? 0)) / 2)
+    next = Math.floor((tooFew + (sufficient ?? runner.smallest?.operations ?? 0)) / 2)
   }
-  return enough
+  return sufficient
 }

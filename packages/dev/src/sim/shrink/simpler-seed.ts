@@ -1,67 +1,77 @@
 /**
- * The same violation in a seed where one fault is enough: the shortest way from a hundred faults to one.
+ * Searches the following seeds for the same violation in a form that needs at most one fault.
  *
- * Intuition: nearly every bug shows with one fault, or with none, but not in every seed in which it shows.
- * Where no fault is enough alone, the next seeds cost less than to look for five that are enough together.
+ * Almost every bug can be triggered by one fault or none, but not in every seed in which it
+ * appears. If no single fault is sufficient, trying the next seeds is cheaper than searching for a
+ * combination of faults.
  *
  * Invariants:
- *   W1. What is given failed the same check, in the seed of `violation` or in one that follows it. Only
- *       where that one check needs more than a few faults, another check that needs fewer is better: one
- *       mistake breaks several.
- *   W2. At most `SEEDS_MAX` other seeds are run, and none for what `byOne` shrinks, nor for faults
- *       that were planned.
+ *   W1. The result fails the same check, in the seed of `violation` or a later one. The exception
+ *       is a check that needs more than a few faults: a different check that needs fewer is then
+ *       preferred, because one bug often fails several checks.
+ *   W2. At most `SEEDS_MAX` other seeds are run. None are run if `shrinkToSingleFault` succeeds or
+ *       if the faults were planned.
  */
 import type { System } from 'holdfast/internal'
-import type { SimulateWith, Violation, ViolationKind } from '../options.ts'
+import type { SimulateOptionsWithEngine, Violation, ViolationKind } from '../options.ts'
 import { simulateEach } from '../simulate.ts'
-import { isAlike } from './trial-runner.ts'
-import { Tried } from './single-client.ts'
-import { FAULTS_SMALL, hastened, Search, shrink, type Shrunk } from './shrink.ts'
+import { isSameCheck } from './trial-runner.ts'
+import { TriedPoints } from './single-client.ts'
+import { SMALL_FAULT_COUNT, withShortRecoveryTimeout, ShrinkSearch, shrink, type ShrinkResult } from './shrink.ts'
 
-/** Other seeds that are tried, the events that they may take, and violations in all. */
+/**
+ * Limits on the other seeds to try, the events that they may use, and the total number of
+ * violations.
+ */
 const SEEDS_MAX = 20
 const EVENTS_MAX = 30_000
 const FOUND_MAX = 5
 
-/** Shrinks the violation, or the same of another seed if that is shorter. `undefined` as for `shrink`. */
+/**
+ * Shrinks the violation, or the same violation in another seed if that gives a smaller result.
+ * Returns `undefined` if it cannot be reproduced.
+ */
 export async function shrinkSimplest(
   system: System,
-  options: SimulateWith,
+  options: SimulateOptionsWithEngine,
   violation: Violation,
-): Promise<Shrunk | undefined> {
+): Promise<ShrinkResult | undefined> {
   if (options.plan !== undefined) return shrink(system, options, violation)
-  const searches: Search[] = []
-  const tried = new Tried()
+  const searches: ShrinkSearch[] = []
+  const tried = new TriedPoints()
   const others: Violation[] = []
-  for await (const each of alike(system, options, violation, others)) {
-    const search = new Search(system, options, each, tried)
-    const shrunk = await search.byOne()
+  for await (const each of findSameViolations(system, options, violation, others)) {
+    const search = new ShrinkSearch(system, options, each, tried)
+    const shrunk = await search.shrinkToSingleFault()
     if (shrunk !== undefined) return shrunk
     searches.push(search)
   }
-  const shrunk = await firstShrunk(searches.toSorted(byFaults))
-  if (shrunk === undefined || shrunk.faults.length <= FAULTS_SMALL) return shrunk
-  const aside = simplestOfAll([...(shrunk.aside === undefined ? [] : [shrunk.aside]), ...others])
-  const again = aside && (await shrink(system, options, aside))
-  return again !== undefined && again.faults.length < shrunk.faults.length ? again : shrunk
+  const shrunk = await shrinkFirstReproducible(searches.toSorted(compareFaultCounts))
+  if (shrunk === undefined || shrunk.faults.length <= SMALL_FAULT_COUNT) return shrunk
+  const otherViolation = selectFewestFaults([...(shrunk.otherViolation === undefined ? [] : [shrunk.otherViolation]), ...others])
+  const alternative = otherViolation && (await shrink(system, options, otherViolation))
+  return alternative !== undefined && alternative.faults.length < shrunk.faults.length ? alternative : shrunk
 }
 
-/** The violation, and then the same of the seeds that follow. What else fails there is added to `others`. */
-async function* alike(
+/**
+ * Yields the violation and then the same violation in later seeds. Adds violations of other checks
+ * to `others`.
+ */
+async function* findSameViolations(
   system: System,
-  options: SimulateWith,
+  options: SimulateOptionsWithEngine,
   violation: Violation,
   others: Violation[],
 ): AsyncGenerator<Violation> {
   yield violation
-  const hasty = hastened(options, violation)
+  const shortOptions = withShortRecoveryTimeout(options, violation)
   let [found, events] = [1, 0]
   for (let tried = 1; tried <= SEEDS_MAX && events < EVENTS_MAX && found < FOUND_MAX; tried += 1) {
     const seeds = [(violation.seed + tried) % 2 ** 32]
-    // oxlint-disable-next-line no-await-in-loop -- one after another: the first may be enough.
-    const [result] = await simulateEach(system, { ...hasty, seeds })
+    // oxlint-disable-next-line no-await-in-loop -- the caller may stop at the first match.
+    const [result] = await simulateEach(system, { ...shortOptions, seeds })
     events += result?.events ?? 0
-    const same = result?.violations.find((each) => isAlike(each, violation))
+    const same = result?.violations.find((each) => isSameCheck(each, violation))
     if (same === undefined) {
       others.push(...(result?.violations ?? []))
       continue
@@ -71,32 +81,38 @@ async function* alike(
   }
 }
 
-/** The first that fails again: what failed in haste alone does not. */
-async function firstShrunk(searches: readonly Search[]): Promise<Shrunk | undefined> {
+/**
+ * Shrinks the first violation that can be reproduced. One caused only by the shortened timeout
+ * cannot.
+ */
+async function shrinkFirstReproducible(searches: readonly ShrinkSearch[]): Promise<ShrinkResult | undefined> {
   for (const search of searches) {
-    // oxlint-disable-next-line no-await-in-loop -- one after another: the first is enough.
-    const shrunk = await search.byMany()
+    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first result.
+    const shrunk = await search.shrinkMultipleFaults()
     if (shrunk !== undefined) return shrunk
   }
   return undefined
 }
 
-function byFaults({ violation: one }: Search, { violation: other }: Search): number {
+function compareFaultCounts({ violation: one }: ShrinkSearch, { violation: other }: ShrinkSearch): number {
   return one.faults.length - other.faults.length
 }
 
-/** What the user said must be true. Of what else is wrong, he may know. */
-const OWN: ReadonlySet<ViolationKind> = new Set(['always', 'settled', 'eventually'])
+/**
+ * The kinds of user-defined invariants. They take priority, since the user may already know about
+ * other problems.
+ */
+const USER_INVARIANT_KINDS: ReadonlySet<ViolationKind> = new Set(['always', 'finally', 'eventually'])
 
 /**
- * The violation to explain: of one check, a sentence of the user's if one is not true, the one with the fewest
- * faults, which is the cheapest to shrink.
+ * Selects the violation to explain. It picks one check, preferring a user-defined invariant, and
+ * returns that check's violation with the fewest faults, which is the cheapest to shrink.
  */
-export function simplest(violations: readonly Violation[]): Violation | undefined {
-  const first = violations.find(({ kind }) => OWN.has(kind)) ?? violations[0]
-  return simplestOfAll(violations.filter((each) => first !== undefined && isAlike(each, first)))
+export function selectSimplestViolation(violations: readonly Violation[]): Violation | undefined {
+  const first = violations.find(({ kind }) => USER_INVARIANT_KINDS.has(kind)) ?? violations[0]
+  return selectFewestFaults(violations.filter((each) => first !== undefined && isSameCheck(each, first)))
 }
 
-function simplestOfAll(violations: readonly Violation[]): Violation | undefined {
+function selectFewestFaults(violations: readonly Violation[]): Violation | undefined {
   return violations.toSorted((one, other) => one.faults.length - other.faults.length)[0]
 }

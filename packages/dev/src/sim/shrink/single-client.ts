@@ -1,59 +1,72 @@
 /**
- * The same failure with one client and one fault: the shortest story that there is.
+ * Tries to reproduce a failure with one client and one fault, which gives the shortest possible
+ * trace.
  *
- * Intuition: a fault goes by its number at its place, `lost-answer:orders>payments#8`, and if seven clients
- * stay at home the eighth answer is the first. So the others cannot simply be left out. Instead one client is
- * let in without any fault, which tells where faults like those could strike, and each of these is tried.
+ * A fault is identified by its sequence number at its target, as in
+ * `response-loss:orders>payments#8`. Removing seven clients makes the eighth response the first, so
+ * clients cannot simply be dropped. Instead, one client runs without faults to discover the
+ * injection points, and each point that resembles an original fault is tried.
  *
  * Invariants:
- *   O1. Without the fault the run of the one client passes: what is left of it beside the failing one.
- *   O2. At most `CLIENTS_TRIED * (1 + MOMENTS_MAX)` runs, and none once `EVENTS_MAX` is passed; then the whole load
- *       in the place of the client, with bounds of its own.
- *   O3. Of several seeds with the same violation, the later ones try only what the earlier ones did not, and have
- *       half as many events each time: what passed in one seed mostly passes in the next.
+ *   O1. The single-client run passes without the fault, and is returned for comparison with the
+ *       failing run.
+ *   O2. There are at most `CLIENTS_TRIED * (1 + POINTS_MAX)` runs, and none after `EVENTS_MAX` is
+ *       exceeded. The full workload is then tried in the same way, with its own limits.
+ *   O3. When several seeds have the same violation, each later seed tries only new injection points
+ *       and has half the event budget, because a point that passed in one seed usually passes in
+ *       the next.
  */
 import type { System } from 'holdfast/internal'
-import { kindOf, placesOf } from '../faults/coverage.ts'
-import type { SeedResult, SimulateWith, Violation } from '../options.ts'
+import { kindOf, parseFaultTargets } from '../faults/coverage.ts'
+import type { SeedResult, SimulateOptionsWithEngine, Violation } from '../options.ts'
 import { simulateEach } from '../simulate.ts'
 
-/** Clients that are tried: they do different things, but seldom more than these. */
+/** The number of clients to try. Clients behave differently, but rarely in more ways than this. */
 const CLIENTS_TRIED = 3
 
-/** Moments of one client that are tried. */
-const MOMENTS_MAX = 40
+/** The maximum number of injection points to try for one client. */
+const POINTS_MAX = 40
 
-/** Kinds that strike at any time, and the one that does so at a moment which can be planned. */
+/**
+ * Maps fault kinds that occur at arbitrary times to a similar kind that can be planned at an
+ * injection point.
+ */
 const PLANNED_AS: Readonly<Record<string, string>> = {
   partition: 'one-way-partition',
   flapping: 'one-way-partition',
 }
 
-/** Events that these runs of a first seed may take together: a fraction of a second. */
+/** The total event budget for the first seed, which takes a fraction of a second. */
 const EVENTS_MAX = 5_000
 
-/** The same for the whole load, and where that is the only client: then there is hardly another way. */
-const EVENTS_OF_ALL_MAX = { beside: 2_500, alone: 12_000 }
+/**
+ * The event budget for the full workload. It is larger if there is only one client, since few
+ * alternatives remain.
+ */
+const FULL_WORKLOAD_EVENTS_MAX = { manyClients: 2_500, oneClient: 12_000 }
 
-/** Moments of the whole load that are tried for each kind. */
-const MOMENTS_OF_ALL = 12
+/** The number of injection points to try for each fault kind with the full workload. */
+const FULL_WORKLOAD_POINTS = 12
 
-/** What was tried of one violation, in whichever seed (O3). */
-export class Tried {
-  /** Seeds that were begun. */
+/** The injection points that have been tried for one violation, across all seeds (O3). */
+export class TriedPoints {
+  /** The number of seeds that have been started. */
   seeds = 0
-  readonly #moments = new Set<string>()
+  readonly #points = new Set<string>()
 
-  /** True for a moment of the nth client that nobody tried yet; from then on it is known. */
-  isNew(nth: number, moment: string): boolean {
-    const { size } = this.#moments
-    return this.#moments.add(`${nth} ${moment}`).size > size
+  /**
+   * Records an injection point for the nth client, and returns true if it had not been tried
+   * before.
+   */
+  markIfNew(nth: number, point: string): boolean {
+    const { size } = this.#points
+    return this.#points.add(`${nth} ${point}`).size > size
   }
 }
 
-/** A failing run of one client, and the same without the fault. */
-export interface OneClient {
-  /** `undefined` for the whole load. */
+/** A failing single-client run, and the same run without the fault. */
+export interface SingleClientResult {
+  /** The index of the client, or `undefined` for the full workload. */
   readonly client: number | undefined
   readonly fault: string
   readonly failing: SeedResult
@@ -61,10 +74,13 @@ export interface OneClient {
   readonly runs: number
 }
 
-/** Finds one client who fails the same by one fault like these, the likeliest of which comes first. */
-export async function ofOneClient(
+/**
+ * Finds one client and one fault that reproduce the violation. `faults` are the original ones, most
+ * likely first.
+ */
+export async function findSingleClientFailure(
   system: System,
-  options: SimulateWith,
+  options: SimulateOptionsWithEngine,
   {
     faults,
     clients,
@@ -72,12 +88,12 @@ export async function ofOneClient(
     tried,
   }: {
     readonly faults: readonly string[]
-    /** How many there are. */
+    /** The number of clients in the workload. */
     readonly clients: number
     readonly isSame: (violation: Violation) => boolean
-    readonly tried: Tried
+    readonly tried: TriedPoints
   },
-): Promise<OneClient | undefined> {
+): Promise<SingleClientResult | undefined> {
   let [runs, events] = [0, 0]
   const run = async (
     client: number | undefined,
@@ -90,32 +106,32 @@ export async function ofOneClient(
     events += result?.events ?? 0
     return result
   }
-  const share = 2 ** -tried.seeds
+  const budgetRatio = 2 ** -tried.seeds
   tried.seeds += 1
-  for (const [nth, client] of spread(clients).entries()) {
-    const isAll = client === undefined
-    if (isAll) events = 0
+  for (const [nth, client] of selectClients(clients).entries()) {
+    const isFullWorkload = client === undefined
+    if (isFullWorkload) events = 0
     const eventsMax =
-      share * (isAll ? EVENTS_OF_ALL_MAX[clients < 2 ? 'alone' : 'beside'] : EVENTS_MAX)
+      budgetRatio * (isFullWorkload ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients'] : EVENTS_MAX)
     if (events > eventsMax) continue
-    // oxlint-disable-next-line no-await-in-loop -- one after another: the first is enough.
+    // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
     const passing = await run(client, [])
     if (passing === undefined || passing.violations.length > 0) continue
-    const moments = isAll ? momentsOfProcesses : momentsLike
-    for (const moment of moments(faults, passing.occasions)) {
+    const selectPoints = isFullWorkload ? selectProcessPoints : selectSimilarPoints
+    for (const point of selectPoints(faults, passing.injectionPoints)) {
       if (events > eventsMax) break
-      if (!tried.isNew(nth, moment)) continue
+      if (!tried.markIfNew(nth, point)) continue
       // oxlint-disable-next-line no-await-in-loop -- as above.
-      const failing = await run(client, [moment])
+      const failing = await run(client, [point])
       if (failing?.violations.some(isSame) === true)
-        return { client, fault: moment, failing, passing, runs }
+        return { client, fault: point, failing, passing, runs }
     }
   }
   return undefined
 }
 
-/** The first client, the last one, and one between them, and then all together. */
-function spread(clients: number): readonly (number | undefined)[] {
+/** Returns the first, last and middle clients, followed by `undefined` for the full workload. */
+function selectClients(clients: number): readonly (number | undefined)[] {
   if (clients < 2) return [undefined]
   const last = clients - 1
   const some = [...new Set([0, last, Math.floor(last / 2)])].slice(0, CLIENTS_TRIED)
@@ -123,38 +139,43 @@ function spread(clients: number): readonly (number | undefined)[] {
 }
 
 /**
- * Where a process could have died, or fallen asleep, in the middle of something, spread over the whole run. What
- * harms several clients, or a service that nobody asks, is mostly that.
+ * Selects points, evenly spaced over the run, at which a process could crash or pause during an
+ * operation. These cause most failures that involve several clients or a service that receives no
+ * requests.
  */
-function momentsOfProcesses(
+function selectProcessPoints(
   faults: readonly string[],
-  occasions: readonly string[],
+  injectionPoints: readonly string[],
 ): readonly string[] {
-  const kinds = ['pause', 'crash'].filter((kind) => faults.some((name) => kindOf(name) === kind))
-  const lists = kinds.map((kind) => occasions.filter((name) => kindOf(name) === kind))
-  return Array.from({ length: MOMENTS_OF_ALL }, (_, round) =>
-    lists.flatMap((list) => list[Math.floor(((round + 0.5) * list.length) / MOMENTS_OF_ALL)] ?? []),
+  const kinds = ['process-pause', 'crash'].filter((kind) => faults.some((name) => kindOf(name) === kind))
+  const lists = kinds.map((kind) => injectionPoints.filter((name) => kindOf(name) === kind))
+  return Array.from({ length: FULL_WORKLOAD_POINTS }, (_, round) =>
+    lists.flatMap((list) => list[Math.floor(((round + 0.5) * list.length) / FULL_WORKLOAD_POINTS)] ?? []),
   ).flat()
 }
 
-/** Where faults of these kinds could strike these places: the first moment of each, and then the next. */
-function momentsLike(faults: readonly string[], occasions: readonly string[]): readonly string[] {
-  // What struck in the middle of something says more than what came at any time.
-  const inTheMiddle = faults.filter((name) => / (?:sending|at commit)#/.test(name))
-  const wanted = new Set([...inTheMiddle, ...faults].flatMap(kindsAtPlaces))
-  const found = Map.groupBy(occasions, (name) =>
-    kindsAtPlaces(name).find((each) => wanted.has(each)),
+/**
+ * Selects points with the same kinds and targets as `faults`, taking one of each combination per
+ * round.
+ */
+function selectSimilarPoints(faults: readonly string[], injectionPoints: readonly string[]): readonly string[] {
+  // A fault that was injected during an operation is more informative than one at an arbitrary
+  // time.
+  const midOperation = faults.filter((name) => / (?:sending|at commit)#/.test(name))
+  const keys = new Set([...midOperation, ...faults].flatMap(kindTargetKeys))
+  const found = Map.groupBy(injectionPoints, (name) =>
+    kindTargetKeys(name).find((each) => keys.has(each)),
   )
-  const lists = [...wanted].flatMap((each) => [found.get(each) ?? []])
-  const rounds = Array.from({ length: MOMENTS_MAX }, (_, round) =>
+  const lists = [...keys].flatMap((each) => [found.get(each) ?? []])
+  const rounds = Array.from({ length: POINTS_MAX }, (_, round) =>
     lists.flatMap((list) => list[round] ?? []),
   )
-  return rounds.flat().slice(0, MOMENTS_MAX)
+  return rounds.flat().slice(0, POINTS_MAX)
 }
 
-/** `lost-answer orders>payments`: once for each place. */
-function kindsAtPlaces(fault: string): readonly string[] {
+/** Returns a key such as `response-loss orders>payments` for each target of the fault. */
+function kindTargetKeys(fault: string): readonly string[] {
   const kind = PLANNED_AS[kindOf(fault)] ?? kindOf(fault)
-  // Which instance of a service does the work is another in each run.
-  return placesOf(fault).map((place) => `${kind} ${place.replaceAll(/-\d+\b/g, '')}`)
+  // The instance number is removed, because a different instance may do the work in each run.
+  return parseFaultTargets(fault).map((target) => `${kind} ${target.replaceAll(/-\d+\b/g, '')}`)
 }

@@ -1,190 +1,211 @@
 /**
- * Runs of one seed with less and less, and what was learnt from each.
+ * Runs one seed repeatedly with smaller subsets of its faults, clients and operations, and caches
+ * the outcomes.
  *
  * Invariants:
- *   A1. What follows from a run that passed is not run: a fault that would not fire changes nothing.
- *   A2. What was tried in vain is not run again.
+ *   A1. A trial is skipped if an earlier passing run implies its outcome. A fault that would not
+ *       fire changes nothing.
+ *   A2. A subset that did not reproduce the violation is not run again.
  */
 import type { System } from 'holdfast/internal'
-import { halved } from '../faults/fault.ts'
-import type { SeedResult, SimulateWith, Violation } from '../options.ts'
+import { formatHalvings } from '../faults/fault.ts'
+import type { SeedResult, SimulateOptionsWithEngine, Violation } from '../options.ts'
 import { simulateEach } from '../simulate.ts'
-import type { Part } from './repro-token.ts'
+import type { RunSubset } from './repro-token.ts'
 
-/** Runs that shrinking may take. */
+/** The maximum number of runs for shrinking. */
 const RUNS_MAX = 80
 
-/** Events that the runs may have once another check has failed, too: then there is another way to a short story. */
-const EVENTS_BESIDE_MAX = 8_000
+/**
+ * The event budget once a different check has also failed, since that violation may shrink more
+ * easily.
+ */
+const EVENTS_AFTER_OTHER_VIOLATION_MAX = 8_000
 
-/** A run of which the outcome is known. */
-interface Tried {
-  readonly part: Part
+/** A completed trial and its result. */
+interface Trial {
+  readonly subset: RunSubset
   readonly result: SeedResult
 }
 
-/** Runs of one seed with less and less. */
-export class Attempt {
+/** Runs the trials for shrinking one violation. */
+export class TrialRunner {
   runs = 0
-  /** Clients that there are, if any run was made. */
+  /** The number of clients in the workload, or 0 before the first run. */
   clients = 0
   smallest: SeedResult | undefined
-  aside: Violation | undefined
+  otherViolation: Violation | undefined
   readonly #system: System
-  readonly #options: SimulateWith
+  readonly #options: SimulateOptionsWithEngine
   readonly #violation: Violation
-  readonly #passed: Tried[] = []
-  readonly #inVain = new Set<string>()
-  #failed: Tried | undefined
-  #isDivisible = true
-  #eventsLeft = Infinity
+  readonly #passed: Trial[] = []
+  readonly #notReproduced = new Set<string>()
+  #lastFailure: Trial | undefined
+  #isWorkloadShrinkable = true
+  #eventsRemaining = Infinity
 
-  constructor(system: System, options: SimulateWith, violation: Violation) {
+  constructor(system: System, options: SimulateOptionsWithEngine, violation: Violation) {
     this.#system = system
     this.#options = options
     this.#violation = violation
   }
 
-  /** From now on the runs may have so many events. */
-  boundEvents(max: number): void {
-    this.#eventsLeft = max
+  /** Limits the total number of events that the following runs may use. */
+  setEventBudget(max: number): void {
+    this.#eventsRemaining = max
   }
 
-  /** The faults that fired, if the same check fails with this part. Remembers the last such run. */
-  async involved(part: Part): Promise<readonly string[] | undefined> {
-    if (this.#isKnownToPass(part.faults)) return undefined
-    const result = await this.#failing(part)
+  /**
+   * Returns the faults that fired if the subset fails the same check, and remembers that run as the
+   * smallest.
+   */
+  async findInvolvedFaults(subset: RunSubset): Promise<readonly string[] | undefined> {
+    if (this.#isKnownToPass(subset.faults)) return undefined
+    const result = await this.#runIfNeeded(subset)
     if (result === undefined) return undefined
     this.smallest = result
     const fired = new Set(result.faultsFired)
-    return part.faults.filter((name) => fired.has(name))
+    return subset.faults.filter((name) => fired.has(name))
   }
 
-  /** True if leaving out any one of the part's faults was shown not to fail. A skipped run shows nothing. */
-  isMinimal(part: Part): boolean {
-    return part.faults.every((_, index) => {
-      const faults = part.faults.toSpliced(index, 1)
-      return this.#isKnownToPass(faults) || this.#inVain.has(JSON.stringify({ ...part, faults }))
+  /**
+   * True if removing any single fault was shown not to fail. A trial skipped for lack of budget
+   * shows nothing.
+   */
+  isMinimal(subset: RunSubset): boolean {
+    return subset.faults.every((_, index) => {
+      const faults = subset.faults.toSpliced(index, 1)
+      return this.#isKnownToPass(faults) || this.#notReproduced.has(JSON.stringify({ ...subset, faults }))
     })
   }
 
-  /** True if the same check fails with this part. */
-  async fails(part: Part): Promise<boolean> {
-    const result = await this.#failing(part)
+  /** True if the subset fails the same check. */
+  async fails(subset: RunSubset): Promise<boolean> {
+    const result = await this.#runIfNeeded(subset)
     this.smallest = result ?? this.smallest
     return result !== undefined
   }
 
   /**
-   * The same, if nothing fails with these clients and operations and no fault at all (K3). A load that
-   * fails without some of them is counted by a check, and no other part of it is tried: it saves two runs
-   * for each.
+   * Like `fails`, but also requires that the same clients and operations pass without faults (K3).
+   * If they do not, a check depends on the size of the workload, so no further workload subsets are
+   * tried. This saves two runs for each.
    */
-  async failsByFaults(part: Part): Promise<boolean> {
-    const result = this.#isDivisible ? await this.#failing(part) : undefined
+  async failsOnlyWithFaults(subset: RunSubset): Promise<boolean> {
+    const result = this.#isWorkloadShrinkable ? await this.#runIfNeeded(subset) : undefined
     if (result === undefined) return false
-    const calm = await this.#run({ ...part, faults: [], halvings: {} })
-    this.#isDivisible = calm?.violations.length === 0
-    if (!this.#isDivisible) return false
+    const withoutFaults = await this.#run({ ...subset, faults: [], halvings: {} })
+    this.#isWorkloadShrinkable = withoutFaults?.violations.length === 0
+    if (!this.#isWorkloadShrinkable) return false
     this.smallest = result
     return true
   }
 
-  /** The nearest run that passes, if one fault or one client less is enough. One without clients says nothing. */
-  async passing(part: Part): Promise<SeedResult | undefined> {
-    const { faults, clients = upTo(this.clients) } = part
+  /**
+   * Returns the run with one fault or one client fewer, if it passes. A run without any client is
+   * not useful.
+   */
+  async findNearestPassingRun(subset: RunSubset): Promise<SeedResult | undefined> {
+    const { faults, clients = range(this.clients) } = subset
     if (faults.length === 0 && clients.length < 2) return undefined
-    const less =
+    const reduced =
       faults.length > 0
-        ? { ...part, faults: faults.slice(0, -1) }
-        : { ...part, clients: clients.slice(0, -1) }
-    const isWhole = this.#options.untilMs === undefined
-    const known = isWhole ? this.#passed.find((each) => isSame(each.part, less)) : undefined
-    const result = known === undefined ? await this.#run(less, Infinity) : known.result
+        ? { ...subset, faults: faults.slice(0, -1) }
+        : { ...subset, clients: clients.slice(0, -1) }
+    const runsToCompletion = this.#options.untilMs === undefined
+    const known = runsToCompletion ? this.#passed.find((each) => isSameSubset(each.subset, reduced)) : undefined
+    const result = known === undefined ? await this.#run(reduced, Infinity) : known.result
     return result?.violations.length === 0 ? result : undefined
   }
 
-  /** The failing run of this part, which was perhaps the last one that failed; `undefined` if it passes. */
-  async again(part: Part): Promise<SeedResult | undefined> {
-    const last = this.#failed
-    if (last !== undefined && isSame(last.part, part)) return last.result
-    const result = await this.#run(part)
-    return result !== undefined && this.#isShownBy(result) ? result : undefined
+  /**
+   * Returns the failing run of the subset, reusing the last failure if it matches, or `undefined`
+   * if it passes.
+   */
+  async reproduce(subset: RunSubset): Promise<SeedResult | undefined> {
+    const last = this.#lastFailure
+    if (last !== undefined && isSameSubset(last.subset, subset)) return last.result
+    const result = await this.#run(subset)
+    return result !== undefined && this.#hasViolation(result) ? result : undefined
   }
 
   /**
-   * A run is the same as one that passed if it has every fault that fired there, and no other that would have.
+   * A run equals an earlier passing run if it has every fault that fired there and no other that
+   * would have fired.
    */
   #isKnownToPass(faults: readonly string[]): boolean {
-    const some = new Set(faults)
+    const included = new Set(faults)
     return this.#passed.some(
-      ({ part, result }) =>
-        part.clients === undefined &&
-        part.operations === undefined &&
-        result.faultsFired.every((name) => some.has(name)) &&
-        !result.faultsWithheld.some((name) => some.has(name)),
+      ({ subset, result }) =>
+        subset.clients === undefined &&
+        subset.operations === undefined &&
+        result.faultsFired.every((name) => included.has(name)) &&
+        !result.faultsSuppressed.some((name) => included.has(name)),
     )
   }
 
-  async #failing(part: Part): Promise<SeedResult | undefined> {
-    const name = JSON.stringify(part)
-    if (this.#inVain.has(name) || this.runs >= RUNS_MAX || this.#eventsLeft <= 0) return undefined
-    const result = await this.#run(part)
+  async #runIfNeeded(subset: RunSubset): Promise<SeedResult | undefined> {
+    const name = JSON.stringify(subset)
+    if (this.#notReproduced.has(name) || this.runs >= RUNS_MAX || this.#eventsRemaining <= 0) return undefined
+    const result = await this.#run(subset)
     if (result === undefined) return undefined
-    if (this.#isShownBy(result)) {
-      this.#failed = { part, result }
+    if (this.#hasViolation(result)) {
+      this.#lastFailure = { subset, result }
       return result
     }
-    this.#inVain.add(name)
-    this.#putAside(part, result)
+    this.#notReproduced.add(name)
+    this.#recordNotReproduced(subset, result)
     return undefined
   }
 
-  #isShownBy({ violations }: SeedResult): boolean {
-    return violations.some((each) => isAlike(each, this.#violation))
+  #hasViolation({ violations }: SeedResult): boolean {
+    return violations.some((each) => isSameCheck(each, this.#violation))
   }
 
-  /** With all clients and operations: some checks count those (K3). */
-  #putAside(part: Part, result: SeedResult): void {
-    this.#passed.push({ part, result })
+  /**
+   * Records a run that did not reproduce the violation. Other violations count only with the full
+   * workload (K3).
+   */
+  #recordNotReproduced(subset: RunSubset, result: SeedResult): void {
+    this.#passed.push({ subset, result })
     const [other] = result.violations
-    if (other === undefined || part.clients !== undefined || part.operations !== undefined) return
-    if (other.faults.length >= (this.aside?.faults.length ?? Infinity)) return
-    this.aside = other
-    this.#eventsLeft = Math.min(this.#eventsLeft, EVENTS_BESIDE_MAX)
+    if (other === undefined || subset.clients !== undefined || subset.operations !== undefined) return
+    if (other.faults.length >= (this.otherViolation?.faults.length ?? Infinity)) return
+    this.otherViolation = other
+    this.#eventsRemaining = Math.min(this.#eventsRemaining, EVENTS_AFTER_OTHER_VIOLATION_MAX)
   }
 
   async #run(
-    { faults, halvings, clients, operations }: Part,
+    { faults, halvings, clients, operations }: RunSubset,
     untilMs = this.#options.untilMs ?? Infinity,
   ): Promise<SeedResult | undefined> {
     this.runs += 1
-    const options: SimulateWith = {
+    const options: SimulateOptionsWithEngine = {
       ...this.#options,
       untilMs,
       ...(clients === undefined ? {} : { onlyClients: clients }),
       ...(operations === undefined ? {} : { operationsMax: operations }),
-      onlyFaults: faults.map((name) => halved(name, halvings[name] ?? 0)),
+      onlyFaults: faults.map((name) => formatHalvings(name, halvings[name] ?? 0)),
       seeds: [this.#violation.seed],
       keepTrace: true,
     }
     const [result] = await simulateEach(this.#system, options)
-    this.#eventsLeft -= result?.events ?? 0
+    this.#eventsRemaining -= result?.events ?? 0
     this.clients = Math.max(this.clients, result?.clients ?? 0)
     return result
   }
 }
 
-/** True if the same sentence is not true in both. */
-export function isAlike(one: Violation, other: Violation): boolean {
+/** True if both violations have the same kind and check. */
+export function isSameCheck(one: Violation, other: Violation): boolean {
   return one.kind === other.kind && one.check === other.check
 }
 
-/** The clients before the nth. */
-export function upTo(nth: number): readonly number[] {
-  return Array.from({ length: nth }, (_, index) => index)
+/** Returns the integers from 0 to `length - 1`. */
+export function range(length: number): readonly number[] {
+  return Array.from({ length }, (_, index) => index)
 }
 
-function isSame(one: Part, other: Part): boolean {
+function isSameSubset(one: RunSubset, other: RunSubset): boolean {
   return JSON.stringify(one) === JSON.stringify(other)
 }

@@ -1,41 +1,41 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Stream } from '../prng.ts'
-import { OFF, Queue } from './event-queue.ts'
+import { RandomStream } from '../prng.ts'
+import { NOT_QUEUED, EventQueue } from './event-queue.ts'
 
 const COUNT = 2_000
 
 interface Entry {
   readonly atUs: number
-  readonly tie: number
+  readonly tieBreaker: number
   readonly sequence: number
-  place: number
+  heapIndex: number
 }
 
-test('Q1: entries come out by time, then by tie-break, then in the order of pushing', () => {
-  const { queue, entries } = filled()
+test('Q1: entries are popped by time, then by tie-breaker, then in insertion order', () => {
+  const { queue, entries } = createFilledQueue()
 
   const popped = entries.map(() => queue.pop())
 
-  assert.deepEqual(popped, entries.toSorted(inOrder))
+  assert.deepEqual(popped, entries.toSorted(compareEntries))
   assert.equal(queue.pop(), undefined)
 })
 
-test('Q2: what is removed does not come out, and the others come out in their order', () => {
-  const { queue, entries } = filled()
+test('Q2: removed entries are not popped, and the others keep their order', () => {
+  const { queue, entries } = createFilledQueue()
   const removed = new Set(entries.filter(({ sequence }) => sequence % 3 !== 0))
 
   for (const entry of removed) queue.remove(entry)
   for (const entry of removed) queue.remove(entry)
-  const left = entries.filter((entry) => !removed.has(entry))
-  const popped = left.map(() => queue.pop())
+  const remaining = entries.filter((entry) => !removed.has(entry))
+  const popped = remaining.map(() => queue.pop())
 
-  assert.deepEqual(popped, left.toSorted(inOrder))
+  assert.deepEqual(popped, remaining.toSorted(compareEntries))
   assert.equal(queue.size, 0)
 })
 
-test('an entry that came out can be pushed again, or removed without harm', () => {
-  const { queue } = filled()
+test('a popped entry can safely be removed or pushed again', () => {
+  const { queue } = createFilledQueue()
   const first = queue.pop()
   assert.ok(first !== undefined)
 
@@ -46,17 +46,17 @@ test('an entry that came out can be pushed again, or removed without harm', () =
   assert.equal(queue.pop(), first)
 })
 
-function filled(): { readonly queue: Queue<Entry>; readonly entries: readonly Entry[] } {
-  const stream = new Stream(1, 'queue')
-  const draw = (below: number): number => Math.floor(stream.float() * below)
-  const queue = new Queue<Entry>()
+function createFilledQueue(): { readonly queue: EventQueue<Entry>; readonly entries: readonly Entry[] } {
+  const stream = new RandomStream(1, 'queue')
+  const randomInt = (below: number): number => Math.floor(stream.float() * below)
+  const queue = new EventQueue<Entry>()
   const entries = Array.from({ length: COUNT }, (_, sequence) => {
-    return { atUs: draw(50), tie: draw(3), sequence, place: OFF }
+    return { atUs: randomInt(50), tieBreaker: randomInt(3), sequence, heapIndex: NOT_QUEUED }
   })
   for (const entry of entries) queue.push(entry)
   return { queue, entries }
 }
 
-function inOrder(one: Entry, other: Entry): number {
-  return one.atUs - other.atUs || one.tie - other.tie || one.sequence - other.sequence
+function compareEntries(one: Entry, other: Entry): number {
+  return one.atUs - other.atUs || one.tieBreaker - other.tieBreaker || one.sequence - other.sequence
 }

@@ -1,44 +1,44 @@
 /**
- * What will happen, ordered by when: a binary heap.
+ * The scheduler's event queue: a binary heap ordered by time.
  *
  * Invariants:
- *   Q1. `pop` gives the earliest entry; among entries of one instant the lower tie-break; among equal
- *       ones the one that was pushed first. The order is total, so a seed decides it.
- *   Q2. `remove` takes out that entry and changes the order of no others.
+ *   Q1. `pop` returns the earliest entry. Entries with the same time are ordered by tie-breaker and
+ *       then by insertion order. The order is total, so the seed determines it.
+ *   Q2. `remove` removes one entry without changing the order of the others.
  */
 
-/** An entry's place in the order. */
-export interface Ordered {
+/** The fields that determine an entry's position in the queue. */
+export interface QueueEntry {
   readonly atUs: number
-  readonly tie: number
+  readonly tieBreaker: number
   readonly sequence: number
-  /** Where the queue keeps it; less than 0 while it is not on the queue. Only the queue moves it. */
-  place: number
+  /** The entry's index in the heap, or `NOT_QUEUED`. Only the queue may change it. */
+  heapIndex: number
 }
 
-/** The place of an entry that is on no queue. */
-export const OFF = -1
+/** The `heapIndex` of an entry that is not in a queue. */
+export const NOT_QUEUED = -1
 
-/** A priority queue of ordered entries. */
-export class Queue<Entry extends Ordered> {
+/** A priority queue that supports removing any entry. */
+export class EventQueue<Entry extends QueueEntry> {
   readonly #heap: Entry[] = []
 
   get size(): number {
     return this.#heap.length
   }
 
-  /** The next entry, left where it is. */
+  /** Returns the next entry without removing it. */
   peek(): Entry | undefined {
     return this.#heap[0]
   }
 
-  /** All of them, in no order. */
+  /** Returns all entries in no particular order. */
   values(): Iterable<Entry> {
     return this.#heap.values()
   }
 
   push(entry: Entry): void {
-    this.#rise(entry, this.#heap.length)
+    this.#siftUp(entry, this.#heap.length)
   }
 
   pop(): Entry | undefined {
@@ -47,57 +47,57 @@ export class Queue<Entry extends Ordered> {
     return first
   }
 
-  /** Takes the entry off, wherever it is. Nothing happens if it is off already. */
+  /** Removes an entry. Does nothing if the entry is not queued. */
   remove(entry: Entry): void {
-    const { place } = entry
-    if (place === OFF) return
-    entry.place = OFF
+    const { heapIndex } = entry
+    if (heapIndex === NOT_QUEUED) return
+    entry.heapIndex = NOT_QUEUED
     const last = this.#heap.pop()
     if (last === undefined || last === entry) return
-    const parent = this.#heap[(place - 1) >> 1]
-    if (parent !== undefined && isBefore(last, parent)) this.#rise(last, place)
-    else this.#sink(last, place)
+    const parent = this.#heap[(heapIndex - 1) >> 1]
+    if (parent !== undefined && isBefore(last, parent)) this.#siftUp(last, heapIndex)
+    else this.#siftDown(last, heapIndex)
   }
 
-  #rise(entry: Entry, from: number): void {
+  #siftUp(entry: Entry, from: number): void {
     let index = from
     while (index > 0) {
       const parent = (index - 1) >> 1
-      const above = this.#heap[parent]
-      if (above === undefined || !isBefore(entry, above)) break
-      this.#put(above, index)
+      const parentEntry = this.#heap[parent]
+      if (parentEntry === undefined || !isBefore(entry, parentEntry)) break
+      this.#put(parentEntry, index)
       index = parent
     }
     this.#put(entry, index)
   }
 
-  #sink(entry: Entry, from: number): void {
+  #siftDown(entry: Entry, from: number): void {
     const heap = this.#heap
     let index = from
     for (;;) {
       const left = 2 * index + 1
-      const child = earlierOf(heap, left, left + 1)
-      const below = heap[child]
-      if (below === undefined || !isBefore(below, entry)) break
-      this.#put(below, index)
+      const child = pickEarlier(heap, left, left + 1)
+      const childEntry = heap[child]
+      if (childEntry === undefined || !isBefore(childEntry, entry)) break
+      this.#put(childEntry, index)
       index = child
     }
     this.#put(entry, index)
   }
 
-  #put(entry: Entry, place: number): void {
-    this.#heap[place] = entry
-    entry.place = place
+  #put(entry: Entry, heapIndex: number): void {
+    this.#heap[heapIndex] = entry
+    entry.heapIndex = heapIndex
   }
 }
 
-function earlierOf(heap: readonly Ordered[], left: number, right: number): number {
+function pickEarlier(heap: readonly QueueEntry[], left: number, right: number): number {
   const one = heap[left]
   const other = heap[right]
   return one !== undefined && other !== undefined && isBefore(other, one) ? right : left
 }
 
-function isBefore(one: Ordered, other: Ordered): boolean {
+function isBefore(one: QueueEntry, other: QueueEntry): boolean {
   if (one.atUs !== other.atUs) return one.atUs < other.atUs
-  return one.tie === other.tie ? one.sequence < other.sequence : one.tie < other.tie
+  return one.tieBreaker === other.tieBreaker ? one.sequence < other.sequence : one.tieBreaker < other.tieBreaker
 }

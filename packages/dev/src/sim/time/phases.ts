@@ -1,39 +1,48 @@
 /**
- * How long the phases of a world last, in simulated time: boot, storm, calm and stop.
+ * The durations of a run's phases in virtual time: startup, faults, recovery and shutdown.
  *
- * Most worlds end as soon as they can, so that a hunt sees many. Some go on for a while, since some harm is done only
- * by what comes later: a fault that strikes what the load left behind, a job that is done anew because nobody knows
- * that it was done.
+ * Most runs end as early as possible, so that fuzzing covers many seeds. Some continue for longer,
+ * because certain bugs appear only later: a fault may hit background work that the workload left
+ * behind, or a job may run again because its completion was not recorded.
  */
 import type { Duration } from 'holdfast/internal'
-import { chance } from '../prng.ts'
+import { randomFor } from '../prng.ts'
 
-/** How long the services have to start where nothing is in their way. */
+/** The time that services have to start when no faults are injected. */
 export const BOOT_MS_MAX = 60_000
 
-/** How long services have to stop: longer than the longest deadline that they accept. */
+/** The time that services have to stop. It exceeds the longest deadline that they accept. */
 export const STOP_MS_MAX = 90_000
 
-/** How long it storms at most, and then is calm: longer than any lease, deadline and backoff together. */
-export const DEFAULT: Readonly<Record<'duration' | 'calm', Duration>> = {
-  duration: '60s',
-  calm: '600s',
+/**
+ * The default limits of the fault and recovery phases. Recovery may take longer than any lease,
+ * deadline and backoff combined.
+ */
+export const DEFAULT_DURATIONS: Readonly<Record<'faultDuration' | 'recoveryTimeout', Duration>> = {
+  faultDuration: '60s',
+  recoveryTimeout: '600s',
 }
 
-/** For how long faults may strike after the load, in ms. */
-const AFTER_LOAD_MS = 5_000
-const SHARE_OF_STORMS = 0.125
+/** How long an extended fault phase continues after the workload ends. */
+const FAULT_EXTENSION_MS = 5_000
+const FAULT_EXTENSION_PROBABILITY = 0.125
 
-/** Longer than the wait after which people take up work that somebody has left lying, in ms. */
-const LEFT_ALONE_MS = 120_000
-const SHARE_OF_LEFT_ALONE = 0.125
+/**
+ * The length of an idle period. It exceeds the typical timeout after which applications retry
+ * abandoned work.
+ */
+const IDLE_PERIOD_MS = 120_000
+const IDLE_PERIOD_PROBABILITY = 0.125
 
-/** How much longer it storms than the load lasts, in ms. A fault that is planned may be meant for that time. */
-export function stormsOnMs(seed: number, isPlanned: boolean): number {
-  return isPlanned || chance(seed, 'storms on') < SHARE_OF_STORMS ? AFTER_LOAD_MS : 0
+/**
+ * Returns how long the fault phase continues after the workload. It always continues if there is a
+ * fault plan, which may target that period.
+ */
+export function chooseFaultExtensionMs(seed: number, hasPlan: boolean): number {
+  return hasPlan || randomFor(seed, 'storms on') < FAULT_EXTENSION_PROBABILITY ? FAULT_EXTENSION_MS : 0
 }
 
-/** How long a healed world is left alone before anybody asks whether all has ended well, in ms. */
-export function leftAloneMs(seed: number): number {
-  return chance(seed, 'left alone') < SHARE_OF_LEFT_ALONE ? LEFT_ALONE_MS : 0
+/** Returns how long the system runs idle after faults end and before the final checks. */
+export function chooseIdlePeriodMs(seed: number): number {
+  return randomFor(seed, 'left alone') < IDLE_PERIOD_PROBABILITY ? IDLE_PERIOD_MS : 0
 }

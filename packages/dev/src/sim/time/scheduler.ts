@@ -1,138 +1,158 @@
 /**
- * Virtual time: a list of what will happen, and a loop that lets it happen, one event at a time.
+ * The discrete-event scheduler, which runs events one at a time in virtual time.
  *
- * Intuition: time does not pass, it jumps to the next event. After each event the loop waits for one
- * turn of the real event loop; then all promises that could settle have settled, and whatever happens
- * next is on the list.
+ * The clock jumps directly to the next event. After each event, the scheduler waits for one
+ * iteration of the real event loop. By then, every promise that could settle has settled, and all
+ * further work is in the queue.
  *
  * Invariants:
- *   V1. Time never goes back; an event is never run before its time.
- *   V2. An event of a dead actor is dropped, so a crash is final: no continuation of it ever runs.
- *   V3. The order of events is decided by time, by a tie-break keyed with the seed and the event's
- *       label, and then by the order of scheduling (as Node orders timers of one instant).
- *   V4. What happens to an actor whose processor is occupied stands in line; the line is first come,
- *       first served, and moves on when the processor is free.
- *   V5. What a pause held back happens at its end, in the order in which it was due.
- *   V6. At most `AT_ONCE_MAX` events happen at one instant: whoever waits by `setImmediate` for what takes
- *       time waits for ever.
+ *   V1. Time never moves backward, and an event never runs early.
+ *   V2. The events of a crashed process are dropped, so none of its continuations ever run.
+ *   V3. Events are ordered by time, then by a tie-breaker derived from the seed and the event's
+ *       label, and then in the order in which they were scheduled (as Node.js orders timers that
+ *       are due at the same time).
+ *   V4. Events for a process whose CPU is busy wait in a FIFO run queue until the CPU is free.
+ *   V5. Events deferred by a process pause run when the pause ends, in the order in which they were
+ *       due.
+ *   V6. At most `EVENTS_PER_INSTANT_MAX` events run at one instant. Otherwise, code that polls with
+ *       `setImmediate` for something that takes time would loop forever.
  */
 import { HoldfastError } from 'holdfast/internal'
-import { type Actor, runAs } from '../current-process.ts'
-import { chance } from '../prng.ts'
-import { OFF, type Ordered, Queue } from './event-queue.ts'
-import { progress, turn } from '../real-timers.ts'
+import { type ExecutionContext, runAs } from '../current-process.ts'
+import { randomFor } from '../prng.ts'
+import { NOT_QUEUED, type QueueEntry, EventQueue } from './event-queue.ts'
+import { progress, flushMicrotasks } from '../real-timers.ts'
 import type { Trace } from '../trace.ts'
 
 /**
  * A scheduled event. If `run` returns a promise, time stands still until it settles, so `run` must never return
  * a promise from user code, which may itself be waiting for simulated time.
  */
-export interface Happening {
+export interface ScheduledEvent {
   readonly afterUs: number
-  /** Whose it is; `undefined` for the world itself, which never dies. */
-  readonly actor?: Actor | undefined
-  /** What happens, for the trace; the same in every run of the seed. */
+  /**
+   * The process that the event runs in, or `undefined` for the simulator itself, which never
+   * crashes.
+   */
+  readonly actor?: ExecutionContext | undefined
+  /**
+   * The event's name in the trace. It also seeds the tie-breaker, so it must be the same in every
+   * run of a seed.
+   */
   readonly label: string
   readonly run: () => void | Promise<void>
-  /** What the processor was occupied with ends here, so it does not stand in line for it. */
+  /** True if the event ends the work that occupies the CPU, so that it bypasses the run queue. */
   readonly endsWork?: boolean
 }
 
-/** Before all else at the same instant: what a pause held back, then what ends, then the head of a line. */
-const TIE = { heldBack: -3, endsWork: -2, head: -1 }
+/**
+ * Tie-breakers that precede all others at an instant: events deferred by a pause, then the end of
+ * CPU work, then the head of a run queue.
+ */
+const TIE_BREAKER = { deferred: -3, endsWork: -2, head: -1 }
 
-/** More than any program does in one go, turn by turn of the event loop. They take about a second. */
-const AT_ONCE_MAX = 50_000
+/**
+ * More consecutive event-loop iterations than any correct program needs. They take about a second
+ * of real time.
+ */
+const EVENTS_PER_INSTANT_MAX = 50_000
 
-interface Entry extends Ordered {
-  /** Moves only while the entry is off the queue, as do the other two. */
+interface Entry extends QueueEntry {
+  /** `atUs`, `tieBreaker` and `sequence` may change only while the entry is not queued. */
   atUs: number
-  tie: number
+  tieBreaker: number
   sequence: number
-  readonly happening: Happening
+  readonly event: ScheduledEvent
   isCancelled: boolean
 }
 
-/** The list of events and the loop over it. */
-export class Schedule {
-  readonly #queue = new Queue<Entry>()
-  /** Who waits for an actor's processor. Only the head of a line is on the queue. */
-  readonly #lines = new WeakMap<Actor, Entry[]>()
+/** The event queue, the virtual clock and the loop that advances them. */
+export class Scheduler {
+  readonly #queue = new EventQueue<Entry>()
+  /**
+   * The events waiting for each process's CPU. Only the head of a run queue is in the event queue.
+   */
+  readonly #runQueues = new WeakMap<ExecutionContext, Entry[]>()
   readonly #seed: number
   readonly #trace: Trace
   #nowUs = 0
   #sequence = 0
-  #events = 0
-  /** How many there had been when the present instant began. */
-  #eventsBefore = 0
+  #eventCount = 0
+  /** The event count at the start of the current instant. */
+  #eventCountAtInstantStart = 0
 
   constructor(seed: number, trace: Trace) {
     this.#seed = seed
     this.#trace = trace
   }
 
-  /** Microseconds since the world began. */
+  /** The virtual time since the run started, in microseconds. */
   get nowUs(): number {
     return this.#nowUs
   }
 
-  /** Events that have happened. */
-  get events(): number {
-    return this.#events
+  /** The number of events that have run. */
+  get eventCount(): number {
+    return this.#eventCount
   }
 
-  /** Puts something on the list. The result takes it off again and may be called twice. */
-  at(happening: Happening): () => void {
-    const atUs = this.#nowUs + Math.max(0, Math.ceil(happening.afterUs))
-    const tie =
-      happening.endsWork === true ? TIE.endsWork : chance(this.#seed, happening.label, atUs)
+  /** Schedules an event. Returns an idempotent function that cancels it. */
+  at(event: ScheduledEvent): () => void {
+    const atUs = this.#nowUs + Math.max(0, Math.ceil(event.afterUs))
+    const tieBreaker =
+      event.endsWork === true ? TIE_BREAKER.endsWork : randomFor(this.#seed, event.label, atUs)
     const sequence = this.#sequence++
-    const entry: Entry = { atUs, tie, sequence, place: OFF, happening, isCancelled: false }
+    const entry: Entry = { atUs, tieBreaker, sequence, heapIndex: NOT_QUEUED, event, isCancelled: false }
     this.#queue.push(entry)
     return () => this.#cancel(entry)
   }
 
-  /** Lets something happen within the present event if its actor is free, else as soon as it is. */
-  now(happening: Omit<Happening, 'afterUs'> & { readonly actor: Actor }): void {
-    const { actor } = happening
+  /**
+   * Runs an event within the current one if its process is free, and otherwise as soon as it is.
+   */
+  runWhenFree(event: Omit<ScheduledEvent, 'afterUs'> & { readonly actor: ExecutionContext }): void {
+    const { actor } = event
     const freeAtUs = Math.max(actor.pausedUntilUs, actor.busyUntilUs)
-    const isFree = !actor.isDead && freeAtUs <= this.#nowUs && !this.#lines.has(actor)
-    if (isFree) void this.#begin({ ...happening, afterUs: 0 })
-    else this.at({ ...happening, afterUs: 0 })
+    const isFree = !actor.isDead && freeAtUs <= this.#nowUs && !this.#runQueues.has(actor)
+    if (isFree) void this.#dispatch({ ...event, afterUs: 0 })
+    else this.at({ ...event, afterUs: 0 })
   }
 
   #cancel(entry: Entry): void {
-    const { actor } = entry.happening
+    const { actor } = entry.event
     entry.isCancelled = true
-    // Whoever is at the head of a line has to make way for the next one when its time comes.
-    if (actor !== undefined && this.#lines.get(actor)?.[0] === entry) return
-    // At once: most timers are deadlines that nobody needs, and each holds on to a whole call.
+    // The head of a run queue stays queued, because the next entry advances only when the head is
+    // popped.
+    if (actor !== undefined && this.#runQueues.get(actor)?.[0] === entry) return
+    // Remove it immediately: most timers are deadlines that never fire, and each one retains a
+    // whole call.
     this.#queue.remove(entry)
   }
 
-  /** The labels of what an actor still has before it. */
-  pendingOf(actor: Actor): readonly string[] {
+  /** Returns the labels of a process's pending events. */
+  listPending(actor: ExecutionContext): readonly string[] {
     return [...this.#queue.values()]
-      .filter(({ happening, isCancelled }) => happening.actor === actor && !isCancelled)
-      .map(({ happening }) => happening.label)
+      .filter(({ event, isCancelled }) => event.actor === actor && !isCancelled)
+      .map(({ event }) => event.label)
   }
 
-  /** Adds a line to the trace, at the present instant. */
-  note(who: string, kind: string, detail: string): void {
-    this.#trace.add(this.#nowUs, who, kind, detail)
+  /** Adds a line to the trace at the current time. */
+  note(source: string, kind: string, detail: string): void {
+    this.#trace.add(this.#nowUs, source, kind, detail)
   }
 
   /**
-   * Lets events happen until `isOver` says so or `untilUs` has come, which it has if nothing is left.
-   * `between` runs after each event, at rest; time stands still meanwhile.
+   * Runs events until `isDone` returns true or the clock reaches `untilUs`. If the queue is empty,
+   * the clock jumps to `untilUs`. `afterEvent` runs once each event has settled, with the clock
+   * stopped.
    */
   async run(options: {
     readonly untilUs: number
-    readonly isOver: () => boolean
-    readonly between: () => Promise<void> | undefined
+    readonly isDone: () => boolean
+    readonly afterEvent: () => Promise<void> | undefined
   }): Promise<void> {
-    await turn()
-    while (!options.isOver()) {
+    await flushMicrotasks()
+    while (!options.isDone()) {
       const next = this.#queue.peek()
       if (next === undefined || next.atUs > options.untilUs) {
         this.#nowUs = options.untilUs
@@ -140,88 +160,91 @@ export class Schedule {
       }
       this.#queue.pop()
       if (this.#isDue(next)) {
-        if (next.atUs > this.#nowUs) this.#eventsBefore = this.#events
-        else if (this.#events - this.#eventsBefore >= AT_ONCE_MAX) standsStill(next.happening)
+        if (next.atUs > this.#nowUs) this.#eventCountAtInstantStart = this.#eventCount
+        else if (this.#eventCount - this.#eventCountAtInstantStart >= EVENTS_PER_INSTANT_MAX) failStalledProcess(next.event)
         this.#nowUs = next.atUs
-        const done = this.#begin(next.happening)
-        // oxlint-disable-next-line no-await-in-loop -- one event at a time is the point.
-        await turn()
-        // oxlint-disable-next-line no-await-in-loop -- nothing else until it has come to rest.
-        if (done instanceof Promise) await done.then(turn)
-        this.#moveOn(next)
-        const check = options.between()
-        // oxlint-disable-next-line no-await-in-loop -- as above.
+        const done = this.#dispatch(next.event)
+        // oxlint-disable-next-line no-await-in-loop -- Events must run one at a time.
+        await flushMicrotasks()
+        // oxlint-disable-next-line no-await-in-loop -- The event must settle before the next one.
+        if (done instanceof Promise) await done.then(flushMicrotasks)
+        this.#advanceRunQueue(next)
+        const check = options.afterEvent()
+        // oxlint-disable-next-line no-await-in-loop -- The check must finish before the next event.
         if (check !== undefined) await check
       }
     }
   }
 
   #isDue(entry: Entry): boolean {
-    const { actor } = entry.happening
+    const { actor } = entry.event
     if (actor?.isDead === true) return false
     if (entry.isCancelled) {
-      this.#moveOn(entry)
+      this.#advanceRunQueue(entry)
       return false
     }
     if (actor === undefined) return true
     if (actor.pausedUntilUs > entry.atUs) {
       entry.atUs = actor.pausedUntilUs
-      entry.tie = TIE.heldBack
+      entry.tieBreaker = TIE_BREAKER.deferred
       entry.sequence = this.#sequence++
       this.#queue.push(entry)
       return false
     }
-    return entry.happening.endsWork === true || !this.#standsInLine(entry, actor)
+    return entry.event.endsWork === true || !this.#enqueueIfBusy(entry, actor)
   }
 
-  /** Behind whoever waits for the processor already, or at the head of a new line. */
-  #standsInLine(entry: Entry, actor: Actor): boolean {
-    const line = this.#lines.get(actor)
-    if (line !== undefined && line[0] !== entry) {
-      line.push(entry)
+  /**
+   * Adds the entry to the run queue if the CPU is busy or other events are waiting. Returns true if
+   * it must wait.
+   */
+  #enqueueIfBusy(entry: Entry, actor: ExecutionContext): boolean {
+    const runQueue = this.#runQueues.get(actor)
+    if (runQueue !== undefined && runQueue[0] !== entry) {
+      runQueue.push(entry)
       return true
     }
     if (actor.busyUntilUs <= entry.atUs) return false
-    if (line === undefined) this.#lines.set(actor, [entry])
-    this.#toHead(entry, actor)
+    if (runQueue === undefined) this.#runQueues.set(actor, [entry])
+    this.#scheduleHead(entry, actor)
     return true
   }
 
-  /** Whoever was at the head is done, so that the next one has the processor. */
-  #moveOn(entry: Entry): void {
-    const { actor } = entry.happening
-    const line = actor && this.#lines.get(actor)
-    if (actor === undefined || line?.[0] !== entry) return
-    line.shift()
-    const [next] = line
-    if (next === undefined) this.#lines.delete(actor)
-    else this.#toHead(next, actor)
+  /** Advances the run queue if `entry` was its head. */
+  #advanceRunQueue(entry: Entry): void {
+    const { actor } = entry.event
+    const runQueue = actor && this.#runQueues.get(actor)
+    if (actor === undefined || runQueue?.[0] !== entry) return
+    runQueue.shift()
+    const [next] = runQueue
+    if (next === undefined) this.#runQueues.delete(actor)
+    else this.#scheduleHead(next, actor)
   }
 
-  #toHead(entry: Entry, actor: Actor): void {
+  #scheduleHead(entry: Entry, actor: ExecutionContext): void {
     entry.atUs = Math.max(this.#nowUs, actor.busyUntilUs)
-    entry.tie = TIE.head
+    entry.tieBreaker = TIE_BREAKER.head
     this.#queue.push(entry)
   }
 
-  #begin({ actor, label, run }: Happening): void | Promise<void> {
-    this.#events += 1
+  #dispatch({ actor, label, run }: ScheduledEvent): void | Promise<void> {
+    this.#eventCount += 1
     Atomics.add(progress, 0, 1)
     this.note(actor?.name ?? '*', 'event', label)
     return actor === undefined ? run() : runGuarded(actor, run)
   }
 }
 
-/** Time does not pass, and whoever is awake at this instant keeps it from passing. */
-function standsStill({ actor }: Happening): void {
-  const detail = `it has made way ${AT_ONCE_MAX} times in a row, as by setImmediate, and no time passes meanwhile`
-  actor?.failed(new HoldfastError('HF_SIM_STALLED', { detail, fix: 'Wait by a timer.' }))
+/** Fails the process that is preventing virtual time from advancing (V6). */
+function failStalledProcess({ actor }: ScheduledEvent): void {
+  const detail = `the process yielded ${EVENTS_PER_INSTANT_MAX} times in a row, for example with setImmediate, so virtual time cannot advance`
+  actor?.onUncaughtError(new HoldfastError('HF_SIM_STALLED', { detail, fix: 'Wait with a timer, such as setTimeout.' }))
 }
 
-function runGuarded(actor: Actor, run: () => void | Promise<void>): void | Promise<void> {
+function runGuarded(actor: ExecutionContext, run: () => void | Promise<void>): void | Promise<void> {
   try {
     return runAs(actor, run)
   } catch (error) {
-    actor.failed(error)
+    actor.onUncaughtError(error)
   }
 }

@@ -2,10 +2,12 @@
  * Decides whether the error of a failed handler comes from its environment or from a bug.
  *
  * The decision depends on the error and its chain of causes, not on whether the run has faults. Most
- * runs have some, and a TypeError is a bug in all of them.
+ * runs have some, and a TypeError is a bug in all of them. The exception is an unexpected response from
+ * an external service, which only certain faults can explain.
  */
-import { catalogue, type Code, type HoldfastError, isHoldfastError } from 'holdfast/internal'
+import { catalog, type Code, type HoldfastError, isHoldfastError } from 'holdfast/internal'
 import { isInjected } from '../database/sql-error.ts'
+import type { FaultKind } from '../faults/fault.ts'
 
 /** A chain of causes can be circular. */
 const CAUSES_MAX = 12
@@ -13,11 +15,22 @@ const CAUSES_MAX = 12
 /** Besides the codes with status 400, these mean that the caller built a wrong request. */
 const WRONG_REQUEST: ReadonlySet<Code> = new Set([
   'HF_CALL_UNDECLARED',
-  'HF_KEY_REUSED',
+  'HF_IDEMPOTENCY_KEY_MISMATCH',
   'HF_BODY_TOO_LARGE',
 ])
 
-/** The error, its cause, the cause of that, and so on. */
+/** The faults that can make a client receive a response that the service did not send. */
+const ALTERS_RESPONSE: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
+
+/** What the decision needs to know about the run. */
+export interface RunState {
+  /** The names of the system's external services. */
+  readonly external: readonly string[]
+  /** The kinds of fault that have fired so far. */
+  readonly fired: readonly string[]
+}
+
+/** Returns the error followed by its chain of causes. */
 export function causeChain(error: unknown): readonly unknown[] {
   const chain = [error]
   let last = error
@@ -29,12 +42,20 @@ export function causeChain(error: unknown): readonly unknown[] {
 }
 
 /** True if the chain contains a failure of the database, the network or another service. */
-export function isEnvironmental(chain: readonly unknown[]): boolean {
+export function isEnvironmental(chain: readonly unknown[], run: RunState): boolean {
+  // An external service reports nothing, so a response that violates its contract is reported in the caller.
+  if (chain.some((error) => isInvalidExternalResponse(error, run)))
+    return ALTERS_RESPONSE.some((kind) => run.fired.includes(kind))
   return chain.some((error) => isHoldfastError(error) && !isBug(error, chain))
 }
 
+function isInvalidExternalResponse(error: unknown, { external }: RunState): boolean {
+  if (!isHoldfastError(error, 'HF_RESPONSE_INVALID')) return false
+  return external.some((name) => error.edge?.includes(`>${name}.`))
+}
+
 function isBug({ code, edge }: HoldfastError, chain: readonly unknown[]): boolean {
-  const { status } = catalogue[code]
+  const { status } = catalog[code]
   if (status === 400 || WRONG_REQUEST.has(code)) return true
   // A bug in another service is reported there, with that service's source line.
   if (edge !== undefined) return false

@@ -13,33 +13,38 @@ import {
   isHoldfastError,
   type System,
   currentContext,
-  type Fact,
+  type TelemetryEvent,
   currentTransaction,
   type Network,
 } from 'holdfast/internal'
-import type { Actor } from '../current-process.ts'
+import type { ExecutionContext } from '../current-process.ts'
 import { kindOf } from '../faults/coverage.ts'
 import type { Faults } from '../faults/fault.ts'
 import type { SimulateOptions } from '../options.ts'
 import { firstLine } from '../process/process.ts'
-import { operationsOf } from '../shrink/operations.ts'
+import { listOperations } from '../shrink/operations.ts'
 import { isAllowed } from './allow.ts'
 import { causeChain, isDeliberate, isEnvironmental, isFetchFailure } from './cause.ts'
-import { captureStack, sourceLine } from './source-line.ts'
+import { captureStack, findSourceLine } from './source-line.ts'
 
-/** Requests with a failed outgoing call that are remembered; the oldest is dropped first. */
+/**
+ * The number of requests with a failed outgoing call that are tracked. The oldest is evicted first.
+ */
 const FAILED_CALLS_MAX = 10_000
 
 const MESSAGE_CHARS_MAX = 300
 
-const checkers = new WeakMap<Actor, HandlerFailures>()
+const checkers = new WeakMap<ExecutionContext, HandlerFailures>()
 
-/** Reports a violation if `actor` is inside a handler's transaction. Call it before a request is sent. */
-export function checkNetworkAccess(actor: Actor, url: string): void {
-  checkers.get(actor)?.checkNetworkAccess(url)
+/**
+ * Reports a violation if `context` is inside a handler's transaction. Call it before a request is
+ * sent.
+ */
+export function checkNetworkAccess(context: ExecutionContext, url: string): void {
+  checkers.get(context)?.checkNetworkAccess(url)
 }
 
-/** The check for one run. */
+/** Detects unexplained handler failures in one run. */
 export class HandlerFailures {
   readonly #system: System
   readonly #options: SimulateOptions
@@ -61,24 +66,24 @@ export class HandlerFailures {
     this.#options = options
     this.#faults = run.faults
     this.#violate = run.violate
-    this.#operations = new Set([system, options.older ?? system].flatMap(operationsOf))
+    this.#operations = new Set([system, options.previousVersion ?? system].flatMap(listOperations))
   }
 
-  /** Examines one telemetry fact of a service. */
-  observe(fact: Fact): void {
-    if (fact.fact === 'failed') this.#checkFailure(fact)
-    else if (fact.fact === 'undelivered') this.#checkDelivery(fact)
-    else if (fact.fact === 'called' && (fact.ended === 'unsent' || fact.ended === 'unknown')) {
-      const key = `${fact.service} ${fact.traceId}`
+  /** Examines one telemetry event from a service. */
+  observe(event: TelemetryEvent): void {
+    if (event.type === 'error') this.#checkFailure(event)
+    else if (event.type === 'event.delivery_failed') this.#checkDelivery(event)
+    else if (event.type === 'call.completed' && (event.outcome === 'failed' || event.outcome === 'unknown')) {
+      const key = `${event.service} ${event.traceId}`
       this.#failedCalls.set(key, (this.#failedCalls.get(key) ?? 0) + 1)
       const [oldest = ''] = this.#failedCalls.keys()
       if (this.#failedCalls.size > FAILED_CALLS_MAX) this.#failedCalls.delete(oldest)
     }
   }
 
-  /** The network of a service's process, with a check for requests sent inside a transaction. */
-  watch(actor: Actor, network: Network): Network {
-    checkers.set(actor, this)
+  /** Wraps the network of a service's process to detect requests sent inside a transaction. */
+  watch(context: ExecutionContext, network: Network): Network {
+    checkers.set(context, this)
     return {
       ...network,
       send: (origin, request) => {
@@ -90,9 +95,9 @@ export class HandlerFailures {
 
   /** Reports a violation if the calling code is inside a handler's transaction. */
   checkNetworkAccess(url: string): void {
-    const operation = currentTransaction() && currentContext()?.work
+    const operation = currentTransaction() && currentContext()?.operation
     if (operation === undefined) return
-    const detail = `network access to ${new URL(url).host} inside a transaction, which cannot roll it back; move it to \`ask\` or emit an event`
+    const detail = `network access to ${new URL(url).host} inside a transaction, which cannot roll it back; move it to the prepare phase or emit an event`
     const check = `${operation} does not use the network inside its transaction`
     this.#report(operation, check, this.#withLine(detail, [captureStack()], operation))
   }
@@ -109,17 +114,18 @@ export class HandlerFailures {
 
   /** Clock skew lasts for the whole run and makes no request fail, so it does not count. */
   get #hasFaultFired(): boolean {
-    return this.#faults.fired.some((name) => kindOf(name) !== 'skew')
+    return this.#faults.fired.some((name) => kindOf(name) !== 'clock-skew')
   }
 
-  #checkFailure(fact: Extract<Fact, { readonly fact: 'failed' }>): void {
-    const { work: operation, service, traceId } = fact
+  #checkFailure(event: Extract<TelemetryEvent, { readonly type: 'error' }>): void {
+    const { operation, service, traceId } = event
     // Invalid input is the caller's mistake, even if the schema threw while rejecting it.
-    if (!this.#operations.has(operation) || fact.code === 'HF_INPUT_INVALID') return
+    if (!this.#operations.has(operation) || event.code === 'HF_INPUT_INVALID') return
     const hadFailedCall = this.#takeFailedCall(`${service} ${traceId}`)
-    const chain = causeChain(fact.error)
-    if (isEnvironmental(chain)) return
-    const thrown = withoutWrappers(chain, operation)
+    const chain = causeChain(event.error)
+    const external = this.#system.external.map(({ name }) => name)
+    if (isEnvironmental(chain, { external, fired: this.#faults.fired.map(kindOf) })) return
+    const thrown = removeWrappers(chain, operation)
     // `if (outcome.kind === 'unknown') throw new Error('…')` has no cause, but the failed call explains it.
     const isReaction = hadFailedCall && isDeliberate(thrown.at(-1))
     if (this.#hasFaultFired && (isReaction || isFetchFailure(chain))) return
@@ -135,8 +141,11 @@ export class HandlerFailures {
     return count > 0
   }
 
-  /** A subscriber that receives or emits an invalid event responds with 400, and has no `failed` fact. */
-  #checkDelivery({ edge, event, error }: Extract<Fact, { readonly fact: 'undelivered' }>): void {
+  /**
+   * A subscriber that receives or emits an invalid event responds with 400 and reports no `error`
+   * telemetry event.
+   */
+  #checkDelivery({ edge, event, error }: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>): void {
     if (!error.startsWith('HF_EVENT_INVALID')) return
     const { target } = this.#system.eventEdges.find(({ name }) => name === edge) ?? {}
     const operation = `${target}<${event}`
@@ -145,7 +154,7 @@ export class HandlerFailures {
   }
 
   #withLine(detail: string, chain: readonly unknown[], operation: string): string {
-    const line = sourceLine(chain, this.#system, operation)
+    const line = findSourceLine(chain, this.#system, operation)
     return line === undefined ? detail : `${detail} (${line})`
   }
 
@@ -156,8 +165,8 @@ export class HandlerFailures {
   }
 }
 
-/** The chain without the outer errors that only say that the handler threw. */
-function withoutWrappers(chain: readonly unknown[], operation: string): readonly unknown[] {
+/** Removes the outer errors that only say that the handler threw. */
+function removeWrappers(chain: readonly unknown[], operation: string): readonly unknown[] {
   // An invalid response has the same code as a wrapper, but its detail names the operation.
   const first = chain.findIndex(
     (each) => !isHoldfastError(each, 'HF_HANDLER_FAILED') || each.detail.includes(`${operation} `),
@@ -165,7 +174,7 @@ function withoutWrappers(chain: readonly unknown[], operation: string): readonly
   return chain.slice(first < 0 ? -1 : first)
 }
 
-/** The outermost error, and the innermost cause if it adds anything. */
+/** Describes the outermost error, and the innermost cause if it adds anything. */
 function describeErrors(chain: readonly unknown[]): string {
   const [outer, inner] = [describeError(chain[0]), describeError(chain.at(-1))]
   const isRepeated = outer.includes(inner.slice(inner.indexOf(': ') + 2))

@@ -5,15 +5,12 @@
  * never worked says nothing about that operation. The check applies to all seeds together, because the
  * faults of a single seed may defeat every request.
  */
-import type { SimulateOptions, SimulationResult, Violation } from '../options.ts'
+import type { Outcomes, SimulateOptions, SimulationResult, Violation } from '../options.ts'
 
 /**
- * How often each operation ended in each way: `{ 'orders.place': { done: 18, HF_CALL_TIMEOUT: 2 } }`.
- * An outcome is `done`, `refused` (a declared business error), an error code, or an HTTP status.
+ * The maximum number of distinct operations that are counted. Only raw HTTP paths can reach this
+ * limit.
  */
-export type Outcomes = Readonly<Record<string, Readonly<Record<string, number>>>>
-
-/** Distinct operations that are counted. Only raw HTTP paths can reach this limit. */
 const OPERATIONS_MAX = 500
 
 /** Where operations beyond the limit are counted. */
@@ -40,7 +37,7 @@ export class OutcomeCounter {
   }
 }
 
-/** The sum of the outcomes of several seeds. */
+/** Adds up the outcomes of several seeds. */
 export function sumOutcomes(all: readonly Outcomes[]): Outcomes {
   const sum = new OutcomeCounter()
   for (const [operation, counts] of all.flatMap((each) => Object.entries(each)))
@@ -49,12 +46,12 @@ export function sumOutcomes(all: readonly Outcomes[]): Outcomes {
 }
 
 /**
- * The result of a whole simulation, with a `no-result` violation for each operation that never produced a
+ * Adds a `no-result` violation to a simulation's result for each operation that never produced a
  * success or a business error. The violations concern all seeds, and are attributed to `seed`.
  */
 export function withResultCheck(
   result: SimulationResult,
-  options: Omit<SimulateOptions, 'load'>,
+  options: Omit<SimulateOptions, 'workload'>,
   seed: number,
 ): SimulationResult {
   const { onlyFaults, onlyClients, operationsMax, untilMs, plan, allow = {} } = options
@@ -67,7 +64,7 @@ export function withResultCheck(
   const operations = Object.entries(result.outcomes)
   if (operations.length === 0 && allow.emptyWorkload !== true) {
     const detail =
-      'it completed none in any seed. Send requests from `load`, or set `allow.emptyWorkload` if the system only does background work.'
+      'it completed none in any seed. Send requests from `workload`, or set `allow.emptyWorkload` if the system only does background work.'
     return { ...result, violations: [violation('the workload sends requests', detail)] }
   }
   const violations = operations
@@ -83,5 +80,5 @@ export function withResultCheck(
 }
 
 function isResult(outcome: string): boolean {
-  return /^(?:done|refused|[23]\d\d)$/.test(outcome) || BUSINESS_ERRORS.has(outcome)
+  return /^(?:ok|refused|[23]\d\d)$/.test(outcome) || BUSINESS_ERRORS.has(outcome)
 }

@@ -7,14 +7,14 @@
  */
 import {
   type Rows,
-  type RowShape,
+  type RowMode,
   type Service,
   type SqlExecutor,
   type System,
-  placeOf,
+  findUserLocation,
   currentTransaction,
 } from 'holdfast/internal'
-import { definitionOf } from '../patch/function-location.ts'
+import { findFunctionLocation } from '../patch/function-location.ts'
 
 /** A query builder can put many frames between the handler and the executor. */
 const FRAMES_MAX = 40
@@ -22,7 +22,7 @@ const FRAMES_MAX = 40
 /** For the error of each failed statement, the stack at the time the statement was sent. */
 const statementStacks = new WeakMap<object, Error>()
 
-/** The current stack. V8 formats it only if `stack` is read. */
+/** Captures the current stack. V8 formats it only if `stack` is read. */
 export function captureStack(): Error {
   const limit = Error.stackTraceLimit
   Error.stackTraceLimit = FRAMES_MAX
@@ -31,20 +31,20 @@ export function captureStack(): Error {
   return captured
 }
 
-/** The same service, remembering where each statement of its handlers was sent from. */
+/** Wraps a service to record the stack from which each SQL statement is sent. */
 export function withStatementStacks(service: Service): Service {
   const { db } = service
-  return { ...service, db: { ...db, over: (executor) => db.over(tracing(executor)) } }
+  return { ...service, db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(withStackCapture(executor)) } }
 }
 
-function tracing(executor: SqlExecutor): SqlExecutor {
+function withStackCapture(executor: SqlExecutor): SqlExecutor {
   return {
     // Returns the original promise, so that tracing does not change the order of execution.
-    query: <Row>(text: string, params?: readonly unknown[], shape?: RowShape) => {
+    query: <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
       // After the transaction, a rejection that the handler ignores must remain an unhandled one.
-      if (currentTransaction() === undefined) return executor.query<Row>(text, params, shape)
+      if (currentTransaction() === undefined) return executor.query<Row>(text, params, rowMode)
       const stack = captureStack()
-      const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, shape)
+      const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, rowMode)
       rows.catch((error: unknown) => {
         if (error instanceof Error && !statementStacks.has(error)) statementStacks.set(error, stack)
       })
@@ -53,8 +53,11 @@ function tracing(executor: SqlExecutor): SqlExecutor {
   }
 }
 
-/** The user's line, as `orders/service.ts:12`, for an error with these causes in this operation. */
-export function sourceLine(
+/**
+ * Finds the user's source line for a chain of errors in an operation, such as
+ * `orders/service.ts:12`.
+ */
+export function findSourceLine(
   chain: readonly unknown[],
   system: System,
   operation: string,
@@ -63,13 +66,13 @@ export function sourceLine(
   const frames = [...errors.flatMap((each) => statementStacks.get(each) ?? []), ...errors]
     .flatMap(({ stack = '' }) => stack.split('\n'))
     .filter((frame) => !frame.includes('/node_modules/'))
-  const line = placeOf(frames.join('\n'))
+  const line = findUserLocation(frames.join('\n'))
   if (line !== undefined) return line
-  const handler = handlersOf(system).get(operation)
-  return handler && placeOf(definitionOf(handler))
+  const handler = indexHandlers(system).get(operation)
+  return handler && findUserLocation(findFunctionLocation(handler))
 }
 
-function handlersOf({ services }: System): ReadonlyMap<string, object> {
+function indexHandlers({ services }: System): ReadonlyMap<string, object> {
   return new Map<string, object>(
     services.flatMap(({ name, handlers, subscriptions }) => [
       ...Object.entries(handlers).map(([key, { run }]) => [`${name}.${key}`, run] as const),

@@ -1,29 +1,18 @@
 /**
  * Records the outcome of each request that the workload sends in one run, by operation.
  */
-import {
-  isHoldfastError,
-  Refused,
-  type System,
-  type Network,
-  type OutgoingRequest,
-  type WireResponse,
-} from 'holdfast/internal'
+import type { System, Network, OutgoingRequest, WireResponse } from 'holdfast/internal'
 import type { Process } from '../process/process.ts'
-import { operationAt } from '../shrink/operations.ts'
+import { findOperationByRoute } from '../shrink/operations.ts'
 import type { HandlerFailures } from './handler-failures.ts'
-import { OutcomeCounter, type Outcomes } from './outcomes.ts'
+import { OutcomeCounter } from './outcomes.ts'
+import type { Outcomes } from '../options.ts'
+import { outcomeOfError } from '../workload.ts'
 
 /** How much of a response body or a log line a violation quotes, in characters. */
 const QUOTE_CHARS_MAX = 200
 
-/** The outcome of a request that threw. */
-export function outcomeOfError(error: unknown): string {
-  if (error instanceof Refused) return 'refused'
-  return isHoldfastError(error) ? error.code : 'failed'
-}
-
-/** The recorder for one run. */
+/** Records the workload's outcomes in one run. */
 export class WorkloadRecorder {
   readonly #counter = new OutcomeCounter()
   readonly #system: System
@@ -45,7 +34,10 @@ export class WorkloadRecorder {
     this.#counter.add(operation, outcome)
   }
 
-  /** The workload's network for raw HTTP (`request` and the global `fetch`), which records each request. */
+  /**
+   * Wraps the workload's network to record each raw HTTP request (`request` and the global
+   * `fetch`).
+   */
   watch(network: Network): Network {
     return {
       ...network,
@@ -62,9 +54,12 @@ export class WorkloadRecorder {
     }
   }
 
-  /** `orders.place` if a contract declares the route, otherwise `orders GET /orders/:id`. */
+  /**
+   * Returns `orders.place` if a contract declares the route, and otherwise a name such as `orders
+   * GET /orders/:id`.
+   */
   #operationOf(service: string, request: Pick<OutgoingRequest, 'method' | 'path'>): string {
-    const declared = operationAt(this.#system, service, request)
+    const declared = findOperationByRoute(this.#system, service, request)
     if (declared !== undefined) return `${service}.${declared.name}`
     const [path = ''] = request.path.split('?', 1)
     const route = path
@@ -85,11 +80,11 @@ export class WorkloadRecorder {
     // Holdfast also uses 409 and 422 for errors that are not business errors; their code tells them apart.
     const [, code] = /"type":"urn:holdfast:error:(\w+)"/.exec(text) ?? []
     this.record(operation, code === undefined ? String(status) : `${status} ${code}`)
-    const { services, foreign } = this.#system
-    if ([...services, ...foreign].some(({ name }) => name === service)) return
+    const { services, external } = this.#system
+    if ([...services, ...external].some(({ name }) => name === service)) return
     this.#failures.checkResponse(operation, status, () => {
       const instances = this.#processes().filter((each) => each.service === service)
-      const output = instances.map(({ alive }) => alive?.lastSaid).find(Boolean) ?? ''
+      const output = instances.map(({ alive }) => alive?.lastOutput).find(Boolean) ?? ''
       return `${quote('body', text)}${quote('last output', output)}`
     })
   }

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dnsLookup, type DnsQuestions, srvLookup } from './dns-resolver.ts'
+import { dnsLookup, type DnsClient, srvLookup } from './dns-resolver.ts'
 
 const { signal } = new AbortController()
-const failing = (code: string) => async (): Promise<never> => {
+const failWith = (code: string) => async (): Promise<never> => {
   throw Object.assign(new Error(code), { code })
 }
-const refused = failing('ENODATA')
-const none: DnsQuestions = { resolve4: refused, resolve6: refused, resolveSrv: refused }
-const place = { kind: 'dns', host: 'payments.internal', port: 8080 } as const
+const noData = failWith('ENODATA')
+const emptyDns: DnsClient = { resolve4: noData, resolve6: noData, resolveSrv: noData }
+const target = { kind: 'dns', host: 'payments.internal', port: 8080 } as const
 
-test('each address of a host is an instance, for as long as the shortest time to live', async () => {
-  const lookup = dnsLookup(place, {
-    ...none,
+test('each address of a host is an endpoint, valid for the shortest TTL', async () => {
+  const lookup = dnsLookup(target, {
+    ...emptyDns,
     resolve4: async () => [
       { address: '10.0.0.1', ttl: 30 },
       { address: '10.0.0.2', ttl: 5 },
@@ -26,34 +26,34 @@ test('each address of a host is an instance, for as long as the shortest time to
   })
 })
 
-test('a host without addresses of the sixth version is there all the same', async () => {
-  const lookup = dnsLookup(place, {
-    ...none,
+test('a host without IPv6 addresses still resolves', async () => {
+  const lookup = dnsLookup(target, {
+    ...emptyDns,
     resolve4: async () => [{ address: '10.0.0.1', ttl: 30 }],
   })
 
   assert.deepEqual((await lookup(signal)).origins, ['http://10.0.0.1:8080'])
 })
 
-test('half an answer is none, but many name servers know no address of the sixth version', async () => {
-  const four = { resolve4: async () => [{ address: '10.0.0.1', ttl: 30 }] }
-  const six = { resolve6: async () => [{ address: 'fd00::1', ttl: 60 }] }
-  const withoutFour = dnsLookup(place, { ...none, ...six, resolve4: failing('ETIMEOUT') })
-  const withoutSix = dnsLookup(place, { ...none, ...four, resolve6: failing('ESERVFAIL') })
+test('a failed IPv4 query fails the lookup, but a failed IPv6 query does not', async () => {
+  const ipv4 = { resolve4: async () => [{ address: '10.0.0.1', ttl: 30 }] }
+  const ipv6 = { resolve6: async () => [{ address: 'fd00::1', ttl: 60 }] }
+  const ipv4Fails = dnsLookup(target, { ...emptyDns, ...ipv6, resolve4: failWith('ETIMEOUT') })
+  const ipv6Fails = dnsLookup(target, { ...emptyDns, ...ipv4, resolve6: failWith('ESERVFAIL') })
 
-  await assert.rejects(withoutFour(signal), /ETIMEOUT/)
-  assert.deepEqual((await withoutSix(signal)).origins, ['http://10.0.0.1:8080'])
+  await assert.rejects(ipv4Fails(signal), /ETIMEOUT/)
+  assert.deepEqual((await ipv6Fails(signal)).origins, ['http://10.0.0.1:8080'])
 })
 
-test('a host that nobody knows is no answer', async () => {
-  await assert.rejects(dnsLookup(place, none)(signal), /ENODATA/)
+test('an unknown host fails the lookup', async () => {
+  await assert.rejects(dnsLookup(target, emptyDns)(signal), /ENODATA/)
 })
 
-test('of SRV records those with the lowest priority number count', async () => {
+test('only the SRV records with the lowest priority value are used', async () => {
   const lookup = srvLookup(
     { kind: 'srv', name: '_payments._tcp.internal' },
     {
-      ...none,
+      ...emptyDns,
       resolveSrv: async () => [
         { name: 'a.internal', port: 8080, priority: 10 },
         { name: 'backup.internal', port: 8080, priority: 20 },

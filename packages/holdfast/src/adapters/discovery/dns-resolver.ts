@@ -1,21 +1,21 @@
 /**
- * Directories that exist: the domain name system, and a registry in PostgreSQL.
+ * Service discovery through DNS address records and SRV records.
  *
  * Invariants:
- *   L1. What a directory names is an origin that can be called; an entry that is none is left out.
- *   L2. Of SRV records the group with the lowest priority number counts; weights are not used, because
- *       the balancer of the edge sees how fast each one is.
+ *   L1. Every result is a usable origin. Records that are not usable are omitted.
+ *   L2. Only the SRV records with the lowest priority value are used. Weights are ignored, because
+ *       the edge's load balancer measures each endpoint's latency.
  *
- * Source: RFC 2782 for SRV. Rejected: `dns.lookup`, which has no time to live and waits in a pool of
- * four threads that it shares with the file system.
+ * Source: RFC 2782 for SRV. Rejected: `dns.lookup`, which reports no TTL and runs in the
+ * four-thread pool that it shares with file system operations.
  */
 import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
-import type { Located, Lookup } from '../../discovery/index.ts'
-import type { Place } from '../../host/index.ts'
-import { originOf } from '../http/origin.ts'
+import type { LookupResult, Lookup } from '../../discovery/index.ts'
+import type { EndpointConfig } from '../../host/index.ts'
+import { formatOrigin } from '../http/origin.ts'
 
-/** What is used of Node's resolver. */
-export interface DnsQuestions {
+/** The subset of the Node.js `Resolver` that this module uses. */
+export interface DnsClient {
   resolve4(
     host: string,
     options: { readonly ttl: true },
@@ -29,47 +29,48 @@ export interface DnsQuestions {
   ): Promise<readonly { readonly name: string; readonly port: number; readonly priority: number }[]>
 }
 
-/** Longest wait for one name server, in ms; then the next one is asked. */
+/** How long to wait for one name server before trying the next. */
 const SERVER_MS_MAX = 1_000
 
-/** Node's resolver, which asks the name servers of the machine. */
-export function dnsQuestions(): DnsQuestions {
+/** Creates a resolver that queries the system's name servers. */
+export function createDnsClient(): DnsClient {
   return new Resolver({ timeout: SERVER_MS_MAX, tries: 2 })
 }
 
-/** Each address of a host. */
+/** Creates a lookup that returns an origin for each IPv4 and IPv6 address of a host. */
 export function dnsLookup(
-  { host, port }: Extract<Place, { kind: 'dns' }>,
-  dns: DnsQuestions,
+  { host, port }: Extract<EndpointConfig, { kind: 'dns' }>,
+  dns: DnsClient,
 ): Lookup {
   return async () => {
-    const [four, six] = await Promise.allSettled([
+    const [ipv4, ipv6] = await Promise.allSettled([
       dns.resolve4(host, { ttl: true }),
       dns.resolve6(host, { ttl: true }),
     ])
-    // Half an answer would replace a whole one. But where there are no addresses of the sixth version, many name
-    // servers fail for ever when they are asked for them.
-    if (four.status === 'rejected' && !saysNone(four.reason)) throw four.reason
-    const found = [four, six].flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
-    const failed = [four, six].find((each) => each.status === 'rejected')
+    // A partial result would replace a complete one, so an IPv4 failure fails the lookup. IPv6
+    // failures are tolerated, because many name servers always fail AAAA queries on networks
+    // without IPv6.
+    if (ipv4.status === 'rejected' && !isNoSuchRecord(ipv4.reason)) throw ipv4.reason
+    const found = [ipv4, ipv6].flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
+    const failed = [ipv4, ipv6].find((each) => each.status === 'rejected')
     if (found.length === 0 && failed !== undefined) throw failed.reason
-    const origins = found.map(({ address }) => originOf(address, port))
+    const origins = found.map(({ address }) => formatOrigin(address, port))
     return { origins, ttlMs: Math.min(...found.map(({ ttl }) => ttl * 1_000)) }
   }
 }
 
-/** True if the name server has answered, and knows no such address. */
-function saysNone(error: unknown): boolean {
+/** Returns true if the name server responded that no such record exists. */
+function isNoSuchRecord(error: unknown): boolean {
   const code: unknown = error instanceof Error ? Reflect.get(error, 'code') : undefined
   return code === NODATA || code === NOTFOUND
 }
 
-/** Where the SRV records of a name point to. */
-export function srvLookup({ name }: Extract<Place, { kind: 'srv' }>, dns: DnsQuestions): Lookup {
-  return async (): Promise<Located> => {
+/** Creates a lookup that returns the targets of a name's SRV records. */
+export function srvLookup({ name }: Extract<EndpointConfig, { kind: 'srv' }>, dns: DnsClient): Lookup {
+  return async (): Promise<LookupResult> => {
     const records = await dns.resolveSrv(name)
-    const first = Math.min(...records.map(({ priority }) => priority))
-    const used = records.filter(({ priority, port }) => priority === first && port > 0)
-    return { origins: used.map((record) => originOf(record.name, record.port)) }
+    const lowestPriority = Math.min(...records.map(({ priority }) => priority))
+    const used = records.filter(({ priority, port }) => priority === lowestPriority && port > 0)
+    return { origins: used.map((record) => formatOrigin(record.name, record.port)) }
   }
 }

@@ -1,35 +1,36 @@
 /**
- * A registry of instances in a PostgreSQL that all processes reach: who is there, and since when nobody
- * has heard of it.
+ * A service registry stored in a PostgreSQL database that all processes can reach.
  *
- * Intuition: a row for each instance, which it touches every few seconds. What has not been touched for
- * three such times is not named any more. A wrong row costs a failed connection and no more: nothing
- * rests on it but where a call is tried first.
+ * Each instance has a row that it updates with a heartbeat every few seconds. After three missed
+ * heartbeats, lookups no longer return it. A stale row costs only a failed connection attempt,
+ * because the registry only determines where a call is tried first.
  *
  * Invariants:
- *   G1. Time is the database's: clocks of instances do not matter.
- *   G2. An instance that stops in order is gone at once; one that dies, within `ABSENT_S`.
- *   G3. A registry that is down keeps nobody from running: it is announced to again and again.
+ *   G1. All timestamps come from the database, so the instances' clocks do not matter.
+ *   G2. An instance that shuts down cleanly is removed immediately. One that crashes expires within
+ *       `EXPIRY_S`.
+ *   G3. A registry outage does not stop an instance from running. The instance keeps retrying its
+ *       heartbeat.
  */
 import type { Lookup } from '../../discovery/index.ts'
-import { type Connections, type Database, openDatabase } from '../../db/index.ts'
+import { type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
 import type { World } from '../../world/index.ts'
 
-/** An instance that is announced until it stops. */
-export interface Announcement {
+/** The registration of an instance, which is renewed until `stop` is called. */
+export interface Registration {
   stop(): Promise<void>
 }
 
-/** How often an instance says that it is there, in ms; give or take a fifth. */
-const ANNOUNCE_MS = 5_000
+/** The heartbeat interval, before jitter of ±20%. */
+const HEARTBEAT_INTERVAL_MS = 5_000
 
-/** How long an instance is believed to be there after it last said so, in s. */
-const ABSENT_S = 15
+/** How long a registration stays valid after the last heartbeat, in seconds. */
+const EXPIRY_S = 15
 
-/** Longest wait for the registry's database, in ms. */
+/** The timeout for each registry query. */
 const TIMEOUT_MS = 2_000
 
-const TABLES = `
+const CREATE_TABLES = `
   select pg_advisory_xact_lock(4851091);
   create schema if not exists hf_registry;
   create table if not exists hf_registry.instance (
@@ -39,62 +40,65 @@ const TABLES = `
     primary key (name, origin)
   )`
 
-const ANNOUNCE = `
+const UPSERT_INSTANCE = `
   insert into hf_registry.instance (name, origin) values ($1, $2)
   on conflict (name, origin) do update set seen_at = now()`
 
-const FIND = `
+const FIND_INSTANCES = `
   select origin from hf_registry.instance
   where name = $1 and seen_at > now() - make_interval(secs => $2)
   order by origin`
 
-const FORGET = 'delete from hf_registry.instance where name = $1 and origin = $2'
+const DELETE_INSTANCE = 'delete from hf_registry.instance where name = $1 and origin = $2'
 
-/** Rows of instances that died long ago; each announcement takes its share of them away. */
-const TIDY = "delete from hf_registry.instance where seen_at < now() - interval '1 day'"
+/** Deletes the rows of instances that crashed long ago. It runs with every heartbeat. */
+const DELETE_EXPIRED = "delete from hf_registry.instance where seen_at < now() - interval '1 day'"
 
-/** The registry, as one process uses it. */
+/** A process's client for the service registry. */
 export class Registry {
   readonly #database: Database
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
   #hasTables = false
 
-  constructor(connections: Connections, world: Pick<World, 'clock' | 'timers' | 'random'>) {
+  constructor(connections: ConnectionPool, world: Pick<World, 'clock' | 'timers' | 'random'>) {
     this.#database = openDatabase(connections, world)
     this.#world = world
   }
 
-  /** Where the instances of `name` are. */
+  /** Creates a lookup that returns the live instances of `name`. */
   lookup(name: string): Lookup {
     return async () => {
-      await this.#prepare()
-      const { rows } = await this.#database.query<{ origin: string }>(FIND, [name, ABSENT_S], {
+      await this.#ensureTables()
+      const { rows } = await this.#database.query<{ origin: string }>(FIND_INSTANCES, [name, EXPIRY_S], {
         timeoutMs: TIMEOUT_MS,
       })
       return { origins: rows.map(({ origin }) => origin) }
     }
   }
 
-  /** Says that an instance is there, from now until it stops. Ends when it was said, or has failed, once. */
-  async announce(name: string, origin: string): Promise<Announcement> {
+  /**
+   * Registers an instance and sends heartbeats until it is stopped. Resolves after the first
+   * attempt, even if that fails.
+   */
+  async announce(name: string, origin: string): Promise<Registration> {
     const { timers, random } = this.#world
     let cancel: (() => void) | undefined
     let isStopped = false
-    const say = async (): Promise<void> => {
-      await this.#say(name, origin)
+    const runHeartbeat = async (): Promise<void> => {
+      await this.#sendHeartbeat(name, origin)
       if (isStopped) return
-      const delayMs = ANNOUNCE_MS * (0.8 + 0.4 * random.float())
+      const delayMs = HEARTBEAT_INTERVAL_MS * (0.8 + 0.4 * random.float())
       cancel = timers.after(delayMs, () => {
-        saying = say()
+        heartbeat = runHeartbeat()
       })
     }
-    let saying = say()
-    await saying
+    let heartbeat = runHeartbeat()
+    await heartbeat
     const stop = async (): Promise<void> => {
       isStopped = true
       cancel?.()
-      await saying
-      await this.#quietly(FORGET, [name, origin])
+      await heartbeat
+      await this.#tryQuery(DELETE_INSTANCE, [name, origin])
     }
     return { stop }
   }
@@ -103,26 +107,29 @@ export class Registry {
     await this.#database.close()
   }
 
-  async #say(name: string, origin: string): Promise<void> {
+  async #sendHeartbeat(name: string, origin: string): Promise<void> {
     try {
-      await this.#prepare()
+      await this.#ensureTables()
     } catch {
       return
     }
-    await this.#quietly(ANNOUNCE, [name, origin])
-    await this.#quietly(TIDY, [])
+    await this.#tryQuery(UPSERT_INSTANCE, [name, origin])
+    await this.#tryQuery(DELETE_EXPIRED, [])
   }
 
-  /** G3: what cannot be said now is said in five seconds, and in a database that was made anew, too. */
-  async #quietly(text: string, params: readonly unknown[]): Promise<void> {
+  /**
+   * G3: errors are ignored because the next heartbeat retries. It also recreates the tables, in
+   * case the database was replaced.
+   */
+  async #tryQuery(text: string, params: readonly unknown[]): Promise<void> {
     await this.#database.query(text, params, { timeoutMs: TIMEOUT_MS }).catch(() => {
       this.#hasTables = false
     })
   }
 
-  async #prepare(): Promise<void> {
+  async #ensureTables(): Promise<void> {
     if (this.#hasTables) return
-    await this.#database.transaction({ timeoutMs: TIMEOUT_MS }, (tx) => tx.script(TABLES))
+    await this.#database.transaction({ timeoutMs: TIMEOUT_MS }, (tx) => tx.script(CREATE_TABLES))
     this.#hasTables = true
   }
 }

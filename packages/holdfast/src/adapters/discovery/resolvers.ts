@@ -1,40 +1,44 @@
 /**
- * The directories of a process: which one answers for a place, and where this process announces itself.
+ * Service discovery for a process: selects the resolver for each target and registers the process's
+ * own instances.
  */
 import type { Config, SystemOptions } from '../../host/index.ts'
 import { unreachable } from '../../errors/index.ts'
 import type { World } from '../../world/index.ts'
-import { dnsLookup, dnsQuestions, srvLookup } from './dns-resolver.ts'
+import { dnsLookup, createDnsClient, srvLookup } from './dns-resolver.ts'
 import { connectPostgres } from '../postgres/pool.ts'
 import { Registry } from './registry.ts'
 
-/** What a system needs of them, and their end. */
-export interface Directories extends Pick<SystemOptions, 'lookup' | 'announce'> {
+/** The discovery functions that a system needs, and a method to release their resources. */
+export interface Resolvers extends Pick<SystemOptions, 'lookup' | 'announce'> {
   close(): Promise<void>
 }
 
-/** Sessions with the registry: one announces, and one looks up. */
-const SESSIONS_MAX = 2
+/**
+ * The size of the registry's connection pool: one connection for heartbeats and one for lookups.
+ */
+const POOL_SIZE = 2
 
-/** Opens what the configuration names. Without a registry, announcing does nothing. */
-export function directories({ registryUrl }: Config, world: World): Directories {
-  const dns = dnsQuestions()
+/** Creates the configured resolvers. Without a registry, `announce` does nothing. */
+export function createResolvers({ registryUrl }: Config, world: World): Resolvers {
+  const dns = createDnsClient()
   const registry =
     registryUrl === undefined
       ? undefined
-      : new Registry(connectPostgres({ url: registryUrl, sessionsMax: SESSIONS_MAX }), world)
+      : new Registry(connectPostgres({ url: registryUrl, poolSize: POOL_SIZE }), world)
   return {
-    lookup: (place, name) => {
-      switch (place.kind) {
+    lookup: (target, name) => {
+      switch (target.kind) {
         case 'dns':
-          return dnsLookup(place, dns)
+          return dnsLookup(target, dns)
         case 'srv':
-          return srvLookup(place, dns)
+          return srvLookup(target, dns)
         case 'registry':
-          // The configuration refuses a place in a registry that is not there.
+          // The fallback is unreachable, because configuration rejects a registry target when no
+          // registry is set.
           return registry?.lookup(name) ?? (async () => ({ origins: [] }))
         default:
-          return unreachable(place)
+          return unreachable(target)
       }
     },
     announce: async (name, origin) =>

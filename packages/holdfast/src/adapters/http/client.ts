@@ -1,119 +1,123 @@
 /**
- * The sending half of HTTP: one bounded pool of connections for each origin, and the proof of what was
- * sent.
+ * The HTTP client. It keeps a bounded connection pool per origin and reports whether a failed
+ * request was sent.
  *
- * Intuition: whether a request can have reached the callee is not read from an error's name, which
- * differs by version and platform ("ECONNRESET" comes before and after). It is seen: undici calls
- * `onRequestStart` immediately before it writes the first byte of a request to a connection, once, and
- * not at all if there is no connection. What failed before that call was not sent.
+ * Error codes cannot show whether a request reached the server, because they vary by version and
+ * platform (ECONNRESET occurs both before and after sending). The client relies on `onRequestStart`
+ * instead. undici calls it once, immediately before writing the first byte of a request, and never
+ * if there is no connection. A request that fails before that call was not sent.
  *
  * Invariants:
- *   H1. HF_CALL_NOT_SENT only if `onRequestStart` was not called; else HF_CALL_LOST.
- *   H2. At most 64 connections and 1,024 requests for each origin; more are refused, not queued. Who
- *       waits for a connection does so within his deadline, behind the bound of his edge.
- *   H3. An aborted exchange rejects at once. If it had not started, it never will.
+ *   H1. A failure is HF_CALL_NOT_SENT only if `onRequestStart` was not called. Otherwise it is
+ *       HF_CONNECTION_LOST.
+ *   H2. Each origin has at most 64 connections and 1,024 requests. Further requests are rejected,
+ *       not queued. A request waits for a connection only within its deadline and its edge's
+ *       concurrency limit.
+ *   H3. An aborted request rejects immediately. If it had not started, it is never sent.
  *
- * Rejected: `fetch` and undici's `request`, which hide that moment; its retry and its cache, which
- * would stand below the policies of the edge; HTTP/2, where a lost stream says less (RFC 9113, 8.7).
+ * Rejected: `fetch` and undici's `request`, which hide when writing starts; undici's retries and
+ * cache, which would run below the edge's policies; and HTTP/2, where a lost stream gives less
+ * information (RFC 9113, section 8.7).
  */
-// oxlint-disable-next-line import/no-unassigned-import -- undici does not load on a Node that is too old.
+// oxlint-disable-next-line import/no-unassigned-import -- undici fails to load on old Node.js versions.
 import './node-version-check.ts'
 import type { Dispatcher, Pool } from 'undici'
 import { type Code, HoldfastError } from '../../errors/index.ts'
 import {
   type Abort,
   type AbortListener,
-  endOfTurn,
+  afterIo,
   nodeRandom,
   type OutgoingRequest,
   type WireResponse,
 } from '../../world/index.ts'
-import { sharedLookup } from './dns-lookup.ts'
-import { Origins } from './origin-pools.ts'
+import { createSharedLookup } from './dns-lookup.ts'
+import { OriginPools } from './origin-pools.ts'
 
-/** Connections for each origin. One carries one request at a time. */
+/** The maximum number of connections per origin. Each carries one request at a time. */
 const CONNECTIONS_MAX = 64
 
-/** Requests for each origin, those that wait for a connection included: fifteen wait behind each. */
+/** The maximum number of requests per origin, which allows 15 to wait for each connection. */
 const REQUESTS_MAX = 16 * CONNECTIONS_MAX
 
-/** A connection that takes longer than this, in ms, is tried elsewhere or again. */
+/** The connect timeout. After it, the call may be retried, possibly on another endpoint. */
 const CONNECT_MS_MAX = 1_000
 
 /**
- * A connection takes no new request when it is so old, in ms: behind a name, the instances change. Less up
- * to a fifth, or all callers of an instance would come back at once.
+ * The age at which a connection stops taking requests, because the instances behind a host name
+ * change over time. Jitter reduces it by up to 20%, so that the clients of an instance do not all
+ * reconnect at once.
  */
 const AGE_MS_MAX = 300_000
 
-/** The numbers of a connection over HTTP, for whoever explains a call. */
-export const httpNumbers: Readonly<Record<string, number>> = {
+/** The limits and timeouts of the HTTP client, as shown by `holdfast explain`. */
+export const HTTP_CLIENT_CONSTANTS: Readonly<Record<string, number>> = {
   connectMsMax: CONNECT_MS_MAX,
   ageMsMax: AGE_MS_MAX,
   connectionsMax: CONNECTIONS_MAX,
   requestsMax: REQUESTS_MAX,
 }
 
-const lookup = sharedLookup()
+const lookup = createSharedLookup()
 
-/** Sends requests and reads answers. */
+/** Sends HTTP requests and reads their responses. */
 export class HttpClient {
   /** Created on first use, because undici takes about 100 ms to load and some services send no requests. */
-  #channels: Origins<Channel> | undefined
-  #closes = 0
+  #channels: OriginPools<Channel> | undefined
+  #closeCount = 0
 
-  /** Does beforehand what the first request would wait for. */
+  /** Loads undici ahead of time, so that the first request does not wait for it. */
   async prepare(): Promise<void> {
     await this.#load()
   }
 
-  /** @throws HF_CALL_NOT_SENT, HF_CALL_LOST */
+  /** Sends a request and reads the whole response. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   async send(origin: string, request: OutgoingRequest): Promise<WireResponse> {
-    const closes = this.#closes
+    const closeCount = this.#closeCount
     const channels = this.#channels ?? (await this.#load())
-    if (closes !== this.#closes) throw notSent('the network was closed meanwhile', undefined)
+    if (closeCount !== this.#closeCount) throw notSentError('the network was closed before the request was sent', undefined)
     const { aborted, reason } = request.abort ?? request.signal
-    if (aborted) throw notSent('the caller gave up before', reason)
-    const channel = channels.to(origin)
-    if (typeof channel === 'string') throw notSent(channel, undefined)
+    if (aborted) throw notSentError('the call was canceled before it was sent', reason)
+    const channel = channels.get(origin)
+    if (typeof channel === 'string') throw notSentError(channel, undefined)
     return channel.send(request)
   }
 
-  /** Ends all connections, and with them all exchanges. */
+  /** Closes all connections and fails their requests. */
   async close(): Promise<void> {
-    this.#closes += 1
+    this.#closeCount += 1
     await this.#channels?.close()
   }
 
-  async #load(): Promise<Origins<Channel>> {
+  async #load(): Promise<OriginPools<Channel>> {
     const { Pool } = await import('undici')
-    this.#channels ??= new Origins((origin) => new Channel(origin, Pool))
+    this.#channels ??= new OriginPools((origin) => new Channel(origin, Pool))
     return this.#channels
   }
 }
 
-/** The connections to one origin. */
+/** The connection pool for one origin. */
 class Channel {
   readonly #origin: string
   readonly #pool: Pool
   #requests = 0
 
-  constructor(origin: string, PoolOfUndici: typeof Pool) {
+  constructor(origin: string, UndiciPool: typeof Pool) {
     this.#origin = origin
     try {
-      this.#pool = new PoolOfUndici(origin, {
+      this.#pool = new UndiciPool(origin, {
         connections: CONNECTIONS_MAX,
         connect: { lookup, timeout: CONNECT_MS_MAX },
         clientTtl: AGE_MS_MAX * (0.8 + 0.2 * nodeRandom.float()),
         pipelining: 1,
         allowH2: false,
-        // The signal of each request is the only clock: a second one would end a call for no reason
-        // that its edge declares.
+        // The request's signal is the only timeout. A second one would end calls for a reason that
+        // the edge does not declare.
         headersTimeout: 0,
         bodyTimeout: 0,
       })
     } catch (cause) {
-      throw notSent(`'${origin}' is not an origin such as http://host:port`, cause)
+      throw notSentError(`invalid origin '${origin}', expected http://host:port or https://host:port`, cause)
     }
   }
 
@@ -123,22 +127,23 @@ class Channel {
 
   send(request: OutgoingRequest): Promise<WireResponse> {
     if (this.#requests >= REQUESTS_MAX) {
-      const detail = `${this.#origin} has ${REQUESTS_MAX} requests open, which is the limit`
-      return Promise.reject(notSent(detail, undefined))
+      const detail = `${this.#origin} has reached its limit of ${REQUESTS_MAX} concurrent requests`
+      return Promise.reject(notSentError(detail, undefined))
     }
     this.#requests += 1
     return new Promise((resolve, reject) => {
       const exchange = new Exchange(this.#origin, request, {
         resolve,
         reject,
-        // Counted until the connection is free again, which may be after the caller gave up.
-        ended: () => {
+        // The request counts until its connection is free, which may be after the caller aborted.
+        onFinish: () => {
           this.#requests -= 1
         },
       })
       const { method, path, headers, body } = request
-      // By then the connections whose answers came in this turn are free again, and requests leave together.
-      endOfTurn(() => this.#pool.dispatch({ method, path, headers, body: body ?? null }, exchange))
+      // By the end of this event-loop iteration, connections that received a response are free
+      // again, and requests can be sent together.
+      afterIo(() => this.#pool.dispatch({ method, path, headers, body: body ?? null }, exchange))
     })
   }
 
@@ -147,39 +152,42 @@ class Channel {
   }
 }
 
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
 
-/** What an exchange tells the channel. */
-interface Settlement {
-  resolve(answer: WireResponse): void
+/** The callbacks through which an exchange reports to its channel. */
+interface ExchangeCallbacks {
+  resolve(response: WireResponse): void
   reject(error: HoldfastError): void
-  ended(): void
+  onFinish(): void
 }
 
-/** One request and its answer, as undici reports them. */
+/** Handles undici's callbacks for one request and its response. */
 class Exchange implements Dispatcher.DispatchHandler, AbortListener {
   readonly #origin: string
-  readonly #answerBytesMax: number
+  readonly #responseBytesMax: number
   readonly #abort: Abort
-  readonly #settlement: Settlement
+  readonly #callbacks: ExchangeCallbacks
   readonly #chunks: Buffer[] = []
   #length = 0
   #status = 0
   #headers: Readonly<Record<string, string>> = {}
   #controller: Dispatcher.DispatchController | undefined
 
-  constructor(origin: string, request: OutgoingRequest, settlement: Settlement) {
+  constructor(origin: string, request: OutgoingRequest, callbacks: ExchangeCallbacks) {
     this.#origin = origin
-    this.#answerBytesMax = request.answerBytesMax
+    this.#responseBytesMax = request.responseBytesMax
     this.#abort = request.abort ?? request.signal
-    this.#settlement = settlement
+    this.#callbacks = callbacks
     this.#abort.addEventListener('abort', this, { once: true })
   }
 
-  /** undici writes the request after this returns; what this throws ends the request unwritten. */
+  /**
+   * undici writes the request after this returns. Throwing here fails the request without writing
+   * it.
+   */
   onRequestStart(controller: Dispatcher.DispatchController): void {
     const { aborted, reason } = this.#abort
-    if (aborted) throw notSent('the caller gave up while it waited', reason)
+    if (aborted) throw notSentError('the call was canceled while waiting for a connection', reason)
     this.#controller = controller
   }
 
@@ -189,52 +197,55 @@ class Exchange implements Dispatcher.DispatchHandler, AbortListener {
     headers: Readonly<Record<string, string | string[] | undefined>>,
   ): void {
     this.#status = status
-    this.#headers = isFlat(headers) ? headers : flat(headers)
+    this.#headers = isFlat(headers) ? headers : flattenHeaders(headers)
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
     this.#length += chunk.length
     this.#chunks.push(chunk)
-    const limit = this.#answerBytesMax
+    const limit = this.#responseBytesMax
     if (this.#length <= limit) return
-    const detail = `the answer of ${this.#origin} is over the limit of ${limit} bytes`
-    controller.abort(new HoldfastError('HF_CALL_LOST', { detail }))
+    const detail = `the response from ${this.#origin} exceeds the limit of ${limit} bytes`
+    controller.abort(new HoldfastError('HF_CONNECTION_LOST', { detail }))
   }
 
   onResponseEnd(): void {
     this.#end()
-    // Nearly every answer is one chunk, which need not be copied.
-    const [only = NOTHING, ...more] = this.#chunks
-    const body = more.length === 0 ? only : Buffer.concat(this.#chunks, this.#length)
-    this.#settlement.resolve({ status: this.#status, headers: this.#headers, body })
+    // Most responses are a single chunk, which does not need to be copied.
+    const [first = EMPTY, ...rest] = this.#chunks
+    const body = rest.length === 0 ? first : Buffer.concat(this.#chunks, this.#length)
+    this.#callbacks.resolve({ status: this.#status, headers: this.#headers, body })
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, cause: Error): void {
     this.#end()
-    this.#settlement.reject(this.#failure(cause))
+    this.#callbacks.reject(this.#toCallError(cause))
   }
 
   handleEvent(): void {
     const { reason } = this.#abort
-    // Before it started there is nothing to abort: `onRequestStart` will refuse to write it.
-    if (this.#controller === undefined) this.#settlement.reject(this.#failure(reason))
+    // A request that has not started cannot be aborted, but `onRequestStart` will prevent it from
+    // being written.
+    if (this.#controller === undefined) this.#callbacks.reject(this.#toCallError(reason))
     else this.#controller.abort(reason instanceof Error ? reason : new Error('aborted'))
   }
 
-  #failure(cause: unknown): HoldfastError {
-    if (cause instanceof HoldfastError && cause.code === 'HF_CALL_LOST') return cause
+  #toCallError(cause: unknown): HoldfastError {
+    if (cause instanceof HoldfastError && cause.code === 'HF_CONNECTION_LOST') return cause
     const reason = cause instanceof Error ? cause.message || cause.name : String(cause)
-    if (this.#controller === undefined) return notSent(`${this.#origin}: ${reason}`, cause)
-    return failure('HF_CALL_LOST', `${this.#origin}: ${reason}`, cause)
+    if (this.#controller === undefined) return notSentError(`${this.#origin}: ${reason}`, cause)
+    return createError('HF_CONNECTION_LOST', `${this.#origin}: ${reason}`, cause)
   }
 
   #end(): void {
     this.#abort.removeEventListener('abort', this)
-    this.#settlement.ended()
+    this.#callbacks.onFinish()
   }
 }
 
-/** Nearly every answer says nothing twice, and need not be copied. */
+/**
+ * Returns true if no header is repeated. This is the usual case, and the headers then need no copy.
+ */
 function isFlat(
   headers: Readonly<Record<string, string | string[] | undefined>>,
 ): headers is Readonly<Record<string, string>> {
@@ -242,7 +253,7 @@ function isFlat(
   return true
 }
 
-function flat(
+function flattenHeaders(
   headers: Readonly<Record<string, string | string[] | undefined>>,
 ): Readonly<Record<string, string>> {
   return Object.fromEntries(
@@ -250,10 +261,10 @@ function flat(
   )
 }
 
-function notSent(detail: string, cause: unknown): HoldfastError {
-  return failure('HF_CALL_NOT_SENT', detail, cause)
+function notSentError(detail: string, cause: unknown): HoldfastError {
+  return createError('HF_CALL_NOT_SENT', detail, cause)
 }
 
-function failure(code: Code, detail: string, cause: unknown): HoldfastError {
+function createError(code: Code, detail: string, cause: unknown): HoldfastError {
   return new HoldfastError(code, { detail, cause })
 }

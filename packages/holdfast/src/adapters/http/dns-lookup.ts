@@ -1,36 +1,38 @@
 /**
- * Addresses of names, looked up once for all connections that wait for them.
+ * Coalesces concurrent DNS lookups for the same host name.
  *
- * Intuition: fifty requests to a name that nobody has asked for yet open fifty connections, and each of them would ask
- * the name server, in a pool of four threads that the whole process shares. So whoever comes while somebody asks gets the
- * same answer. Nothing is kept after it: how long a name holds is the business of whoever resolves targets.
+ * Fifty concurrent requests to a new host open fifty connections, and each would run its own lookup
+ * in the four-thread pool that the whole process shares. Here, lookups that start while an
+ * identical one is in flight share its result. Results are not cached, because that is the job of
+ * service discovery.
  *
- * Invariant: as many lookups of a name are under way as there are ways to ask for it, and everybody is answered once.
+ * Invariant: at most one lookup is in flight per host name and set of options, and each callback is
+ * called once.
  */
 import { lookup as lookUp, type LookupOptions } from 'node:dns'
 import type { LookupFunction } from 'node:net'
 
-type Told = Parameters<LookupFunction>[2]
+type LookupCallback = Parameters<LookupFunction>[2]
 
-/** A `lookup` for the connections of one process or pool. */
-export function sharedLookup(): LookupFunction {
-  const waiting = new Map<string, Told[]>()
-  return (name, options, told) => {
-    const asked = keyOf(name, options)
-    const others = waiting.get(asked)
+/** Creates a coalescing `lookup` function for the connections of a process or pool. */
+export function createSharedLookup(): LookupFunction {
+  const waiting = new Map<string, LookupCallback[]>()
+  return (name, options, callback) => {
+    const key = lookupKey(name, options)
+    const others = waiting.get(key)
     if (others !== undefined) {
-      others.push(told)
+      others.push(callback)
       return
     }
-    const all = [told]
-    waiting.set(asked, all)
-    lookUp(name, options, (...answer: Parameters<Told>) => {
-      waiting.delete(asked)
-      for (const each of all) each(...answer)
+    const all = [callback]
+    waiting.set(key, all)
+    lookUp(name, options, (...result: Parameters<LookupCallback>) => {
+      waiting.delete(key)
+      for (const each of all) each(...result)
     })
   }
 }
 
-function keyOf(name: string, { family, hints, all, order }: LookupOptions): string {
+function lookupKey(name: string, { family, hints, all, order }: LookupOptions): string {
   return [name, family, hints, all, order].join(' ')
 }

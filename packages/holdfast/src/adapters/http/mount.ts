@@ -1,18 +1,18 @@
 /**
- * A service inside any server: whatever speaks `node:http` or `fetch` can carry its arrows.
+ * Adapters that mount a service in any server based on `node:http` or the `fetch` API.
  *
  * Invariants:
- *   M1. The body is read only on demand, and never more than was asked for: over the limit the rest
- *       stays unread and the connection ends with the answer.
- *   M2. The handler's signal aborts if the caller leaves before the answer is complete.
- *   M3. Reading a body ends no later than the answer: what still waits for bytes then is told that none
- *       come, and gives back what it holds. Node itself says nothing to the reader of a request that was
- *       answered before it was complete.
+ *   M1. The body is read only on demand and only up to the requested limit. If it exceeds the
+ *       limit, the rest is not buffered and the connection closes after the response.
+ *   M2. The handler's signal aborts if the client disconnects before the response is complete.
+ *   M3. Reading a body ends no later than the response. A read that is still pending then is
+ *       rejected, and its buffers are released. Node.js itself does not notify the reader of an
+ *       incomplete request when the response is sent.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { HoldfastError } from '../../errors/index.ts'
 import {
-  endOfTurn,
+  afterIo,
   type IncomingRequest,
   nodeTimers,
   type WireHandler,
@@ -20,31 +20,37 @@ import {
 } from '../../world/index.ts'
 
 /**
- * The service as a listener of `node:http`, and of what is built on it. `handle` is for its neighbours, who may
- * ask for everything; where anybody can connect, give it `handleStranger`.
+ * Adapts a service to `node:http` and the frameworks built on it. A service's `handle` exposes
+ * every operation and is meant for other services. Pass `handlePublic` if untrusted clients can
+ * connect.
  *
  * @example
- * createServer(nodeListener(orders.handleStranger)).listen(8080)
+ * createServer(nodeListener(orders.handlePublic)).listen(8080)
  */
 export function nodeListener(handle: WireHandler): RequestListener {
-  return listener(handle)
+  return createListener(handle)
 }
 
-/** The same; for our own server, which may stop: of what is answered while `isLast`, the connection ends with it. */
-export function listener(handle: WireHandler, isLast?: () => boolean): RequestListener {
-  let answered: Answered[] = []
-  const leave = (): void => {
-    const leaving = answered
-    answered = []
-    for (const each of leaving) writeOrEnd(each, isLast)
+/**
+ * Creates the listener behind `nodeListener`. Holdfast's own server passes `isClosing`, and while
+ * it returns true, each response closes its connection.
+ */
+export function createListener(handle: WireHandler, isClosing?: () => boolean): RequestListener {
+  let pending: PendingResponse[] = []
+  const flush = (): void => {
+    const batch = pending
+    pending = []
+    for (const each of batch) writeOrDestroy(each, isClosing)
   }
   const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     try {
-      // A moment later Node has read the rest of the chunk, and with it nearly every body.
-      const asked = await Promise.resolve(new NodeRequest(request, response))
-      const answer = await handle(asked)
-      // Answers leave together: each wakes its caller, who else waits again before the next one leaves.
-      if (answered.push({ request, response, answer }) === 1) endOfTurn(leave)
+      // After one microtask, Node.js has parsed the rest of the chunk, which usually includes the
+      // whole body.
+      const incoming = await Promise.resolve(new NodeRequest(request, response))
+      const result = await handle(incoming)
+      // Responses are written in a batch. Otherwise each would wake the client, which would sleep
+      // again before the next.
+      if (pending.push({ request, response, result }) === 1) afterIo(flush)
     } catch {
       response.destroy()
     }
@@ -52,28 +58,28 @@ export function listener(handle: WireHandler, isLast?: () => boolean): RequestLi
   return (request, response) => void serve(request, response)
 }
 
-/** An exchange whose answer may leave. */
-interface Answered {
+/** A response that is ready to be written. */
+interface PendingResponse {
   readonly request: IncomingMessage
   readonly response: ServerResponse
-  readonly answer: WireResponse
+  readonly result: WireResponse
 }
 
-function writeOrEnd(
-  { request, response, answer }: Answered,
-  isLast: (() => boolean) | undefined,
+function writeOrDestroy(
+  { request, response, result }: PendingResponse,
+  isClosing: (() => boolean) | undefined,
 ): void {
-  if (isLast?.() === true) response.shouldKeepAlive = false
+  if (isClosing?.() === true) response.shouldKeepAlive = false
   try {
-    write(request, response, answer, { isOurs: isLast !== undefined })
+    write(request, response, result, { isOwnServer: isClosing !== undefined })
   } catch {
-    // It is no answer: then the connection ends.
+    // The response is invalid, so close the connection.
     response.destroy()
   }
 }
 
-/** Who reads the body. */
-interface Reader {
+/** A pending `readBody` call. */
+interface PendingRead {
   readonly resolve: (body: Uint8Array) => void
   readonly reject: (error: HoldfastError) => void
 }
@@ -87,16 +93,16 @@ class NodeRequest implements IncomingRequest {
   readonly #chunks: Buffer[] = []
   #length = 0
   #isRead = false
-  /** Until the body has come, or is given up. */
-  #reader: Reader | undefined
+  /** Set while a read is pending. */
+  #reader: PendingRead | undefined
   #abort: AbortController | undefined
-  /** Who waits for nothing is not told that the connection is gone: most requests need no listener. */
+  /** The close listener is attached on demand, because most requests do not need it. */
   #isWatched = false
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     this.method = request.method ?? ''
     this.path = request.url ?? '/'
-    this.headers = flat(request.headers)
+    this.headers = flattenHeaders(request.headers)
     this.#request = request
     this.#response = response
   }
@@ -105,11 +111,11 @@ class NodeRequest implements IncomingRequest {
     return this.#request.socket.remoteAddress
   }
 
-  /** Made when somebody asks for it: most handlers never do. */
+  /** Created lazily, because most handlers never use it. */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.#response.closed) this.#close()
+      if (this.#response.closed) this.#onClose()
       else this.#watch()
     }
     return this.#abort.signal
@@ -117,136 +123,143 @@ class NodeRequest implements IncomingRequest {
 
   readonly readBody = (bytesMax: number): Uint8Array | Promise<Uint8Array> => {
     const request = this.#request
-    if (request.readableEnded || this.#isRead) return Promise.reject(readBefore())
+    if (request.readableEnded || this.#isRead) return Promise.reject(alreadyReadError())
     this.#isRead = true
-    const announced = Number(this.headers['content-length'] ?? 0)
-    if (announced > bytesMax)
-      return Promise.reject(tooLarge(`${announced} bytes were announced`, bytesMax))
-    // Node has read all that was announced before it says that the request is complete.
-    const isThere = announced > 0 && request.readableLength === announced
-    if (request.complete || isThere) return whole(request, bytesMax)
-    // By events, not by iteration: leaving the iteration would destroy the socket of the answer.
+    const contentLength = Number(this.headers['content-length'] ?? 0)
+    if (contentLength > bytesMax)
+      return Promise.reject(tooLargeError(`the request declares ${contentLength} bytes`, bytesMax))
+    // Node.js may have buffered the whole declared length before it marks the request as complete.
+    const isBuffered = contentLength > 0 && request.readableLength === contentLength
+    if (request.complete || isBuffered) return readBufferedBody(request, bytesMax)
+    // Use events, because leaving an async iteration early would destroy the socket that the
+    // response needs.
     return new Promise((resolve, reject) => {
       this.#reader = { resolve, reject }
       this.#watch()
-      request.on('data', (chunk: Buffer) => this.#take(chunk, bytesMax))
-      request.on('end', () => this.#end())
+      request.on('data', (chunk: Buffer) => this.#onData(chunk, bytesMax))
+      request.on('end', () => this.#onEnd())
     })
   }
 
   #watch(): void {
-    if (!this.#isWatched) this.#response.once('close', () => this.#close())
+    if (!this.#isWatched) this.#response.once('close', () => this.#onClose())
     this.#isWatched = true
   }
 
-  /** The answer has left, or its connection: who still reads is told that nothing comes any more. */
-  #close(): void {
-    if (this.#reader !== undefined) this.#giveUp(cutOff(this.#length))
-    if (!this.#response.writableFinished) this.#abort?.abort(leftEarly())
+  /**
+   * Called when the response has finished or the connection has closed. Rejects any pending read.
+   */
+  #onClose(): void {
+    if (this.#reader !== undefined) this.#rejectRead(truncatedError(this.#length))
+    if (!this.#response.writableFinished) this.#abort?.abort(disconnectError())
   }
 
-  #take(chunk: Buffer, bytesMax: number): void {
-    // What comes after the reader was told that it is too much is thrown away.
+  #onData(chunk: Buffer, bytesMax: number): void {
+    // Discard data that arrives after the read was rejected.
     if (this.#reader === undefined) return
     this.#length += chunk.length
     this.#chunks.push(chunk)
     if (this.#length <= bytesMax) return
     this.#request.pause()
-    this.#giveUp(tooLarge(`${this.#length} bytes arrived`, bytesMax))
+    this.#rejectRead(tooLargeError(`received ${this.#length} bytes`, bytesMax))
   }
 
-  /** Nearly every body is one chunk, which need not be copied. */
-  #end(): void {
-    const [only = NOTHING] = this.#chunks
+  /** Most bodies are a single chunk, which does not need to be copied. */
+  #onEnd(): void {
+    const [first = EMPTY] = this.#chunks
     this.#reader?.resolve(
-      this.#chunks.length > 1 ? Buffer.concat(this.#chunks, this.#length) : only,
+      this.#chunks.length > 1 ? Buffer.concat(this.#chunks, this.#length) : first,
     )
     this.#reader = undefined
   }
 
-  #giveUp(error: HoldfastError): void {
+  #rejectRead(error: HoldfastError): void {
     this.#chunks.length = 0
     this.#reader?.reject(error)
     this.#reader = undefined
   }
 }
 
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
 
-/** A body that has come. */
-function whole(request: IncomingMessage, bytesMax: number): Uint8Array | Promise<Uint8Array> {
-  // Nobody has set an encoding, so that these are bytes.
-  const body = (request.read() ?? NOTHING) as Buffer
+/** Reads a body that has been received completely. */
+function readBufferedBody(request: IncomingMessage, bytesMax: number): Uint8Array | Promise<Uint8Array> {
+  // No encoding was set, so `read` returns a Buffer.
+  const body = (request.read() ?? EMPTY) as Buffer
   if (body.length <= bytesMax) return body
-  return Promise.reject(tooLarge(`${body.length} bytes arrived`, bytesMax))
+  return Promise.reject(tooLargeError(`received ${body.length} bytes`, bytesMax))
 }
 
-function leftEarly(): Error {
-  return new Error('the caller closed the connection')
+function disconnectError(): Error {
+  return new Error('the client closed the connection')
 }
 
-/** Node joins what comes twice, but for one header, which no request should have. */
-function flat(headers: IncomingMessage['headers']): IncomingRequest['headers'] {
+/** Node.js joins all repeated headers except `set-cookie`, which a request should not have. */
+function flattenHeaders(headers: IncomingMessage['headers']): IncomingRequest['headers'] {
   const { 'set-cookie': cookies } = headers
   const all = cookies === undefined ? headers : { ...headers, 'set-cookie': cookies.join(', ') }
-  // So each that is there is one text.
+  // Every header that is present is now a single string.
   return all as IncomingRequest['headers']
 }
 
-function readBefore(): HoldfastError {
+function alreadyReadError(): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', {
-    detail: 'somebody else has read the body',
+    detail: 'the body has already been read',
     fix: 'Mount the service before any middleware that parses bodies.',
   })
 }
 
-function cutOff(length: number): HoldfastError {
+function truncatedError(length: number): HoldfastError {
   const detail = `the body ended after ${length} bytes`
   return new HoldfastError('HF_REQUEST_MALFORMED', { detail })
 }
 
-function tooLarge(found: string, bytesMax: number): HoldfastError {
-  return new HoldfastError('HF_BODY_TOO_LARGE', { detail: `${found}, the limit is ${bytesMax}` })
+function tooLargeError(description: string, bytesMax: number): HoldfastError {
+  return new HoldfastError('HF_BODY_TOO_LARGE', { detail: `${description}, but the limit is ${bytesMax}` })
 }
 
 function write(
   request: IncomingMessage,
   response: ServerResponse,
-  answer: WireResponse,
-  { isOurs }: { readonly isOurs: boolean },
+  result: WireResponse,
+  { isOwnServer }: { readonly isOwnServer: boolean },
 ): void {
-  // A rest that nobody reads would be taken for the next request.
+  // Unread body bytes would be parsed as the next request.
   if (!request.complete) response.shouldKeepAlive = false
-  // What was read before it was complete ends when it is asked for more.
+  // A stream that was read before it completed emits 'end' only after another read.
   else if (!request.readableEnded) request.read()
-  if (!mayHaveBody(answer.status)) {
-    response.writeHead(answer.status, answer.headers).end()
+  if (!mayHaveBody(result.status)) {
+    response.writeHead(result.status, result.headers).end()
     return
   }
-  // Without its length the body would be sent in chunks: one more write, and bytes that say nothing.
-  response.writeHead(answer.status, { ...answer.headers, 'content-length': answer.body.byteLength })
-  if (!request.complete) linger(request, response, answer.body)
-  else if (answer.body.byteLength <= TEXT_BYTES_MAX) response.end(textOf(answer.body), 'latin1')
-  // Ended only when it has left: who closes a server cuts what was ended off, and keeps what was not. In another's
-  // server a middleware such as `compression` may stand here, which tells nobody when that is.
-  else if (isOurs) response.write(answer.body, () => response.end())
-  else response.end(answer.body)
+  // Without a content length, chunked encoding would add a write and framing overhead.
+  response.writeHead(result.status, { ...result.headers, 'content-length': result.body.byteLength })
+  if (!request.complete) linger(request, response, result.body)
+  else if (result.body.byteLength <= TEXT_BYTES_MAX) response.end(toLatin1(result.body), 'latin1')
+  // End the response only after it has been flushed, because `server.close` cuts off responses that
+  // have already ended. In a third-party server, middleware such as `compression` may never call
+  // the write callback.
+  else if (isOwnServer) response.write(result.body, () => response.end())
+  else response.end(result.body)
 }
 
-/** A longer body costs more to copy than a second piece of a write. */
+/** Above this size, copying the body costs more than writing it as a separate buffer. */
 const TEXT_BYTES_MAX = 16_384
 
-/** The bytes as Latin-1, one character each: Node puts a text, but not bytes, into one piece with the head. */
-function textOf(body: Uint8Array): string {
+/**
+ * Decodes the bytes as Latin-1. Node.js combines a string body with the head in one buffer, but not
+ * a byte body.
+ */
+function toLatin1(body: Uint8Array): string {
   return Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('latin1')
 }
 
-/** How long a client that still sends is listened to after it was answered, in ms. */
+/** How long to keep reading from a client that is still sending after the response. */
 const LINGER_MS_MAX = 1_000
 
 /**
- * Answers a client that is still sending, and throws away what it sends for a moment: a connection
- * that is closed with bytes unread is reset, and the client would never see why.
+ * Responds to a client that is still sending, and briefly discards its data. Closing a connection
+ * with unread bytes resets it, and the client would never see the response.
  */
 function linger(request: IncomingMessage, response: ServerResponse, body: Uint8Array): void {
   const end = (): void => {
@@ -258,20 +271,20 @@ function linger(request: IncomingMessage, response: ServerResponse, body: Uint8A
   request.once('end', end).once('close', end).resume()
 }
 
-/** RFC 9110, section 6.4.1. */
+/** See RFC 9110, section 6.4.1. */
 function mayHaveBody(status: number): boolean {
   return status !== 204 && status !== 205 && status !== 304
 }
 
 /**
- * Adapts a service to servers that are built on `Request` and `Response`. Pass `handleStranger` if untrusted
+ * Adapts a service to servers that are built on `Request` and `Response`. Pass `handlePublic` if untrusted
  * clients can connect.
  *
  * A `Request` does not carry the client's IP address, so pass it as `remoteAddress`. Without it, all public clients
  * share one rate limit.
  *
  * @example
- * const handler = fetchHandler(orders.handleStranger)
+ * const handler = fetchHandler(orders.handlePublic)
  * app.all('*', (c) => handler(c.req.raw, { remoteAddress: getConnInfo(c).remote.address }))
  */
 export function fetchHandler(
@@ -279,19 +292,19 @@ export function fetchHandler(
 ): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress'>) => Promise<Response> {
   return async (request, connection) => {
     const { pathname, search } = new URL(request.url)
-    const answered = new AbortController()
+    const responded = new AbortController()
     try {
       const { status, headers, body } = await handle({
         method: request.method,
         path: `${pathname}${search}`,
         headers: Object.fromEntries(request.headers),
-        readBody: async (bytesMax) => fetchBody(request, bytesMax, answered.signal),
+        readBody: async (bytesMax) => fetchBody(request, bytesMax, responded.signal),
         signal: request.signal,
         remoteAddress: connection?.remoteAddress,
       })
       return new Response(mayHaveBody(status) ? Uint8Array.from(body) : null, { status, headers })
     } finally {
-      answered.abort()
+      responded.abort()
     }
   }
 }
@@ -299,23 +312,23 @@ export function fetchHandler(
 async function fetchBody(
   request: Request,
   bytesMax: number,
-  answered: AbortSignal,
+  responded: AbortSignal,
 ): Promise<Uint8Array> {
-  if (request.bodyUsed) throw readBefore()
-  if (answered.aborted) throw cutOff(0)
+  if (request.bodyUsed) throw alreadyReadError()
+  if (responded.aborted) throw truncatedError(0)
   const reader = request.body?.getReader()
   const stop = (): void => void reader?.cancel().catch(() => {})
-  answered.addEventListener('abort', stop, { once: true })
+  responded.addEventListener('abort', stop, { once: true })
   const chunks: Uint8Array[] = []
   for (let length = 0; ;) {
-    // oxlint-disable-next-line no-await-in-loop -- one chunk after the other.
+    // oxlint-disable-next-line no-await-in-loop -- chunks must be read in order.
     const next = await reader?.read()
-    if (answered.aborted) throw cutOff(length)
+    if (responded.aborted) throw truncatedError(length)
     if (next?.value === undefined) return Buffer.concat(chunks, length)
     length += next.value.length
     if (length > bytesMax) {
       stop()
-      throw tooLarge(`${length} bytes arrived`, bytesMax)
+      throw tooLargeError(`received ${length} bytes`, bytesMax)
     }
     chunks.push(next.value)
   }

@@ -1,33 +1,36 @@
 /**
- * The network of the real world: HTTP/1.1, in and out, and sessions on the same ports.
+ * The production `Network`, which supports HTTP/1.1 and mux connections on the same ports.
  *
- * A listener takes both. What goes out goes over a session where the caller wants one and the callee
- * agrees (`adapters/mux/channel.ts`), and over HTTP otherwise.
+ * A listener accepts both. An outgoing call uses a mux connection if the caller requests one and
+ * the server accepts the upgrade (`adapters/mux/channel.ts`). Otherwise it uses HTTP.
  */
 import type { Network, Transport } from '../../world/index.ts'
-import { HttpClient, httpNumbers } from './client.ts'
-import { listen, socketNumbers } from './server.ts'
-import { sessionNumbers } from '../mux/channel.ts'
-import { SessionClient } from '../mux/client.ts'
+import { HttpClient, HTTP_CLIENT_CONSTANTS } from './client.ts'
+import { listen, SOCKET_CONSTANTS } from './server.ts'
+import { MUX_CONSTANTS } from '../mux/channel.ts'
+import { MuxClient } from '../mux/client.ts'
 
-/** The numbers of connections, for whoever explains a call: of those that go out, and of those that come in. */
-export const networkNumbers: Readonly<
+/** The limits and timeouts of outgoing and incoming connections, as shown by `holdfast explain`. */
+export const NETWORK_CONSTANTS: Readonly<
   Record<Transport | 'sockets', Readonly<Record<string, number>>>
-> = { http: httpNumbers, mux: sessionNumbers, sockets: socketNumbers }
+> = { http: HTTP_CLIENT_CONSTANTS, mux: MUX_CONSTANTS, sockets: SOCKET_CONSTANTS }
 
-/** Node's network. `close` ends the outgoing connections; listeners are closed by whoever opened them. */
+/**
+ * Creates the Node.js network. `close` closes outgoing connections only, and each listener must be
+ * closed separately.
+ */
 export function httpNetwork(): Network & { close(): Promise<void> } {
   const http = new HttpClient()
-  const sessions = new SessionClient((origin, request) => http.send(origin, request))
+  const mux = new MuxClient((origin, request) => http.send(origin, request))
   return {
     send: (origin, request) => {
-      const client = request.transport === 'mux' ? sessions : http
+      const client = request.transport === 'mux' ? mux : http
       return client.send(origin, request)
     },
     listen,
     prepare: async () => http.prepare(),
     async close() {
-      sessions.close()
+      mux.close()
       await http.close()
     },
   }

@@ -1,7 +1,8 @@
 /**
- * `node:http`, and nothing that it need not load.
+ * The `node:http` module, loaded without evaluating its lazy exports.
  *
- * Whoever imports a module of Node's evaluates each of its exports. One of this one's is `WebSocket`, which
- * loads all of `fetch`: 40 of the 46 ms that the import takes on Node 24.
+ * Importing a built-in module evaluates all its exports. One of them is `WebSocket`, which loads
+ * the whole `fetch` implementation and accounts for 40 of the 46 ms that the import takes on
+ * Node.js 24.
  */
 export const http: typeof import('node:http') = process.getBuiltinModule('node:http')

@@ -1,14 +1,17 @@
 /**
- * Names a Node that is too old, before undici fails on it in words of its own.
+ * Reports an unsupported Node.js version clearly, before undici fails with a less helpful error.
  */
 import { HoldfastError } from '../../errors/index.ts'
 
-/** The first Node on which it loads. What is tested, and promised, stands in package.json. */
+/**
+ * The oldest version on which undici loads. The tested and supported versions are listed in
+ * package.json.
+ */
 const NODE_MAJOR_MIN = 22
 
 if (Number.parseInt(process.versions.node, 10) < NODE_MAJOR_MIN) {
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `Holdfast needs Node 24 or later, and this is ${process.versions.node}`,
+    detail: `Holdfast needs Node 24 or later, but the current version is ${process.versions.node}`,
     fix: 'Install it from https://nodejs.org, or run: npm install --save-dev node@24',
   })
 }

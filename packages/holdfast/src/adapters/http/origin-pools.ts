@@ -1,62 +1,66 @@
 /**
- * The ways of a process to the origins that it calls: one for each, kept between calls.
+ * A bounded cache of connection pools, one per origin.
  *
- * Intuition: instances come and go, and behind a directory each of them is an origin of its own. A process
- * that runs for months meets thousands, of which a few are there at a time. So when a new one is met and
- * there is no room, a way that carries nothing is given up: at worst it is opened anew.
+ * With service discovery, each instance is a separate origin. A process that runs for months sees
+ * thousands of them, although only a few exist at a time. When the cache is full, a new origin
+ * evicts an idle pool, which can be reopened if it is needed again.
  *
  * Invariants:
- *   O1. At most `ORIGINS_MAX` ways are kept.
- *   O2. A way that carries something is not given up: who comes when all do is refused.
+ *   O1. At most `ORIGINS_MAX` pools are cached.
+ *   O2. A pool with calls in flight is never evicted. If all pools are busy, a call to a new origin
+ *       is rejected.
  */
 
-/** Origins that are called at one time. Services are declared, so that more is a leak. */
+/**
+ * The maximum number of origins in use at once. Services are declared statically, so more would
+ * indicate a leak.
+ */
 const ORIGINS_MAX = 256
 
-/** What leads to one origin. */
-export interface WayToOrigin {
-  /** True while nothing is under way. */
+/** The connections to one origin. */
+export interface OriginPool {
+  /** True while no call is in flight. */
   readonly isIdle: boolean
   close(): void | Promise<void>
 }
 
-/** The ways of one client. */
-export class Origins<Way extends WayToOrigin> {
-  readonly #make: (origin: string) => Way | string
-  /** The one that was opened longest ago stands first. */
-  readonly #ways = new Map<string, Way>()
+/** The connection pools of one client. */
+export class OriginPools<Pool extends OriginPool> {
+  readonly #createPool: (origin: string) => Pool | string
+  /** Ordered from oldest to newest. */
+  readonly #pools = new Map<string, Pool>()
 
-  /** `make` opens a way, or says why there can be none. */
-  constructor(make: (origin: string) => Way | string) {
-    this.#make = make
+  /** `createPool` returns a new pool, or a message that explains why it cannot create one. */
+  constructor(createPool: (origin: string) => Pool | string) {
+    this.#createPool = createPool
   }
 
-  /** The way to an origin, or why there is none. */
-  to(origin: string): Way | string {
-    return this.#ways.get(origin) ?? this.#open(origin)
+  /** Returns the pool for an origin, or a message that explains why none is available. */
+  get(origin: string): Pool | string {
+    return this.#pools.get(origin) ?? this.#open(origin)
   }
 
-  /** Closes all of them, whatever they carry. */
+  /** Closes all pools, including those with calls in flight. */
   async close(): Promise<void> {
-    const ways = [...this.#ways.values()]
-    this.#ways.clear()
-    await Promise.all(ways.map(async (way) => way.close()))
+    const pools = [...this.#pools.values()]
+    this.#pools.clear()
+    await Promise.all(pools.map(async (pool) => pool.close()))
   }
 
-  #open(origin: string): Way | string {
-    if (this.#ways.size >= ORIGINS_MAX && !this.#makeRoom())
-      return `calls to ${ORIGINS_MAX} other origins are under way, which is the limit`
-    const way = this.#make(origin)
-    if (typeof way !== 'string') this.#ways.set(origin, way)
-    return way
+  #open(origin: string): Pool | string {
+    if (this.#pools.size >= ORIGINS_MAX && !this.#evictIdlePool())
+      return `calls are in flight to ${ORIGINS_MAX} other origins, which is the limit`
+    const pool = this.#createPool(origin)
+    if (typeof pool !== 'string') this.#pools.set(origin, pool)
+    return pool
   }
 
-  #makeRoom(): boolean {
-    for (const [origin, way] of this.#ways) {
-      if (!way.isIdle) continue
-      this.#ways.delete(origin)
-      // What is idle has nothing to wait for.
-      void way.close()
+  #evictIdlePool(): boolean {
+    for (const [origin, pool] of this.#pools) {
+      if (!pool.isIdle) continue
+      this.#pools.delete(origin)
+      // An idle pool has no calls to wait for.
+      void pool.close()
       return true
     }
     return false

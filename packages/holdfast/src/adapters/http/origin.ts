@@ -1,21 +1,24 @@
 /**
- * Where a port is, and why nobody could listen on it.
+ * Helpers for formatting an origin and for reporting a failure to listen on a port.
  */
 import { HoldfastError } from '../../errors/index.ts'
 
-/** `http://host:port`, with an address of IPv6 in brackets. */
-export function originOf(host: string, port: number): string {
+/** Returns `http://host:port`, with an IPv6 address in brackets. */
+export function formatOrigin(host: string, port: number): string {
   return new URL(`http://${host.includes(':') ? `[${host}]` : host}:${port}`).origin
 }
 
-/** HF_PORT_IN_USE, or HF_CONFIG_INVALID where the host is none of this machine. */
-export function unopened(host: string, port: number, cause: NodeJS.ErrnoException): HoldfastError {
+/**
+ * Converts a listen error to HF_PORT_IN_USE, or to HF_CONFIG_INVALID for other causes such as a
+ * non-local host.
+ */
+export function toListenError(host: string, port: number, cause: NodeJS.ErrnoException): HoldfastError {
   if (cause.code === 'EADDRINUSE') {
     return new HoldfastError('HF_PORT_IN_USE', {
-      detail: `port ${port} of ${host} has a listener already`,
+      detail: `port ${port} on ${host} is already in use`,
       cause,
     })
   }
-  const detail = `cannot listen on port ${port} of ${host}: ${cause.message}`
+  const detail = `cannot listen on port ${port} on ${host}: ${cause.message}`
   return new HoldfastError('HF_CONFIG_INVALID', { detail, cause })
 }

@@ -1,63 +1,68 @@
 /**
- * The listening half of HTTP, on `node:http` without anything above it.
+ * The HTTP server, built directly on `node:http`.
  *
  * Invariants:
- *   L1. A client that sends slowly, too much or nonsense is answered with a problem document, and
- *       costs one connection for at most 36 s, whether he hangs up or not.
- *   L2. After `close` nothing is accepted, and it resolves when the last open exchange has ended, or after
- *       `CLOSE_MS_MAX`, which ends them all.
- *   L3. Where strangers connect there is one request after the other, which a proxy in front can judge.
+ *   L1. A client that sends slowly, too much or malformed data receives a problem details response
+ *       and holds one connection for at most 36 s, whether or not it disconnects.
+ *   L2. After `close`, no connection is accepted. It resolves when the last request has finished,
+ *       or after `CLOSE_MS_MAX`, when all remaining connections are destroyed.
+ *   L3. The public port does not accept mux upgrades, so a proxy in front of it can inspect every
+ *       request.
  */
 import type { Server } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { assert, catalogue, type Code } from '../../errors/index.ts'
+import { assert, catalog, type Code } from '../../errors/index.ts'
 import { clientKey, FairSlots } from '../../policy/index.ts'
 import { type Address, type Listener, nodeTimers, type WireHandler } from '../../world/index.ts'
-import { listener } from './mount.ts'
+import { createListener } from './mount.ts'
 import { http } from './node-http.ts'
-import { originOf, unopened } from './origin.ts'
-import { acceptSessions, asksForSession, type Sessions } from '../mux/upgrade-server.ts'
-import { hangUp } from '../mux/lingering-close.ts'
+import { formatOrigin, toListenError } from './origin.ts'
+import { acceptMuxConnections, isMuxUpgrade, type MuxServer } from '../mux/upgrade-server.ts'
+import { lingeringClose } from '../mux/lingering-close.ts'
 
 const limits = {
   headersTimeout: 10_000,
   requestTimeout: 30_000,
-  // Longer than the clients' own: whoever closes first loses the race with the next request.
+  // Longer than the client's timeout, because a close by the server could race with the next
+  // request.
   keepAliveTimeout: 65_000,
   maxHeaderSize: 16_384,
   connectionsCheckingInterval: 5_000,
 } as const
 
-/** Open connections of one listener. At the limit an internal port refuses new ones, and the public port makes room. */
+/**
+ * The maximum number of connections per listener. At the limit, an internal port rejects new
+ * connections and the public port evicts an existing one.
+ */
 const CONNECTIONS_MAX = 4_096
 
-/** Longest wait of a server that closes for clients that neither finish nor leave, in ms. */
+/** How long a closing server waits for clients that neither finish nor disconnect. */
 const CLOSE_MS_MAX = 65_000
 
-/** The same for clients that were connected and have said nothing yet, in ms. */
+/** How long a closing server waits for clients that have connected but sent nothing. */
 const SILENCE_MS_MAX = 1_000
 
-/** What a caller's socket is held to before there is a request, for whoever explains a call. */
-export const socketNumbers: Readonly<Record<string, number>> = {
+/** The limits and timeouts of incoming sockets, as shown by `holdfast explain`. */
+export const SOCKET_CONSTANTS: Readonly<Record<string, number>> = {
   connectionsMax: CONNECTIONS_MAX,
   headBytesMax: limits.maxHeaderSize,
   headMsMax: limits.headersTimeout,
   requestMsMax: limits.requestTimeout,
   idleMsMax: limits.keepAliveTimeout,
-  lookMs: limits.connectionsCheckingInterval,
+  checkIntervalMs: limits.connectionsCheckingInterval,
 }
 
-/** Listens on an address. @throws HF_PORT_IN_USE */
+/** Starts an HTTP server on an address. @throws HF_PORT_IN_USE */
 export async function listen(address: Address, handle: WireHandler): Promise<Listener> {
   const isPublic = address.isPublic === true
-  const options = { ...limits, shouldUpgradeCallback: isPublic ? () => false : asksForSession }
-  // What is answered after it was closed is the last of its connection.
+  const options = { ...limits, shouldUpgradeCallback: isPublic ? () => false : isMuxUpgrade }
+  // Once the server is closing, each response is the last one on its connection.
   const server: Server = http.createServer(
     options,
-    listener(handle, () => !server.listening),
+    createListener(handle, () => !server.listening),
   )
-  const sessions = isPublic ? undefined : acceptSessions(server, handle)
+  const muxServer = isPublic ? undefined : acceptMuxConnections(server, handle)
   const sockets = new Set<Socket>()
   server.on('connection', (socket: Socket) => {
     sockets.add(socket)
@@ -65,12 +70,13 @@ export async function listen(address: Address, handle: WireHandler): Promise<Lis
   })
   if (isPublic) shareConnections(server, CONNECTIONS_MAX)
   else server.maxConnections = CONNECTIONS_MAX
-  // Where nothing moves for longer than any deadline, the client does not read his answer.
+  // A socket that is inactive for longer than any deadline belongs to a client that is not reading
+  // its response.
   server.timeout = limits.keepAliveTimeout
-  server.on('clientError', answerNonsense)
-  await opened(server, address)
-  const { port } = boundTo(server)
-  return { origin: originOf(address.host, port), close: () => closed(server, sessions, sockets) }
+  server.on('clientError', respondToClientError)
+  await startListening(server, address)
+  const { port } = getBoundAddress(server)
+  return { origin: formatOrigin(address.host, port), close: () => closeServer(server, muxServer, sockets) }
 }
 
 /**
@@ -86,54 +92,59 @@ export function shareConnections(server: Server, connectionsMax: number): void {
   server.on('request', ({ socket }) => slots.refresh(socket))
 }
 
-async function opened(server: Server, { host, port }: Address): Promise<void> {
+async function startListening(server: Server, { host, port }: Address): Promise<void> {
   await new Promise<void>((resolve, reject) => {
-    // It stays: of a connection that cannot be accepted later, nobody here need be told.
-    server.on('error', (cause: NodeJS.ErrnoException) => reject(unopened(host, port, cause)))
+    // The listener stays attached, so that later accept errors are ignored instead of crashing the
+    // process.
+    server.on('error', (cause: NodeJS.ErrnoException) => reject(toListenError(host, port, cause)))
     server.listen({ host, port }, resolve)
   })
 }
 
-function boundTo(server: Server): AddressInfo {
-  const found = server.address()
-  assert(found !== null && typeof found === 'object', 'it listens on a port, and not on a pipe')
-  return found
+function getBoundAddress(server: Server): AddressInfo {
+  const address = server.address()
+  assert(address !== null && typeof address === 'object', 'the server must listen on a TCP port, not a pipe')
+  return address
 }
 
 /**
- * Stops accepting. A connection whose answer still leaves becomes idle later, and would be kept for 65 s, and so
- * would one that a browser or a load balancer opened ahead of time, which is not idle to Node.
+ * Stops accepting connections and waits for the open ones to close. Two kinds would otherwise stay
+ * open for 65 s: a connection that becomes idle only after its current response, and one that a
+ * browser or load balancer opened in advance, which Node.js does not consider idle.
  */
-async function closed(
+async function closeServer(
   server: Server,
-  sessions: Sessions | undefined,
+  muxServer: MuxServer | undefined,
   sockets: ReadonlySet<Socket>,
 ): Promise<void> {
   server.keepAliveTimeout = 1
   server.keepAliveTimeoutBuffer = 0
-  const ended = new Promise<void>((resolve) => {
+  const serverClosed = new Promise<void>((resolve) => {
     server.close(() => resolve())
   })
-  const endAfter = (ms: number, isOver: (socket: Socket) => boolean): (() => void) =>
+  const destroyAfter = (ms: number, shouldDestroy: (socket: Socket) => boolean): (() => void) =>
     nodeTimers.after(ms, () => {
-      for (const socket of sockets) if (isOver(socket)) socket.destroy()
+      for (const socket of sockets) if (shouldDestroy(socket)) socket.destroy()
     })
-  const cancelSilent = endAfter(SILENCE_MS_MAX, ({ bytesRead }) => bytesRead === 0)
-  const cancelAll = endAfter(CLOSE_MS_MAX, () => true)
-  await Promise.all([ended, sessions?.close()])
+  const cancelSilent = destroyAfter(SILENCE_MS_MAX, ({ bytesRead }) => bytesRead === 0)
+  const cancelAll = destroyAfter(CLOSE_MS_MAX, () => true)
+  await Promise.all([serverClosed, muxServer?.close()])
   cancelSilent()
   cancelAll()
 }
 
-/** What the parser refuses never becomes a request, so that the answer is written by hand. */
-function answerNonsense(error: NodeJS.ErrnoException, socket: Duplex): void {
+/**
+ * Responds to a parser error. No request object exists at this point, so the response is written to
+ * the socket directly.
+ */
+function respondToClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
   if (!socket.writable || error.code === 'ECONNRESET') {
     socket.destroy()
     return
   }
-  const { status, reason, detail, fix } = verdictOf(error.code)
+  const { status, reason, detail, fix } = describeClientError(error.code)
   const code: Code = 'HF_REQUEST_MALFORMED'
-  const { title, effect } = catalogue[code]
+  const { title, effect } = catalog[code]
   const type = `urn:holdfast:error:${code}`
   const text = JSON.stringify({ type, title, status, detail, code, effect, fix })
   socket.write(
@@ -146,37 +157,37 @@ function answerNonsense(error: NodeJS.ErrnoException, socket: Duplex): void {
       text,
     ].join('\r\n'),
   )
-  hangUp(socket)
+  lingeringClose(socket)
 }
 
-interface Verdict {
+interface ClientErrorDetails {
   readonly status: number
   readonly reason: string
   readonly detail: string
   readonly fix: string
 }
 
-function verdictOf(code: string | undefined): Verdict {
+function describeClientError(code: string | undefined): ClientErrorDetails {
   if (code === 'HPE_HEADER_OVERFLOW') {
     return {
       status: 431,
       reason: 'Request Header Fields Too Large',
-      detail: `the headers are over the limit of ${limits.maxHeaderSize} bytes`,
-      fix: 'Send fewer headers, or shorter ones: a large cookie is the usual reason.',
+      detail: `the headers exceed the limit of ${limits.maxHeaderSize} bytes`,
+      fix: 'Send fewer or shorter headers. A large cookie is the usual cause.',
     }
   }
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT') {
     return {
       status: 408,
       reason: 'Request Timeout',
-      detail: `headers must arrive in ${limits.headersTimeout} ms, all in ${limits.requestTimeout} ms`,
-      fix: 'Send the request without pauses; what is large belongs into a store of its own.',
+      detail: `the headers must arrive within ${limits.headersTimeout} ms and the whole request within ${limits.requestTimeout} ms`,
+      fix: 'Send the request without pauses, and upload large data to separate storage.',
     }
   }
   return {
     status: 400,
     reason: 'Bad Request',
-    detail: 'this is not HTTP/1.1',
-    fix: 'Look at what stands between: this port speaks HTTP/1.1 without TLS.',
+    detail: 'the request is not valid HTTP/1.1',
+    fix: 'Check the client and any proxy in between. This port expects HTTP/1.1 without TLS.',
   }
 }

@@ -1,13 +1,15 @@
 /**
- * Headers that the network adds below all policies: the credentials of a foreign service.
+ * Adds headers, such as the credentials of an external service, at the network layer below all
+ * policies.
  *
- * They are not part of an edge, which is a value that is printed and drawn, and must hold no secret.
+ * They are not edge options, because edges are printed and drawn in diagrams and must not contain
+ * secrets.
  */
 import type { Network, OutgoingRequest } from '../../world/index.ts'
 
 /**
- * The same network, which adds to each request what `headersFor` gives for its origin. What Holdfast sets
- * itself is not replaced, except for `User-Agent`.
+ * Wraps a network so that each request includes the headers that `headersFor` returns for its
+ * origin. Headers set by Holdfast take precedence, except for `User-Agent`.
  *
  * @example
  * const network = withHeaders(httpNetwork(), () => ({ authorization: 'Bearer token' }))
@@ -19,37 +21,37 @@ export function withHeaders(
   return {
     listen: async (address, handler) => network.listen(address, handler),
     send: async (origin, request) =>
-      network.send(origin, new Dressed(request, lowered(headersFor(origin)))),
+      network.send(origin, new RequestWithHeaders(request, lowercaseNames(headersFor(origin)))),
     prepare: async () => network.prepare?.(),
   }
 }
 
-function lowered(headers: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+function lowercaseNames(headers: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]),
   )
 }
 
-/** A request with more headers. Its signal is made only if the network asks for it. */
-class Dressed implements OutgoingRequest {
+/** A request with additional headers. Its signal is created only if the network reads it. */
+class RequestWithHeaders implements OutgoingRequest {
   readonly method: string
   readonly path: string
   readonly headers: OutgoingRequest['headers']
   readonly withheldHeaders: OutgoingRequest['withheldHeaders']
   readonly body: OutgoingRequest['body']
-  readonly answerBytesMax: number
+  readonly responseBytesMax: number
   readonly transport: OutgoingRequest['transport']
   readonly abort: OutgoingRequest['abort']
   readonly #request: OutgoingRequest
 
-  constructor(request: OutgoingRequest, more: OutgoingRequest['headers']) {
+  constructor(request: OutgoingRequest, extra: OutgoingRequest['headers']) {
     this.method = request.method
     this.path = request.path
-    const agent = more['user-agent'] === undefined ? {} : { 'user-agent': more['user-agent'] }
-    this.headers = { ...more, ...request.headers, ...agent }
+    const agent = extra['user-agent'] === undefined ? {} : { 'user-agent': extra['user-agent'] }
+    this.headers = { ...extra, ...request.headers, ...agent }
     this.withheldHeaders = request.withheldHeaders
     this.body = request.body
-    this.answerBytesMax = request.answerBytesMax
+    this.responseBytesMax = request.responseBytesMax
     this.transport = request.transport
     this.abort = request.abort
     this.#request = request

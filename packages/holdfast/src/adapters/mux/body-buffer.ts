@@ -1,31 +1,32 @@
 /**
- * The pieces of a body, kept until the last one has come.
+ * Buffers the chunks of a body until it is complete, with bounded memory overhead.
  *
- * Intuition: a piece lies in the chunk that was read, and as long as it is kept, so is all of that. Who sends a
- * byte in each frame, and 64 KB that mean nothing behind it, would have us keep 64 KB for a byte. So a piece stays
- * where it lies only if it fills much of its chunk. Others are copied, and joined with those before them that are
- * no longer: so there are few, and no byte is copied often.
+ * A chunk is a view into a socket read buffer and keeps that whole buffer alive. A peer that sends
+ * one body byte followed by 64 KB of padding could therefore pin 64 KB per byte. A chunk is kept as
+ * a view only if it covers a large part of its buffer. Other chunks are copied and merged with
+ * preceding chunks of equal or smaller size, so the list stays short and no byte is copied often.
  *
  * Invariants:
- *   G1. What is kept is at most `SPARE_MAX` times as long as the body so far, and a little for each piece.
- *   G2. Of n bytes that come one by one there are never more than log n + 1 pieces.
+ *   G1. Retained memory is at most `OVERHEAD_FACTOR_MAX` times the body received so far, plus a
+ *       small amount per chunk.
+ *   G2. If n bytes arrive one at a time, the list never has more than log n + 1 chunks.
  */
 
-/** How much longer than a piece the memory may be in which it lies. */
-const SPARE_MAX = 4
+/** The maximum ratio of the underlying buffer's size to the chunk's size. */
+const OVERHEAD_FACTOR_MAX = 4
 
-/** Adds a piece to those that came before. */
-export function gather(pieces: Buffer[], piece: Buffer): void {
-  if (piece.length * SPARE_MAX >= piece.buffer.byteLength) {
-    pieces.push(piece)
+/** Appends a chunk to the list, copying it if it would pin too much memory. */
+export function appendChunk(chunks: Buffer[], chunk: Buffer): void {
+  if (chunk.length * OVERHEAD_FACTOR_MAX >= chunk.buffer.byteLength) {
+    chunks.push(chunk)
     return
   }
-  let joined = Buffer.from(piece)
+  let merged = Buffer.from(chunk)
   for (;;) {
-    const last = pieces.at(-1)
-    if (last === undefined || last.length > joined.length) break
-    pieces.pop()
-    joined = Buffer.concat([last, joined])
+    const last = chunks.at(-1)
+    if (last === undefined || last.length > merged.length) break
+    chunks.pop()
+    merged = Buffer.concat([last, merged])
   }
-  pieces.push(joined)
+  chunks.push(merged)
 }

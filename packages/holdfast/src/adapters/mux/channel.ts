@@ -1,14 +1,15 @@
 /**
- * The session to one origin: found when it is first needed, replaced before it is old, given up where
- * nobody wants one.
+ * Manages the mux connection to one origin: opens it on first use, replaces it as it ages, and
+ * falls back to HTTP.
  *
- * Intuition: a session is an agreement, and HTTP is what there is without one. So nothing fails for want
- * of a session: who refuses it is asked over HTTP, and asked again for a session later.
+ * Mux is an optional upgrade, so a call never fails because the server does not support it. If the
+ * server rejects the upgrade, calls use HTTP and the channel tries the upgrade again later.
  *
  * Invariants:
- *   N1. One session carries new calls, and at most one is being agreed on.
- *   N2. A call waits for the agreement, no longer than its own signal; it is not sent meanwhile.
- *   N3. A refusal is remembered for `REFUSED_MS`, and no longer.
+ *   N1. One connection carries new calls, and at most one handshake is in progress.
+ *   N2. A call waits for the handshake only until its own signal aborts, and is not sent while it
+ *       waits.
+ *   N3. A rejected upgrade is remembered for `REJECTED_RETRY_MS` and no longer.
  */
 import { HoldfastError } from '../../errors/index.ts'
 import {
@@ -18,184 +19,199 @@ import {
   type OutgoingRequest,
   type WireResponse,
 } from '../../world/index.ts'
-import { Calling } from './client-connection.ts'
-import { dial, type Dialled, STEP_MS_MAX } from './dial.ts'
-import { join, surroundings, wireOver } from './socket-transport.ts'
+import { ClientConnection } from './client-connection.ts'
+import { dial, type DialResult, STEP_MS_MAX } from './dial.ts'
+import { attachSocket, nodeEnvironment, createSocketTransport } from './socket-transport.ts'
 
-/** Who refused is asked over HTTP for so long, in ms. */
-const REFUSED_MS = 60_000
-/** Who was not ready, or did not answer, is asked for a session again after so long, in ms. */
-const UNREADY_MS = 2_000
-/** The caller ends what nobody uses, in ms: before the callee does. */
+/** How long to use HTTP after the server rejects the upgrade. */
+const REJECTED_RETRY_MS = 60_000
+/** How long to wait before retrying the upgrade if the server was not ready or did not respond. */
+const UNAVAILABLE_RETRY_MS = 2_000
+/** The client's idle timeout. It is shorter than the server's, so that the client closes first. */
 const IDLE_MS_MAX = 60_000
-/** A session is replaced when it is so old, in ms: behind a name, the instances change. */
+/**
+ * The age at which a connection is replaced, because the instances behind a host name change over
+ * time.
+ */
 const AGE_MS_MAX = 300_000
-/** Calls that may wait for an agreement: as many as a session may then carry. */
+/**
+ * The maximum number of calls that may wait for a handshake. It equals the stream limit of a
+ * connection.
+ */
 const WAITING_MAX = 16_384
 
-/** The callee says what it takes right behind its agreement; it has so long, in ms. */
+/**
+ * How long to wait for the server's SETTINGS frame, which should immediately follow the upgrade
+ * response.
+ */
 const SETTINGS_MS_MAX = 1_000
 
-/** The numbers of a session, for whoever explains a call. */
-export const sessionNumbers: Readonly<Record<string, number>> = {
+/** The limits and timeouts of the mux transport, as shown by `holdfast explain`. */
+export const MUX_CONSTANTS: Readonly<Record<string, number>> = {
   connectMsMax: STEP_MS_MAX,
-  agreeMsMax: STEP_MS_MAX + SETTINGS_MS_MAX,
+  handshakeMsMax: STEP_MS_MAX + SETTINGS_MS_MAX,
   ageMsMax: AGE_MS_MAX,
   idleMsMax: IDLE_MS_MAX,
   callsMax: WAITING_MAX,
-  httpMsIfRefused: REFUSED_MS,
+  httpFallbackMs: REJECTED_RETRY_MS,
 }
 
-type Agreed = Extract<Dialled, { readonly kind: 'agreed' }>
+type Upgraded = Extract<DialResult, { readonly kind: 'upgraded' }>
 
-/** What a channel needs. */
+/** The dependencies of a `Channel`. */
 export interface ChannelOptions {
-  /** How calls go without a session. */
-  readonly overHttp: (request: OutgoingRequest) => Promise<WireResponse>
-  /** By which sessions grow old and refusals are forgotten. */
+  /** Sends a request when no mux connection is available. */
+  readonly sendOverHttp: (request: OutgoingRequest) => Promise<WireResponse>
+  /** Measures the age of a connection and the time since a rejected upgrade. */
   readonly clock: Clock
 }
 
-/** The way to one origin. */
+/** Sends requests to one origin over a mux connection, or over HTTP as a fallback. */
 export class Channel {
   readonly #origin: string
-  readonly #overHttp: ChannelOptions['overHttp']
+  readonly #sendOverHttp: ChannelOptions['sendOverHttp']
   readonly #clock: Clock
-  #session: Calling | undefined
+  #client: ClientConnection | undefined
   #retireAtMs = 0
-  #opening: Promise<Calling | 'http'> | undefined
+  #opening: Promise<ClientConnection | 'http'> | undefined
   #httpUntilMs = 0
   #waiting = 0
   #isClosed = false
 
-  constructor(origin: string, { overHttp, clock }: ChannelOptions) {
+  constructor(origin: string, { sendOverHttp, clock }: ChannelOptions) {
     this.#origin = origin
-    this.#overHttp = overHttp
+    this.#sendOverHttp = sendOverHttp
     this.#clock = clock
   }
 
   get isIdle(): boolean {
-    return this.#waiting === 0 && this.#opening === undefined && this.#session?.isBusy() !== true
+    return this.#waiting === 0 && this.#opening === undefined && this.#client?.isBusy() !== true
   }
 
-  /** @throws HF_CALL_NOT_SENT, HF_CALL_LOST */
+  /** Sends a request and reads the whole response. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   send(request: OutgoingRequest): Promise<WireResponse> {
-    const session = this.#session
-    if (session === undefined || !session.isOpen) return this.#sendWhenAgreed(request)
+    const client = this.#client
+    if (client === undefined || !client.isOpen) return this.#connectAndSend(request)
     if (this.#clock.monotonicMs() >= this.#retireAtMs) this.#replace()
-    return session.send(request)
+    return client.send(request)
   }
 
-  /** Ends the session, and with it all its calls. */
+  /** Closes the connection and fails all its calls. */
   close(): void {
     this.#isClosed = true
-    this.#session?.link.close('the network was closed')
+    this.#client?.connection.close('the network was closed')
   }
 
-  async #sendWhenAgreed(request: OutgoingRequest): Promise<WireResponse> {
+  async #connectAndSend(request: OutgoingRequest): Promise<WireResponse> {
     const abort = request.abort ?? request.signal
-    if (this.#isClosed) throw notSent('the network was closed', undefined)
-    if (abort.aborted) throw notSent('the caller gave up before', abort.reason)
-    if (this.#clock.monotonicMs() < this.#httpUntilMs) return this.#overHttp(request)
-    const agreed = await this.#agreed(abort)
-    return agreed === 'http' ? this.#overHttp(request) : agreed.send(request)
+    if (this.#isClosed) throw notSentError('the network was closed', undefined)
+    if (abort.aborted) throw notSentError('the call was canceled before it was sent', abort.reason)
+    if (this.#clock.monotonicMs() < this.#httpUntilMs) return this.#sendOverHttp(request)
+    const client = await this.#waitForConnection(abort)
+    return client === 'http' ? this.#sendOverHttp(request) : client.send(request)
   }
 
-  async #agreed(abort: Abort): Promise<Calling | 'http'> {
+  async #waitForConnection(abort: Abort): Promise<ClientConnection | 'http'> {
     if (this.#waiting >= WAITING_MAX) {
-      throw notSent(`${this.#origin}: ${WAITING_MAX} calls wait for a session already`, undefined)
+      throw notSentError(`${this.#origin}: ${WAITING_MAX} calls are already waiting for a mux connection`, undefined)
     }
     this.#waiting += 1
     try {
-      return await unlessAborted(this.#agree(), abort)
+      return await unlessAborted(this.#connect(), abort)
     } finally {
       this.#waiting -= 1
     }
   }
 
-  /** One agreement at a time, whoever waits for it. */
-  #agree(): Promise<Calling | 'http'> {
+  /** Starts a handshake, or returns the one in progress. */
+  #connect(): Promise<ClientConnection | 'http'> {
     if (this.#opening === undefined) {
       this.#opening = this.#open()
-      // It may be that nobody waits any more: all gave up, or the former session still carries.
+      // The promise may have no waiters, if all of them aborted or the previous connection is still
+      // in use.
       this.#opening.catch(() => undefined)
     }
     return this.#opening
   }
 
-  /** Agrees on a session, or on none. @throws HF_CALL_NOT_SENT if there is nobody to agree with */
-  async #open(): Promise<Calling | 'http'> {
+  /**
+   * Opens a mux connection or falls back to HTTP. @throws HF_CALL_NOT_SENT if the origin is
+   * unreachable
+   */
+  async #open(): Promise<ClientConnection | 'http'> {
     try {
-      const dialled = await dial(this.#origin)
-      if (dialled.kind === 'unreachable') {
-        throw notSent(`${this.#origin}: ${dialled.reason}`, undefined)
+      const result = await dial(this.#origin)
+      if (result.kind === 'unreachable') {
+        throw notSentError(`${this.#origin}: ${result.reason}`, undefined)
       }
-      if (dialled.kind === 'agreed') {
-        const session = await this.#begin(dialled)
-        if (session !== undefined) return this.#use(session)
+      if (result.kind === 'upgraded') {
+        const client = await this.#waitForSettings(result)
+        if (client !== undefined) return this.#activate(client)
       }
-      const isFinal = dialled.kind === 'refused' && (dialled.status ?? 500) < 500
-      this.#httpUntilMs = this.#clock.monotonicMs() + (isFinal ? REFUSED_MS : UNREADY_MS)
+      const isFinal = result.kind === 'rejected' && (result.status ?? 500) < 500
+      this.#httpUntilMs = this.#clock.monotonicMs() + (isFinal ? REJECTED_RETRY_MS : UNAVAILABLE_RETRY_MS)
       return 'http'
     } finally {
       this.#opening = undefined
     }
   }
 
-  /** The session, once the callee has said what it takes; `undefined` if it did not. */
-  #begin({ socket, head }: Agreed): Promise<Calling | undefined> {
+  /**
+   * Resolves to the connection once the server's settings arrive, or to `undefined` if they do not.
+   */
+  #waitForSettings({ socket, head }: Upgraded): Promise<ClientConnection | undefined> {
     return new Promise((resolve) => {
-      const ready = (): void => {
+      const onReady = (): void => {
         cancel()
-        resolve(session)
+        resolve(client)
       }
-      const closing = (): void => {
+      const onClosing = (): void => {
         cancel()
-        if (this.#session === session) this.#session = undefined
+        if (this.#client === client) this.#client = undefined
         resolve(undefined)
       }
-      const wire = wireOver(socket)
-      const session = new Calling(this.#origin, { ready, closing }, wire, surroundings)
-      const cancel = surroundings.timers.after(SETTINGS_MS_MAX, () =>
-        session.link.fail('no settings came'),
+      const transport = createSocketTransport(socket)
+      const client = new ClientConnection(this.#origin, { onReady, onClosing }, transport, nodeEnvironment)
+      const cancel = nodeEnvironment.timers.after(SETTINGS_MS_MAX, () =>
+        client.connection.fail('timed out waiting for SETTINGS'),
       )
-      join(socket, session.link, {
+      attachSocket(socket, client.connection, {
         head,
         idleMs: IDLE_MS_MAX,
-        onIdle: () => session.retireIfIdle(),
+        onIdle: () => client.retireIfIdle(),
       })
     })
   }
 
-  #use(session: Calling): Calling {
-    const former = this.#session
-    this.#session = session
-    former?.retire()
-    if (this.#isClosed) session.retire()
-    // Spread over a fifth, or all callers of an instance would come back at once.
+  #activate(client: ClientConnection): ClientConnection {
+    const previous = this.#client
+    this.#client = client
+    previous?.retire()
+    if (this.#isClosed) client.retire()
+    // Jitter of 20% keeps the clients of an instance from reconnecting at the same time.
     const ageMs = AGE_MS_MAX * (0.8 + 0.2 * nodeRandom.float())
     this.#retireAtMs = this.#clock.monotonicMs() + ageMs
-    return session
+    return client
   }
 
-  /** Agrees on the next session, while this one still carries. */
+  /** Opens the next connection while the current one still carries calls. */
   #replace(): void {
-    this.#retireAtMs += UNREADY_MS
-    void this.#agree()
+    this.#retireAtMs += UNAVAILABLE_RETRY_MS
+    void this.#connect()
   }
 }
 
-/** The result of `agreeing`, unless its caller leaves before. @throws HF_CALL_NOT_SENT */
-function unlessAborted<T>(agreeing: Promise<T>, abort: Abort): Promise<T> {
+/** Waits for `pending` unless the call is aborted first. @throws HF_CALL_NOT_SENT */
+function unlessAborted<T>(pending: Promise<T>, abort: Abort): Promise<T> {
   return new Promise((resolve, reject) => {
-    const left = {
-      handleEvent: () => reject(notSent('the caller gave up before', abort.reason)),
+    const listener = {
+      handleEvent: () => reject(notSentError('the call was canceled before it was sent', abort.reason)),
     }
-    abort.addEventListener('abort', left, { once: true })
-    agreeing.then(resolve, reject).finally(() => abort.removeEventListener('abort', left))
+    abort.addEventListener('abort', listener, { once: true })
+    pending.then(resolve, reject).finally(() => abort.removeEventListener('abort', listener))
   })
 }
 
-function notSent(detail: string, cause: unknown): HoldfastError {
+function notSentError(detail: string, cause: unknown): HoldfastError {
   return new HoldfastError('HF_CALL_NOT_SENT', { detail, cause })
 }

@@ -1,89 +1,92 @@
 /**
- * The caller's end of a session: calls out, answers in.
+ * The client side of a mux connection, which sends requests and receives responses.
  *
  * Invariants:
- *   C1. A call ends once: with its answer, as not sent, or as lost. It is not sent only if no byte of its
- *       request was given to the connection, or the callee promised not to execute it.
- *   C2. A call that is given up is taken back if it was not sent; else the callee is told.
- *   C3. At most as many calls are open as the callee takes; more are refused, not queued.
- *   C4. Answers that are not complete hold at most `ANSWERS_BYTES_MAX`, each at most what its caller said.
+ *   C1. A call completes exactly once: with a response, as not sent, or as lost. It counts as not
+ *       sent only if no byte of the request reached the transport, or if the server guaranteed that
+ *       it will not execute it.
+ *   C2. A canceled call is retracted if it has not been sent. Otherwise the server receives
+ *       RST_STREAM.
+ *   C3. Open calls never exceed the server's stream limit. Further calls are rejected, not queued.
+ *   C4. Incomplete responses use at most `RESPONSE_BYTES_TOTAL_MAX` in total, and each is bounded
+ *       by its request's limit.
  */
 import { type Code, HoldfastError } from '../../errors/index.ts'
 import type { Abort, OutgoingRequest, WireResponse } from '../../world/index.ts'
-import { cancelReason, frame, HEAD_BYTES_MAX, NUMBER_MAX, refuse, type Settings } from './frame.ts'
+import { resetCode, frame, HEAD_BYTES_MAX, UINT31_MAX, throwProtocolError, type Settings } from './frame.ts'
 import type { Frame } from './frame-reader.ts'
-import { type AnswerHead, decodeAnswerHead, encodeRequestHead } from './header-codec.ts'
-import { Intake } from './receive-window.ts'
-import { type End, Link, type Surroundings, type Wire, WAITING_BYTES_MAX } from './connection.ts'
-import { gather } from './body-buffer.ts'
-import { Streams } from './stream-table.ts'
+import { type ResponseHead, decodeResponseHead, encodeRequestHead } from './header-codec.ts'
+import { ReceiveWindow } from './receive-window.ts'
+import { type ConnectionHandler, Connection, type Environment, type Transport, BUFFERED_BYTES_MAX } from './connection.ts'
+import { appendChunk } from './body-buffer.ts'
+import { StreamTable } from './stream-table.ts'
 
-/** What a caller takes: it says it in its first frame. */
-const own: Settings = { streamsMax: 1, streamWindow: 262_144, sessionWindow: 4_194_304 }
+/** The limits that the client advertises in its SETTINGS frame. */
+const LOCAL_SETTINGS: Settings = { streamsMax: 1, streamWindow: 262_144, connectionWindow: 4_194_304 }
 
-/** Answers that have begun and not ended, in bytes. */
-const ANSWERS_BYTES_MAX = 67_108_864
+/** The maximum total size of partially received responses. */
+const RESPONSE_BYTES_TOTAL_MAX = 67_108_864
 
-/** Requests that wait for the connection: over it, calls are refused, in bytes. */
-const UNSENT_BYTES_MAX = 8 * WAITING_BYTES_MAX
+/** New calls are rejected while the write buffer exceeds this size. */
+const WRITE_BUFFER_BYTES_MAX = 8 * BUFFERED_BYTES_MAX
 
-/** What becomes of a session, for whoever keeps it. */
-export interface CallingEvents {
-  /** The callee has said what it takes: calls may be sent. */
-  ready(): void
-  /** No further call can be sent. Open ones go on unless the connection is gone. */
-  closing(): void
+/** The lifecycle callbacks of a client connection. */
+export interface ClientConnectionEvents {
+  /** Called when the server's settings have arrived and calls can be sent. */
+  onReady(): void
+  /** Called when no more calls can be sent. Open calls continue unless the connection was lost. */
+  onClosing(): void
 }
 
-/** A session to one callee. */
-export class Calling implements End {
-  readonly link: Link
+/** Sends calls to one server over one mux connection. */
+export class ClientConnection implements ConnectionHandler {
+  readonly connection: Connection
   readonly #name: string
-  readonly #events: CallingEvents
-  readonly #calls = new Streams<Call>()
+  readonly #events: ClientConnectionEvents
+  readonly #calls = new StreamTable<Call>()
   #streamsMax = 0
   #lastStream = 0
-  #answersBytes = 0
+  #responseBytes = 0
   #isClosing = false
 
-  constructor(name: string, events: CallingEvents, wire: Wire, surroundings: Surroundings) {
+  constructor(name: string, events: ClientConnectionEvents, transport: Transport, environment: Environment) {
     this.#name = name
     this.#events = events
-    this.link = new Link(own, this, wire, surroundings)
+    this.connection = new Connection(LOCAL_SETTINGS, this, transport, environment)
   }
 
-  /** True while a call can be sent. */
+  /** True while the connection accepts new calls. */
   get isOpen(): boolean {
-    return !this.#isClosing && this.#streamsMax > 0 && this.#lastStream < NUMBER_MAX
+    return !this.#isClosing && this.#streamsMax > 0 && this.#lastStream < UINT31_MAX
   }
 
-  /** Sends a request and reads the whole answer. @throws HF_CALL_NOT_SENT, HF_CALL_LOST */
+  /** Sends a request and reads the whole response. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   send(request: OutgoingRequest): Promise<WireResponse> {
     return new Promise((resolve, reject) => {
       const abort = request.abort ?? request.signal
-      if (abort.aborted) return reject(notSent('the caller gave up before', abort.reason))
-      const refusal = this.#refusal()
-      const head = refusal === undefined ? encodeRequestHead(request) : ''
-      if (refusal !== undefined) return reject(notSent(refusal, undefined))
+      if (abort.aborted) return reject(notSentError('the call was canceled before it was sent', abort.reason))
+      const rejection = this.#findRejectionReason()
+      const head = rejection === undefined ? encodeRequestHead(request) : ''
+      if (rejection !== undefined) return reject(notSentError(rejection, undefined))
       if (head === undefined || head.length > HEAD_BYTES_MAX) {
-        return reject(notSent(`${this.#name}: ${badHead(head)}`, undefined))
+        return reject(notSentError(`${this.#name}: ${describeInvalidHead(head)}`, undefined))
       }
       const call = new Call(this, { stream: this.#lastStream + 1, request, resolve, reject })
       this.#lastStream = call.stream
       this.#calls.add(call)
       this.#write(call, head)
       abort.addEventListener('abort', call, { once: true })
-      if (this.#calls.size === 1) this.link.awaits()
+      if (this.#calls.size === 1) this.connection.updateKeepalive()
     })
   }
 
-  /** Sends no more calls; ends when the open ones have. */
+  /** Stops accepting calls and closes the connection when the open ones have finished. */
   retire(): void {
-    this.#close()
-    if (this.#calls.size === 0) this.link.close('it was retired')
+    this.#startClosing()
+    if (this.#calls.size === 0) this.connection.close('the connection was retired')
   }
 
-  /** Ends it if nothing is under way. */
+  /** Closes the connection if no call is in flight. */
   retireIfIdle(): void {
     if (this.#calls.size === 0) this.retire()
   }
@@ -92,202 +95,206 @@ export class Calling implements End {
     return this.#calls.size > 0
   }
 
-  settled({ streamsMax }: Settings): void {
+  onSettings({ streamsMax }: Settings): void {
     this.#streamsMax = streamsMax
-    this.#events.ready()
+    this.#events.onReady()
   }
 
-  /** The callee will not look at the streams behind the last: it promises that nothing happened. */
-  left(lastStream: number, reason: string): void {
-    this.#close()
+  /**
+   * Fails the streams after `lastStream` as not sent, because GOAWAY guarantees that they were not
+   * processed.
+   */
+  onGoaway(lastStream: number, reason: string): void {
+    this.#startClosing()
     for (const call of this.#calls.all()) {
-      if (call.stream > lastStream) this.#fail(call, 'HF_CALL_NOT_SENT', `it leaves: ${reason}`)
+      if (call.stream > lastStream) this.#fail(call, 'HF_CALL_NOT_SENT', `received GOAWAY: ${reason}`)
     }
     this.#closeIfDone()
   }
 
-  ended(reason: string): void {
-    this.#close()
+  onClose(reason: string): void {
+    this.#startClosing()
     for (const call of this.#calls.all()) {
-      const isUnsent = this.link.writer.retract(call.place)
-      this.#fail(call, isUnsent ? 'HF_CALL_NOT_SENT' : 'HF_CALL_LOST', reason)
+      const wasRetracted = this.connection.writer.retract(call.position)
+      this.#fail(call, wasRetracted ? 'HF_CALL_NOT_SENT' : 'HF_CONNECTION_LOST', reason)
     }
   }
 
-  flushed(): void {}
+  onFlush(): void {}
 
-  take(found: Frame): void {
-    const { type, stream, from, to } = found
+  onFrame(incoming: Frame): void {
+    const { type, stream, from, to } = incoming
     const isEnd = (type & frame.end) !== 0
-    if (stream === 0 || stream > this.#lastStream) refuse(`stream ${stream} was never opened`)
+    if (stream === 0 || stream > this.#lastStream) throwProtocolError(`stream ${stream} was never opened`)
     const call = this.#calls.get(stream)
     switch (type & ~frame.end) {
       case frame.response:
-        return this.#answer(found, call, isEnd)
+        return this.#onResponse(incoming, call, isEnd)
       case frame.data:
-        this.link.intake.received(to - from)
-        this.link.intake.wanted(to - from)
-        if (call !== undefined) this.#more(call, found, from, isEnd)
+        this.connection.receiveWindow.receive(to - from)
+        this.connection.receiveWindow.consume(to - from)
+        if (call !== undefined) this.#appendBody(call, incoming, from, isEnd)
         return
       case frame.rstStream:
-        if (call !== undefined) this.#cancelled(call, found.bytes[from])
+        if (call !== undefined) this.#onReset(call, incoming.bytes[from])
         return
       default:
-        refuse(`a callee sends no frame of type ${type}`)
+        throwProtocolError(`unexpected frame type ${type} from a server`)
     }
   }
 
-  /** The caller's signal aborted. */
-  giveUp(call: Call): void {
-    const { writer, bodies } = this.link
+  /** Cancels a call whose signal has aborted. */
+  cancel(call: Call): void {
+    const { writer, sendWindow } = this.connection
     const { reason: cause } = call.abort
     const reason = cause instanceof Error ? cause.message : String(cause)
-    bodies.stop(call.stream)
-    if (writer.retract(call.place)) {
-      bodies.retract(call.firstBytes)
+    sendWindow.stop(call.stream)
+    if (writer.retract(call.position)) {
+      sendWindow.refund(call.firstChunkBytes)
       this.#fail(call, 'HF_CALL_NOT_SENT', reason, cause)
       return
     }
-    this.link.cancel(call.stream, cancelReason.cancel)
-    // Who has said nothing at all since this was sent may be gone: the others should not wait as long.
-    if (call.receipts === this.link.receipts) this.link.ping()
-    this.#fail(call, 'HF_CALL_LOST', reason, cause)
+    this.connection.resetStream(call.stream, resetCode.cancel)
+    // A server that has been silent since this call was sent may be dead. Ping it now so that other
+    // calls fail sooner.
+    if (call.receiveCount === this.connection.receiveCount) this.connection.ping()
+    this.#fail(call, 'HF_CONNECTION_LOST', reason, cause)
   }
 
-  #refusal(): string | undefined {
-    if (!this.isOpen) return `${this.#name}: the session is closing`
+  #findRejectionReason(): string | undefined {
+    if (!this.isOpen) return `${this.#name}: the mux connection is closing`
     if (this.#calls.size >= this.#streamsMax) {
-      return `${this.#name} has ${this.#calls.size} calls open, which is the limit`
+      return `${this.#name} has reached its limit of ${this.#calls.size} concurrent calls`
     }
-    if (this.link.writer.waitingBytes > UNSENT_BYTES_MAX) {
-      return `${this.#name} does not read: ${UNSENT_BYTES_MAX} bytes wait, which is the limit`
+    if (this.connection.writer.bufferedBytes > WRITE_BUFFER_BYTES_MAX) {
+      return `${this.#name} is not reading: the write buffer exceeds its limit of ${WRITE_BUFFER_BYTES_MAX} bytes`
     }
     return undefined
   }
 
-  /** The request with as much of its body as may go at once. */
+  /** Writes the REQUEST frame with as much of the body as flow control allows. */
   #write(call: Call, head: string): void {
-    const { writer, bodies } = this.link
+    const { writer, sendWindow } = this.connection
     const { body } = call.request
-    const bytes = body === undefined ? 0 : bodies.first(body)
-    const isWhole = body === undefined || bytes === body.length
-    call.place = writer.place
-    call.firstBytes = bytes
-    call.receipts = this.link.receipts
-    const type = isWhole ? frame.request | frame.end : frame.request
+    const bytes = body === undefined ? 0 : sendWindow.reserveFirstChunk(body)
+    const isComplete = body === undefined || bytes === body.length
+    call.position = writer.position
+    call.firstChunkBytes = bytes
+    call.receiveCount = this.connection.receiveCount
+    const type = isComplete ? frame.request | frame.end : frame.request
     const at = writer.begin(type, call.stream, 2 + head.length + bytes)
     const { slab } = writer
     slab.writeUInt16BE(head.length, at)
     slab.write(head, at + 2, 'latin1')
     if (body === undefined) return
-    slab.set(isWhole ? body : body.subarray(0, bytes), at + 2 + head.length)
-    if (!isWhole) bodies.rest({ stream: call.stream, place: call.place, body, sentBytes: bytes })
+    slab.set(isComplete ? body : body.subarray(0, bytes), at + 2 + head.length)
+    if (!isComplete) sendWindow.enqueue({ stream: call.stream, position: call.position, body, sentBytes: bytes })
   }
 
-  #answer(found: Frame, call: Call | undefined, isEnd: boolean): void {
-    const { bytes, from, to } = found
+  #onResponse(incoming: Frame, call: Call | undefined, isEnd: boolean): void {
+    const { bytes, from, to } = incoming
     const bodyAt = from + 2 + (to - from < 2 ? HEAD_BYTES_MAX : bytes.readUInt16BE(from))
-    if (bodyAt > to) refuse('the head of an answer is longer than its frame')
-    this.link.intake.received(to - bodyAt)
-    this.link.intake.wanted(to - bodyAt)
+    if (bodyAt > to) throwProtocolError('response head is longer than its frame')
+    this.connection.receiveWindow.receive(to - bodyAt)
+    this.connection.receiveWindow.consume(to - bodyAt)
     if (call === undefined) return
-    if (call.head !== undefined) refuse(`stream ${call.stream} was answered twice`)
-    call.head = decodeAnswerHead(bytes.toString('latin1', from + 2, bodyAt))
-    this.#more(call, found, bodyAt, isEnd)
+    if (call.head !== undefined) throwProtocolError(`stream ${call.stream} received a response twice`)
+    call.head = decodeResponseHead(bytes.toString('latin1', from + 2, bodyAt))
+    this.#appendBody(call, incoming, bodyAt, isEnd)
   }
 
-  /** A piece of an answer's body. */
-  #more(call: Call, { bytes, to }: Frame, from: number, isEnd: boolean): void {
+  /** Appends a chunk of a response body. */
+  #appendBody(call: Call, { bytes, to }: Frame, from: number, isEnd: boolean): void {
     const { head, request } = call
-    if (head === undefined) refuse(`stream ${call.stream} has a body without a head`)
+    if (head === undefined) throwProtocolError(`stream ${call.stream} received a body without a head`)
     const chunk = bytes.subarray(from, to)
-    if (call.length + chunk.length > request.answerBytesMax) {
-      return this.#drop(call, `the answer is over the limit of ${request.answerBytesMax} bytes`)
+    if (call.length + chunk.length > request.responseBytesMax) {
+      return this.#drop(call, `the response exceeds the limit of ${request.responseBytesMax} bytes`)
     }
-    if (isEnd && call.chunks === undefined) return this.#done(call, { ...head, body: chunk })
+    if (isEnd && call.chunks === undefined) return this.#complete(call, { ...head, body: chunk })
     call.chunks ??= {
       list: [],
-      intake: new Intake(own.streamWindow, (more) => this.#grant(call, more)),
+      receiveWindow: new ReceiveWindow(LOCAL_SETTINGS.streamWindow, (credit) => this.#grant(call, credit)),
     }
-    gather(call.chunks.list, chunk)
+    appendChunk(call.chunks.list, chunk)
     call.length += chunk.length
-    this.#answersBytes += chunk.length
+    this.#responseBytes += chunk.length
     if (isEnd) {
-      return this.#done(call, { ...head, body: Buffer.concat(call.chunks.list, call.length) })
+      return this.#complete(call, { ...head, body: Buffer.concat(call.chunks.list, call.length) })
     }
-    if (this.#answersBytes > ANSWERS_BYTES_MAX) {
-      return this.#drop(call, `all answers together are over ${ANSWERS_BYTES_MAX} bytes`)
+    if (this.#responseBytes > RESPONSE_BYTES_TOTAL_MAX) {
+      return this.#drop(call, `buffered responses exceed the total limit of ${RESPONSE_BYTES_TOTAL_MAX} bytes`)
     }
-    call.chunks.intake.received(chunk.length)
-    call.chunks.intake.wanted(chunk.length)
+    call.chunks.receiveWindow.receive(chunk.length)
+    call.chunks.receiveWindow.consume(chunk.length)
   }
 
   #grant(call: Call, bytes: number): void {
-    this.link.grant(call.stream, bytes)
+    this.connection.sendWindowUpdate(call.stream, bytes)
   }
 
-  #cancelled(call: Call, reason: number | undefined): void {
-    if (reason === cancelReason.refusedStream) {
-      return this.#fail(call, 'HF_CALL_NOT_SENT', 'it refused the call, and has not executed it')
+  #onReset(call: Call, reason: number | undefined): void {
+    if (reason === resetCode.refusedStream) {
+      return this.#fail(call, 'HF_CALL_NOT_SENT', 'the server rejected the call without executing it')
     }
-    this.#fail(call, 'HF_CALL_LOST', 'it broke the answer off')
+    this.#fail(call, 'HF_CONNECTION_LOST', 'the server reset the stream')
   }
 
   #drop(call: Call, reason: string): void {
-    this.link.cancel(call.stream, cancelReason.cancel)
-    this.#fail(call, 'HF_CALL_LOST', reason)
+    this.connection.resetStream(call.stream, resetCode.cancel)
+    this.#fail(call, 'HF_CONNECTION_LOST', reason)
   }
 
-  #done(call: Call, answer: WireResponse): void {
-    this.#forget(call)
-    call.resolve(answer)
+  #complete(call: Call, response: WireResponse): void {
+    this.#remove(call)
+    call.resolve(response)
     this.#closeIfDone()
   }
 
   #fail(call: Call, code: Code, reason: string, cause?: unknown): void {
-    this.#forget(call)
+    this.#remove(call)
     call.reject(new HoldfastError(code, { detail: `${this.#name}: ${reason}`, cause }))
     this.#closeIfDone()
   }
 
-  #forget(call: Call): void {
+  #remove(call: Call): void {
     this.#calls.remove(call)
-    this.#answersBytes -= call.length
+    this.#responseBytes -= call.length
     call.abort.removeEventListener('abort', call)
-    this.link.bodies.stop(call.stream)
-    if (this.#calls.size === 0) this.link.awaits()
+    this.connection.sendWindow.stop(call.stream)
+    if (this.#calls.size === 0) this.connection.updateKeepalive()
   }
 
-  #close(): void {
+  #startClosing(): void {
     if (this.#isClosing) return
     this.#isClosing = true
-    this.#events.closing()
+    this.#events.onClosing()
   }
 
   #closeIfDone(): void {
-    if (this.#isClosing && this.#calls.size === 0) this.link.close('its last call has ended')
+    if (this.#isClosing && this.#calls.size === 0) this.connection.close('the last call has finished')
   }
 }
 
-/** One call under way. It listens to its own abort, which costs no closure. */
+/** An in-flight call. It acts as its own abort listener, which avoids allocating a closure. */
 class Call {
   readonly stream: number
   readonly request: OutgoingRequest
-  readonly resolve: (answer: WireResponse) => void
+  readonly resolve: (response: WireResponse) => void
   readonly reject: (error: HoldfastError) => void
-  readonly #owner: Calling
-  /** Where its request was written, and how much of its body stands there. */
-  place = 0
-  firstBytes = 0
-  /** The link's receipts when it was written. */
-  receipts = 0
-  head: AnswerHead | undefined
-  chunks: { readonly list: Buffer[]; readonly intake: Intake } | undefined
-  /** Bytes in the chunks. */
+  readonly #owner: ClientConnection
+  /** The position of the REQUEST frame, and the number of body bytes in that frame. */
+  position = 0
+  firstChunkBytes = 0
+  /** The connection's `receiveCount` when the request was written. */
+  receiveCount = 0
+  head: ResponseHead | undefined
+  chunks: { readonly list: Buffer[]; readonly receiveWindow: ReceiveWindow } | undefined
+  /** The total size of the buffered chunks, in bytes. */
   length = 0
 
   constructor(
-    owner: Calling,
+    owner: ClientConnection,
     { stream, request, resolve, reject }: Pick<Call, 'stream' | 'request' | 'resolve' | 'reject'>,
   ) {
     this.#owner = owner
@@ -302,16 +309,16 @@ class Call {
   }
 
   handleEvent(): void {
-    this.#owner.giveUp(this)
+    this.#owner.cancel(this)
   }
 }
 
-function badHead(head: string | undefined): string {
+function describeInvalidHead(head: string | undefined): string {
   return head === undefined
-    ? 'a header holds what no header may hold'
-    : `the headers are ${head.length} bytes, the limit is ${HEAD_BYTES_MAX}`
+    ? 'a header contains invalid characters'
+    : `the headers are ${head.length} bytes, but the limit is ${HEAD_BYTES_MAX}`
 }
 
-function notSent(detail: string, cause: unknown): HoldfastError {
+function notSentError(detail: string, cause: unknown): HoldfastError {
   return new HoldfastError('HF_CALL_NOT_SENT', { detail, cause })
 }

@@ -1,37 +1,37 @@
 /**
- * Sends requests over sessions: one to each origin.
+ * The mux client, which keeps one mux connection per origin.
  */
 import { HoldfastError } from '../../errors/index.ts'
 import { nodeClock, type OutgoingRequest, type WireResponse } from '../../world/index.ts'
-import { Origins } from '../http/origin-pools.ts'
+import { OriginPools } from '../http/origin-pools.ts'
 import { Channel } from './channel.ts'
 
-/** How calls go where there is no session. */
+/** Sends a request when no mux connection is available. */
 type SendOverHttp = (origin: string, request: OutgoingRequest) => Promise<WireResponse>
 
-/** The sessions of one process, as a caller. */
-export class SessionClient {
-  readonly #channels: Origins<Channel>
+/** Holds the outgoing mux connections of a process. */
+export class MuxClient {
+  readonly #channels: OriginPools<Channel>
 
-  constructor(overHttp: SendOverHttp) {
-    this.#channels = new Origins(
+  constructor(sendOverHttp: SendOverHttp) {
+    this.#channels = new OriginPools(
       (origin) =>
         new Channel(origin, {
-          overHttp: (request) => overHttp(origin, request),
+          sendOverHttp: (request) => sendOverHttp(origin, request),
           clock: nodeClock,
         }),
     )
   }
 
-  /** @throws HF_CALL_NOT_SENT, HF_CALL_LOST */
+  /** Sends a request and reads the whole response. @throws HF_CALL_NOT_SENT, HF_CONNECTION_LOST */
   send(origin: string, request: OutgoingRequest): Promise<WireResponse> {
-    const channel = this.#channels.to(origin)
+    const channel = this.#channels.get(origin)
     return typeof channel === 'string'
       ? Promise.reject(new HoldfastError('HF_CALL_NOT_SENT', { detail: channel }))
       : channel.send(request)
   }
 
-  /** Ends all sessions, and with them all their calls. */
+  /** Closes all connections and fails their calls. */
   close(): void {
     void this.#channels.close()
   }

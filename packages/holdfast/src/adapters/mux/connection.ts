@@ -1,314 +1,326 @@
 /**
- * One connection as both ends of a session see it: frames in and out, silence, faults and the end.
+ * The part of a mux connection that the client and server share: framing, keepalive, protocol
+ * errors and shutdown.
  *
- * The two ends differ in what a stream is to them (`calling.ts`, `answering.ts`); what they share is
- * here. Nothing here opens a socket: bytes come in by `receive`, go out through a `Wire`, and time is
- * asked of the clock that is given.
+ * Stream handling differs by side and lives in `client-connection.ts` and `server-connection.ts`.
+ * This module performs no I/O itself. Bytes arrive through `receive` and leave through a
+ * `Transport`, and the clock is injected.
  *
- * Intuition: a connection whose other end is gone looks exactly like one on which nobody speaks. So who
- * waits for something and hears nothing asks, and who then hears nothing hangs up.
+ * A dead peer is indistinguishable from a quiet one. A side that is waiting and receives nothing
+ * therefore sends a PING, and closes the connection if it still receives nothing.
  *
  * Invariants:
- *   L1. While something is awaited, silence ends the session within `SILENCE_MS_MAX + PONG_MS_MAX`
- *       and one look.
- *   L2. A fault is told to the other end before the connection ends, and `End.ended` runs once.
- *   L3. While nothing is awaited, no timer runs.
+ *   L1. While the connection is busy, a silent peer is disconnected within `SILENCE_MS_MAX +
+ *       PONG_MS_MAX` plus one check interval.
+ *   L2. A protocol error is reported to the peer before the connection closes, and
+ *       `ConnectionHandler.onClose` runs once.
+ *   L3. No timer runs while the connection is idle.
  */
 import type { Clock, Timers } from '../../world/index.ts'
-import { Bodies } from './send-window.ts'
-import { frame, leaveReason, refuse, SessionFault, type Settings, SETTINGS_BYTES } from './frame.ts'
+import { SendWindow } from './send-window.ts'
+import { frame, goawayCode, throwProtocolError, ProtocolError, type Settings, SETTINGS_BYTES } from './frame.ts'
 import { type Frame, FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
-import { Intake } from './receive-window.ts'
+import { ReceiveWindow } from './receive-window.ts'
 
-/** What a session needs of a connection. */
-export interface Wire {
-  /** `false` asks to wait for `drained`. */
+/** The byte transport underneath a mux connection. */
+export interface Transport {
+  /** A result of `false` means that the caller must wait for `onDrain`. */
   write(bytes: Buffer): boolean
-  /** Ends it when all that was written has left. */
+  /** Closes the transport after all written bytes have been sent. */
   end(): void
-  /** Ends it now. */
+  /** Closes the transport immediately. */
   destroy(): void
   pause(): void
   resume(): void
-  /** Whether the process shall stay alive for it. */
-  hold(isHeld: boolean): void
+  /** Sets whether the transport keeps the process alive. */
+  setReferenced(isReferenced: boolean): void
 }
 
-/** Where a session lives. */
-export interface Surroundings {
+/** The clock and scheduling functions that a mux connection uses. */
+export interface Environment {
   readonly clock: Clock
   readonly timers: Timers
-  /** Runs something when this turn of the event loop has nothing else to do. */
-  readonly atEndOfTurn: (run: () => void) => void
-  /** Runs something when all that is settled now was followed, if need be in this turn. */
+  /** Runs a callback at the end of the current event-loop iteration. */
+  readonly atEndOfTick: (run: () => void) => void
+  /**
+   * Runs a callback after pending promise reactions have run, possibly within the current
+   * iteration.
+   */
   readonly afterPromises: (run: () => void) => void
 }
 
-/** One end of a session, above its link. */
-export interface End {
-  /** A frame of a stream. @throws SessionFault */
-  take(frame: Frame): void
-  /** The other end has said what it takes. */
-  settled(settings: Settings): void
-  /** The other end takes no stream behind this one. */
-  left(lastStream: number, reason: string): void
-  /** True while something is awaited. */
+/** The client-specific or server-specific logic on top of a `Connection`. */
+export interface ConnectionHandler {
+  /** Handles a stream-level frame. @throws ProtocolError */
+  onFrame(frame: Frame): void
+  /** Called when the peer's SETTINGS frame arrives. */
+  onSettings(settings: Settings): void
+  /** Called on GOAWAY. The peer will not process any stream after `lastStream`. */
+  onGoaway(lastStream: number, reason: string): void
+  /** Returns true while any stream is in flight. */
   isBusy(): boolean
-  /** What waited was given to the connection, as far as it takes it. */
-  flushed(): void
-  /** The connection is gone. `reason` says why, for people. */
-  ended(reason: string): void
+  /** Called after buffered frames were passed to the transport, as far as backpressure allows. */
+  onFlush(): void
+  /** Called when the connection has closed, with a human-readable reason. */
+  onClose(reason: string): void
 }
 
-/** Nothing was heard for so long, in ms: ask. */
+/** How long the peer may be silent before it is pinged. */
 const SILENCE_MS_MAX = 10_000
-/** Nothing was heard after that for so long, in ms: hang up. */
+/** How long the peer may be silent after a PING before the connection is closed. */
 const PONG_MS_MAX = 5_000
-/** A frame that takes longer, in ms, is a sender who wants to be waited for. */
+/** How long a single frame may take to arrive. This protects against deliberately slow senders. */
 const FRAME_MS_MAX = 30_000
-/** How often silence is looked for, in ms. */
-const LOOK_MS = 1_000
-/** Bytes that wait for the connection: over it no body is sent, and nothing new is begun. */
-export const WAITING_BYTES_MAX = 1_048_576
-/** Who lets us wait with so many bytes does not read at all. */
-const UNREAD_BYTES_MAX = 16 * WAITING_BYTES_MAX
+/** How often the timeouts above are checked. */
+const CHECK_INTERVAL_MS = 1_000
+/**
+ * The high-water mark of the write buffer. Above it, no body data is sent and no new work starts.
+ */
+export const BUFFERED_BYTES_MAX = 1_048_576
+/** A write buffer of this size means that the peer is not reading at all. */
+const UNREAD_BYTES_MAX = 16 * BUFFERED_BYTES_MAX
 
 /**
- * So many frames are read before what they brought about leaves. Whoever reads all of a long chunk answers
- * all of it at once, and then both ends work in turns: each waits while the other one computes. Fewer, and
- * each write wakes the other end for too little.
+ * The number of frames to process before flushing their output. If a large chunk were processed in
+ * one pass, all its responses would leave together, and each side would sit idle while the other
+ * computes. With a smaller batch, each write would wake the peer for too little work.
  */
-const FRAMES_AT_ONCE = 16
+const FRAMES_PER_BATCH = 16
 
-/** One connection. */
-export class Link {
+/** One mux connection, on either the client or the server side. */
+export class Connection {
   readonly writer: FrameWriter
-  readonly bodies: Bodies
-  readonly intake: Intake
-  readonly #wire: Wire
-  readonly #end: End
-  readonly #at: Surroundings
-  readonly #reader = new FrameReader((each) => this.#take(each))
-  #isSettled = false
-  #isOver = false
-  #isHeld = true
-  /** How often something was heard. */
-  #receipts = 0
-  #heardMs: number
-  #pingedMs: number | undefined
-  #frameSinceMs: number | undefined
-  #cancelLook: (() => void) | undefined
-  /** The end of the chunk that came last, which was not read yet. */
+  readonly sendWindow: SendWindow
+  readonly receiveWindow: ReceiveWindow
+  readonly #transport: Transport
+  readonly #handler: ConnectionHandler
+  readonly #environment: Environment
+  readonly #reader = new FrameReader((each) => this.#onFrame(each))
+  #hasSettings = false
+  #isClosed = false
+  #isReferenced = true
+  /** The number of chunks received. */
+  #receiveCount = 0
+  #lastReceivedMs: number
+  #pingSentMs: number | undefined
+  #frameStartedMs: number | undefined
+  #cancelCheck: (() => void) | undefined
+  /** The part of the most recent chunk that has not been parsed yet. */
   #unread: Buffer | undefined
 
-  constructor(own: Settings, end: End, wire: Wire, surroundings: Surroundings) {
-    this.#wire = wire
-    this.#end = end
-    this.#at = surroundings
-    this.#heardMs = surroundings.clock.monotonicMs()
-    const atEndOfTurn = (run: () => void): void =>
-      surroundings.atEndOfTurn(() => {
+  constructor(localSettings: Settings, handler: ConnectionHandler, transport: Transport, environment: Environment) {
+    this.#transport = transport
+    this.#handler = handler
+    this.#environment = environment
+    this.#lastReceivedMs = environment.clock.monotonicMs()
+    const atEndOfTick = (run: () => void): void =>
+      environment.atEndOfTick(() => {
         run()
-        this.bodies.pump()
-        if (!this.#isOver) this.#end.flushed()
+        this.sendWindow.pump()
+        if (!this.#isClosed) this.#handler.onFlush()
       })
-    this.writer = new FrameWriter((bytes) => wire.write(bytes), atEndOfTurn)
-    this.bodies = new Bodies(this.writer, WAITING_BYTES_MAX)
-    this.intake = new Intake(own.sessionWindow, (bytes) => this.grant(0, bytes))
+    this.writer = new FrameWriter((bytes) => transport.write(bytes), atEndOfTick)
+    this.sendWindow = new SendWindow(this.writer, BUFFERED_BYTES_MAX)
+    this.receiveWindow = new ReceiveWindow(localSettings.connectionWindow, (bytes) => this.sendWindowUpdate(0, bytes))
     const at = this.writer.begin(frame.settings, 0, SETTINGS_BYTES)
-    this.writer.slab.writeUInt32BE(own.streamsMax, at)
-    this.writer.slab.writeUInt32BE(own.streamWindow, at + 4)
-    this.writer.slab.writeUInt32BE(own.sessionWindow, at + 8)
+    this.writer.slab.writeUInt32BE(localSettings.streamsMax, at)
+    this.writer.slab.writeUInt32BE(localSettings.streamWindow, at + 4)
+    this.writer.slab.writeUInt32BE(localSettings.connectionWindow, at + 8)
   }
 
-  /** True once nothing more comes or goes. */
-  get isOver(): boolean {
-    return this.#isOver
+  /** True once the connection has closed. */
+  get isClosed(): boolean {
+    return this.#isClosed
   }
 
-  /** A number that changes whenever something is heard. */
-  get receipts(): number {
-    return this.#receipts
+  /** A counter that increases whenever bytes arrive. */
+  get receiveCount(): number {
+    return this.#receiveCount
   }
 
-  /** Bytes came. */
+  /** Processes bytes received from the transport. */
   receive(chunk: Buffer): void {
-    if (this.#isOver) return
-    this.#receipts += 1
-    this.#heardMs = this.#at.clock.monotonicMs()
-    this.#pingedMs = undefined
-    this.#readUnread(Infinity)
+    if (this.#isClosed) return
+    this.#receiveCount += 1
+    this.#lastReceivedMs = this.#environment.clock.monotonicMs()
+    this.#pingSentMs = undefined
+    this.#readBatch(Infinity)
     this.#unread = chunk
-    this.#readUnread(FRAMES_AT_ONCE)
+    this.#readBatch(FRAMES_PER_BATCH)
   }
 
-  /** Reads on in what came; what then remains is read when this was followed. */
-  #readUnread(framesMax: number): void {
+  /**
+   * Parses up to `framesMax` frames and schedules the rest to run after pending promise reactions.
+   */
+  #readBatch(framesMax: number): void {
     const chunk = this.#unread
-    if (chunk === undefined || this.#isOver) return
+    if (chunk === undefined || this.#isClosed) return
     this.#unread = undefined
     try {
       const at = this.#reader.read(chunk, framesMax)
       if (at < chunk.length) this.#unread = chunk.subarray(at)
     } catch (error) {
-      if (!(error instanceof SessionFault)) throw error
+      if (!(error instanceof ProtocolError)) throw error
       this.fail(error.message)
       return
     }
-    this.#frameSinceMs = this.#reader.isWithinFrame
-      ? (this.#frameSinceMs ?? this.#heardMs)
+    this.#frameStartedMs = this.#reader.isWithinFrame
+      ? (this.#frameStartedMs ?? this.#lastReceivedMs)
       : undefined
-    this.awaits()
-    if (this.#unread !== undefined) this.#at.afterPromises(this.#readOn)
+    this.updateKeepalive()
+    if (this.#unread !== undefined) this.#environment.afterPromises(this.#readNextBatch)
   }
 
-  /** What the frames before have brought about leaves first: so the other end works, too, meanwhile. */
-  readonly #readOn = (): void => {
+  /** Flushes the output of the previous batch first, so that the peer can work in parallel. */
+  readonly #readNextBatch = (): void => {
     this.writer.flush()
-    this.#readUnread(FRAMES_AT_ONCE)
+    this.#readBatch(FRAMES_PER_BATCH)
   }
 
-  /** The connection takes bytes again. */
-  drained(): void {
-    if (this.#isOver) return
-    this.writer.drained()
-    this.bodies.pump()
-    this.#end.flushed()
+  /** Resumes writing after backpressure ends. */
+  onDrain(): void {
+    if (this.#isClosed) return
+    this.writer.onDrain()
+    this.sendWindow.pump()
+    this.#handler.onFlush()
   }
 
-  /** The connection is gone. */
-  lost(reason: string): void {
-    this.#readUnread(Infinity)
-    if (this.#isOver) return
+  /** Handles the loss of the transport. */
+  onDisconnect(reason: string): void {
+    this.#readBatch(Infinity)
+    if (this.#isClosed) return
     this.#finish(reason)
-    this.#wire.destroy()
+    this.#transport.destroy()
   }
 
-  /** Ends the session because of what the other end did, and tells it. */
+  /** Closes the connection because of a protocol error and reports the reason to the peer. */
   fail(reason: string): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     this.#finish(reason)
-    this.leave({ lastStream: 0, code: leaveReason.protocolError, reason })
+    this.sendGoaway({ lastStream: 0, code: goawayCode.protocolError, reason })
     this.writer.flush()
-    this.#wire.end()
+    this.#transport.end()
   }
 
-  /** Ends the session when all that was written has left. */
+  /** Closes the connection after all written bytes have been sent. */
   close(reason: string): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     this.#finish(reason)
     this.writer.flush()
-    this.#wire.end()
+    this.#transport.end()
   }
 
   #finish(reason: string): void {
-    this.#isOver = true
+    this.#isClosed = true
     this.#reader.stop()
-    this.#cancelLook?.()
-    this.#end.ended(reason)
+    this.#cancelCheck?.()
+    this.#handler.onClose(reason)
   }
 
-  /** Says that no stream behind `lastStream` will be taken. */
-  leave(what: {
+  /** Sends GOAWAY, which announces that no stream after `lastStream` will be processed. */
+  sendGoaway(goaway: {
     readonly lastStream: number
     readonly code: number
     readonly reason: string
   }): void {
-    const text = Buffer.from(what.reason.slice(0, 200), 'utf8')
+    const text = Buffer.from(goaway.reason.slice(0, 200), 'utf8')
     const at = this.writer.begin(frame.goaway, 0, 5 + text.length)
-    this.writer.slab.writeUInt32BE(what.lastStream, at)
-    this.writer.slab[at + 4] = what.code
+    this.writer.slab.writeUInt32BE(goaway.lastStream, at)
+    this.writer.slab[at + 4] = goaway.code
     this.writer.slab.set(text, at + 5)
   }
 
-  /** Gives up a stream. */
-  cancel(stream: number, reason: number): void {
+  /** Sends RST_STREAM. */
+  resetStream(stream: number, reason: number): void {
     this.writer.slab[this.writer.begin(frame.rstStream, stream, 1)] = reason
   }
 
-  /** Grants the other end more of a stream, or of the session (stream 0). */
-  grant(stream: number, bytes: number): void {
+  /** Sends WINDOW_UPDATE for a stream, or for the connection if `stream` is 0. */
+  sendWindowUpdate(stream: number, bytes: number): void {
     const at = this.writer.begin(frame.windowUpdate, stream, 4)
     this.writer.slab.writeUInt32BE(bytes, at)
   }
 
-  /** Asks whether anybody is there; who does not answer is gone. */
+  /** Sends a PING unless one is outstanding. The connection closes if the peer stays silent. */
   ping(): void {
-    if (this.#pingedMs !== undefined || this.#isOver) return
-    this.#pingedMs = this.#at.clock.monotonicMs()
+    if (this.#pingSentMs !== undefined || this.#isClosed) return
+    this.#pingSentMs = this.#environment.clock.monotonicMs()
     this.writer.begin(frame.ping, 0, 0)
-    this.awaits()
+    this.updateKeepalive()
   }
 
-  /** Something is awaited, or no longer. */
-  awaits(): void {
+  /**
+   * Updates the keepalive timer and the process reference. Call this whenever the connection
+   * becomes busy or idle.
+   */
+  updateKeepalive(): void {
     const isBusy = this.#isBusy()
-    if (isBusy !== this.#isHeld) {
-      this.#isHeld = isBusy
-      this.#wire.hold(isBusy)
+    if (isBusy !== this.#isReferenced) {
+      this.#isReferenced = isBusy
+      this.#transport.setReferenced(isBusy)
     }
-    if (!isBusy || this.#cancelLook !== undefined || this.#isOver) return
-    // Before now nobody listened for anything, so that silence begins here.
-    this.#heardMs = Math.max(this.#heardMs, this.#at.clock.monotonicMs())
-    this.#cancelLook = this.#at.timers.after(LOOK_MS, () => this.#look())
+    if (!isBusy || this.#cancelCheck !== undefined || this.#isClosed) return
+    // The connection was idle until now, so earlier silence does not count.
+    this.#lastReceivedMs = Math.max(this.#lastReceivedMs, this.#environment.clock.monotonicMs())
+    this.#cancelCheck = this.#environment.timers.after(CHECK_INTERVAL_MS, () => this.#checkTimeouts())
   }
 
   #isBusy(): boolean {
-    return this.#end.isBusy() || this.#pingedMs !== undefined || this.#frameSinceMs !== undefined
+    return this.#handler.isBusy() || this.#pingSentMs !== undefined || this.#frameStartedMs !== undefined
   }
 
-  #look(): void {
-    this.#cancelLook = undefined
+  #checkTimeouts(): void {
+    this.#cancelCheck = undefined
     if (!this.#isBusy()) return
-    const nowMs = this.#at.clock.monotonicMs()
-    if (this.#pingedMs !== undefined && nowMs - this.#pingedMs >= PONG_MS_MAX) {
-      return this.lost(`nothing was heard for ${PONG_MS_MAX} ms after a ping`)
+    const nowMs = this.#environment.clock.monotonicMs()
+    if (this.#pingSentMs !== undefined && nowMs - this.#pingSentMs >= PONG_MS_MAX) {
+      return this.onDisconnect(`no data received for ${PONG_MS_MAX} ms after a ping`)
     }
-    if (this.#frameSinceMs !== undefined && nowMs - this.#frameSinceMs >= FRAME_MS_MAX) {
-      return this.fail(`a frame took longer than ${FRAME_MS_MAX} ms`)
+    if (this.#frameStartedMs !== undefined && nowMs - this.#frameStartedMs >= FRAME_MS_MAX) {
+      return this.fail(`a frame took longer than ${FRAME_MS_MAX} ms to arrive`)
     }
-    this.#cancelLook = this.#at.timers.after(LOOK_MS, () => this.#look())
-    if (nowMs - this.#heardMs >= SILENCE_MS_MAX) this.ping()
+    this.#cancelCheck = this.#environment.timers.after(CHECK_INTERVAL_MS, () => this.#checkTimeouts())
+    if (nowMs - this.#lastReceivedMs >= SILENCE_MS_MAX) this.ping()
   }
 
-  #take(found: Frame): void {
-    const { type, stream, bytes, from, to } = found
-    if (!this.#isSettled && type !== frame.settings) refuse('the first frame is not the settings')
+  #onFrame(incoming: Frame): void {
+    const { type, stream, bytes, from, to } = incoming
+    if (!this.#hasSettings && type !== frame.settings) throwProtocolError('the first frame must be SETTINGS')
     switch (type) {
       case frame.padding:
       case frame.pong:
         return
       case frame.settings:
-        return this.#settle(found)
+        return this.#onSettings(incoming)
       case frame.windowUpdate:
-        if (to - from !== 4) refuse(`a WINDOW_UPDATE frame has ${to - from} bytes, not 4`)
-        return this.bodies.granted(stream, bytes.readUInt32BE(from))
+        if (to - from !== 4) throwProtocolError(`WINDOW_UPDATE frame has ${to - from} bytes, expected 4`)
+        return this.sendWindow.addCredit(stream, bytes.readUInt32BE(from))
       case frame.ping:
         this.writer.begin(frame.pong, 0, 0)
-        if (this.writer.waitingBytes > UNREAD_BYTES_MAX) refuse('nothing that was sent is read')
+        if (this.writer.bufferedBytes > UNREAD_BYTES_MAX) throwProtocolError('the peer sends pings but does not read')
         return
       case frame.goaway:
-        if (to - from < 5) refuse(`a GOAWAY frame has ${to - from} bytes, not 5 or more`)
-        return this.#end.left(bytes.readUInt32BE(from), bytes.toString('utf8', from + 5, to))
+        if (to - from < 5) throwProtocolError(`GOAWAY frame has ${to - from} bytes, expected at least 5`)
+        return this.#handler.onGoaway(bytes.readUInt32BE(from), bytes.toString('utf8', from + 5, to))
       default:
-        this.#end.take(found)
+        this.#handler.onFrame(incoming)
     }
   }
 
-  #settle({ bytes, from, to }: Frame): void {
-    if (this.#isSettled) refuse('the settings came twice')
-    if (to - from < SETTINGS_BYTES) refuse(`the settings have ${to - from} bytes, not 12 or more`)
+  #onSettings({ bytes, from, to }: Frame): void {
+    if (this.#hasSettings) throwProtocolError('received SETTINGS twice')
+    if (to - from < SETTINGS_BYTES) throwProtocolError(`SETTINGS frame has ${to - from} bytes, expected at least 12`)
     const settings = {
       streamsMax: bytes.readUInt32BE(from),
       streamWindow: bytes.readUInt32BE(from + 4),
-      sessionWindow: bytes.readUInt32BE(from + 8),
+      connectionWindow: bytes.readUInt32BE(from + 8),
     }
     for (const value of Object.values(settings)) {
-      if (value < 1 || value > 2 ** 31 - 1) refuse(`the settings hold ${value}, not 1 to 2^31 - 1`)
+      if (value < 1 || value > 2 ** 31 - 1) throwProtocolError(`invalid SETTINGS value ${value}, expected 1 to 2^31 - 1`)
     }
-    this.#isSettled = true
-    this.bodies.begin(settings.streamWindow, settings.sessionWindow)
-    this.#end.settled(settings)
+    this.#hasSettings = true
+    this.sendWindow.initialize(settings.streamWindow, settings.connectionWindow)
+    this.#handler.onSettings(settings)
   }
 }

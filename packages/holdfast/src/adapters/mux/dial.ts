@@ -1,73 +1,74 @@
 /**
- * Asks an origin for a session: one request of HTTP that wants to be upgraded.
+ * Opens a mux connection by sending an HTTP upgrade request to an origin.
  *
  * Invariants:
- *   D1. Nothing of a call is sent before the other side has agreed, so that who refuses has seen none.
- *   D2. To an origin of `https` the session goes inside the TLS that HTTP would have.
- *   D3. It ends within twice `STEP_MS_MAX`, whoever answers what.
+ *   D1. No call data is sent until the server accepts the upgrade, so a server that rejects it has
+ *       seen no call.
+ *   D2. For an `https` origin, the connection uses the same TLS as an HTTP request would.
+ *   D3. Dialing finishes within twice `STEP_MS_MAX`, however the server behaves.
  */
 import https from 'node:https'
 import { Socket } from 'node:net'
-import { endOfTurn, nodeTimers } from '../../world/index.ts'
+import { afterIo, nodeTimers } from '../../world/index.ts'
 import { http } from '../http/node-http.ts'
 import { PROTOCOL, MUX_PATH } from './frame.ts'
 
-/** What came of it. */
-export type Dialled =
-  | { readonly kind: 'agreed'; readonly socket: Socket; readonly head: Buffer }
-  /** There is somebody, who wants none, or did not understand. */
-  | { readonly kind: 'refused'; readonly status: number | undefined }
+/** The result of an upgrade attempt. */
+export type DialResult =
+  | { readonly kind: 'upgraded'; readonly socket: Socket; readonly head: Buffer }
+  /** The server is reachable, but it rejected the upgrade or did not understand it. */
+  | { readonly kind: 'rejected'; readonly status: number | undefined }
   | { readonly kind: 'unreachable'; readonly reason: string }
 
-/** Connecting may take so long, and agreeing as long again, in ms. */
+/** The timeout for connecting, and separately for the upgrade, in milliseconds. */
 export const STEP_MS_MAX = 1_000
 
-/** Asks. Never rejects. */
-export function dial(origin: string): Promise<Dialled> {
-  const { promise, resolve } = Promise.withResolvers<Dialled>()
+/** Connects to the origin and requests the upgrade. The promise never rejects. */
+export function dial(origin: string): Promise<DialResult> {
+  const { promise, resolve } = Promise.withResolvers<DialResult>()
   const url = URL.parse(MUX_PATH, origin)
   if (url === null || !/^https?:$/.test(url.protocol)) {
     return Promise.resolve({
       kind: 'unreachable',
-      reason: 'it is not an origin such as http://host:port',
+      reason: 'invalid origin, expected http://host:port or https://host:port',
     })
   }
   const headers = { connection: 'upgrade', upgrade: PROTOCOL }
   const isSecure = url.protocol === 'https:'
-  const asking = (isSecure ? https : http).request(url, { agent: false, headers })
+  const request = (isSecure ? https : http).request(url, { agent: false, headers })
   let isConnected = false
   let cancel: (() => void) | undefined
-  const end = (dialled: Dialled): void => {
+  const finish = (result: DialResult): void => {
     cancel?.()
-    resolve(dialled)
+    resolve(result)
   }
   const fail = (reason: string): void =>
-    end(isConnected ? { kind: 'refused', status: undefined } : { kind: 'unreachable', reason })
-  const limit = (): void => {
+    finish(isConnected ? { kind: 'rejected', status: undefined } : { kind: 'unreachable', reason })
+  const startTimeout = (): void => {
     const wasConnected = isConnected
     const expire = (): void => {
-      if (isConnected !== wasConnected) return limit()
-      fail(`no connection within ${STEP_MS_MAX} ms`)
-      asking.destroy()
+      if (isConnected !== wasConnected) return startTimeout()
+      fail(`could not connect within ${STEP_MS_MAX} ms`)
+      request.destroy()
     }
-    // What came while this process was busy is looked at first: it is not the callee's fault.
-    cancel = nodeTimers.after(STEP_MS_MAX, () => endOfTurn(expire))
+    // Process pending I/O first, so that a stall in this process is not attributed to the server.
+    cancel = nodeTimers.after(STEP_MS_MAX, () => afterIo(expire))
   }
-  limit()
-  asking.on('socket', (socket) =>
+  startTimeout()
+  request.on('socket', (socket) =>
     socket.once(isSecure ? 'secureConnect' : 'connect', () => (isConnected = true)),
   )
-  asking.on('error', (error) => fail(error.message || error.name))
-  asking.on('response', (response) => {
-    end({ kind: 'refused', status: response.statusCode })
-    asking.destroy()
+  request.on('error', (error) => fail(error.message || error.name))
+  request.on('response', (response) => {
+    finish({ kind: 'rejected', status: response.statusCode })
+    request.destroy()
   })
-  asking.on('upgrade', (response, socket, head) => {
+  request.on('upgrade', (response, socket, head) => {
     if (socket instanceof Socket && response.headers.upgrade === PROTOCOL)
-      return end({ kind: 'agreed', socket, head })
-    end({ kind: 'refused', status: response.statusCode })
+      return finish({ kind: 'upgraded', socket, head })
+    finish({ kind: 'rejected', status: response.statusCode })
     socket.destroy()
   })
-  asking.end()
+  request.end()
   return promise
 }

@@ -1,6 +1,6 @@
 /**
- * What the other end may send that it must not: each is a fault with a reason, ends the session, and
- * leaves nothing behind.
+ * Tests protocol violations by the peer. Each must close the connection with a reason and leak
+ * nothing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,227 +9,227 @@ import { isHoldfastError } from '../../errors/index.ts'
 import type { WireHandler } from '../../world/index.ts'
 import { ManualWorld, settle } from '../../../../../test/support/manual-world.ts'
 import {
-  frameOf,
-  framesIn,
-  headed,
-  numbers,
+  encodeFrame,
+  parseFrames,
+  encodeMessage,
+  encodeUint32s,
   settingsFrame,
 } from '../../../../../test/support/session-bytes.ts'
-import { MemoryWire, sessionRequest } from '../../../../../test/support/session-pair.ts'
-import { Answering } from './server-connection.ts'
-import { Calling } from './client-connection.ts'
+import { MemoryTransport, muxRequest } from '../../../../../test/support/session-pair.ts'
+import { ServerConnection } from './server-connection.ts'
+import { ClientConnection } from './client-connection.ts'
 import { type Frame, FrameReader } from './frame-reader.ts'
-import { decodeAnswerHead, decodeRequestHead, encodeRequestHead } from './header-codec.ts'
+import { decodeResponseHead, decodeRequestHead, encodeRequestHead } from './header-codec.ts'
 
-const request = frameOf(0x82, 1, headed('POST\n/a', '{"n":1}'))
+const request = encodeFrame(0x82, 1, encodeMessage('POST\n/a', '{"n":1}'))
 
-/** One end against bytes. */
-function alone(): {
-  readonly wire: MemoryWire
+/** Creates a transport and environment for testing one side of a connection against raw bytes. */
+function createFixture(): {
+  readonly transport: MemoryTransport
   readonly world: ManualWorld
   readonly flush: () => void
-  readonly surroundings: ConstructorParameters<typeof Calling>[3]
+  readonly environment: ConstructorParameters<typeof ClientConnection>[3]
 } {
-  const wire = new MemoryWire()
+  const transport = new MemoryTransport()
   const world = new ManualWorld()
-  const turns: (() => void)[] = []
+  const callbacks: (() => void)[] = []
   const { clock, timers } = world
-  const later = (run: () => void): void => void turns.push(run)
-  const surroundings = { clock, timers, atEndOfTurn: later, afterPromises: later }
+  const schedule = (run: () => void): void => void callbacks.push(run)
+  const environment = { clock, timers, atEndOfTick: schedule, afterPromises: schedule }
   const flush = (): void => {
-    for (const run of turns.splice(0)) run()
+    for (const run of callbacks.splice(0)) run()
   }
-  return { wire, world, flush, surroundings }
+  return { transport, world, flush, environment }
 }
 
-function callee(
+function createServer(
   handle: WireHandler = async () => ({ status: 200, headers: {}, body: Buffer.alloc(0) }),
 ) {
-  const place = alone()
-  const end = new Answering({ handle, onEnded: () => {} }, place.wire, place.surroundings)
-  return { ...place, end }
+  const fixture = createFixture()
+  const side = new ServerConnection({ handle, onClosed: () => {} }, fixture.transport, fixture.environment)
+  return { ...fixture, end: side }
 }
 
-function caller() {
-  const place = alone()
-  const events = { ready: (): void => {}, closing: (): void => {} }
-  const end = new Calling('callee', events, place.wire, place.surroundings)
-  return { ...place, end }
+function createClient() {
+  const fixture = createFixture()
+  const events = { onReady: (): void => {}, onClosing: (): void => {} }
+  const side = new ClientConnection('callee', events, fixture.transport, fixture.environment)
+  return { ...fixture, end: side }
 }
 
-/** The reason in the last frame that was written. */
-function reasonOf(wire: MemoryWire): string {
-  const last = framesIn(Buffer.concat(wire.log)).at(-1)
-  assert.equal(last?.type, 9, 'the last frame is a leave')
+/** Returns the reason in the last frame written, which must be GOAWAY. */
+function readGoawayReason(transport: MemoryTransport): string {
+  const last = parseFrames(Buffer.concat(transport.log)).at(-1)
+  assert.equal(last?.type, 9, 'the last frame must be GOAWAY')
   return last.payload.toString('utf8', 5)
 }
 
-const ofCallers: readonly (readonly [string, readonly Buffer[], RegExp])[] = [
-  ['another first frame than the settings', [request], /not the settings/],
-  ['settings twice', [settingsFrame, settingsFrame], /came twice/],
-  ['settings that are too short', [frameOf(1, 0, numbers(1))], /have 4 bytes/],
-  ['settings that allow nothing', [frameOf(1, 0, numbers(0, 1, 1))], /hold 0/],
-  ['settings over the limit', [frameOf(1, 0, numbers(1, 2 ** 31, 1))], /hold 2147483648/],
+const clientViolations: readonly (readonly [string, readonly Buffer[], RegExp])[] = [
+  ['a first frame other than SETTINGS', [request], /first frame must be SETTINGS/],
+  ['a second SETTINGS frame', [settingsFrame, settingsFrame], /SETTINGS twice/],
+  ['a truncated SETTINGS frame', [encodeFrame(1, 0, encodeUint32s(1))], /has 4 bytes/],
+  ['a setting of 0', [encodeFrame(1, 0, encodeUint32s(0, 1, 1))], /SETTINGS value 0/],
+  ['a setting above the limit', [encodeFrame(1, 0, encodeUint32s(1, 2 ** 31, 1))], /SETTINGS value 2147483648/],
   [
-    'a length of 16 MB',
+    'a frame length of 16 MB',
     [settingsFrame, Buffer.from([255, 255, 255, 4, 0, 0, 0, 1])],
     /16777215 bytes/,
   ],
-  ['a type that is none', [settingsFrame, frameOf(77, 1)], /type 77/],
-  ['an answer', [settingsFrame, frameOf(0x83, 1, headed('200'))], /type 131/],
-  ['a stream twice', [settingsFrame, request, request], /opened after 1/],
-  ['stream 0', [settingsFrame, frameOf(0x82, 0, headed('GET\n/'))], /stream 0/],
+  ['an unknown frame type', [settingsFrame, encodeFrame(77, 1)], /type 77/],
+  ['a RESPONSE frame', [settingsFrame, encodeFrame(0x83, 1, encodeMessage('200'))], /type 131/],
+  ['a reused stream ID', [settingsFrame, request, request], /opened after 1/],
+  ['stream 0', [settingsFrame, encodeFrame(0x82, 0, encodeMessage('GET\n/'))], /stream 0/],
   [
     'a head that is longer than its frame',
-    [settingsFrame, frameOf(0x82, 1, Buffer.from([9, 9, 1]))],
+    [settingsFrame, encodeFrame(0x82, 1, Buffer.from([9, 9, 1]))],
     /longer than its frame/,
   ],
-  ['a request of no bytes', [settingsFrame, frameOf(0x82, 1)], /longer than its frame/],
-  ['a request without a method', [settingsFrame, frameOf(0x82, 1, headed('no'))], /no method/],
-  ['a path that is none', [settingsFrame, frameOf(0x82, 1, headed('GET\nhttp://a'))], /path/],
-  ['a header without a name', [settingsFrame, frameOf(0x82, 1, headed('GET\n/\n: x'))], /no name/],
-  ['a header twice', [settingsFrame, frameOf(0x82, 1, headed('GET\n/\nA1\nA2'))], /stands twice/],
+  ['an empty REQUEST frame', [settingsFrame, encodeFrame(0x82, 1)], /longer than its frame/],
+  ['a request without a method', [settingsFrame, encodeFrame(0x82, 1, encodeMessage('no'))], /no valid method/],
+  ['an invalid path', [settingsFrame, encodeFrame(0x82, 1, encodeMessage('GET\nhttp://a'))], /path/],
+  ['a header without a name', [settingsFrame, encodeFrame(0x82, 1, encodeMessage('GET\n/\n: x'))], /no valid name/],
+  ['a duplicate header', [settingsFrame, encodeFrame(0x82, 1, encodeMessage('GET\n/\nA1\nA2'))], /duplicate header/],
   [
-    'a bomb of headers',
+    'too many headers',
     [
       settingsFrame,
-      frameOf(
+      encodeFrame(
         0x82,
         1,
-        headed(`GET\n/${Array.from({ length: 200 }, (_, n) => `\n:x${n}:1`).join('')}`),
+        encodeMessage(`GET\n/${Array.from({ length: 200 }, (_, n) => `\n:x${n}:1`).join('')}`),
       ),
     ],
     /more than 100/,
   ],
   [
     'a carriage return',
-    [settingsFrame, frameOf(0x82, 1, headed('GET\n/\nA1\rB2'))],
+    [settingsFrame, encodeFrame(0x82, 1, encodeMessage('GET\n/\nA1\rB2'))],
     /control characters/,
   ],
-  ['a body that nobody opened', [settingsFrame, frameOf(4, 5, 'x')], /never opened/],
-  ['a body behind its end', [settingsFrame, request, frameOf(4, 1, 'x')], /behind its end/],
+  ['DATA for a stream that was never opened', [settingsFrame, encodeFrame(4, 5, 'x')], /never opened/],
+  ['DATA after the end of a stream', [settingsFrame, request, encodeFrame(4, 1, 'x')], /after its end/],
   [
-    'more of a body than was granted',
+    'DATA that exceeds the window',
     [
       settingsFrame,
-      frameOf(2, 1, headed('PUT\n/')),
-      ...Array.from({ length: 3 }, () => frameOf(4, 1, Buffer.alloc(32_000))),
+      encodeFrame(2, 1, encodeMessage('PUT\n/')),
+      ...Array.from({ length: 3 }, () => encodeFrame(4, 1, Buffer.alloc(32_000))),
     ],
     /window is 65536/,
   ],
-  ['a window of 0', [settingsFrame, frameOf(6, 0, numbers(0))], /0 bytes/],
-  ['a window without its number', [settingsFrame, frameOf(6, 0)], /has 0 bytes/],
-  ['windows without end', [settingsFrame, frameOf(6, 0, numbers(2 ** 31 - 1))], /over its limit/],
-  ['a cancel without a reason', [settingsFrame, request, frameOf(5, 1)], /not one byte/],
+  ['a WINDOW_UPDATE of 0', [settingsFrame, encodeFrame(6, 0, encodeUint32s(0))], /0 bytes/],
+  ['an empty WINDOW_UPDATE', [settingsFrame, encodeFrame(6, 0)], /has 0 bytes/],
+  ['a WINDOW_UPDATE that overflows the window', [settingsFrame, encodeFrame(6, 0, encodeUint32s(2 ** 31 - 1))], /exceeds its limit/],
+  ['RST_STREAM without an error code', [settingsFrame, request, encodeFrame(5, 1)], /exactly 1 byte/],
 ]
-for (const [name, bytes, reason] of ofCallers) {
-  test(`a callee that meets ${name} says so and ends`, () => {
-    const { end, wire, world } = callee(() => new Promise(() => {}))
+for (const [name, bytes, reason] of clientViolations) {
+  test(`the server reports ${name} and closes the connection`, () => {
+    const { end: side, transport, world } = createServer(() => new Promise(() => {}))
 
-    for (const each of bytes) end.link.receive(each)
+    for (const each of bytes) side.connection.receive(each)
 
-    assert.match(reasonOf(wire), reason)
-    assert.deepEqual([wire.isEnded, end.isBusy(), world.timersPending], [true, false, 0])
+    assert.match(readGoawayReason(transport), reason)
+    assert.deepEqual([transport.isEnded, side.isBusy(), world.timersPending], [true, false, 0])
   })
 }
 
-const ofCallees: readonly (readonly [string, readonly Buffer[], RegExp])[] = [
-  ['an answer to nothing', [settingsFrame, frameOf(0x83, 9, headed('200'))], /never opened/],
-  ['a status that is none', [settingsFrame, frameOf(0x83, 1, headed('99x'))], /status/],
+const serverViolations: readonly (readonly [string, readonly Buffer[], RegExp])[] = [
+  ['a response for a stream that was never opened', [settingsFrame, encodeFrame(0x83, 9, encodeMessage('200'))], /never opened/],
+  ['an invalid status', [settingsFrame, encodeFrame(0x83, 1, encodeMessage('99x'))], /status/],
   [
-    'two answers',
-    [settingsFrame, frameOf(3, 1, headed('200')), frameOf(3, 1, headed('200'))],
+    'a duplicate response',
+    [settingsFrame, encodeFrame(3, 1, encodeMessage('200')), encodeFrame(3, 1, encodeMessage('200'))],
     /twice/,
   ],
-  ['a body without a head', [settingsFrame, frameOf(4, 1, 'x')], /without a head/],
-  ['a request', [settingsFrame, frameOf(2, 1, headed('GET\n/'))], /type 2/],
+  ['a body without a head', [settingsFrame, encodeFrame(4, 1, 'x')], /without a head/],
+  ['a REQUEST frame', [settingsFrame, encodeFrame(2, 1, encodeMessage('GET\n/'))], /type 2/],
 ]
-for (const [name, bytes, reason] of ofCallees) {
-  test(`a caller that meets ${name} says so, and its calls are lost`, async () => {
-    const { end, wire, flush, world } = caller()
-    end.link.receive(settingsFrame)
-    const sent = assert.rejects(end.send(sessionRequest()), (error) =>
-      isHoldfastError(error, 'HF_CALL_LOST'),
+for (const [name, bytes, reason] of serverViolations) {
+  test(`the client reports ${name} and fails its calls as lost`, async () => {
+    const { end: side, transport, flush, world } = createClient()
+    side.connection.receive(settingsFrame)
+    const sent = assert.rejects(side.send(muxRequest()), (error) =>
+      isHoldfastError(error, 'HF_CONNECTION_LOST'),
     )
     flush()
 
-    for (const each of bytes.slice(1)) end.link.receive(each)
+    for (const each of bytes.slice(1)) side.connection.receive(each)
 
     await sent
-    assert.match(reasonOf(wire), reason)
-    assert.deepEqual([wire.isEnded, end.isBusy(), world.timersPending], [true, false, 0])
+    assert.match(readGoawayReason(transport), reason)
+    assert.deepEqual([transport.isEnded, side.isBusy(), world.timersPending], [true, false, 0])
   })
 }
 
-test('A2: who opens and cancels in turns runs no more handlers than who does not', () => {
+test('A2: rapidly opening and resetting streams does not bypass the handler limit', () => {
   let running = 0
-  const { end, wire, flush } = callee(() => {
+  const { end: side, transport, flush } = createServer(() => {
     running += 1
     return new Promise(() => {})
   })
-  end.link.receive(settingsFrame)
+  side.connection.receive(settingsFrame)
 
   for (let stream = 1; stream <= 17_000; stream += 1) {
-    end.link.receive(frameOf(0x82, stream, headed('GET\n/')))
-    end.link.receive(frameOf(5, stream, Buffer.from([0])))
+    side.connection.receive(encodeFrame(0x82, stream, encodeMessage('GET\n/')))
+    side.connection.receive(encodeFrame(5, stream, Buffer.from([0])))
   }
   flush()
 
   assert.equal(running, 16_384)
-  const refused = framesIn(Buffer.concat(wire.log)).filter(
+  const rejected = parseFrames(Buffer.concat(transport.log)).filter(
     ({ type, payload }) => type === 5 && payload[0] === 1,
   )
-  assert.equal(refused.length, 17_000 - 16_384)
+  assert.equal(rejected.length, 17_000 - 16_384)
 })
 
-const greedy: readonly (readonly [string, number, number, number])[] = [
-  ['long answers, one after the other,', 1_048_576, 1, 65],
-  ['long answers, all at once,', 1_048_576, 300, 65],
-  ['short answers', 2, 100, 16_384],
+const unreadResponseCases: readonly (readonly [string, number, number, number])[] = [
+  ['large responses sequentially', 1_048_576, 1, 65],
+  ['large responses concurrently', 1_048_576, 300, 65],
+  ['small responses', 2, 100, 16_384],
 ]
-for (const [name, bodyBytes, atOnce, answersMax] of greedy) {
-  test(`A3: who asks for ${name} and takes nothing of them is refused in the end`, async () => {
+for (const [name, bodyBytes, batchSize, responsesMax] of unreadResponseCases) {
+  test(`A3: a client that requests ${name} and never reads them is eventually rejected`, async () => {
     const body = Buffer.alloc(bodyBytes)
-    const { end, wire, flush } = callee(async () => ({ status: 200, headers: {}, body }))
-    end.link.receive(frameOf(1, 0, numbers(1, 1, 1)))
-    // It takes one byte, and grants nothing more.
-    for (let stream = 1; stream <= answersMax + 300; stream += 1) {
-      end.link.receive(frameOf(0x82, stream, headed('GET\n/')))
-      if (stream % atOnce > 0) continue
-      // oxlint-disable-next-line no-await-in-loop -- so many at once, and then their answers
+    const { end: side, transport, flush } = createServer(async () => ({ status: 200, headers: {}, body }))
+    side.connection.receive(encodeFrame(1, 0, encodeUint32s(1, 1, 1)))
+    // The client advertises a 1-byte window and never grants more credit.
+    for (let stream = 1; stream <= responsesMax + 300; stream += 1) {
+      side.connection.receive(encodeFrame(0x82, stream, encodeMessage('GET\n/')))
+      if (stream % batchSize > 0) continue
+      // oxlint-disable-next-line no-await-in-loop -- each batch must complete before the next
       await settle()
       flush()
     }
     await settle()
     flush()
 
-    const answered = framesIn(Buffer.concat(wire.log)).filter(({ type }) => type === 3)
-    assert.equal(answered.length, answersMax)
+    const responses = parseFrames(Buffer.concat(transport.log)).filter(({ type }) => type === 3)
+    assert.equal(responses.length, responsesMax)
   })
 }
 
-test('who pings and does not read is not answered without end', () => {
-  const { end, wire } = callee()
-  wire.takesBytes = 0
-  end.link.receive(settingsFrame)
-  const pings = Buffer.concat(Array.from({ length: 10_000 }, () => frameOf(7, 0)))
+test('a client that sends pings without reading is disconnected', () => {
+  const { end: side, transport } = createServer()
+  transport.highWaterMark = 0
+  side.connection.receive(settingsFrame)
+  const pings = Buffer.concat(Array.from({ length: 10_000 }, () => encodeFrame(7, 0)))
 
-  for (let rounds = 0; rounds < 300; rounds += 1) end.link.receive(pings)
+  for (let rounds = 0; rounds < 300; rounds += 1) side.connection.receive(pings)
 
-  assert.ok(wire.isEnded)
+  assert.ok(transport.isEnded)
 })
 
-test('a frame that takes more than half a minute ends the session', async () => {
-  const { end, wire, world } = callee()
-  end.link.receive(settingsFrame)
+test('a frame that takes more than 30 seconds to arrive closes the connection', async () => {
+  const { end: side, transport, world } = createServer()
+  side.connection.receive(settingsFrame)
 
   for (const byte of request.subarray(0, 18)) {
-    end.link.receive(Buffer.from([byte]))
-    // oxlint-disable-next-line no-await-in-loop -- byte by byte is the point
+    side.connection.receive(Buffer.from([byte]))
+    // oxlint-disable-next-line no-await-in-loop -- the bytes must arrive one at a time
     await world.advance(2_000)
   }
 
-  assert.match(reasonOf(wire), /longer than 30000 ms/)
+  assert.match(readGoawayReason(transport), /longer than 30000 ms/)
 })
 
 const frames = fc.array(
@@ -240,14 +240,14 @@ const frames = fc.array(
   { maxLength: 12 },
 )
 
-test('R1: the same bytes give the same frames, in whatever chunks they come', () => {
+test('R1: the same bytes produce the same frames, however they are split into chunks', () => {
   fc.assert(
     fc.property(
       frames,
       fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }),
       (sent, sizes) => {
         const bytes = Buffer.concat(
-          sent.map((each) => frameOf(each.type, each.stream, each.payload)),
+          sent.map((each) => encodeFrame(each.type, each.stream, each.payload)),
         )
         const found: typeof sent = []
         const reader = new FrameReader(({ type, stream, bytes: all, from, to }: Frame) =>
@@ -265,67 +265,67 @@ test('R1: the same bytes give the same frames, in whatever chunks they come', ()
   )
 })
 
-test('whatever a stranger sends, a callee answers, waits or ends, and does nothing else', async () => {
+test('for arbitrary input, the server only responds, waits or closes the connection', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.boolean(),
       frames,
       fc.uint8Array({ maxLength: 200 }),
-      async (isPolite, sent, rest) => {
-        const { end, wire, world } = callee()
-        if (isPolite) end.link.receive(settingsFrame)
-        for (const each of sent) end.link.receive(frameOf(each.type, each.stream, each.payload))
-        end.link.receive(Buffer.from(rest))
+      async (sendsSettings, sent, rest) => {
+        const { end: side, transport, world } = createServer()
+        if (sendsSettings) side.connection.receive(settingsFrame)
+        for (const each of sent) side.connection.receive(encodeFrame(each.type, each.stream, each.payload))
+        side.connection.receive(Buffer.from(rest))
         await settle()
-        end.link.lost('reset')
-        assert.ok(wire.isEnded || wire.isDestroyed)
-        assert.deepEqual([end.isBusy(), world.timersPending], [false, 0])
+        side.connection.onDisconnect('reset')
+        assert.ok(transport.isEnded || transport.isDestroyed)
+        assert.deepEqual([side.isBusy(), world.timersPending], [false, 0])
       },
     ),
     { numRuns: 150 },
   )
 })
 
-test('whatever a callee sends instead of its answers, each call ends once, classified', async () => {
-  const whole = Buffer.concat([
-    frameOf(3, 1, headed('200\nAapplication/json', '{"ok"')),
-    frameOf(0x84, 1, ':true}'),
-    frameOf(0x83, 2, headed('503\nJelsewhere', '{}')),
-    frameOf(5, 3, Buffer.from([1])),
-    frameOf(6, 0, numbers(70_000)),
+test('for corrupted responses, each call completes once with a response or a classified error', async () => {
+  const validBytes = Buffer.concat([
+    encodeFrame(3, 1, encodeMessage('200\nAapplication/json', '{"ok"')),
+    encodeFrame(0x84, 1, ':true}'),
+    encodeFrame(0x83, 2, encodeMessage('503\nJelsewhere', '{}')),
+    encodeFrame(5, 3, Buffer.from([1])),
+    encodeFrame(6, 0, encodeUint32s(70_000)),
   ])
-  const mutation = fc.record({ at: fc.nat(whole.length - 1), byte: fc.nat(255) })
+  const mutation = fc.record({ at: fc.nat(validBytes.length - 1), byte: fc.nat(255) })
   await fc.assert(
     fc.asyncProperty(
       fc.array(mutation, { maxLength: 4 }),
-      fc.nat(whole.length),
+      fc.nat(validBytes.length),
       async (mutations, cut) => {
-        const { end, flush, world } = caller()
-        end.link.receive(settingsFrame)
-        const calls = [1, 2, 3, 4].map(() => end.send(sessionRequest({ answerBytesMax: 1_000 })))
-        const endings = Promise.allSettled(calls)
+        const { end: side, flush, world } = createClient()
+        side.connection.receive(settingsFrame)
+        const calls = [1, 2, 3, 4].map(() => side.send(muxRequest({ responseBytesMax: 1_000 })))
+        const results = Promise.allSettled(calls)
         flush()
-        const bytes = Buffer.from(whole)
+        const bytes = Buffer.from(validBytes)
         for (const { at, byte } of mutations) bytes[at] = byte
-        end.link.receive(bytes.subarray(0, cut))
-        end.link.lost('reset')
-        for (const ending of await endings) {
-          if (ending.status === 'fulfilled')
-            assert.ok(ending.value.status >= 200 && ending.value.status <= 599)
+        side.connection.receive(bytes.subarray(0, cut))
+        side.connection.onDisconnect('reset')
+        for (const result of await results) {
+          if (result.status === 'fulfilled')
+            assert.ok(result.value.status >= 200 && result.value.status <= 599)
           else
             assert.ok(
-              isHoldfastError(ending.reason, 'HF_CALL_LOST') ||
-                isHoldfastError(ending.reason, 'HF_CALL_NOT_SENT'),
+              isHoldfastError(result.reason, 'HF_CONNECTION_LOST') ||
+                isHoldfastError(result.reason, 'HF_CALL_NOT_SENT'),
             )
         }
-        assert.deepEqual([end.isBusy(), world.timersPending], [false, 0])
+        assert.deepEqual([side.isBusy(), world.timersPending], [false, 0])
       },
     ),
     { numRuns: 300 },
   )
 })
 
-test('H1: a head that is encoded is decoded to what it was, or refused before it is sent', () => {
+test('H1: a head either round-trips or is rejected before it is sent', () => {
   const name = fc.constantFrom(
     'content-type',
     'traceparent',
@@ -349,6 +349,6 @@ test('H1: a head that is encoded is decoded to what it was, or refused before it
   )
 })
 
-test('H1: an answer without headers has none', () => {
-  assert.deepEqual(decodeAnswerHead('204'), { status: 204, headers: {} })
+test('H1: a response without headers decodes to empty headers', () => {
+  assert.deepEqual(decodeResponseHead('204'), { status: 204, headers: {} })
 })

@@ -1,5 +1,6 @@
 /**
- * Bodies over a session: nobody holds more than was granted, and nobody waits for somebody else's.
+ * Tests flow control. Neither side buffers more than it granted, and one body does not block
+ * another.
  */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
@@ -8,77 +9,77 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { isHoldfastError } from '../../errors/index.ts'
 import type { WireHandler, WireResponse } from '../../world/index.ts'
-import { frameOf, headed } from '../../../../../test/support/session-bytes.ts'
-import { SessionPair, sessionRequest } from '../../../../../test/support/session-pair.ts'
+import { encodeFrame, encodeMessage } from '../../../../../test/support/session-bytes.ts'
+import { MuxPair, muxRequest } from '../../../../../test/support/session-pair.ts'
 
 const MIB = 1_048_576
 
-function answer(body: Uint8Array): WireResponse {
+function okResponse(body: Uint8Array): WireResponse {
   return { status: 200, headers: {}, body }
 }
 
-const counting: WireHandler = async ({ readBody }) =>
-  answer(Buffer.from(String((await readBody(10 * MIB)).length)))
+const countBodyBytes: WireHandler = async ({ readBody }) =>
+  okResponse(Buffer.from(String((await readBody(10 * MIB)).length)))
 
-async function agreed(handle: WireHandler): Promise<SessionPair> {
-  const pair = new SessionPair(handle)
-  await pair.move()
+async function connect(handle: WireHandler): Promise<MuxPair> {
+  const pair = new MuxPair(handle)
+  await pair.flush()
   return pair
 }
 
-async function pairSent(
-  pair: SessionPair,
-  request: ReturnType<typeof sessionRequest>,
+async function sendAndWait(
+  pair: MuxPair,
+  request: ReturnType<typeof muxRequest>,
 ): Promise<WireResponse> {
-  const sent = pair.calling.send(request)
-  await pair.move()
+  const sent = pair.client.send(request)
+  await pair.flush()
   return sent
 }
 
-function sentBytes(pair: SessionPair): number {
-  return pair.toCallee.log.reduce((sum, each) => sum + each.length, 0)
+function sentBytes(pair: MuxPair): number {
+  return pair.toServer.log.reduce((sum, each) => sum + each.length, 0)
 }
 
-test('S1: of a body that nobody reads one window is sent, and the rest when somebody reads', async () => {
+test('S1: only one window of a body is sent until the handler reads it', async () => {
   const { promise: mayRead, resolve: read } = Promise.withResolvers<void>()
-  const pair = await agreed(async (request) => {
+  const pair = await connect(async (request) => {
     await mayRead
-    return counting(request)
+    return countBodyBytes(request)
   })
-  const sent = pair.calling.send(sessionRequest({ body: Buffer.alloc(5 * MIB) }))
-  await pair.move()
+  const sent = pair.client.send(muxRequest({ body: Buffer.alloc(5 * MIB) }))
+  await pair.flush()
   const unread = sentBytes(pair)
 
   read()
-  await pair.move()
+  await pair.flush()
 
-  assert.ok(unread > 65_536 && unread < 66_536, `${unread} bytes were sent unread`)
+  assert.ok(unread > 65_536 && unread < 66_536, `${unread} bytes were sent before the handler read them`)
   assert.equal((await sent).body.toString(), String(5 * MIB))
 })
 
-test('A3: bodies that nobody reads hold one window of the session in all', async () => {
+test('A3: unread bodies use at most one connection window in total', async () => {
   const { promise: mayRead, resolve: read } = Promise.withResolvers<void>()
-  const pair = await agreed(async (request) => {
+  const pair = await connect(async (request) => {
     await mayRead
-    return counting(request)
+    return countBodyBytes(request)
   })
   const body = Buffer.alloc(MIB)
-  const sent = Array.from({ length: 40 }, () => pair.calling.send(sessionRequest({ body })))
-  await pair.move()
+  const sent = Array.from({ length: 40 }, () => pair.client.send(muxRequest({ body })))
+  await pair.flush()
   const unread = sentBytes(pair)
 
   read()
-  await pair.move()
+  await pair.flush()
 
-  assert.ok(unread < MIB + 20_000, `${unread} bytes were sent unread`)
+  assert.ok(unread < MIB + 20_000, `${unread} bytes were sent before the handlers read them`)
   const lengths = (await Promise.all(sent)).map((each) => each.body.toString())
   assert.deepEqual(new Set(lengths), new Set([String(MIB)]))
 })
 
-test('S2: a body over the limit is refused after a window, and the session goes on', async () => {
-  const pair = await agreed(async ({ readBody }) => {
+test('S2: an oversized body is rejected after one window, and the connection stays usable', async () => {
+  const pair = await connect(async ({ readBody }) => {
     try {
-      return answer(await readBody(1_000))
+      return okResponse(await readBody(1_000))
     } catch (error) {
       return {
         status: isHoldfastError(error, 'HF_BODY_TOO_LARGE') ? 413 : 500,
@@ -87,179 +88,179 @@ test('S2: a body over the limit is refused after a window, and the session goes 
       }
     }
   })
-  const refused = pair.calling.send(sessionRequest({ body: Buffer.alloc(5 * MIB) }))
-  await pair.move()
-  const small = pair.calling.send(sessionRequest({ body: Buffer.alloc(999) }))
-  await pair.move()
+  const rejected = pair.client.send(muxRequest({ body: Buffer.alloc(5 * MIB) }))
+  await pair.flush()
+  const small = pair.client.send(muxRequest({ body: Buffer.alloc(999) }))
+  await pair.flush()
 
-  assert.equal((await refused).status, 413)
+  assert.equal((await rejected).status, 413)
   assert.equal((await small).body.length, 999)
   assert.ok(sentBytes(pair) < 70_000, `${sentBytes(pair)} bytes were sent`)
 })
 
-test('what is thrown away unread is granted again: refusals do not use a session up', async () => {
-  const pair = await agreed(async (request) =>
+test('credit for discarded bodies is returned, so rejections do not exhaust the connection window', async () => {
+  const pair = await connect(async (request) =>
     request.path === '/read'
-      ? counting(request)
+      ? countBodyBytes(request)
       : { status: 413, headers: {}, body: Buffer.alloc(0) },
   )
   for (let calls = 0; calls < 100; calls += 1) {
-    const refused = pair.calling.send(sessionRequest({ body: Buffer.alloc(100_000) }))
-    // oxlint-disable-next-line no-await-in-loop -- one after the other
-    await pair.move()
+    const rejected = pair.client.send(muxRequest({ body: Buffer.alloc(100_000) }))
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential
+    await pair.flush()
     // oxlint-disable-next-line no-await-in-loop -- as above
-    assert.equal((await refused).status, 413)
+    assert.equal((await rejected).status, 413)
   }
-  const read = pair.calling.send(sessionRequest({ path: '/read', body: Buffer.alloc(100_000) }))
-  await pair.move()
+  const read = pair.client.send(muxRequest({ path: '/read', body: Buffer.alloc(100_000) }))
+  await pair.flush()
 
-  assert.equal(pair.calling.isBusy(), false, 'the body was granted to its end')
+  assert.equal(pair.client.isBusy(), false, 'the whole body must receive credit')
   assert.equal((await read).body.toString(), '100000')
 })
 
-test('A4: who leaves sends the answers that he has begun to their end', async () => {
-  const pair = await agreed(async () => answer(Buffer.alloc(2 * MIB)))
-  pair.toCaller.takesBytes = 65_536
-  const sent = pair.calling.send(sessionRequest())
-  await pair.turn()
-  await pair.turn()
+test('A4: a server that shuts down finishes the responses that it has started', async () => {
+  const pair = await connect(async () => okResponse(Buffer.alloc(2 * MIB)))
+  pair.toClient.highWaterMark = 65_536
+  const sent = pair.client.send(muxRequest())
+  await pair.tick()
+  await pair.tick()
 
-  pair.answering.leave()
-  await pair.move()
+  pair.server.shutdown()
+  await pair.flush()
 
   assert.equal((await sent).body.length, 2 * MIB)
-  assert.ok(pair.answering.link.isOver)
+  assert.ok(pair.server.connection.isClosed)
 })
 
-test('C2, B2: calls with long bodies that are taken back leave nothing behind, and use nothing up', async () => {
+test('C2, B2: retracted calls with large bodies leak no state or credit', async () => {
   let seen = 0
-  const pair = await agreed((request) => {
+  const pair = await connect((request) => {
     seen += 1
-    return counting(request)
+    return countBodyBytes(request)
   })
   for (let calls = 0; calls < 100; calls += 1) {
-    const away = new AbortController()
-    const sent = pair.calling.send(
-      sessionRequest({ body: Buffer.alloc(60_000), signal: away.signal }),
+    const controller = new AbortController()
+    const sent = pair.client.send(
+      muxRequest({ body: Buffer.alloc(60_000), signal: controller.signal }),
     )
-    away.abort(new Error('enough'))
-    // oxlint-disable-next-line no-await-in-loop -- one after the other
+    controller.abort(new Error('enough'))
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential
     await assert.rejects(sent, (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))
   }
-  const sent = pair.calling.send(sessionRequest({ body: Buffer.alloc(2 * MIB) }))
-  await pair.move()
+  const sent = pair.client.send(muxRequest({ body: Buffer.alloc(2 * MIB) }))
+  await pair.flush()
 
   assert.deepEqual([(await sent).body.toString(), seen], [String(2 * MIB), 1])
 })
 
-test('C4: what an answer held is let go when it ends, and its listener with it', async () => {
-  const pair = await agreed(async () => answer(Buffer.alloc(600_000)))
+test('C4: a completed response releases its memory and its abort listener', async () => {
+  const pair = await connect(async () => okResponse(Buffer.alloc(600_000)))
   const { signal } = new AbortController()
   for (let calls = 0; calls < 130; calls += 1) {
-    const sent = pair.calling.send(sessionRequest({ signal }))
-    // oxlint-disable-next-line no-await-in-loop -- one after the other
-    await pair.move()
+    const sent = pair.client.send(muxRequest({ signal }))
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential
+    await pair.flush()
     // oxlint-disable-next-line no-await-in-loop -- as above
     assert.equal((await sent).body.length, 600_000)
   }
   assert.equal(getEventListeners(signal, 'abort').length, 0)
 })
 
-test('a small call is answered while large bodies are under way, both ways', async () => {
-  const pair = await agreed(async ({ path, readBody }) => {
+test('a small call completes while large bodies are in flight in both directions', async () => {
+  const pair = await connect(async ({ path, readBody }) => {
     const body = await readBody(10 * MIB)
-    return answer(path === '/small' ? Buffer.from('1') : body)
+    return okResponse(path === '/small' ? Buffer.from('1') : body)
   })
-  pair.toCallee.takesBytes = 65_536
+  pair.toServer.highWaterMark = 65_536
   const order: string[] = []
   const mark = (name: string) => () => void order.push(name)
-  const large = pair.calling
-    .send(sessionRequest({ body: Buffer.alloc(4 * MIB) }))
+  const large = pair.client
+    .send(muxRequest({ body: Buffer.alloc(4 * MIB) }))
     .then(mark('large'))
-  const small = pair.calling.send(sessionRequest({ path: '/small' })).then(mark('small'))
-  await pair.move()
+  const small = pair.client.send(muxRequest({ path: '/small' })).then(mark('small'))
+  await pair.flush()
   await Promise.all([large, small])
 
   assert.deepEqual(order, ['small', 'large'])
 })
 
-test('a caller that does not read is not read either, and what waits for it is bounded', async () => {
-  const pair = await agreed(async () => answer(Buffer.alloc(200_000)))
-  pair.toCaller.takesBytes = 0
-  pair.toCallee.isPaused = true
-  const sent = Array.from({ length: 200 }, () => pair.calling.send(sessionRequest()))
-  await pair.move()
-  const waitingBytes = pair.toCaller.waitingBytes + pair.answering.link.writer.waitingBytes
+test('the server stops reading from a client that does not read, and bounds its write buffer', async () => {
+  const pair = await connect(async () => okResponse(Buffer.alloc(200_000)))
+  pair.toClient.highWaterMark = 0
+  pair.toServer.isPaused = true
+  const sent = Array.from({ length: 200 }, () => pair.client.send(muxRequest()))
+  await pair.flush()
+  const bufferedBytes = pair.toClient.pendingBytes + pair.server.connection.writer.bufferedBytes
 
-  assert.ok(waitingBytes < 2 * MIB, `${waitingBytes} bytes wait`)
-  assert.ok(pair.toCaller.isPaused, 'the callee stopped listening')
-  pair.toCaller.takesBytes = Infinity
-  pair.toCallee.isPaused = false
-  await pair.move()
+  assert.ok(bufferedBytes < 2 * MIB, `${bufferedBytes} bytes are buffered`)
+  assert.ok(pair.toClient.isPaused, 'the server must stop reading')
+  pair.toClient.highWaterMark = Infinity
+  pair.toServer.isPaused = false
+  await pair.flush()
   const lengths = (await Promise.all(sent)).map((each) => each.body.length)
   assert.deepEqual(new Set(lengths), new Set([200_000]))
 })
 
-test('S3: who still reads a body when its answer has gone is told, and what came of it is let go', async () => {
-  let told: unknown
-  const pair = await agreed(async ({ readBody }) => {
-    Promise.resolve(readBody(10 * MIB)).catch((error: unknown) => (told = error))
-    return answer(Buffer.from('enough'))
+test('S3: a read that is still pending when the response is sent is rejected', async () => {
+  let readError: unknown
+  const pair = await connect(async ({ readBody }) => {
+    Promise.resolve(readBody(10 * MIB)).catch((error: unknown) => (readError = error))
+    return okResponse(Buffer.from('enough'))
   })
 
-  const { body } = await pairSent(pair, sessionRequest({ body: Buffer.alloc(5 * MIB) }))
+  const { body } = await sendAndWait(pair, muxRequest({ body: Buffer.alloc(5 * MIB) }))
 
   assert.equal(body.toString(), 'enough')
-  assert.ok(isHoldfastError(told, 'HF_REQUEST_MALFORMED') && /ended after/.test(told.detail))
+  assert.ok(isHoldfastError(readError, 'HF_REQUEST_MALFORMED') && /ended after/.test(readError.detail))
 })
 
-test('a body whose caller gives up ends the reading with a reason', async () => {
+test('a pending read is rejected when the client cancels the call', async () => {
   const seen: unknown[] = []
-  const pair = await agreed(async ({ readBody }) => {
+  const pair = await connect(async ({ readBody }) => {
     await Promise.resolve(readBody(10 * MIB)).catch((error: unknown) => seen.push(error))
-    return answer(Buffer.alloc(0))
+    return okResponse(Buffer.alloc(0))
   })
-  const away = new AbortController()
-  pair.toCallee.takesBytes = 0
-  const sent = pair.calling.send(
-    sessionRequest({ body: Buffer.alloc(5 * MIB), signal: away.signal }),
+  const controller = new AbortController()
+  pair.toServer.highWaterMark = 0
+  const sent = pair.client.send(
+    muxRequest({ body: Buffer.alloc(5 * MIB), signal: controller.signal }),
   )
   const lost = assert.rejects(sent)
-  await pair.turn()
-  away.abort(new Error('enough'))
-  await pair.move()
+  await pair.tick()
+  controller.abort(new Error('enough'))
+  await pair.flush()
   await lost
 
   assert.ok(isHoldfastError(seen[0], 'HF_REQUEST_MALFORMED'), String(seen[0]))
 })
 
-const drops: readonly (readonly [string, (drop: number) => Buffer])[] = [
+const singleByteCases: readonly (readonly [string, (index: number) => Buffer])[] = [
   [
-    'of one body',
-    (drop) => (drop === 0 ? frameOf(2, 1, headed('POST\n/', 'x')) : frameOf(4, 1, 'x')),
+    'from one body',
+    (index) => (index === 0 ? encodeFrame(2, 1, encodeMessage('POST\n/', 'x')) : encodeFrame(4, 1, 'x')),
   ],
-  ['that are a body each', (drop) => frameOf(0x82, drop + 1, headed('POST\n/', 'x'))],
+  ['from separate bodies', (index) => encodeFrame(0x82, index + 1, encodeMessage('POST\n/', 'x'))],
 ]
-for (const [name, dropOf] of drops) {
-  test(`A3: two thousand bytes ${name} do not keep the 122 MB that came between them`, async () => {
-    const { answering } = await agreed(() => new Promise(() => undefined))
-    const between = Buffer.concat([
-      frameOf(0, 0, Buffer.alloc(32_000)),
-      frameOf(0, 0, Buffer.alloc(32_000)),
+for (const [name, buildFrame] of singleByteCases) {
+  test(`A3: 2,000 bytes ${name} do not pin the 122 MB of padding between them`, async () => {
+    const { server } = await connect(() => new Promise(() => undefined))
+    const padding = Buffer.concat([
+      encodeFrame(0, 0, Buffer.alloc(32_000)),
+      encodeFrame(0, 0, Buffer.alloc(32_000)),
     ])
-    const chunks = Array.from({ length: 2_000 }, (_, drop) => {
-      const chunk = Buffer.concat([dropOf(drop), between])
-      answering.link.receive(chunk)
+    const chunks = Array.from({ length: 2_000 }, (_, index) => {
+      const chunk = Buffer.concat([buildFrame(index), padding])
+      server.connection.receive(chunk)
       return new WeakRef(chunk.buffer)
     })
 
-    // What a reference was made to is kept until the end of the turn.
+    // The target of a new WeakRef stays alive until the end of the current event-loop iteration.
     await new Promise(setImmediate)
     collectGarbage()
 
-    const kept = chunks.filter((each) => each.deref() !== undefined).length
-    assert.ok(kept <= 520, `${kept} of 2000 chunks are kept`)
-    assert.ok(answering.isBusy())
+    const retained = chunks.filter((each) => each.deref() !== undefined).length
+    assert.ok(retained <= 520, `${retained} of 2000 chunks are retained`)
+    assert.ok(server.isBusy())
   })
 }
 

@@ -1,19 +1,20 @@
 /**
- * Frames out of a stream of bytes, however it was cut.
+ * Parses a byte stream into frames, regardless of chunk boundaries.
  *
- * Intuition: nearly every frame lies whole in one chunk and is read where it lies. Only a frame that a
- * chunk cuts is gathered elsewhere, in a place that is as long as the frame and no longer.
+ * Most frames fit within one chunk and are read in place. A frame that spans chunks is copied into
+ * a buffer of exactly its size.
  *
  * Invariants:
- *   R1. The same bytes give the same frames, in whatever chunks they come.
- *   R2. What is kept between two chunks is at most one frame.
- *   R3. A frame that announces more than `PAYLOAD_BYTES_MAX` is a fault before any of it is kept.
+ *   R1. The same bytes produce the same frames, however they are split into chunks.
+ *   R2. At most one frame is buffered between chunks.
+ *   R3. A frame that declares more than `PAYLOAD_BYTES_MAX` is a protocol error before its payload
+ *       is buffered.
  */
-import { FRAME_HEADER_BYTES, PAYLOAD_BYTES_MAX, refuse } from './frame.ts'
+import { FRAME_HEADER_BYTES, PAYLOAD_BYTES_MAX, throwProtocolError } from './frame.ts'
 
 /**
- * One frame; its payload is `bytes` from `from` up to `to`. The next frame stands in the same object, so
- * that nothing of it is kept beyond the call.
+ * A parsed frame, whose payload is the range `[from, to)` of `bytes`. The reader reuses this object
+ * for the next frame, so the callback must not retain it.
  */
 export interface Frame {
   readonly type: number
@@ -23,92 +24,100 @@ export interface Frame {
   readonly to: number
 }
 
-const NOTHING: Buffer = Buffer.alloc(0)
+const EMPTY: Buffer = Buffer.alloc(0)
 
-/** Cuts frames. `take` is called for each, in order; what it throws ends the reading. */
+/** Calls `onFrame` for each frame, in order. An error thrown by the callback stops the read. */
 export class FrameReader {
-  readonly #take: (frame: Frame) => void
-  /** A frame that a chunk has cut; as long as what is known of it asks for. */
-  #partial = NOTHING
-  #gathered = 0
+  readonly #onFrame: (frame: Frame) => void
+  /**
+   * A frame that spans chunks. The buffer is the size of a header until the frame's length is
+   * known.
+   */
+  #partial = EMPTY
+  #bufferedBytes = 0
   #isStopped = false
-  readonly #found = { type: 0, stream: 0, bytes: NOTHING, from: 0, to: 0 }
+  readonly #frame = { type: 0, stream: 0, bytes: EMPTY, from: 0, to: 0 }
 
-  constructor(take: (frame: Frame) => void) {
-    this.#take = take
+  constructor(onFrame: (frame: Frame) => void) {
+    this.#onFrame = onFrame
   }
 
-  /** True between the first and the last byte of a frame. */
+  /** True if a frame has been partially received. */
   get isWithinFrame(): boolean {
-    return this.#gathered > 0
+    return this.#bufferedBytes > 0
   }
 
-  /** Reads no more: also not the frames that lie behind the one being taken. */
+  /** Stops reading, even if the current chunk contains more frames. */
   stop(): void {
     this.#isStopped = true
   }
 
   /**
-   * Takes the frames that end in this chunk, `framesMax` at most, and gives the place up to which it is
-   * read. What lies behind must come next. @throws SessionFault, and what `take` throws
+   * Emits up to `framesMax` frames that end in this chunk and returns the number of bytes consumed.
+   * The caller must pass any remaining bytes to the next call.
+   *
+   * @throws ProtocolError, or any error thrown by `onFrame`.
    */
   read(chunk: Buffer, framesMax: number = Infinity): number {
-    let at = this.#gathered > 0 ? this.#gather(chunk) : 0
-    for (let taken = at > 0 ? 1 : 0; !this.#isStopped; taken += 1) {
-      const isKnown = chunk.length - at >= FRAME_HEADER_BYTES
-      const end = isKnown ? at + frameBytes(chunk, at) : Infinity
+    let at = this.#bufferedBytes > 0 ? this.#continuePartial(chunk) : 0
+    for (let emitted = at > 0 ? 1 : 0; !this.#isStopped; emitted += 1) {
+      const hasHeader = chunk.length - at >= FRAME_HEADER_BYTES
+      const end = hasHeader ? at + frameBytes(chunk, at) : Infinity
       if (end > chunk.length) break
-      if (taken === framesMax) return at
+      if (emitted === framesMax) return at
       this.#emit(chunk, at, end)
       at = end
     }
-    if (at < chunk.length && !this.#isStopped) this.#keep(chunk, at)
+    if (at < chunk.length && !this.#isStopped) this.#startPartial(chunk, at)
     return chunk.length
   }
 
-  /** Adds to the partial frame what it lacks, and gives the place behind that. */
-  #gather(chunk: Buffer): number {
+  /** Appends the missing bytes to the partial frame and returns the offset after them. */
+  #continuePartial(chunk: Buffer): number {
     let at = this.#fill(chunk, 0)
-    if (this.#gathered === FRAME_HEADER_BYTES && this.#partial.length === FRAME_HEADER_BYTES) {
-      const whole = Buffer.allocUnsafe(frameBytes(this.#partial, 0))
-      this.#partial.copy(whole)
-      this.#partial = whole
+    if (this.#bufferedBytes === FRAME_HEADER_BYTES && this.#partial.length === FRAME_HEADER_BYTES) {
+      const fullFrame = Buffer.allocUnsafe(frameBytes(this.#partial, 0))
+      this.#partial.copy(fullFrame)
+      this.#partial = fullFrame
       at = this.#fill(chunk, at)
     }
-    if (this.#gathered < this.#partial.length || this.#gathered < FRAME_HEADER_BYTES) return at
-    this.#gathered = 0
+    if (this.#bufferedBytes < this.#partial.length || this.#bufferedBytes < FRAME_HEADER_BYTES) return at
+    this.#bufferedBytes = 0
     this.#emit(this.#partial, 0, this.#partial.length)
     return at
   }
 
-  /** Keeps the beginning of a frame: the whole of its place, or eight bytes while its length is unknown. */
-  #keep(chunk: Buffer, at: number): void {
-    const isKnown = chunk.length - at >= FRAME_HEADER_BYTES
-    this.#partial = Buffer.allocUnsafe(isKnown ? frameBytes(chunk, at) : FRAME_HEADER_BYTES)
+  /**
+   * Buffers the start of a frame. Allocates the whole frame if its length is known, and otherwise
+   * only the header.
+   */
+  #startPartial(chunk: Buffer, at: number): void {
+    const hasHeader = chunk.length - at >= FRAME_HEADER_BYTES
+    this.#partial = Buffer.allocUnsafe(hasHeader ? frameBytes(chunk, at) : FRAME_HEADER_BYTES)
     this.#fill(chunk, at)
   }
 
   #fill(chunk: Buffer, at: number): number {
-    const copied = chunk.copy(this.#partial, this.#gathered, at)
-    this.#gathered += copied
+    const copied = chunk.copy(this.#partial, this.#bufferedBytes, at)
+    this.#bufferedBytes += copied
     return at + copied
   }
 
   #emit(bytes: Buffer, at: number, to: number): void {
-    const found = this.#found
-    found.type = bytes[at + 3] ?? 0
-    found.stream = bytes.readUInt32BE(at + 4)
-    found.bytes = bytes
-    found.from = at + FRAME_HEADER_BYTES
-    found.to = to
-    this.#take(found)
+    const frame = this.#frame
+    frame.type = bytes[at + 3] ?? 0
+    frame.stream = bytes.readUInt32BE(at + 4)
+    frame.bytes = bytes
+    frame.from = at + FRAME_HEADER_BYTES
+    frame.to = to
+    this.#onFrame(frame)
   }
 }
 
-/** The length of the frame that begins here, its header included. */
+/** Returns the length of the frame that starts at `at`, including its header. */
 function frameBytes(bytes: Buffer, at: number): number {
   const payload = bytes.readUIntBE(at, 3)
   if (payload > PAYLOAD_BYTES_MAX)
-    refuse(`a frame announces ${payload} bytes, the limit is ${PAYLOAD_BYTES_MAX}`)
+    throwProtocolError(`frame declares ${payload} bytes, but the limit is ${PAYLOAD_BYTES_MAX}`)
   return FRAME_HEADER_BYTES + payload
 }

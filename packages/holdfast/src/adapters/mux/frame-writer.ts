@@ -1,39 +1,44 @@
 /**
- * Frames into bytes, written together at the end of each turn of the event loop, and taken back as long
- * as they were not.
+ * Serializes frames and writes them in one batch at the end of each event-loop iteration. A frame
+ * can be retracted until it is flushed.
  *
- * Intuition: a system call costs more than a call of a service. So all frames of one turn are laid side
- * by side in one slab and given to the connection as one piece. A slab is never written twice, so what
- * the connection still holds stays as it was.
+ * A system call costs more than a service call, so all frames from one iteration are packed into a
+ * slab and passed to the transport in a single write. Slab memory is never reused, so buffers that
+ * the transport still holds do not change.
  *
  * Invariants:
- *   W1. What was not given to the connection was not sent: `isUnsent` is exact.
- *   W2. While the connection takes no more, nothing is given to it; what waits is counted in
- *       `waitingBytes`, and its bound is kept by whoever writes.
+ *   W1. Bytes that were not passed to the transport were not sent, so `isBuffered` is exact.
+ *   W2. Nothing is written while the transport applies backpressure. `bufferedBytes` counts the
+ *       pending bytes, and the caller is responsible for bounding it.
  */
 import { assert } from '../../errors/index.ts'
 import { FRAME_HEADER_BYTES, frame, PAYLOAD_BYTES_MAX } from './frame.ts'
 
-/** Where bytes go. `false` asks to wait until `drained` is called. */
-export type Give = (bytes: Buffer) => boolean
+/**
+ * Writes bytes to the transport. A result of `false` means that the writer must wait for `onDrain`.
+ */
+export type WriteBytes = (bytes: Buffer) => boolean
 
-/** A slab holds about a hundred small frames. */
+/** The size of a slab, which fits about a hundred small frames. */
 const SLAB_BYTES = 65_536
 
-/** The unsent part of a slab that is full. */
-interface Piece {
+/** The part of a full slab that has not been flushed. */
+interface Segment {
   readonly bytes: Buffer
-  /** How many bytes were written before its first one, since the session began. */
-  readonly place: number
+  /** The position of its first byte, counted from the start of the connection. */
+  readonly position: number
 }
 
-/** Writes frames. */
+/** Buffers outgoing frames and flushes them to the transport. */
 export class FrameWriter {
-  readonly #give: Give
-  readonly #atEndOfTurn: (run: () => void) => void
-  readonly #pieces: Piece[] = []
+  readonly #write: WriteBytes
+  readonly #atEndOfTick: (run: () => void) => void
+  readonly #segments: Segment[] = []
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
-  /** The first byte of the slab that was not given away, and the first that is free. */
+  /**
+   * `#from` is the first byte of the slab that has not been flushed, and `#at` is the first free
+   * byte.
+   */
   #from = 0
   #at = 0
   #writtenBytes = 0
@@ -41,49 +46,52 @@ export class FrameWriter {
   #isScheduled = false
   #isBlocked = false
 
-  constructor(give: Give, atEndOfTurn: (run: () => void) => void) {
-    this.#give = give
-    this.#atEndOfTurn = atEndOfTurn
+  constructor(write: WriteBytes, atEndOfTick: (run: () => void) => void) {
+    this.#write = write
+    this.#atEndOfTick = atEndOfTick
   }
 
-  /** Where the payload of the frame begun last is written. */
+  /** The buffer that holds the payload of the most recently started frame. */
   get slab(): Buffer {
     return this.#slab
   }
 
-  /** Bytes of frames that the connection has not taken. */
-  get waitingBytes(): number {
+  /** The number of bytes that have not been passed to the transport. */
+  get bufferedBytes(): number {
     return this.#writtenBytes - this.#sentBytes
   }
 
-  /** Where the next frame will begin: the name by which it can be asked for and taken back. */
-  get place(): number {
+  /** The position of the next frame, which identifies it in `isBuffered` and `retract`. */
+  get position(): number {
     return this.#writtenBytes
   }
 
-  /** True if no byte of the frame that begins at this place was given to the connection. */
-  isUnsent(place: number): boolean {
-    return place >= this.#sentBytes
+  /** Returns true if no byte of the frame at this position has been passed to the transport. */
+  isBuffered(position: number): boolean {
+    return position >= this.#sentBytes
   }
 
-  /** Makes a frame mean nothing. False if it was sent. */
-  retract(place: number): boolean {
-    if (!this.isUnsent(place)) return false
-    const piece = this.#pieces.find(
-      (each) => place >= each.place && place < each.place + each.bytes.length,
+  /** Turns a buffered frame into padding. Returns false if the frame was already sent. */
+  retract(position: number): boolean {
+    if (!this.isBuffered(position)) return false
+    const segment = this.#segments.find(
+      (each) => position >= each.position && position < each.position + each.bytes.length,
     )
-    const bytes = piece?.bytes ?? this.#slab
+    const bytes = segment?.bytes ?? this.#slab
     const begin =
-      piece === undefined ? this.#at - (this.#writtenBytes - place) : place - piece.place
+      segment === undefined ? this.#at - (this.#writtenBytes - position) : position - segment.position
     bytes[begin + 3] = frame.padding
     return true
   }
 
-  /** Begins a frame; gives where in `slab` its payload belongs, which is to be written at once. */
+  /**
+   * Starts a frame and returns the offset of its payload in `slab`. The caller must write the
+   * payload immediately.
+   */
   begin(type: number, stream: number, payloadBytes: number): number {
-    assert(payloadBytes <= PAYLOAD_BYTES_MAX, 'F1: a frame is no longer than its limit')
+    assert(payloadBytes <= PAYLOAD_BYTES_MAX, 'F1: frame payload must not exceed PAYLOAD_BYTES_MAX')
     const bytes = FRAME_HEADER_BYTES + payloadBytes
-    if (this.#slab.length - this.#at < bytes) this.#renew()
+    if (this.#slab.length - this.#at < bytes) this.#allocateSlab()
     const begin = this.#at
     this.#slab.writeUIntBE(payloadBytes, begin, 3)
     this.#slab[begin + 3] = type
@@ -92,17 +100,17 @@ export class FrameWriter {
     this.#writtenBytes += bytes
     if (!this.#isScheduled) {
       this.#isScheduled = true
-      this.#atEndOfTurn(this.#endOfTurn)
+      this.#atEndOfTick(this.#onEndOfTick)
     }
     return begin + FRAME_HEADER_BYTES
   }
 
-  /** Gives all that waits to the connection, unless that takes no more. */
+  /** Passes buffered bytes to the transport until it applies backpressure. */
   flush(): void {
     while (!this.#isBlocked) {
-      const piece = this.#pieces.shift()
-      if (piece === undefined) break
-      this.#send(piece.bytes)
+      const segment = this.#segments.shift()
+      if (segment === undefined) break
+      this.#send(segment.bytes)
     }
     if (this.#isBlocked || this.#at === this.#from) return
     const bytes = this.#slab.subarray(this.#from, this.#at)
@@ -110,26 +118,26 @@ export class FrameWriter {
     this.#send(bytes)
   }
 
-  /** The connection takes bytes again. */
-  drained(): void {
+  /** Resumes flushing after backpressure ends. */
+  onDrain(): void {
     this.#isBlocked = false
     this.flush()
   }
 
-  readonly #endOfTurn = (): void => {
+  readonly #onEndOfTick = (): void => {
     this.#isScheduled = false
     this.flush()
   }
 
   #send(bytes: Buffer): void {
     this.#sentBytes += bytes.length
-    this.#isBlocked = !this.#give(bytes)
+    this.#isBlocked = !this.#write(bytes)
   }
 
-  #renew(): void {
+  #allocateSlab(): void {
     if (this.#at > this.#from) {
       const bytes = this.#slab.subarray(this.#from, this.#at)
-      this.#pieces.push({ bytes, place: this.#writtenBytes - bytes.length })
+      this.#segments.push({ bytes, position: this.#writtenBytes - bytes.length })
     }
     this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
     this.#from = 0

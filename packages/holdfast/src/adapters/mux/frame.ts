@@ -1,39 +1,44 @@
 /**
- * The words of a session: frame types, their layout, and every number that bounds them.
+ * Frame types, frame layout and limits of the mux protocol.
  *
- * A frame is eight bytes, then its payload: three bytes of payload length, one of type, four of stream.
- * A stream is one call; its number is chosen by the caller and only grows. Stream 0 is the session.
+ * A frame is an 8-byte header followed by a payload. The header holds the payload length (3 bytes),
+ * the type (1 byte) and the stream ID (4 bytes). Each stream carries one call. The client chooses
+ * stream IDs in increasing order, and stream 0 refers to the connection itself.
  *
  * Invariants:
- *   F1. No payload is longer than `PAYLOAD_BYTES_MAX`, so that nobody reserves what a stranger announces.
+ *   F1. No payload exceeds `PAYLOAD_BYTES_MAX`, so an untrusted peer cannot force a large
+ *       allocation.
  *
- * Source: HTTP/2 (RFC 9113) for streams, windows and GOAWAY, without its header compression, whose
- * state outlives a frame and is where its implementations were attacked. The format is written down in
- * `docs/reference/mux-protocol.md`.
+ * Streams, windows and GOAWAY follow HTTP/2 (RFC 9113). Header compression is omitted, because it
+ * keeps state across frames and has been a frequent target of attacks.
+ * `docs/reference/mux-protocol.md` specifies the format.
  */
 
-/** The protocol of the `Upgrade`, with its version. */
+/** The protocol name and version sent in the `Upgrade` header. */
 export const PROTOCOL = 'holdfast-mux/1'
 
-/** Where an upgrade is asked for. */
+/** The path to which the client sends the upgrade request. */
 export const MUX_PATH = '/holdfast/mux'
 
-/** Length, type and stream. */
+/** The size of a frame header, which holds the length, type and stream ID. */
 export const FRAME_HEADER_BYTES = 8
 
-/** The longest payload: the longest head, and as much of a body. */
+/** The maximum payload size, which fits the largest head and one full body chunk. */
 export const PAYLOAD_BYTES_MAX = 32_768
 
-/** The longest head of a request or an answer, as `node:http` has it. */
+/** The maximum size of a request or response head, similar to the limit in `node:http`. */
 export const HEAD_BYTES_MAX = 16_000
 
-/** The most of a body in one frame: a long one lets the frames of others pass between. */
+/**
+ * The maximum number of body bytes per frame. Large bodies are split so that other streams can
+ * interleave.
+ */
 export const CHUNK_BYTES_MAX = 16_384
 
-/** The highest number of a stream, and the largest window. */
-export const NUMBER_MAX: number = 2 ** 31 - 1
+/** The highest stream ID and the largest window size. */
+export const UINT31_MAX: number = 2 ** 31 - 1
 
-/** Frame types. `end` is added to the type of the last frame of a request or an answer. */
+/** The frame types. `end` is a flag that is set on the last frame of a request or response. */
 export const frame = {
   padding: 0,
   settings: 1,
@@ -48,31 +53,34 @@ export const frame = {
   end: 0x80,
 } as const
 
-/** The error code of RST_STREAM. Only `refusedStream` guarantees that nothing was executed. */
-export const cancelReason = { cancel: 0, refusedStream: 1, internalError: 2 } as const
+/** The error codes of RST_STREAM. Only `refusedStream` guarantees that nothing was executed. */
+export const resetCode = { cancel: 0, refusedStream: 1, internalError: 2 } as const
 
-/** The error code of GOAWAY. */
-export const leaveReason = { noError: 0, protocolError: 1 } as const
+/** The error codes of GOAWAY. */
+export const goawayCode = { noError: 0, protocolError: 1 } as const
 
-/** What each end tells the other first: how much it takes. */
+/** The limits that each peer advertises in its first frame. */
 export interface Settings {
-  /** Streams that may be open at once. */
+  /** The maximum number of concurrent streams. */
   readonly streamsMax: number
-  /** Bytes of one body that may be under way and not yet wanted. */
+  /** The maximum number of bytes of one body that may be sent but not yet consumed. */
   readonly streamWindow: number
-  /** Bytes of all bodies together that may be under way and not yet wanted. */
-  readonly sessionWindow: number
+  /** The maximum number of bytes, across all bodies, that may be sent but not yet consumed. */
+  readonly connectionWindow: number
 }
 
-/** Four bytes for each of the settings; what follows them is for later versions, and ignored. */
+/**
+ * The size of a SETTINGS payload, at 4 bytes per setting. Extra bytes are reserved for later
+ * versions and ignored.
+ */
 export const SETTINGS_BYTES = 12
 
-/** What the other end did wrong: the session ends with this as its reason. */
-export class SessionFault extends Error {
-  override readonly name = 'SessionFault'
+/** A protocol violation by the peer. The connection closes with this message as the reason. */
+export class ProtocolError extends Error {
+  override readonly name = 'ProtocolError'
 }
 
-/** Refuses what the protocol does not allow. */
-export function refuse(detail: string): never {
-  throw new SessionFault(detail)
+/** Throws a `ProtocolError` with the given message. */
+export function throwProtocolError(detail: string): never {
+  throw new ProtocolError(detail)
 }

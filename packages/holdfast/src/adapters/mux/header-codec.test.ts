@@ -1,6 +1,6 @@
 /**
- * Goal: a head says the same however it is read. Method: heads of many calls, encoded and decoded one behind
- * the other, because what one began with is kept for the next.
+ * Tests that the decoder's prefix cache does not affect the result, by decoding many heads in
+ * sequence.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,7 @@ const head = fc.record(
   { noNullPrototype: true },
 )
 
-test('H1: what is decoded is what was encoded, whatever was read before', () => {
+test('H1: a head round-trips regardless of which heads were decoded before it', () => {
   fc.assert(
     fc.property(fc.array(head, { minLength: 2, maxLength: 6 }), (heads) => {
       for (const each of heads)
@@ -36,12 +36,12 @@ test('H1: what is decoded is what was encoded, whatever was read before', () => 
   )
 })
 
-test('what a head may not hold is refused behind a beginning that is known, too', () => {
-  const known = 'POST\n/a\nEorders'
-  assert.equal(decodeRequestHead(`${known}\nG1`).headers['traceparent'], '1')
+test('invalid headers are rejected even after a cached prefix', () => {
+  const prefix = 'POST\n/a\nEorders'
+  assert.equal(decodeRequestHead(`${prefix}\nG1`).headers['traceparent'], '1')
 
   for (const rest of ['\nG1\nG2', '\nG1\nEorders', '\nG1\n:x:\0', '\nG1\n:no'])
-    assert.throws(() => decodeRequestHead(known + rest), { name: 'SessionFault' })
+    assert.throws(() => decodeRequestHead(prefix + rest), { name: 'ProtocolError' })
   const many = Array.from({ length: 99 }, (_, index) => `\n:x${index}:`).join('')
-  assert.throws(() => decodeRequestHead(`${known}\nG1${many}`), { name: 'SessionFault' })
+  assert.throws(() => decodeRequestHead(`${prefix}\nG1${many}`), { name: 'ProtocolError' })
 })

@@ -1,12 +1,13 @@
 /**
- * The heads of requests and answers: the same lines that HTTP has, with a letter for each common name.
+ * Encodes and decodes request and response heads. The format is line-based like HTTP/1.1, with a
+ * one-letter code for each common header name.
  *
  * Invariants:
- *   H1. What is decoded is what was encoded; a head has one decoding.
- *   H2. A text that could be read as two lines is refused by whoever would send it.
+ *   H1. Decoding an encoded head returns the original, and each head has exactly one decoding.
+ *   H2. The sender rejects any text that could be parsed as two lines.
  */
 import type { WireResponse } from '../../world/index.ts'
-import { refuse } from './frame.ts'
+import { throwProtocolError } from './frame.ts'
 
 /** A request without its body. */
 export interface RequestHead {
@@ -15,12 +16,15 @@ export interface RequestHead {
   readonly headers: Headers
 }
 
-/** An answer without its body. */
-export type AnswerHead = Omit<WireResponse, 'body'>
+/** A response without its body. */
+export type ResponseHead = Omit<WireResponse, 'body'>
 
 type Headers = WireResponse['headers']
 
-/** Names that have a letter: the first is `A`. Letters are never given twice; new names go last. */
+/**
+ * Header names with a one-letter code, starting at `A`. Codes are never reassigned, so add new
+ * names at the end.
+ */
 const NAMES: readonly string[] = [
   'content-type',
   'holdfast-deadline-ms',
@@ -40,134 +44,150 @@ const NAMES: readonly string[] = [
 
 const LETTER_A = 65
 
-/** The first of the headers that are new in each call, as a head has it: they stand behind all others. */
-const NEW_FROM = `\n${String.fromCodePoint(LETTER_A + NAMES.indexOf('traceparent'))}`
+/**
+ * The encoded start of the first header that differs on every call. Such headers follow all the
+ * others.
+ */
+const PER_CALL_MARKER = `\n${String.fromCodePoint(LETTER_A + NAMES.indexOf('traceparent'))}`
 
-/** Headers that never say the same twice. */
-const ALWAYS_NEW: ReadonlySet<string> = new Set([
+/** Headers whose value differs on every call. */
+const PER_CALL_HEADERS: ReadonlySet<string> = new Set([
   'holdfast-call-id',
   'traceparent',
   'idempotency-key',
 ])
 
-/** How a header that has a letter was written last. */
-interface Line {
+/** The most recent encoding of a header that has a one-letter code. */
+interface CachedLine {
   readonly start: string
   value: string
   text: string
-  /** False where the next value is another one, so that to keep this would be in vain. */
-  readonly isKept: boolean
+  /** False if the value differs on every call, which makes caching pointless. */
+  readonly isCacheable: boolean
 }
 
-/** Most headers of a session say the same in each call, and are neither checked nor written again. */
-const lines: ReadonlyMap<string, Line> = new Map(
+/**
+ * Caches encoded lines. Most headers have the same value on every call, so they are validated and
+ * encoded only once.
+ */
+const lineCache: ReadonlyMap<string, CachedLine> = new Map(
   NAMES.map((name, index) => {
     const start = `\n${String.fromCodePoint(LETTER_A + index)}`
-    return [name, { start, value: '', text: start, isKept: !ALWAYS_NEW.has(name) }]
+    return [name, { start, value: '', text: start, isCacheable: !PER_CALL_HEADERS.has(name) }]
   }),
 )
 
-/** More headers than any program sends; each costs whoever reads them. */
+/**
+ * The maximum number of headers, which bounds the cost of decoding. It is far more than a normal
+ * client sends.
+ */
 const HEADERS_MAX = 100
 
-/** The head of a request, or `undefined` if it cannot be sent. */
+/** Encodes a request head, or returns `undefined` if it contains invalid characters. */
 export function encodeRequestHead({ method, path, headers }: RequestHead): string | undefined {
-  if (!isLine(method) || !isLine(path)) return undefined
-  return withHeaders(`${method}\n${path}`, headers)
+  if (!isValidLine(method) || !isValidLine(path)) return undefined
+  return encodeHeaders(`${method}\n${path}`, headers)
 }
 
-/** The head of an answer, or `undefined` if it cannot be sent. */
-export function encodeAnswerHead({ status, headers }: AnswerHead): string | undefined {
-  return withHeaders(String(status), headers)
+/** Encodes a response head, or returns `undefined` if it contains invalid characters. */
+export function encodeResponseHead({ status, headers }: ResponseHead): string | undefined {
+  return encodeHeaders(String(status), headers)
 }
 
-/** How a head began that was read before: all calls of an operation say the same as far as their ids. */
-interface Beginning {
+/**
+ * The prefix of the most recently decoded request head. Calls to the same operation are identical
+ * up to their IDs.
+ */
+interface CachedPrefix {
   readonly text: string
   readonly head: RequestHead
 }
 
-let beginning: Beginning | undefined
+let cachedPrefix: CachedPrefix | undefined
 
-/** Reads the head of a request. @throws SessionFault */
+/** Decodes a request head. @throws ProtocolError */
 export function decodeRequestHead(text: string): RequestHead {
-  const newFrom = text.indexOf(NEW_FROM)
-  if (newFrom === -1) return readRequestHead(text)
-  if (beginning?.text.length !== newFrom || !text.startsWith(beginning.text)) {
-    const known = text.slice(0, newFrom)
-    beginning = { text: known, head: readRequestHead(known) }
+  const prefixEnd = text.indexOf(PER_CALL_MARKER)
+  if (prefixEnd === -1) return parseRequestHead(text)
+  if (cachedPrefix?.text.length !== prefixEnd || !text.startsWith(cachedPrefix.text)) {
+    const prefix = text.slice(0, prefixEnd)
+    cachedPrefix = { text: prefix, head: parseRequestHead(prefix) }
   }
-  const { method, path, headers } = beginning.head
-  refuseControls(text, newFrom)
-  return { method, path, headers: decodeHeaders(text, newFrom, { ...headers }) }
+  const { method, path, headers } = cachedPrefix.head
+  assertNoControlCharacters(text, prefixEnd)
+  return { method, path, headers: decodeHeaders(text, prefixEnd, { ...headers }) }
 }
 
-function readRequestHead(text: string): RequestHead {
-  refuseControls(text)
+function parseRequestHead(text: string): RequestHead {
+  assertNoControlCharacters(text)
   const methodEnd = text.indexOf('\n')
   const pathEnd = lineEnd(text, methodEnd + 1)
   const method = text.slice(0, Math.max(0, methodEnd))
   const path = text.slice(methodEnd + 1, pathEnd)
-  if (!/^[A-Z]{1,20}$/.test(method)) refuse('a request has no method')
-  if (!path.startsWith('/')) refuse("a request's path does not begin with /")
+  if (!/^[A-Z]{1,20}$/.test(method)) throwProtocolError('request has no valid method')
+  if (!path.startsWith('/')) throwProtocolError('request path must start with /')
   return { method, path, headers: decodeHeaders(text, pathEnd) }
 }
 
-/** The head of an answer that was read last: nearly all say the same, letter by letter. */
-let last: { readonly text: string; readonly head: AnswerHead } | undefined
+/** The most recently decoded response head. Nearly all response heads are identical. */
+let cachedResponseHead: { readonly text: string; readonly head: ResponseHead } | undefined
 
-/** Reads the head of an answer. @throws SessionFault */
-export function decodeAnswerHead(text: string): AnswerHead {
-  if (text !== last?.text) last = { text, head: readAnswerHead(text) }
-  return last.head
+/** Decodes a response head. @throws ProtocolError */
+export function decodeResponseHead(text: string): ResponseHead {
+  if (text !== cachedResponseHead?.text) cachedResponseHead = { text, head: parseResponseHead(text) }
+  return cachedResponseHead.head
 }
 
-function readAnswerHead(text: string): AnswerHead {
-  refuseControls(text)
+function parseResponseHead(text: string): ResponseHead {
+  assertNoControlCharacters(text)
   const end = lineEnd(text, 0)
   const status = text.slice(0, end)
-  if (!/^[2-5]\d\d$/.test(status)) refuse(`an answer's status is '${status.slice(0, 20)}'`)
+  if (!/^[2-5]\d\d$/.test(status)) throwProtocolError(`invalid response status '${status.slice(0, 20)}'`)
   return { status: Number(status), headers: Object.freeze(decodeHeaders(text, end)) }
 }
 
-/** The first line, and one for each header; `undefined` if a value is more than a line, or a name is none. */
-function withHeaders(first: string, headers: Headers): string | undefined {
+/** Appends one line per header to `first`. Returns `undefined` if a name or value is invalid. */
+function encodeHeaders(first: string, headers: Headers): string | undefined {
   let text = first
   for (const name in headers) {
     const value = headers[name] ?? ''
-    const line = lines.get(name)
+    const line = lineCache.get(name)
     if (line?.value === value) {
       text += line.text
       continue
     }
-    if (!isLine(value) || (line === undefined && !NAME.test(name))) return undefined
-    const written = line === undefined ? `\n:${name}:${value}` : line.start + value
-    if (line?.isKept === true) {
+    if (!isValidLine(value) || (line === undefined && !NAME.test(name))) return undefined
+    const encoded = line === undefined ? `\n:${name}:${value}` : line.start + value
+    if (line?.isCacheable === true) {
       line.value = value
-      line.text = written
+      line.text = encoded
     }
-    text += written
+    text += encoded
   }
   return text
 }
 
 const NAME = /^[a-z0-9!#$%&'*+.^_`|~-]{1,64}$/
 
-/** True if it holds no control character, and nothing that is more than one byte. */
-function isLine(text: string): boolean {
-  // Letter by letter: every call passes here, and a regular expression costs several times as much to begin.
-  for (let at = 0; at < text.length; at += 1) if (!isSendable(text.charCodeAt(at))) return false
+/**
+ * Returns true if the text has only single-byte characters and no control characters other than
+ * tab.
+ */
+function isValidLine(text: string): boolean {
+  // This runs on every call, and the setup cost of a regular expression is several times the cost
+  // of this loop.
+  for (let at = 0; at < text.length; at += 1) if (!isValidCharacter(text.charCodeAt(at))) return false
   return true
 }
 
-function refuseControls(head: string, from = 0): void {
+function assertNoControlCharacters(head: string, from = 0): void {
   for (let at = from; at < head.length; at += 1) {
     const code = head.charCodeAt(at)
-    if (code !== LINE_END && !isSendable(code)) refuse('a head holds control characters')
+    if (code !== LINE_END && !isValidCharacter(code)) throwProtocolError('head contains control characters')
   }
 }
 
-function isSendable(code: number): boolean {
+function isValidCharacter(code: number): boolean {
   return (code >= SPACE && code <= BYTE_MAX && code !== DELETE) || code === TAB
 }
 
@@ -178,30 +198,31 @@ function lineEnd(text: string, from: number): number {
   return end === -1 ? text.length : end
 }
 
-/** The headers behind the line that ends at `from`, added to those before. */
+/** Decodes the headers after the line that ends at `from` and adds them to `headers`. */
 function decodeHeaders(text: string, from: number, headers: Record<string, string> = {}): Headers {
   let count = Object.keys(headers).length
   for (let at = from; at < text.length;) {
     const end = lineEnd(text, at + 1)
-    const known = NAMES[text.charCodeAt(at + 1) - LETTER_A]
-    const name = known ?? literalName(text, at + 1, end)
-    const valueAt = at + 2 + (known === undefined ? name.length + 1 : 0)
+    const indexedName = NAMES[text.charCodeAt(at + 1) - LETTER_A]
+    const name = indexedName ?? parseLiteralName(text, at + 1, end)
+    const valueAt = at + 2 + (indexedName === undefined ? name.length + 1 : 0)
     count += 1
-    if (count > HEADERS_MAX) refuse(`a head has more than ${HEADERS_MAX} headers`)
-    // Nothing is inherited under a name that has a letter, but strangers may send `constructor`.
-    const isSecond =
-      known === undefined ? Object.hasOwn(headers, name) : headers[name] !== undefined
-    if (isSecond) refuse(`the header '${name}' stands twice`)
+    if (count > HEADERS_MAX) throwProtocolError(`head has more than ${HEADERS_MAX} headers`)
+    // Names with a code never match an inherited property, but an untrusted peer may send
+    // `constructor`.
+    const isDuplicate =
+      indexedName === undefined ? Object.hasOwn(headers, name) : headers[name] !== undefined
+    if (isDuplicate) throwProtocolError(`duplicate header '${name}'`)
     headers[name] = text.slice(valueAt, end)
     at = end
   }
   return headers
 }
 
-/** The name in `:name:value`. */
-function literalName(text: string, at: number, end: number): string {
+/** Parses the name from a `:name:value` line. */
+function parseLiteralName(text: string, at: number, end: number): string {
   const nameEnd = text.indexOf(':', at + 1)
   const name = nameEnd === -1 || nameEnd > end ? '' : text.slice(at + 1, nameEnd)
-  if (text[at] !== ':' || !NAME.test(name)) refuse('a header has no name')
+  if (text[at] !== ':' || !NAME.test(name)) throwProtocolError('header has no valid name')
   return name
 }

@@ -1,24 +1,29 @@
 /**
- * The end of a connection on which the last word was written.
+ * Closes a socket without losing the data that was last written to it.
  *
- * Intuition: who closes a socket while more comes in resets the connection, and a reset takes away what the
- * other end has not read yet. So whoever has said all listens on, heeds nothing of it, and closes when the
- * other end has hung up, too.
+ * Closing a socket while data is still arriving sends a TCP reset, which discards whatever the peer
+ * has not read yet. A lingering close instead ends the write side, discards incoming data, and
+ * waits for the peer to close.
  *
  * Invariants:
- *   H1. What was written before arrives if the other end takes it within `lingerMs`, whatever that sends.
- *   H2. The connection is gone after `lingerMs`, whether the other end hangs up or not.
- *   H3. Whatever goes wrong with it meanwhile is nobody's business: an error without a listener ends the process.
+ *   H1. Written data arrives if the peer reads it within `lingerMs`, regardless of what the peer
+ *       sends.
+ *   H2. The socket is destroyed after `lingerMs`, whether or not the peer has closed it.
+ *   H3. Socket errors during this time are ignored, because an error without a listener would crash
+ *       the process.
  */
 import type { Duplex } from 'node:stream'
-import { afterIfAlive } from '../../world/index.ts'
+import { afterUnref } from '../../world/index.ts'
 
-/** Long enough for an answer of a few lines, in ms. */
-const SHORT_MS = 1_000
+/** The default linger time, which is long enough for a short response. */
+const DEFAULT_LINGER_MS = 1_000
 
-/** Says no more on this socket, and closes it once that has arrived. */
-export function hangUp(socket: Duplex, lingerMs: number = SHORT_MS): void {
-  const cancel = afterIfAlive(lingerMs, () => socket.destroy())
+/**
+ * Ends the write side of the socket, and destroys it if the peer has not closed it within
+ * `lingerMs`.
+ */
+export function lingeringClose(socket: Duplex, lingerMs: number = DEFAULT_LINGER_MS): void {
+  const cancel = afterUnref(lingerMs, () => socket.destroy())
   socket.removeAllListeners('data').on('data', ignore).on('error', ignore).once('close', cancel)
   socket.resume().end()
 }

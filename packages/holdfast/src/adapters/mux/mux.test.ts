@@ -1,35 +1,36 @@
 /**
- * Both ends of a session, without a network: what a call may believe about its fate.
+ * Tests both sides of a mux connection in memory, with a focus on the outcome that each call
+ * reports.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import type { WireHandler, WireResponse } from '../../world/index.ts'
-import { SessionPair, sessionRequest } from '../../../../../test/support/session-pair.ts'
+import { MuxPair, muxRequest } from '../../../../../test/support/session-pair.ts'
 
-const echo: WireHandler = async ({ readBody }) => answer(await readBody(10_000_000))
+const echo: WireHandler = async ({ readBody }) => okResponse(await readBody(10_000_000))
 
-function answer(body: Uint8Array): WireResponse {
+function okResponse(body: Uint8Array): WireResponse {
   return { status: 200, headers: { 'content-type': 'application/json' }, body }
 }
 
-/** Runs until somebody ends it. */
-function held(): {
+/** Creates a handler that blocks until `release` is called. */
+function createBlockingHandler(): {
   readonly handle: WireHandler
   readonly signals: AbortSignal[]
-  readonly end: () => void
+  readonly release: () => void
 } {
   const { promise, resolve } = Promise.withResolvers<void>()
   const signals: AbortSignal[] = []
   const handle: WireHandler = async ({ signal }) => {
     signals.push(signal)
     await promise
-    return answer(Buffer.from('"late"'))
+    return okResponse(Buffer.from('"late"'))
   }
-  return { handle, signals, end: resolve }
+  return { handle, signals, release: resolve }
 }
 
-async function failureOf(sent: Promise<unknown>): Promise<HoldfastError> {
+async function expectFailure(sent: Promise<unknown>): Promise<HoldfastError> {
   const error = await sent.then(
     () => undefined,
     (reason: unknown) => reason,
@@ -38,22 +39,22 @@ async function failureOf(sent: Promise<unknown>): Promise<HoldfastError> {
   return error
 }
 
-/** A session on which both ends have said what they take. */
-async function agreed(handle: WireHandler, pieceBytes = Infinity): Promise<SessionPair> {
-  const pair = new SessionPair(handle, { pieceBytes })
-  await pair.move()
+/** Returns a client and server that have exchanged their settings. */
+async function connect(handle: WireHandler, chunkBytes = Infinity): Promise<MuxPair> {
+  const pair = new MuxPair(handle, { chunkBytes })
+  await pair.flush()
   return pair
 }
 
 for (const pieceBytes of [1, 7, Infinity]) {
-  test(`a request and its answer arrive as they were sent, in pieces of ${pieceBytes} bytes`, async () => {
-    const pair = await agreed(async ({ method, path, headers, readBody }) => {
+  test(`a request and its response arrive intact in chunks of ${pieceBytes} bytes`, async () => {
+    const pair = await connect(async ({ method, path, headers, readBody }) => {
       const body = (await readBody(100)).toString()
-      return answer(Buffer.from(JSON.stringify({ method, path, mine: headers['x-mine'], body })))
+      return okResponse(Buffer.from(JSON.stringify({ method, path, mine: headers['x-mine'], body })))
     }, pieceBytes)
 
-    const sent = pair.calling.send(sessionRequest())
-    await pair.move()
+    const sent = pair.client.send(muxRequest())
+    await pair.flush()
 
     const { status, headers, body } = await sent
     assert.deepEqual([status, headers], [200, { 'content-type': 'application/json' }])
@@ -66,144 +67,144 @@ for (const pieceBytes of [1, 7, Infinity]) {
   })
 }
 
-test('C1: a request that was not given to the connection was not sent; one that was is lost', async () => {
-  const { handle } = held()
-  const pair = await agreed(handle)
-  const lost = failureOf(pair.calling.send(sessionRequest()))
-  await pair.move()
-  const unsent = failureOf(pair.calling.send(sessionRequest()))
+test('C1: on disconnect, a buffered request fails as not sent and a flushed request fails as lost', async () => {
+  const { handle } = createBlockingHandler()
+  const pair = await connect(handle)
+  const lost = expectFailure(pair.client.send(muxRequest()))
+  await pair.flush()
+  const notSent = expectFailure(pair.client.send(muxRequest()))
 
-  pair.calling.link.lost('reset')
+  pair.client.connection.onDisconnect('reset')
 
-  assert.deepEqual([(await unsent).code, (await unsent).effect], ['HF_CALL_NOT_SENT', 'none'])
-  assert.deepEqual([(await lost).code, (await lost).effect], ['HF_CALL_LOST', 'unknown'])
+  assert.deepEqual([(await notSent).code, (await notSent).effect], ['HF_CALL_NOT_SENT', 'none'])
+  assert.deepEqual([(await lost).code, (await lost).effect], ['HF_CONNECTION_LOST', 'unknown'])
 })
 
-test('C1: behind a connection that takes no more, calls wait unsent and can be taken back', async () => {
+test('C1: under backpressure, calls stay buffered and can be retracted', async () => {
   let seen = 0
-  const pair = await agreed(async () => {
+  const pair = await connect(async () => {
     seen += 1
-    return answer(Buffer.from('1'))
+    return okResponse(Buffer.from('1'))
   })
-  pair.toCallee.takesBytes = 0
-  const first = pair.calling.send(sessionRequest())
-  pair.toCaller.isPaused = true
-  await pair.move()
-  const away = new AbortController()
-  // More than a slab, so that the one taken back lies in a slab that is full.
-  const waiting = failureOf(pair.calling.send(sessionRequest({ signal: away.signal })))
+  pair.toServer.highWaterMark = 0
+  const first = pair.client.send(muxRequest())
+  pair.toClient.isPaused = true
+  await pair.flush()
+  const controller = new AbortController()
+  // Write more than one slab, so that the retracted frame is in a full slab.
+  const waiting = expectFailure(pair.client.send(muxRequest({ signal: controller.signal })))
   const body = Buffer.alloc(60_000)
-  const others = [1, 2, 3].map(() => pair.calling.send(sessionRequest({ body })))
-  await pair.move()
-  away.abort(new Error('enough'))
+  const others = [1, 2, 3].map(() => pair.client.send(muxRequest({ body })))
+  await pair.flush()
+  controller.abort(new Error('enough'))
 
   assert.equal((await waiting).code, 'HF_CALL_NOT_SENT')
-  pair.toCallee.takesBytes = Infinity
-  pair.toCaller.isPaused = false
-  await pair.move()
+  pair.toServer.highWaterMark = Infinity
+  pair.toClient.isPaused = false
+  await pair.flush()
   await Promise.all([first, ...others])
   assert.equal(seen, 4)
 })
 
-test('C2: a call that is given up in the turn in which it was made is never seen', async () => {
+test('C2: a call that is canceled before the flush never reaches the server', async () => {
   let seen = 0
-  const pair = await agreed(async () => {
+  const pair = await connect(async () => {
     seen += 1
-    return answer(Buffer.from('1'))
+    return okResponse(Buffer.from('1'))
   })
-  const away = new AbortController()
-  const sent = failureOf(pair.calling.send(sessionRequest({ signal: away.signal })))
+  const controller = new AbortController()
+  const sent = expectFailure(pair.client.send(muxRequest({ signal: controller.signal })))
 
-  away.abort(new Error('enough'))
-  await pair.move()
+  controller.abort(new Error('enough'))
+  await pair.flush()
 
   assert.equal((await sent).code, 'HF_CALL_NOT_SENT')
   assert.equal(seen, 0)
 })
 
-test("C2, A5: a call that is given up later aborts its handler's signal, and no other", async () => {
-  const { handle, signals, end } = held()
-  const pair = await agreed(handle)
-  const away = new AbortController()
-  const given = failureOf(pair.calling.send(sessionRequest({ signal: away.signal })))
-  const kept = pair.calling.send(sessionRequest())
-  await pair.move()
+test("C2, A5: canceling a sent call aborts only its own handler's signal", async () => {
+  const { handle, signals, release } = createBlockingHandler()
+  const pair = await connect(handle)
+  const controller = new AbortController()
+  const canceled = expectFailure(pair.client.send(muxRequest({ signal: controller.signal })))
+  const surviving = pair.client.send(muxRequest())
+  await pair.flush()
 
-  away.abort(new Error('enough'))
-  await pair.move()
+  controller.abort(new Error('enough'))
+  await pair.flush()
 
   assert.deepEqual(
     signals.map((each) => each.aborted),
     [true, false],
   )
-  assert.equal((await given).effect, 'unknown')
-  end()
-  await pair.move()
-  assert.equal((await kept).body.toString(), '"late"')
+  assert.equal((await canceled).effect, 'unknown')
+  release()
+  await pair.flush()
+  assert.equal((await surviving).body.toString(), '"late"')
 })
 
-test('C3: calls over what the callee takes are refused at once, and were not sent', async () => {
-  const { handle, end } = held()
-  const pair = await agreed(handle)
-  const open = Array.from({ length: 16_384 }, () => pair.calling.send(sessionRequest()))
+test("C3: calls above the server's stream limit fail immediately as not sent", async () => {
+  const { handle, release } = createBlockingHandler()
+  const pair = await connect(handle)
+  const open = Array.from({ length: 16_384 }, () => pair.client.send(muxRequest()))
 
-  const refused = await failureOf(pair.calling.send(sessionRequest()))
+  const rejected = await expectFailure(pair.client.send(muxRequest()))
 
   assert.deepEqual(
-    [refused.code, /16384 calls open/.test(refused.message)],
+    [rejected.code, /limit of 16384 concurrent calls/.test(rejected.message)],
     ['HF_CALL_NOT_SENT', true],
   )
-  end()
-  await pair.move()
+  release()
+  await pair.flush()
   await Promise.all(open)
 })
 
-test('C4: an answer over the limit of its caller is broken off, and the session goes on', async () => {
-  const pair = await agreed(async () => answer(Buffer.alloc(300_000)))
-  const long = failureOf(pair.calling.send(sessionRequest({ answerBytesMax: 299_999 })))
-  const fits = pair.calling.send(sessionRequest({ answerBytesMax: 300_000 }))
-  await pair.move()
+test('C4: an oversized response fails its call, and the connection stays usable', async () => {
+  const pair = await connect(async () => okResponse(Buffer.alloc(300_000)))
+  const long = expectFailure(pair.client.send(muxRequest({ responseBytesMax: 299_999 })))
+  const fits = pair.client.send(muxRequest({ responseBytesMax: 300_000 }))
+  await pair.flush()
 
   assert.match((await long).message, /299999 bytes/)
   assert.equal((await fits).body.length, 300_000)
 })
 
-test('a header that would be read as two lines is not sent', async () => {
-  const pair = await agreed(echo)
+test('a header that contains a line break is not sent', async () => {
+  const pair = await connect(echo)
   const headers = { 'x-mine': 'a\nBsomething' }
 
-  const refused = await failureOf(pair.calling.send(sessionRequest({ headers })))
+  const rejected = await expectFailure(pair.client.send(muxRequest({ headers })))
 
-  assert.equal(refused.code, 'HF_CALL_NOT_SENT')
+  assert.equal(rejected.code, 'HF_CALL_NOT_SENT')
 })
 
-test('A4: who leaves answers what he has begun, and has not looked at what came after', async () => {
-  const { handle, signals, end } = held()
-  const pair = await agreed(handle)
-  const begun = pair.calling.send(sessionRequest())
-  await pair.move()
+test('A4: a server that shuts down completes open calls and does not process later ones', async () => {
+  const { handle, signals, release } = createBlockingHandler()
+  const pair = await connect(handle)
+  const started = pair.client.send(muxRequest())
+  await pair.flush()
 
-  pair.answering.leave()
-  // The caller does not know yet: this one crosses the leave on its way.
-  const crossing = failureOf(pair.calling.send(sessionRequest()))
-  await pair.move()
-  end()
-  await pair.move()
+  pair.server.shutdown()
+  // The client has not received GOAWAY yet, so this request races with it.
+  const racing = expectFailure(pair.client.send(muxRequest()))
+  await pair.flush()
+  release()
+  await pair.flush()
 
-  assert.equal((await begun).body.toString(), '"late"')
-  assert.deepEqual([(await crossing).code, (await crossing).effect], ['HF_CALL_NOT_SENT', 'none'])
+  assert.equal((await started).body.toString(), '"late"')
+  assert.deepEqual([(await racing).code, (await racing).effect], ['HF_CALL_NOT_SENT', 'none'])
   assert.equal(signals.length, 1)
-  assert.ok(pair.toCaller.isEnded && pair.calling.link.isOver && pair.answering.link.isOver)
+  assert.ok(pair.toClient.isEnded && pair.client.connection.isClosed && pair.server.connection.isClosed)
 })
 
-test('A5: the signals of all handlers abort when the connection is gone', async () => {
-  const { handle, signals } = held()
-  const pair = await agreed(handle)
-  const sent = [1, 2].map(() => failureOf(pair.calling.send(sessionRequest())))
-  await pair.move()
+test('A5: a disconnect aborts the signals of all handlers', async () => {
+  const { handle, signals } = createBlockingHandler()
+  const pair = await connect(handle)
+  const sent = [1, 2].map(() => expectFailure(pair.client.send(muxRequest())))
+  await pair.flush()
 
-  pair.answering.link.lost('reset')
-  pair.calling.link.lost('reset')
+  pair.server.connection.onDisconnect('reset')
+  pair.client.connection.onDisconnect('reset')
 
   assert.deepEqual(
     signals.map((each) => each.aborted),
@@ -212,63 +213,63 @@ test('A5: the signals of all handlers abort when the connection is gone', async 
   await Promise.all(sent)
 })
 
-test('a handler that rejects loses its own call and no other', async () => {
-  const pair = await agreed(async ({ path }) => {
+test('a handler that rejects fails only its own call', async () => {
+  const pair = await connect(async ({ path }) => {
     if (path === '/bad') throw new Error('bug')
-    return answer(Buffer.from('1'))
+    return okResponse(Buffer.from('1'))
   })
 
-  const bad = failureOf(pair.calling.send(sessionRequest({ path: '/bad' })))
-  const good = pair.calling.send(sessionRequest())
-  await pair.move()
+  const bad = expectFailure(pair.client.send(muxRequest({ path: '/bad' })))
+  const good = pair.client.send(muxRequest())
+  await pair.flush()
 
-  assert.deepEqual([(await bad).code, (await good).status], ['HF_CALL_LOST', 200])
+  assert.deepEqual([(await bad).code, (await good).status], ['HF_CONNECTION_LOST', 200])
 })
 
-test('L1: who hears nothing while he waits asks, and hangs up if nobody answers', async () => {
-  const { handle } = held()
-  const pair = await agreed(handle)
-  const sent = failureOf(pair.calling.send(sessionRequest()))
-  await pair.move()
+test('L1: a waiting client pings a silent server and disconnects if there is no response', async () => {
+  const { handle } = createBlockingHandler()
+  const pair = await connect(handle)
+  const sent = expectFailure(pair.client.send(muxRequest()))
+  await pair.flush()
 
   await pair.world.advance(10_000)
-  await pair.move()
+  await pair.flush()
   await pair.world.advance(10_000)
-  await pair.move()
-  assert.equal(pair.calling.link.isOver, false, 'a callee that answers pings is alive')
+  await pair.flush()
+  assert.equal(pair.client.connection.isClosed, false, 'the connection must stay open while the server responds to pings')
   pair.blackHole()
   await pair.world.advance(12_000)
-  await pair.move()
+  await pair.flush()
   await pair.world.advance(6_000)
 
-  assert.match((await sent).message, /nothing was heard/)
+  assert.match((await sent).message, /no data received/)
   assert.equal((await sent).effect, 'unknown')
 })
 
-test('L1: a call that was given up in silence makes its session ask at once', async () => {
-  const { handle } = held()
-  const pair = await agreed(handle)
-  const away = new AbortController()
-  const given = failureOf(pair.calling.send(sessionRequest({ signal: away.signal })))
-  const waiting = failureOf(pair.calling.send(sessionRequest()))
-  await pair.move()
+test('L1: canceling a call while the server is silent triggers an immediate ping', async () => {
+  const { handle } = createBlockingHandler()
+  const pair = await connect(handle)
+  const controller = new AbortController()
+  const canceled = expectFailure(pair.client.send(muxRequest({ signal: controller.signal })))
+  const waiting = expectFailure(pair.client.send(muxRequest()))
+  await pair.flush()
   pair.blackHole()
 
-  away.abort(new Error('late'))
+  controller.abort(new Error('late'))
   await pair.world.advance(6_500)
 
-  await given
-  assert.equal((await waiting).code, 'HF_CALL_LOST')
+  await canceled
+  assert.equal((await waiting).code, 'HF_CONNECTION_LOST')
 })
 
-test('L3: while nothing is awaited no timer runs, and the process need not stay', async () => {
-  const pair = await agreed(echo)
-  const sent = pair.calling.send(sessionRequest())
-  await pair.move()
+test('L3: an idle connection runs no timer and does not keep the process alive', async () => {
+  const pair = await connect(echo)
+  const sent = pair.client.send(muxRequest())
+  await pair.flush()
   await sent
-  const { isHeld } = pair.toCallee
+  const { isReferenced } = pair.toServer
 
   await pair.world.advance(2_000)
 
-  assert.deepEqual([isHeld, pair.world.timersPending], [false, 0])
+  assert.deepEqual([isReferenced, pair.world.timersPending], [false, 0])
 })

@@ -1,73 +1,74 @@
 /**
- * Goal: both ends of a session work at the same time, and no frame is lost for it. Method: many calls in
- * one chunk, moved turn by turn.
+ * Tests that frames are read in batches, so that both sides can work in parallel, and that batching
+ * loses no frame. Each test sends many calls in one chunk and advances one event-loop iteration at
+ * a time.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { WireHandler } from '../../world/index.ts'
-import { SessionPair, sessionRequest } from '../../../../../test/support/session-pair.ts'
+import { MuxPair, muxRequest } from '../../../../../test/support/session-pair.ts'
 
 const CALLS = 40
 
-/** Answers at once, and counts whom. */
-function counting(): { readonly handle: WireHandler; readonly begun: () => number } {
-  let begun = 0
+/** Creates a handler that responds immediately and counts its requests. */
+function createCountingHandler(): { readonly handle: WireHandler; readonly started: () => number } {
+  let started = 0
   const handle: WireHandler = async () => {
-    begun += 1
+    started += 1
     return { status: 200, headers: {}, body: new Uint8Array() }
   }
-  return { handle, begun: () => begun }
+  return { handle, started: () => started }
 }
 
-async function withCalls(
+async function startCalls(
   handle: WireHandler,
-): Promise<{ readonly pair: SessionPair; readonly sent: readonly Promise<unknown>[] }> {
-  const pair = new SessionPair(handle)
-  await pair.move()
-  return { pair, sent: Array.from({ length: CALLS }, () => pair.calling.send(sessionRequest())) }
+): Promise<{ readonly pair: MuxPair; readonly sent: readonly Promise<unknown>[] }> {
+  const pair = new MuxPair(handle)
+  await pair.flush()
+  return { pair, sent: Array.from({ length: CALLS }, () => pair.client.send(muxRequest())) }
 }
 
-test('of a long chunk 16 requests begin at once, and their answers leave before the next begin', async () => {
-  const { handle, begun } = counting()
-  const { pair, sent } = await withCalls(handle)
-  const answeredBefore = pair.toCaller.log.length
+test('a large chunk is processed 16 requests at a time, with a flush after each batch', async () => {
+  const { handle, started } = createCountingHandler()
+  const { pair, sent } = await startCalls(handle)
+  const writesBefore = pair.toClient.log.length
 
-  await pair.turn()
-  const first = begun()
-  await pair.turn()
-  const second = begun()
-  const writes = pair.toCaller.log.length - answeredBefore
-  await pair.move()
+  await pair.tick()
+  const first = started()
+  await pair.tick()
+  const second = started()
+  const writes = pair.toClient.log.length - writesBefore
+  await pair.flush()
 
   assert.deepEqual([first, second, writes], [16, 32, 2])
   assert.equal((await Promise.all(sent)).length, CALLS)
 })
 
-test('an answer that came before the connection was lost is one, whether its turn had come or not', async () => {
-  const { handle } = counting()
-  const { pair, sent } = await withCalls(handle)
-  // The caller does not listen until all is answered.
-  pair.toCallee.isPaused = true
-  await pair.move()
+test('responses received before a disconnect are delivered even if their batch had not been parsed', async () => {
+  const { handle } = createCountingHandler()
+  const { pair, sent } = await startCalls(handle)
+  // The client does not read until the server has sent every response.
+  pair.toServer.isPaused = true
+  await pair.flush()
 
-  pair.calling.link.receive(Buffer.concat(pair.toCaller.waiting.splice(0)))
-  pair.calling.link.lost('reset')
+  pair.client.connection.receive(Buffer.concat(pair.toClient.pending.splice(0)))
+  pair.client.connection.onDisconnect('reset')
 
   assert.equal((await Promise.all(sent)).length, CALLS)
 })
 
-test('what comes while the end of a chunk is unread is read behind it', async () => {
-  const { handle, begun } = counting()
-  const { pair, sent } = await withCalls(handle)
-  await pair.turn()
-  const before = begun()
+test('a new chunk is parsed after the remainder of the previous chunk', async () => {
+  const { handle, started } = createCountingHandler()
+  const { pair, sent } = await startCalls(handle)
+  await pair.tick()
+  const before = started()
 
-  const last = pair.calling.send(sessionRequest())
-  await pair.turn()
-  const atOnce = begun()
-  await pair.move()
+  const last = pair.client.send(muxRequest())
+  await pair.tick()
+  const afterSecondChunk = started()
+  await pair.flush()
   await Promise.all([...sent, last])
 
-  assert.deepEqual([before, begun()], [16, CALLS + 1])
-  assert.ok(atOnce > 32, `${atOnce} began when the second chunk came`)
+  assert.deepEqual([before, started()], [16, CALLS + 1])
+  assert.ok(afterSecondChunk > 32, `${afterSecondChunk} requests had started when the second chunk arrived`)
 })

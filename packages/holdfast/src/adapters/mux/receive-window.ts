@@ -1,39 +1,44 @@
 /**
- * How much the other end may still send: the receiving half of flow control.
+ * The receiving half of flow control, which tracks how much the peer may still send.
  *
  * Invariants:
- *   I1. More than the window is never under way and unwanted; who sends more is at fault.
- *   I2. What is granted anew was wanted before, so that what is kept never exceeds the window.
- *   I3. Half a window is granted at a time: a call that fits into a frame costs no frame of its own.
+ *   I1. Unconsumed bytes never exceed the window. Sending more is a protocol error.
+ *   I2. Credit is granted only for consumed bytes, so buffered data never exceeds the window.
+ *   I3. Credit is granted at least half a window at a time, so a small call needs no WINDOW_UPDATE
+ *       of its own.
  */
-import { refuse } from './frame.ts'
+import { throwProtocolError } from './frame.ts'
 
-/** One window. */
-export class Intake {
+/** The receive window of one stream or connection. */
+export class ReceiveWindow {
   readonly #window: number
   readonly #grant: (bytes: number) => void
-  /** Received and not granted anew; of these, those that are wanted. */
-  #openBytes = 0
-  #wantedBytes = 0
+  /**
+   * The bytes received since credit was last granted for them, and how many of those were consumed.
+   */
+  #outstandingBytes = 0
+  #consumedBytes = 0
 
   constructor(window: number, grant: (bytes: number) => void) {
     this.#window = window
     this.#grant = grant
   }
 
-  /** Bytes came. @throws SessionFault past the window */
-  received(bytes: number): void {
-    this.#openBytes += bytes
-    if (this.#openBytes > this.#window)
-      refuse(`${this.#openBytes} bytes are under way, the window is ${this.#window}`)
+  /** Records received bytes. @throws ProtocolError if they exceed the window */
+  receive(bytes: number): void {
+    this.#outstandingBytes += bytes
+    if (this.#outstandingBytes > this.#window)
+      throwProtocolError(`${this.#outstandingBytes} bytes are in flight, but the window is ${this.#window}`)
   }
 
-  /** Somebody wants so many of them, or they were thrown away. */
-  wanted(bytes: number): void {
-    this.#wantedBytes += bytes
-    if (this.#wantedBytes * 2 < this.#window) return
-    this.#openBytes -= this.#wantedBytes
-    this.#grant(this.#wantedBytes)
-    this.#wantedBytes = 0
+  /**
+   * Records that bytes were read or discarded, and grants credit once they reach half the window.
+   */
+  consume(bytes: number): void {
+    this.#consumedBytes += bytes
+    if (this.#consumedBytes * 2 < this.#window) return
+    this.#outstandingBytes -= this.#consumedBytes
+    this.#grant(this.#consumedBytes)
+    this.#consumedBytes = 0
   }
 }

@@ -1,123 +1,136 @@
 /**
- * Bodies on their way out: the sending half of flow control.
+ * The sending half of flow control, which queues outgoing bodies.
  *
- * Intuition: most bodies fit into the frame of their request and never come here. The others are sent in
- * turns, a chunk each, as far as the stream's window, the session's window and the connection allow; so
- * a body of a megabyte delays nobody.
+ * Most bodies fit in the same frame as their head and are never queued. Larger bodies are sent
+ * round-robin, one chunk at a time, as far as the stream window, the connection window and the
+ * transport allow. A large body therefore does not block other streams.
  *
  * Invariants:
- *   B1. No more is sent than was granted, for each stream and for the session.
- *   B2. Nothing of a body is written before its head has left, so that a call can be taken back whole.
- *   B3. What waits in the writer stays below `waitingBytesMax` but for one chunk, whatever was granted.
+ *   B1. No more bytes are sent than the peer granted, per stream and per connection.
+ *   B2. No DATA frame is written until the head has been flushed, so that a call can be retracted
+ *       completely.
+ *   B3. Regardless of the credit granted, the writer's buffer exceeds `bufferedBytesMax` by at most
+ *       one chunk.
  */
-import { CHUNK_BYTES_MAX, frame, NUMBER_MAX, refuse } from './frame.ts'
+import { CHUNK_BYTES_MAX, frame, UINT31_MAX, throwProtocolError } from './frame.ts'
 import type { FrameWriter } from './frame-writer.ts'
 
-interface Sending {
+interface QueuedBody {
   readonly stream: number
-  /** Where its head was written. */
-  readonly place: number
+  /** The position of the frame that contains the head. */
+  readonly position: number
   readonly body: Uint8Array
   sentBytes: number
   credit: number
 }
 
-/** The bodies of one end. */
-export class Bodies {
+/** Tracks flow-control credit and the outgoing bodies of one connection. */
+export class SendWindow {
   readonly #writer: FrameWriter
-  readonly #waitingBytesMax: number
-  readonly #sendings = new Map<number, Sending>()
+  readonly #bufferedBytesMax: number
+  readonly #queue = new Map<number, QueuedBody>()
   #heldBytes = 0
   #streamWindow = 0
   #credit = 0
 
-  constructor(writer: FrameWriter, waitingBytesMax: number) {
+  constructor(writer: FrameWriter, bufferedBytesMax: number) {
     this.#writer = writer
-    this.#waitingBytesMax = waitingBytesMax
+    this.#bufferedBytesMax = bufferedBytesMax
   }
 
-  /** How many wait. */
+  /** The number of queued bodies. */
   get size(): number {
-    return this.#sendings.size
+    return this.#queue.size
   }
 
-  /** What they keep: all of a body, until its last byte was written. */
+  /** The total size of the queued bodies. Each counts in full until its last byte is written. */
   get heldBytes(): number {
     return this.#heldBytes
   }
 
-  /** What the other end takes, as it said first. */
-  begin(streamWindow: number, sessionWindow: number): void {
+  /** Sets the initial window sizes from the peer's SETTINGS frame. */
+  initialize(streamWindow: number, connectionWindow: number): void {
     this.#streamWindow = streamWindow
-    this.#credit = sessionWindow
+    this.#credit = connectionWindow
   }
 
-  /** How much of a body may go with its head, in the same frame. It counts as sent. */
-  first(body: Uint8Array): number {
+  /**
+   * Returns how many body bytes may share a frame with the head, and deducts them from the credit.
+   */
+  reserveFirstChunk(body: Uint8Array): number {
     if (this.#isFull) return 0
     const bytes = Math.min(body.length, CHUNK_BYTES_MAX, this.#streamWindow, this.#credit)
     this.#credit -= bytes
     return bytes
   }
 
-  /** Sends the rest of a body, when its head at `place` has left and it may be. */
-  rest(what: Pick<Sending, 'stream' | 'place' | 'body' | 'sentBytes'>): void {
-    const credit = this.#streamWindow - what.sentBytes
-    this.#sendings.set(what.stream, { ...what, credit })
-    this.#heldBytes += what.body.length
+  /**
+   * Queues the rest of a body. It is sent after the head at `position` has been flushed, as credit
+   * allows.
+   */
+  enqueue(pending: Pick<QueuedBody, 'stream' | 'position' | 'body' | 'sentBytes'>): void {
+    const credit = this.#streamWindow - pending.sentBytes
+    this.#queue.set(pending.stream, { ...pending, credit })
+    this.#heldBytes += pending.body.length
   }
 
-  /** Sends no more of this body. */
+  /** Stops sending the body of this stream. */
   stop(stream: number): void {
-    const sending = this.#sendings.get(stream)
-    if (sending === undefined) return
-    this.#heldBytes -= sending.body.length
-    this.#sendings.delete(stream)
+    const queued = this.#queue.get(stream)
+    if (queued === undefined) return
+    this.#heldBytes -= queued.body.length
+    this.#queue.delete(stream)
   }
 
-  /** Bytes that counted as sent were taken back. */
-  retract(bytes: number): void {
+  /** Restores the credit for bytes that were reserved but not sent. */
+  refund(bytes: number): void {
     this.#credit += bytes
   }
 
-  /** The other end takes more. @throws SessionFault if the sum is more than a number holds */
-  granted(stream: number, bytes: number): void {
-    if (bytes === 0) refuse('a window of 0 bytes was granted')
+  /**
+   * Adds credit from a WINDOW_UPDATE frame. @throws ProtocolError if the increment is 0 or the
+   * window overflows
+   */
+  addCredit(stream: number, bytes: number): void {
+    if (bytes === 0) throwProtocolError('WINDOW_UPDATE must not grant 0 bytes')
     if (stream === 0) {
       this.#credit += bytes
-      if (this.#credit > NUMBER_MAX) refuse('the window of the session is over its limit')
+      if (this.#credit > UINT31_MAX) throwProtocolError('connection window exceeds its limit')
     } else {
-      const sending = this.#sendings.get(stream)
-      if (sending !== undefined) sending.credit += bytes
-      if (sending !== undefined && sending.credit > NUMBER_MAX)
-        refuse('the window of a stream is over its limit')
+      const queued = this.#queue.get(stream)
+      if (queued !== undefined) queued.credit += bytes
+      if (queued !== undefined && queued.credit > UINT31_MAX)
+        throwProtocolError('stream window exceeds its limit')
     }
     this.pump()
   }
 
-  /** Sends what may be sent. Whoever sent a chunk and has more goes to the end of the queue. */
+  /**
+   * Sends as much as the windows allow. After each chunk, an unfinished body moves to the back of
+   * the queue.
+   */
   pump(): void {
-    for (const sending of this.#sendings.values()) {
+    for (const queued of this.#queue.values()) {
       if (this.#credit === 0 || this.#isFull) return
-      if (sending.credit > 0 && !this.#writer.isUnsent(sending.place)) this.#sendChunk(sending)
+      if (queued.credit > 0 && !this.#writer.isBuffered(queued.position)) this.#sendChunk(queued)
     }
   }
 
   get #isFull(): boolean {
-    return this.#writer.waitingBytes >= this.#waitingBytesMax
+    return this.#writer.bufferedBytes >= this.#bufferedBytesMax
   }
 
-  #sendChunk(sending: Sending): void {
-    const { stream, body, sentBytes, credit } = sending
+  #sendChunk(queued: QueuedBody): void {
+    const { stream, body, sentBytes, credit } = queued
     const bytes = Math.min(body.length - sentBytes, CHUNK_BYTES_MAX, credit, this.#credit)
     const isLast = sentBytes + bytes === body.length
     const at = this.#writer.begin(isLast ? frame.data | frame.end : frame.data, stream, bytes)
     this.#writer.slab.set(body.subarray(sentBytes, sentBytes + bytes), at)
-    sending.sentBytes += bytes
-    sending.credit -= bytes
+    queued.sentBytes += bytes
+    queued.credit -= bytes
     this.#credit -= bytes
-    this.#sendings.delete(stream)
+    this.#queue.delete(stream)
     if (isLast) this.#heldBytes -= body.length
-    else this.#sendings.set(stream, sending)
+    else this.#queue.set(stream, queued)
   }
 }

@@ -1,234 +1,247 @@
 /**
- * The callee's end of a session: requests in, answers out.
+ * The server side of a mux connection, which receives requests and sends responses.
  *
- * Each request goes to the same handler as one over HTTP, with the same headers: there is one list of
- * incoming hops, whatever carried the request.
+ * Each request goes to the same handler as an HTTP request, with the same headers, so the server
+ * pipeline does not depend on the transport.
  *
  * Invariants:
- *   A1. A stream is refused only before the handler saw it, which promises that nothing was executed.
- *   A2. At most `STREAMS_MAX` handlers run or have an answer that was not taken, those whose caller left
- *       included: who opens and cancels streams in turns gains nothing (CVE-2023-44487).
- *   A3. Bodies that nobody reads hold at most a window; heads and bodies together at most `HELD_BYTES_MAX`;
- *       answers that the caller does not take at most `UNTAKEN_BYTES_MAX` and one answer.
- *   A4. After `leave` no stream is begun, and the session ends when the last answer has left.
- *   A5. A handler's signal aborts when its caller cancels, or is gone.
+ *   A1. REFUSED_STREAM is sent only before the handler sees the request, so it guarantees that
+ *       nothing was executed.
+ *   A2. At most `STREAMS_MAX` handlers are running or have a queued response, including those whose
+ *       stream was canceled. Rapidly opening and resetting streams therefore gains an attacker
+ *       nothing (CVE-2023-44487).
+ *   A3. Unread bodies use at most one window. Heads and bodies together use at most
+ *       `HELD_BYTES_MAX`. Responses that the client does not read use at most
+ *       `QUEUED_RESPONSE_BYTES_MAX` plus one response.
+ *   A4. After `shutdown`, no new stream starts, and the connection closes once the last response
+ *       has been sent.
+ *   A5. A handler's signal aborts when the client cancels the call or disconnects.
  */
 import type { WireHandler, WireResponse } from '../../world/index.ts'
-import { cancelReason, frame, HEAD_BYTES_MAX, leaveReason, refuse, type Settings } from './frame.ts'
+import { resetCode, frame, HEAD_BYTES_MAX, goawayCode, throwProtocolError, type Settings } from './frame.ts'
 import type { Frame } from './frame-reader.ts'
-import { decodeRequestHead, encodeAnswerHead } from './header-codec.ts'
-import { type End, Link, type Surroundings, type Wire, WAITING_BYTES_MAX } from './connection.ts'
+import { decodeRequestHead, encodeResponseHead } from './header-codec.ts'
+import { type ConnectionHandler, Connection, type Environment, type Transport, BUFFERED_BYTES_MAX } from './connection.ts'
 import { Stream, STREAM_WINDOW } from './stream.ts'
-import { Streams } from './stream-table.ts'
+import { StreamTable } from './stream-table.ts'
 
-/** Calls of one session at once: the most that an edge may declare, and some that were given up. */
+/**
+ * The maximum number of concurrent calls per connection: the largest concurrency that an edge may
+ * declare, plus headroom for canceled calls.
+ */
 const STREAMS_MAX = 16_384
 
-/** What a callee takes: it says it in its first frame. */
-const own: Settings = {
+/** The limits that the server advertises in its SETTINGS frame. */
+const LOCAL_SETTINGS: Settings = {
   streamsMax: STREAMS_MAX,
   streamWindow: STREAM_WINDOW,
-  sessionWindow: 1_048_576,
+  connectionWindow: 1_048_576,
 }
 
-/** Heads, and bodies that are being gathered, of one session, in bytes. */
+/** The maximum total size of request heads and buffered bodies per connection. */
 const HELD_BYTES_MAX = 33_554_432
 
 /**
- * So many handlers may have a body that lies where it was read: it keeps 64 KB there, whatever else came with it, and
- * to copy it costs a tenth of a call. Together they keep as much as `HELD_BYTES_MAX`.
+ * The number of handlers whose body may be a view into the read buffer. Each view pins 64 KB, but
+ * copying it costs a tenth of a call. At this limit, the views pin `HELD_BYTES_MAX` in total.
  */
-const UNCOPIED_MAX = 512
+const ZERO_COPY_BODIES_MAX = 512
 
-/** Answers of which the caller has not taken all, in bytes: as much as one of ours would gather. */
-const UNTAKEN_BYTES_MAX = 67_108_864
+/**
+ * The maximum total size of queued responses. It matches the amount that a Holdfast client will
+ * buffer.
+ */
+const QUEUED_RESPONSE_BYTES_MAX = 67_108_864
 
-/** A session from one caller. */
-export class Answering implements End {
-  readonly link: Link
+/** Serves the requests of one client connection. */
+export class ServerConnection implements ConnectionHandler {
+  readonly connection: Connection
   readonly #handle: WireHandler
-  readonly #wire: Wire
-  /** Streams whose caller still waits. */
-  readonly #streams = new Streams<Stream>()
-  readonly #onEnded: () => void
+  readonly #transport: Transport
+  /** The streams for which the client still expects a response. */
+  readonly #streams = new StreamTable<Stream>()
+  readonly #onClosed: () => void
   #running = 0
   #lastStream = 0
   #heldBytes = 0
-  #isLeaving = false
+  #isShuttingDown = false
   #isPaused = false
 
   constructor(
-    { handle, onEnded }: { readonly handle: WireHandler; readonly onEnded: () => void },
-    wire: Wire,
-    surroundings: Surroundings,
+    { handle, onClosed }: { readonly handle: WireHandler; readonly onClosed: () => void },
+    transport: Transport,
+    environment: Environment,
   ) {
     this.#handle = handle
-    this.#onEnded = onEnded
-    this.#wire = wire
-    this.link = new Link(own, this, wire, surroundings)
+    this.#onClosed = onClosed
+    this.#transport = transport
+    this.connection = new Connection(LOCAL_SETTINGS, this, transport, environment)
   }
 
-  /** Begins no further stream; ends when the open ones have. */
-  leave(): void {
-    if (this.#isLeaving || this.link.isOver) return
-    this.#isLeaving = true
+  /** Stops accepting streams and closes the connection when the open ones have finished. */
+  shutdown(): void {
+    if (this.#isShuttingDown || this.connection.isClosed) return
+    this.#isShuttingDown = true
     const lastStream = this.#lastStream
-    this.link.leave({ lastStream, code: leaveReason.noError, reason: 'it stops' })
-    this.#endIfDone()
+    this.connection.sendGoaway({ lastStream, code: goawayCode.noError, reason: 'the server is shutting down' })
+    this.#closeIfDone()
   }
 
   isBusy(): boolean {
-    return this.#streams.size > 0 || this.link.bodies.size > 0
+    return this.#streams.size > 0 || this.connection.sendWindow.size > 0
   }
 
-  settled(): void {}
+  onSettings(): void {}
 
-  /** Callers leave by ending the connection. */
-  left(): void {}
+  /** Ignores GOAWAY, because a client shuts down by closing the connection. */
+  onGoaway(): void {}
 
-  flushed(): void {
-    if (this.#isPaused && this.link.writer.waitingBytes < WAITING_BYTES_MAX) {
+  onFlush(): void {
+    if (this.#isPaused && this.connection.writer.bufferedBytes < BUFFERED_BYTES_MAX) {
       this.#isPaused = false
-      this.#wire.resume()
+      this.#transport.resume()
     }
-    this.#endIfDone()
+    this.#closeIfDone()
   }
 
-  ended(reason: string): void {
+  onClose(reason: string): void {
     for (const stream of this.#streams.all()) {
       this.#streams.remove(stream)
-      stream.abandon(reason)
+      stream.cancel(reason)
     }
-    this.#onEnded()
+    this.#onClosed()
   }
 
-  take(found: Frame): void {
-    const { type, stream, from, to } = found
+  onFrame(incoming: Frame): void {
+    const { type, stream, from, to } = incoming
     const isEnd = (type & frame.end) !== 0
     switch (type & ~frame.end) {
       case frame.request:
-        return this.#request(found, isEnd)
+        return this.#onRequest(incoming, isEnd)
       case frame.data:
-        return this.#body(found, isEnd)
+        return this.#onData(incoming, isEnd)
       case frame.rstStream:
-        if (to - from !== 1) refuse('an RST_STREAM frame has not one byte')
-        this.link.bodies.stop(stream)
-        return this.#remove(this.#streams.get(stream), 'the caller gave the call up')
+        if (to - from !== 1) throwProtocolError('RST_STREAM payload must be exactly 1 byte')
+        this.connection.sendWindow.stop(stream)
+        return this.#remove(this.#streams.get(stream), 'the client canceled the call')
       default:
-        refuse(`a caller sends no frame of type ${type}`)
+        throwProtocolError(`unexpected frame type ${type} from a client`)
     }
   }
 
-  /** A stream keeps so many bytes more. */
-  kept(bytes: number): void {
+  /** Records that a stream holds this many additional bytes. */
+  addHeldBytes(bytes: number): void {
     this.#heldBytes += bytes
   }
 
-  #request({ stream, bytes, from, to }: Frame, isEnd: boolean): void {
-    if (stream <= this.#lastStream) refuse(`stream ${stream} was opened after ${this.#lastStream}`)
+  #onRequest({ stream, bytes, from, to }: Frame, isEnd: boolean): void {
+    if (stream <= this.#lastStream) throwProtocolError(`stream ${stream} was opened after ${this.#lastStream}, but stream IDs must increase`)
     const bodyAt = from + 2 + (to - from < 2 ? HEAD_BYTES_MAX : bytes.readUInt16BE(from))
-    if (bodyAt > to) refuse('the head of a request is longer than its frame')
+    if (bodyAt > to) throwProtocolError('request head is longer than its frame')
     const bodyBytes = to - bodyAt
-    this.link.intake.received(bodyBytes)
-    // What was announced as not looked at is not looked at.
-    if (this.#isLeaving) return this.link.intake.wanted(bodyBytes)
+    this.connection.receiveWindow.receive(bodyBytes)
+    // GOAWAY promised that later streams would not be processed.
+    if (this.#isShuttingDown) return this.connection.receiveWindow.consume(bodyBytes)
     this.#lastStream = stream
     if (this.#isFull) {
-      this.link.intake.wanted(bodyBytes)
-      return this.link.cancel(stream, cancelReason.refusedStream)
+      this.connection.receiveWindow.consume(bodyBytes)
+      return this.connection.resetStream(stream, resetCode.refusedStream)
     }
     const head = decodeRequestHead(bytes.toString('latin1', from + 2, bodyAt))
-    const opened = new Stream(stream, head, this)
-    this.#streams.add(opened)
-    if (this.#streams.size === 1) this.link.awaits()
-    this.kept(bodyAt - from)
-    opened.heldBytes = bodyAt - from
+    const request = new Stream(stream, head, this)
+    this.#streams.add(request)
+    if (this.#streams.size === 1) this.connection.updateKeepalive()
+    this.addHeldBytes(bodyAt - from)
+    request.heldBytes = bodyAt - from
     const body = bytes.subarray(bodyAt, to)
-    opened.append(this.#running < UNCOPIED_MAX ? body : Buffer.from(body), isEnd)
-    this.#run(opened)
+    request.append(this.#running < ZERO_COPY_BODIES_MAX ? body : Buffer.from(body), isEnd)
+    this.#run(request)
   }
 
   get #isFull(): boolean {
-    const { size, heldBytes } = this.link.bodies
+    const { size, heldBytes } = this.connection.sendWindow
     return (
       this.#running + size >= STREAMS_MAX ||
       this.#heldBytes > HELD_BYTES_MAX ||
-      heldBytes > UNTAKEN_BYTES_MAX
+      heldBytes > QUEUED_RESPONSE_BYTES_MAX
     )
   }
 
-  #body({ stream, bytes, from, to }: Frame, isEnd: boolean): void {
-    this.link.intake.received(to - from)
-    const opened = this.#streams.get(stream)
-    if (opened !== undefined) return opened.append(bytes.subarray(from, to), isEnd)
-    if (stream === 0 || (stream > this.#lastStream && !this.#isLeaving))
-      refuse(`stream ${stream} was never opened`)
-    // It was answered before its body had come.
-    this.link.intake.wanted(to - from)
+  #onData({ stream, bytes, from, to }: Frame, isEnd: boolean): void {
+    this.connection.receiveWindow.receive(to - from)
+    const request = this.#streams.get(stream)
+    if (request !== undefined) return request.append(bytes.subarray(from, to), isEnd)
+    if (stream === 0 || (stream > this.#lastStream && !this.#isShuttingDown))
+      throwProtocolError(`stream ${stream} was never opened`)
+    // The response was sent before the whole body arrived.
+    this.connection.receiveWindow.consume(to - from)
   }
 
-  #run(opened: Stream): void {
+  #run(request: Stream): void {
     this.#running += 1
-    this.#handle(opened).then(
-      (answer) => this.#answer(opened, answer),
-      // A handler must not reject; one that does has broken its answer, and nothing else.
-      () => this.#answer(opened, undefined),
+    this.#handle(request).then(
+      (response) => this.#respond(request, response),
+      // A handler should never reject. If one does, only its own stream is reset.
+      () => this.#respond(request, undefined),
     )
   }
 
-  #answer(opened: Stream, answer: WireResponse | undefined): void {
+  #respond(request: Stream, response: WireResponse | undefined): void {
     this.#running -= 1
-    if (this.#streams.get(opened.stream) === opened) {
-      const head = answer === undefined ? undefined : encodeAnswerHead(answer)
-      if (answer === undefined || head === undefined || head.length > HEAD_BYTES_MAX)
-        this.link.cancel(opened.stream, cancelReason.internalError)
-      else this.#write(opened.stream, head, answer.body)
-      opened.answered()
-      this.#remove(opened, undefined)
+    if (this.#streams.get(request.stream) === request) {
+      const head = response === undefined ? undefined : encodeResponseHead(response)
+      if (response === undefined || head === undefined || head.length > HEAD_BYTES_MAX)
+        this.connection.resetStream(request.stream, resetCode.internalError)
+      else this.#write(request.stream, head, response.body)
+      request.finish()
+      this.#remove(request, undefined)
     }
-    this.#endIfDone()
-    this.#pauseIfUnread()
+    this.#closeIfDone()
+    this.#applyBackpressure()
   }
 
   #write(stream: number, head: string, body: Uint8Array): void {
-    const { writer, bodies } = this.link
-    const bytes = bodies.first(body)
-    const isWhole = bytes === body.length
-    if (!isWhole && bodies.heldBytes > UNTAKEN_BYTES_MAX) {
-      bodies.retract(bytes)
-      return this.link.cancel(stream, cancelReason.internalError)
+    const { writer, sendWindow } = this.connection
+    const bytes = sendWindow.reserveFirstChunk(body)
+    const isComplete = bytes === body.length
+    if (!isComplete && sendWindow.heldBytes > QUEUED_RESPONSE_BYTES_MAX) {
+      sendWindow.refund(bytes)
+      return this.connection.resetStream(stream, resetCode.internalError)
     }
-    const type = isWhole ? frame.response | frame.end : frame.response
-    const { place } = writer
+    const type = isComplete ? frame.response | frame.end : frame.response
+    const { position } = writer
     const at = writer.begin(type, stream, 2 + head.length + bytes)
     const { slab } = writer
     slab.writeUInt16BE(head.length, at)
     slab.write(head, at + 2, 'latin1')
-    slab.set(isWhole ? body : body.subarray(0, bytes), at + 2 + head.length)
-    if (!isWhole) bodies.rest({ stream, place, body, sentBytes: bytes })
+    slab.set(isComplete ? body : body.subarray(0, bytes), at + 2 + head.length)
+    if (!isComplete) sendWindow.enqueue({ stream, position, body, sentBytes: bytes })
   }
 
-  /** The stream is over for us: what was kept for it is let go. `reason`: nobody waits for its answer. */
-  #remove(opened: Stream | undefined, reason: string | undefined): void {
-    if (opened === undefined) return
-    this.#streams.remove(opened)
-    this.#heldBytes -= opened.heldBytes
-    this.link.intake.wanted(opened.unwantedBytes)
-    if (reason !== undefined) opened.abandon(reason)
-    if (this.#streams.size === 0) this.link.awaits()
+  /**
+   * Removes a stream and releases its memory and credit. If `reason` is given, also aborts the
+   * handler's signal.
+   */
+  #remove(request: Stream | undefined, reason: string | undefined): void {
+    if (request === undefined) return
+    this.#streams.remove(request)
+    this.#heldBytes -= request.heldBytes
+    this.connection.receiveWindow.consume(request.unconsumedBytes)
+    if (reason !== undefined) request.cancel(reason)
+    if (this.#streams.size === 0) this.connection.updateKeepalive()
   }
 
-  /** A caller that does not read its answers is not listened to until it does. */
-  #pauseIfUnread(): void {
-    if (this.#isPaused || this.link.writer.waitingBytes < WAITING_BYTES_MAX) return
+  /** Stops reading requests while the client is not reading its responses. */
+  #applyBackpressure(): void {
+    if (this.#isPaused || this.connection.writer.bufferedBytes < BUFFERED_BYTES_MAX) return
     this.#isPaused = true
-    this.#wire.pause()
+    this.#transport.pause()
   }
 
-  #endIfDone(): void {
-    const { writer, bodies } = this.link
-    if (!this.#isLeaving || this.#streams.size > 0 || bodies.size > 0) return
+  #closeIfDone(): void {
+    const { writer, sendWindow } = this.connection
+    if (!this.#isShuttingDown || this.#streams.size > 0 || sendWindow.size > 0) return
     writer.flush()
-    if (writer.waitingBytes === 0) this.link.close('it stopped')
+    if (writer.bufferedBytes === 0) this.connection.close('the server shut down')
   }
 }

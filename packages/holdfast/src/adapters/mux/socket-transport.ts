@@ -1,74 +1,77 @@
 /**
- * A socket as the wire of a session.
+ * Adapts a Node.js socket to the `Transport` of a mux connection.
  *
  * Invariants:
- *   K1. A connection on which nothing is under way does not keep the process alive.
- *   K2. A connection that was ended is gone within `LINGER_MS_MAX`, whether the other end reads or not.
+ *   K1. A connection with nothing in flight does not keep the process alive.
+ *   K2. An ended connection is destroyed within `LINGER_MS_MAX`, whether or not the peer reads.
  */
 import type { Socket } from 'node:net'
-import { afterIfAlive, afterPromises, endOfTurn, nodeClock, nodeTimers } from '../../world/index.ts'
-import type { Link, Surroundings, Wire } from './connection.ts'
+import { afterUnref, afterMicrotasks, afterIo, nodeClock, nodeTimers } from '../../world/index.ts'
+import type { Connection, Environment, Transport } from './connection.ts'
 
-/** How long the last bytes may take to leave, in ms. */
+/** How long a closing socket may take to send its remaining bytes, in milliseconds. */
 export const LINGER_MS_MAX = 5_000
 
-/** The real world, for both ends. */
-export const surroundings: Surroundings = {
+/** The real clock and event loop, used by both the client and the server. */
+export const nodeEnvironment: Environment = {
   clock: nodeClock,
   timers: nodeTimers,
-  atEndOfTurn: endOfTurn,
-  afterPromises,
+  atEndOfTick: afterIo,
+  afterPromises: afterMicrotasks,
 }
 
-/** The wire over a socket. */
-export function wireOver(socket: Socket): Wire {
+/** Wraps a socket in a `Transport`. */
+export function createSocketTransport(socket: Socket): Transport {
   return {
     write: (bytes) => socket.write(bytes),
     end() {
-      const cancel = afterIfAlive(LINGER_MS_MAX, () => socket.destroy())
+      const cancel = afterUnref(LINGER_MS_MAX, () => socket.destroy())
       socket.once('close', cancel).destroySoon()
     },
     destroy: () => socket.destroy(),
     pause: () => socket.pause(),
     resume: () => socket.resume(),
-    hold: (isHeld) => (isHeld ? socket.ref() : socket.unref()),
+    setReferenced: (isReferenced) => (isReferenced ? socket.ref() : socket.unref()),
   }
 }
 
-/** Carries what happens on the socket to the link; `head` is what came behind the upgrade. */
-export function join(
+/**
+ * Forwards socket events to the connection. `head` holds any bytes that arrived right after the
+ * upgrade.
+ */
+export function attachSocket(
   socket: Socket,
-  link: Link,
+  connection: Connection,
   {
     head,
     idleMs,
     onIdle,
   }: { readonly head: Buffer; readonly idleMs: number; readonly onIdle: () => void },
 ): void {
-  let reason = 'the other end closed the connection'
+  let reason = 'the peer closed the connection'
   socket.setNoDelay(true).setKeepAlive(true, idleMs)
-  socket.on('data', (chunk: Buffer) => link.receive(chunk))
-  socket.on('drain', () => link.drained())
+  socket.on('data', (chunk: Buffer) => connection.receive(chunk))
+  socket.on('drain', () => connection.onDrain())
   socket.on('error', (error) => {
     reason = error.message
   })
-  socket.on('end', () => link.lost(reason))
-  const cancel = whenIdle(link, idleMs, onIdle)
+  socket.on('end', () => connection.onDisconnect(reason))
+  const cancel = watchIdle(connection, idleMs, onIdle)
   socket.on('close', () => {
     cancel()
-    link.lost(reason)
+    connection.onDisconnect(reason)
   })
-  if (head.length > 0) link.receive(head)
+  if (head.length > 0) connection.receive(head)
 }
 
-/** Calls `onIdle` when nothing was heard for `idleMs`, or up to twice as long. */
-function whenIdle(link: Link, idleMs: number, onIdle: () => void): () => void {
-  let heard = link.receipts
-  let cancel = afterIfAlive(idleMs, look)
-  function look(): void {
-    cancel = afterIfAlive(idleMs, look)
-    if (link.receipts === heard) onIdle()
-    heard = link.receipts
+/** Calls `onIdle` after nothing has been received for between `idleMs` and twice `idleMs`. */
+function watchIdle(connection: Connection, idleMs: number, onIdle: () => void): () => void {
+  let lastReceiveCount = connection.receiveCount
+  let cancel = afterUnref(idleMs, check)
+  function check(): void {
+    cancel = afterUnref(idleMs, check)
+    if (connection.receiveCount === lastReceiveCount) onIdle()
+    lastReceiveCount = connection.receiveCount
   }
   return () => cancel()
 }

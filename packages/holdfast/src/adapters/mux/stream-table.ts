@@ -1,56 +1,58 @@
 /**
- * The open streams of one end of a session, by their number.
+ * A table of the open streams on one side of a mux connection, indexed by stream ID.
  *
- * Intuition: numbers rise, and what is open is mostly what came last. So each stream lies in an array at the place
- * that its number says, and one that is still open when a newer one wants its place moves into a map.
+ * IDs increase and most open streams are recent, so each stream is stored in an array at its ID
+ * modulo the array size. A stream that is still open when a newer one needs its slot moves to an
+ * overflow map.
  *
  * Invariants:
- *   T1. A stream is found from `add` to `remove`, and not after.
- *   T2. Whoever was removed is held by nothing here.
+ *   T1. A stream can be found from `add` until `remove`, and not afterwards.
+ *   T2. The table holds no reference to a removed stream.
  *
- * Rejected: a map for all of them. Its table is replaced each few hundred calls, and V8 lets the former one point to the
- * next. Once one has grown old, everything that came after it is copied from heap to heap until the next full
- * collection: with 256 callers a sixth of the caller's time, and a third of all calls (bench/findings.md).
+ * Rejected: a single `Map`. V8 replaces its backing table every few hundred calls and links each
+ * old table to the next. Once one of them reaches the old generation, every later table is copied
+ * by each scavenge until the next full garbage collection. With 256 concurrent callers, this took a
+ * sixth of the client's time and affected a third of all calls (bench/findings.md).
  */
 
-/** More than nearly all sessions have open at once. */
-const PLACES = 1_024
+/** The array size, which exceeds the number of concurrent streams on nearly all connections. */
+const SLOT_COUNT = 1_024
 
-/** Streams that have their number themselves. */
-export class Streams<Each extends { readonly stream: number }> {
-  readonly #places: (Each | undefined)[] = Array.from({ length: PLACES }, () => undefined)
-  readonly #moved = new Map<number, Each>()
+/** Stores entries by their `stream` ID. */
+export class StreamTable<Entry extends { readonly stream: number }> {
+  readonly #slots: (Entry | undefined)[] = Array.from({ length: SLOT_COUNT }, () => undefined)
+  readonly #overflow = new Map<number, Entry>()
   #size = 0
 
-  /** How many there are. */
+  /** The number of open streams. */
   get size(): number {
     return this.#size
   }
 
-  get(stream: number): Each | undefined {
-    const found = this.#places[stream % PLACES]
-    return found?.stream === stream ? found : this.#moved.get(stream)
+  get(stream: number): Entry | undefined {
+    const found = this.#slots[stream % SLOT_COUNT]
+    return found?.stream === stream ? found : this.#overflow.get(stream)
   }
 
-  /** Adds one whose number none of the others has. */
-  add(each: Each): void {
-    const place = each.stream % PLACES
-    const former = this.#places[place]
-    if (former !== undefined) this.#moved.set(former.stream, former)
-    this.#places[place] = each
+  /** Adds an entry. Its ID must not already be in the table. */
+  add(entry: Entry): void {
+    const slot = entry.stream % SLOT_COUNT
+    const previous = this.#slots[slot]
+    if (previous !== undefined) this.#overflow.set(previous.stream, previous)
+    this.#slots[slot] = entry
     this.#size += 1
   }
 
-  /** Removes it, if it is there. */
-  remove({ stream }: Each): void {
-    const place = stream % PLACES
-    const isThere = this.#places[place]?.stream === stream
-    if (isThere) this.#places[place] = undefined
-    if (isThere || this.#moved.delete(stream)) this.#size -= 1
+  /** Removes the entry if it is present. */
+  remove({ stream }: Entry): void {
+    const slot = stream % SLOT_COUNT
+    const isInSlot = this.#slots[slot]?.stream === stream
+    if (isInSlot) this.#slots[slot] = undefined
+    if (isInSlot || this.#overflow.delete(stream)) this.#size -= 1
   }
 
-  /** All of them, as they are now. */
-  all(): readonly Each[] {
-    return [...this.#moved.values(), ...this.#places.filter((each) => each !== undefined)]
+  /** Returns a copy of the current entries. */
+  all(): readonly Entry[] {
+    return [...this.#overflow.values(), ...this.#slots.filter((each) => each !== undefined)]
   }
 }

@@ -1,66 +1,67 @@
 /**
- * One request as it comes in over a session: what a handler sees of it.
+ * An incoming request on a mux connection, as the handler sees it.
  *
- * Intuition: nearly every body lies whole in the frame of its request. For the others, the window of the
- * stream is opened further only when somebody reads, so that refusing stays cheap.
+ * Most bodies fit in the REQUEST frame. For larger bodies, the stream window is replenished only
+ * after the handler starts reading, which keeps rejecting a request cheap.
  *
  * Invariants:
- *   S1. Before `readBody` at most one window of the body is kept.
- *   S2. A body over what was asked for is refused, and no more of it is granted.
- *   S3. Reading a body ends no later than the answer: what still waits for bytes then is told that none
- *       come, and gives back what it holds.
+ *   S1. At most one window of the body is buffered before `readBody` is called.
+ *   S2. A body that exceeds the reader's limit is rejected and receives no more flow-control
+ *       credit.
+ *   S3. Reading a body ends no later than the response. A read that is still pending then is
+ *       rejected, and its buffers are released.
  */
 import { HoldfastError } from '../../errors/index.ts'
 import type { IncomingRequest } from '../../world/index.ts'
-import { refuse } from './frame.ts'
+import { throwProtocolError } from './frame.ts'
 import type { RequestHead } from './header-codec.ts'
-import { Intake } from './receive-window.ts'
-import type { Link } from './connection.ts'
-import { gather } from './body-buffer.ts'
+import { ReceiveWindow } from './receive-window.ts'
+import type { Connection } from './connection.ts'
+import { appendChunk } from './body-buffer.ts'
 
-/** Bytes of a body that nobody has asked for. */
+/** The number of body bytes that the client may send before the handler starts reading. */
 export const STREAM_WINDOW = 65_536
 
-const NOTHING = Buffer.alloc(0)
+const EMPTY = Buffer.alloc(0)
 
-/** Where a stream belongs. */
-interface Owner {
-  readonly link: Link
-  /** It keeps so many bytes more. */
-  kept(bytes: number): void
+/** The server connection that owns a stream. */
+interface StreamOwner {
+  readonly connection: Connection
+  /** Records that the stream holds this many additional bytes. */
+  addHeldBytes(bytes: number): void
 }
 
-/** Who reads the body. */
-interface Reader {
+/** A pending `readBody` call. */
+interface PendingRead {
   readonly bytesMax: number
   resolve(body: Uint8Array): void
   reject(error: HoldfastError): void
 }
 
-/** A request. */
+/** An incoming request and its buffered body. */
 export class Stream implements IncomingRequest {
   readonly stream: number
   readonly method: string
   readonly path: string
   readonly headers: IncomingRequest['headers']
-  /** What is kept for it, as its session counts it. */
+  /** The bytes that count against the connection's memory limit. */
   heldBytes = 0
-  /** Of its body, what came and nobody wanted yet. */
-  unwantedBytes = 0
-  readonly #owner: Owner
-  /** A body that came at once, as nearly all do. */
-  #body: Buffer = NOTHING
-  /** One that does not, as far as it came. */
-  #pieces: Buffer[] | undefined
+  /** The body bytes that were received but not yet consumed. */
+  unconsumedBytes = 0
+  readonly #owner: StreamOwner
+  /** The body, if it arrived in a single frame, as most do. */
+  #body: Buffer = EMPTY
+  /** The chunks received so far, if the body spans several frames. */
+  #chunks: Buffer[] | undefined
   #length = 0
   #isComplete = false
   #isRead = false
-  #reader: Reader | undefined
-  #intake: Intake | undefined
+  #reader: PendingRead | undefined
+  #receiveWindow: ReceiveWindow | undefined
   #abort: AbortController | undefined
-  #abandoned: string | undefined
+  #abortReason: string | undefined
 
-  constructor(stream: number, { method, path, headers }: RequestHead, owner: Owner) {
+  constructor(stream: number, { method, path, headers }: RequestHead, owner: StreamOwner) {
     this.stream = stream
     this.method = method
     this.path = path
@@ -68,92 +69,92 @@ export class Stream implements IncomingRequest {
     this.#owner = owner
   }
 
-  /** Made when somebody asks for it: it costs more than a frame. */
+  /** Created lazily, because an `AbortController` costs more than processing a frame. */
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.#abandoned !== undefined) this.#abort.abort(new Error(this.#abandoned))
+      if (this.#abortReason !== undefined) this.#abort.abort(new Error(this.#abortReason))
     }
     return this.#abort.signal
   }
 
   readonly readBody = (bytesMax: number): Uint8Array | Promise<Uint8Array> => {
-    if (this.#isRead) return Promise.reject(malformed('somebody else has read the body'))
+    if (this.#isRead) return Promise.reject(malformedError('the body has already been read'))
     this.#isRead = true
-    if (this.#length > bytesMax) return Promise.reject(this.#tooLarge(bytesMax))
-    this.#want(this.unwantedBytes)
-    if (this.#isComplete) return this.#whole()
-    if (this.#abandoned !== undefined) return Promise.reject(this.#cutOff())
+    if (this.#length > bytesMax) return Promise.reject(this.#tooLargeError(bytesMax))
+    this.#consume(this.unconsumedBytes)
+    if (this.#isComplete) return this.#takeBody()
+    if (this.#abortReason !== undefined) return Promise.reject(this.#truncatedError())
     return new Promise((resolve, reject) => {
       this.#reader = { bytesMax, resolve, reject }
     })
   }
 
-  /** A piece of the body came. @throws SessionFault if it is more than was granted */
+  /** Appends a chunk of the body. @throws ProtocolError if the client exceeded the window */
   append(chunk: Buffer, isEnd: boolean): void {
     const bytes = chunk.length
-    if (this.#isComplete) refuse(`stream ${this.stream} has a body behind its end`)
-    if (isEnd && this.#pieces === undefined) this.#body = chunk
-    else gather((this.#pieces ??= []), chunk)
+    if (this.#isComplete) throwProtocolError(`stream ${this.stream} received data after its end`)
+    if (isEnd && this.#chunks === undefined) this.#body = chunk
+    else appendChunk((this.#chunks ??= []), chunk)
     this.#length += bytes
-    this.unwantedBytes += bytes
+    this.unconsumedBytes += bytes
     this.heldBytes += bytes
-    this.#owner.kept(bytes)
+    this.#owner.addHeldBytes(bytes)
     this.#isComplete = isEnd
-    if (!isEnd || this.#intake !== undefined) this.#received(bytes)
+    if (!isEnd || this.#receiveWindow !== undefined) this.#recordReceived(bytes)
     const reader = this.#reader
     if (reader === undefined) return
     if (this.#length > reader.bytesMax) {
       this.#reader = undefined
-      return reader.reject(this.#tooLarge(reader.bytesMax))
+      return reader.reject(this.#tooLargeError(reader.bytesMax))
     }
-    this.#want(bytes)
-    if (isEnd) reader.resolve(this.#whole())
+    this.#consume(bytes)
+    if (isEnd) reader.resolve(this.#takeBody())
   }
 
-  /** Nobody waits for the answer any more. */
-  abandon(reason: string): void {
-    this.#abandoned = reason
+  /** Aborts the request because the client no longer waits for the response. */
+  cancel(reason: string): void {
+    this.#abortReason = reason
     this.#abort?.abort(new Error(reason))
-    this.answered()
+    this.finish()
   }
 
-  /** Its answer is written, or will never be: what comes of its body is thrown away. */
-  answered(): void {
-    this.#reader?.reject(this.#cutOff())
+  /** Rejects any pending read. Called when the response has been written or never will be. */
+  finish(): void {
+    this.#reader?.reject(this.#truncatedError())
     this.#reader = undefined
   }
 
-  #received(bytes: number): void {
-    this.#intake ??= new Intake(STREAM_WINDOW, (more) => {
-      if (!this.#isComplete) this.#owner.link.grant(this.stream, more)
+  #recordReceived(bytes: number): void {
+    this.#receiveWindow ??= new ReceiveWindow(STREAM_WINDOW, (credit) => {
+      if (!this.#isComplete) this.#owner.connection.sendWindowUpdate(this.stream, credit)
     })
-    this.#intake.received(bytes)
+    this.#receiveWindow.receive(bytes)
   }
 
-  #want(bytes: number): void {
-    this.unwantedBytes -= bytes
-    this.#intake?.wanted(bytes)
-    this.#owner.link.intake.wanted(bytes)
+  #consume(bytes: number): void {
+    this.unconsumedBytes -= bytes
+    this.#receiveWindow?.consume(bytes)
+    this.#owner.connection.receiveWindow.consume(bytes)
   }
 
-  #whole(): Buffer {
-    const [body, pieces] = [this.#body, this.#pieces]
-    this.#body = NOTHING
-    this.#pieces = undefined
-    return pieces === undefined ? body : Buffer.concat(pieces, this.#length)
+  #takeBody(): Buffer {
+    const [body, chunks] = [this.#body, this.#chunks]
+    this.#body = EMPTY
+    this.#chunks = undefined
+    return chunks === undefined ? body : Buffer.concat(chunks, this.#length)
   }
 
-  #tooLarge(bytesMax: number): HoldfastError {
-    const detail = `${this.#length} bytes arrived, the limit is ${bytesMax}`
+  #tooLargeError(bytesMax: number): HoldfastError {
+    const detail = `received ${this.#length} bytes, but the limit is ${bytesMax}`
     return new HoldfastError('HF_BODY_TOO_LARGE', { detail })
   }
 
-  #cutOff(): HoldfastError {
-    return malformed(`the body ended after ${this.#length} bytes`)
+  #truncatedError(): HoldfastError {
+    return malformedError(`the body ended after ${this.#length} bytes`)
   }
 }
 
-function malformed(detail: string): HoldfastError {
+function malformedError(detail: string): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', { detail })
 }

@@ -1,66 +1,70 @@
 /**
- * Sessions into a server of HTTP: on its port, by an upgrade, beside whatever else it serves.
+ * Accepts mux connections on an existing HTTP server through the HTTP upgrade mechanism.
  *
  * Invariants:
- *   S1. A request that does not ask for a session is served as if there were none.
- *   S2. After `close` none begins, and it resolves when the last one has ended.
- *   S3. The last answer of a session arrives, whatever the caller says meanwhile.
+ *   S1. Requests that do not ask for a mux upgrade are unaffected.
+ *   S2. After `close`, no connection is accepted. It resolves when the last connection has closed.
+ *   S3. The last response on a connection arrives, regardless of what the client sends in the
+ *       meantime.
  */
 import type { IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { WireHandler } from '../../world/index.ts'
-import { Answering } from './server-connection.ts'
-import { hangUp } from './lingering-close.ts'
+import { ServerConnection } from './server-connection.ts'
+import { lingeringClose } from './lingering-close.ts'
 import { PROTOCOL, MUX_PATH } from './frame.ts'
-import { join, LINGER_MS_MAX, surroundings, wireOver } from './socket-transport.ts'
+import { attachSocket, LINGER_MS_MAX, nodeEnvironment, createSocketTransport } from './socket-transport.ts'
 
-/** Longer than the callers' own: whoever closes first loses the race with the next call. */
+/**
+ * The server's idle timeout. It is longer than the client's, because a close by the server could
+ * race with the next call.
+ */
 const IDLE_MS_MAX = 120_000
 
-/** The sessions of one server. */
-export interface Sessions {
-  /** Lets no further stream begin, and resolves when all that began have ended. */
+/** The mux connections of one HTTP server. */
+export interface MuxServer {
+  /** Stops accepting streams and resolves when all open streams have finished. */
   close(): Promise<void>
 }
 
-/** True if this request asks for a session, and is not for HTTP. */
-export function asksForSession({ url, method, headers }: IncomingMessage): boolean {
+/** Returns true if the request asks for an upgrade to the mux protocol. */
+export function isMuxUpgrade({ url, method, headers }: IncomingMessage): boolean {
   return method === 'GET' && url === MUX_PATH && headers.upgrade === PROTOCOL
 }
 
-/** Accepts sessions on a server whose `shouldUpgradeCallback` is `asksForSession`. */
-export function acceptSessions(server: Server, handle: WireHandler): Sessions {
-  const open = new Set<Answering>()
+/** Accepts mux connections on a server whose `shouldUpgradeCallback` is `isMuxUpgrade`. */
+export function acceptMuxConnections(server: Server, handle: WireHandler): MuxServer {
+  const open = new Set<ServerConnection>()
   let isClosing = false
-  const emptied = Promise.withResolvers<void>()
+  const allClosed = Promise.withResolvers<void>()
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    if (!(socket instanceof Socket) || isClosing || !asksForSession(request)) {
+    if (!(socket instanceof Socket) || isClosing || !isMuxUpgrade(request)) {
       socket.write('HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\n\r\n')
-      return hangUp(socket)
+      return lingeringClose(socket)
     }
-    const onEnded = (): void => {
-      open.delete(session)
-      if (isClosing && open.size === 0) emptied.resolve()
+    const onClosed = (): void => {
+      open.delete(muxConnection)
+      if (isClosing && open.size === 0) allClosed.resolve()
     }
-    // The caller may grant something while the last answer is on its way to him.
-    const end = (): void => hangUp(socket, LINGER_MS_MAX)
-    const session = new Answering({ handle, onEnded }, { ...wireOver(socket), end }, surroundings)
-    open.add(session)
+    // The client may send WINDOW_UPDATE while the last response is still in transit.
+    const end = (): void => lingeringClose(socket, LINGER_MS_MAX)
+    const muxConnection = new ServerConnection({ handle, onClosed }, { ...createSocketTransport(socket), end }, nodeEnvironment)
+    open.add(muxConnection)
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${PROTOCOL}\r\n\r\n`,
     )
     const onIdle = (): void => {
-      if (!session.isBusy()) session.leave()
+      if (!muxConnection.isBusy()) muxConnection.shutdown()
     }
-    join(socket, session.link, { head, idleMs: IDLE_MS_MAX, onIdle })
+    attachSocket(socket, muxConnection.connection, { head, idleMs: IDLE_MS_MAX, onIdle })
   })
   return {
     async close() {
       isClosing = true
-      if (open.size === 0) emptied.resolve()
-      for (const session of open) session.leave()
-      await emptied.promise
+      if (open.size === 0) allClosed.resolve()
+      for (const muxConnection of open) muxConnection.shutdown()
+      await allClosed.promise
     },
   }
 }

@@ -1,9 +1,10 @@
 /**
- * The connection to NATS, and what its failures mean.
+ * Connects to NATS and classifies the client's errors.
  *
  * Invariants:
- *   N1. A connection that breaks is made again, for ever, at whatever server of the cluster answers.
- *   N2. Nothing that a message says holds a password: servers are named by host and port.
+ *   N1. After a connection is lost, the client reconnects indefinitely to any reachable server in
+ *       the cluster.
+ *   N2. Error messages never contain a password. They identify servers by host and port.
  */
 import { JetStreamApiCodes, JetStreamApiError } from '@nats-io/jetstream'
 import {
@@ -14,27 +15,30 @@ import {
 } from '@nats-io/transport-node'
 import { HoldfastError } from '../../errors/index.ts'
 
-/** Whom to connect to, and as whom. */
+/** The servers to connect to and the identity to connect with. */
 export interface NatsAddress {
   readonly servers: readonly string[]
-  /** Shown by the server. */
+  /** The client name that appears in the server's monitoring output. */
   readonly name: string
   readonly connection: NodeConnectionOptions
 }
 
-/** The oldest server that knows all that is used here: delayed redelivery, durable pull consumers. */
+/** The oldest server version that supports both delayed redelivery and durable pull consumers. */
 const VERSION_MIN = [2, 9] as const
 
-/** A request to JetStream that takes longer has got lost: its server stands still, or elects a leader. */
+/**
+ * The timeout for a JetStream request. A slower request is treated as lost, because the server is
+ * stalled or is electing a leader.
+ */
 export const REQUEST_MS_MAX = 5_000
 
-/** A server that answers no ping for this long is left for another one, in ms, twice in a row. */
-const PING_MS = 2_000
+/** The ping interval. After two missed pings in a row, the client connects to another server. */
+const PING_INTERVAL_MS = 2_000
 
 /**
- * A connection to one of the servers.
+ * Connects to one of the servers and checks its version.
  *
- * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_UNFIT (effect none)
+ * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED (effect none)
  */
 export async function connectNats({
   servers,
@@ -43,40 +47,41 @@ export async function connectNats({
 }: NatsAddress): Promise<NatsConnection> {
   const urls = servers.map((each) => new URL(each))
   const [first] = urls
-  const found = await connect({
+  const client = await connect({
     servers: urls.map(hostOf),
     name,
     maxReconnectAttempts: -1,
-    // Otherwise a second refused login ends it, as when an authority comes up a second after its server.
+    // By default the client stops reconnecting after two failed logins, which can happen when an
+    // authentication service starts just after the server.
     ignoreAuthErrorAbort: true,
     reconnectTimeWait: 250,
-    pingInterval: PING_MS,
+    pingInterval: PING_INTERVAL_MS,
     maxPingOut: 2,
     timeout: REQUEST_MS_MAX,
-    ...(first === undefined ? {} : identityOf(first)),
+    ...(first === undefined ? {} : parseAuthOptions(first)),
     ...connection,
   }).catch((cause: unknown) => {
     throw new HoldfastError('HF_BROKER_UNAVAILABLE', {
-      detail: `no NATS server at ${urls.map(hostOf).join(', ')} let us in: ${wordsOf(cause)}`,
+      detail: `could not connect to a NATS server at ${urls.map(hostOf).join(', ')}: ${describeError(cause)}`,
       effect: 'none',
       cause,
     })
   })
-  const version = found.info?.version ?? 'unknown'
-  if (isOld(version)) {
-    await found.close()
-    throw new HoldfastError('HF_BROKER_UNFIT', {
-      detail: `the NATS server has version ${version}, at least ${VERSION_MIN.join('.')} is needed`,
+  const version = client.info?.version ?? 'unknown'
+  if (isUnsupportedVersion(version)) {
+    await client.close()
+    throw new HoldfastError('HF_BROKER_MISCONFIGURED', {
+      detail: `NATS server version ${version} is not supported. Upgrade to ${VERSION_MIN.join('.')} or later.`,
     })
   }
-  return found
+  return client
 }
 
 function hostOf({ hostname, port }: URL): string {
   return `${hostname}:${port === '' ? '4222' : port}`
 }
 
-function identityOf({ username, password, protocol }: URL): NodeConnectionOptions {
+function parseAuthOptions({ username, password, protocol }: URL): NodeConnectionOptions {
   const [user, pass] = [decodeURIComponent(username), decodeURIComponent(password)]
   return {
     ...(protocol === 'tls:' ? { tls: {} } : {}),
@@ -84,63 +89,68 @@ function identityOf({ username, password, protocol }: URL): NodeConnectionOption
   }
 }
 
-/** True if the server is older than `VERSION_MIN`. */
-export function isOld(version: string): boolean {
+/** Returns true if the server is older than `VERSION_MIN`. */
+export function isUnsupportedVersion(version: string): boolean {
   return isBefore(version, VERSION_MIN)
 }
 
 /**
- * Before this the word of several replicas does not count. On 2.9.10 we saw them lose what they had acknowledged, after one
- * was killed and others stood still. Which fault it was is not known; the fixes for lost and passed over messages after
- * kills are all in this version (nats-server, pull request 6469 is the last of them).
+ * The oldest server version whose replicated acknowledgements are reliable. On 2.9.10, replicas
+ * lost acknowledged messages after one server was killed and others were paused. The exact bug is
+ * unknown, but this version includes all the fixes for messages that are lost or skipped after a
+ * kill (the last is nats-server pull request 6469).
  */
-const FORGETFUL = [2, 10, 26] as const
+const SAFE_REPLICATION_VERSION_MIN = [2, 10, 26] as const
 
-/** True if the word of several such servers does not count. */
-export function isForgetful(version: string): boolean {
-  return isBefore(version, FORGETFUL)
+/** Returns true if replicated streams on this server version can lose acknowledged messages. */
+export function hasUnsafeReplication(version: string): boolean {
+  return isBefore(version, SAFE_REPLICATION_VERSION_MIN)
 }
 
-function isBefore(version: string, wanted: readonly number[]): boolean {
+function isBefore(version: string, minimum: readonly number[]): boolean {
   const parts = version.split('.').map((part) => Number.parseInt(part, 10))
-  const at = wanted.findIndex((part, index) => parts[index] !== part)
-  return at >= 0 && !((parts[at] ?? 0) > (wanted[at] ?? 0))
+  const firstDifference = minimum.findIndex((part, index) => parts[index] !== part)
+  return firstDifference >= 0 && !((parts[firstDifference] ?? 0) > (minimum[firstDifference] ?? 0))
 }
 
-/** What JetStream says when a stream has reached its bound. */
-const FULL = /^maximum (?:messages|bytes) exceeded$/
+/** Matches the error that JetStream returns when a stream has reached a limit. */
+const STREAM_FULL_PATTERN = /^maximum (?:messages|bytes) exceeded$/
 
-/** True if JetStream refused for want of room. */
-export function isFull(error: unknown): error is JetStreamApiError {
-  return error instanceof JetStreamApiError && FULL.test(error.message)
+/** Returns true if JetStream rejected a message because the stream is full. */
+export function isStreamFull(error: unknown): error is JetStreamApiError {
+  return error instanceof JetStreamApiError && STREAM_FULL_PATTERN.test(error.message)
 }
 
 /**
- * What cannot become better by waiting, by JetStream's own numbers: too few servers for the replicas,
- * no room on the disk, not for this account, another stream has these subjects.
+ * JetStream error codes that a retry cannot fix: too few servers for the replicas, insufficient
+ * storage, JetStream not enabled for the account, or subjects that overlap with another stream.
  */
-const UNFIT: ReadonlySet<number> = new Set([10_074, 10_047, 10_039, 10_076, 10_065, 10_023])
+const CONFIGURATION_ERROR_CODES: ReadonlySet<number> = new Set([10_074, 10_047, 10_039, 10_076, 10_065, 10_023])
 
-/** True if JetStream will say the same at the next try. */
-export function isUnfit(error: unknown): error is JetStreamApiError {
-  return error instanceof JetStreamApiError && UNFIT.has(error.code)
+/**
+ * Returns true if the error is caused by configuration, so that a retry would fail in the same way.
+ */
+export function isConfigurationError(error: unknown): error is JetStreamApiError {
+  return error instanceof JetStreamApiError && CONFIGURATION_ERROR_CODES.has(error.code)
 }
 
-/** True if nobody in the cluster speaks JetStream. */
-export function isWithoutJetStream(error: unknown, { info }: NatsConnection): boolean {
-  const isUnanswered = error instanceof Error && error.name === 'JetStreamNotEnabled'
-  return info?.jetstream !== true && (isUnanswered || error instanceof errors.NoRespondersError)
+/** Returns true if no server in the cluster has JetStream enabled. */
+export function isJetStreamDisabled(error: unknown, { info }: NatsConnection): boolean {
+  const isNotEnabled = error instanceof Error && error.name === 'JetStreamNotEnabled'
+  return info?.jetstream !== true && (isNotEnabled || error instanceof errors.NoRespondersError)
 }
 
-/** True if a stream or a consumer that was made may be gone: nobody answers for it. */
-export function isLost(error: unknown): boolean {
+/**
+ * Returns true if the error suggests that a previously created stream or consumer no longer exists.
+ */
+export function isResourceMissing(error: unknown): boolean {
   const { StreamNotFound, ConsumerNotFound } = JetStreamApiCodes
   if (error instanceof JetStreamApiError)
     return error.code === StreamNotFound || error.code === ConsumerNotFound
   return error instanceof Error && error.name === 'JetStreamNotEnabled'
 }
 
-/** An error of the client in a few words. */
-export function wordsOf(error: unknown): string {
+/** Returns a short description of a client error. */
+export function describeError(error: unknown): string {
   return error instanceof Error ? error.message.slice(0, 200) : typeof error
 }

@@ -1,118 +1,132 @@
 /**
- * Is the consumer of a partition well? Some servers pass over messages after a change of leader: they keep
- * them, and never hand them out, or much later.
+ * Health checks for JetStream consumers, which detect skipped messages and stalls and recreate the
+ * consumer. After a leader change, some server versions skip stored messages and deliver them much
+ * later or never.
  *
- * Intuition: a parcel that is in our hands is still in the stream, so the first one that the stream keeps of its
- * partition, after those that were done, must be that very parcel. It is one question for each parcel, which holds
- * as many events as the relay sent as one.
+ * A delivered message stays in the stream until it is acknowledged, so it must be the first
+ * remaining message of its partition. Verifying this costs one request per broker message, which
+ * holds a whole batch of events.
  *
  * Invariants:
- *   W1. A parcel is worked on only when no earlier one of its partition is left in the stream.
- *   W2. A consumer that is not well is made anew, and begins with what is left. What was done comes no more,
- *       and what was handed out and not done comes again.
- *   W3. A replica that lost what the others keep leads no consumer for long: of what is left it sees nothing.
+ *   W1. A message is processed only when no earlier message of its partition remains in the stream.
+ *   W2. An unhealthy consumer is recreated and starts with the remaining messages. Acknowledged
+ *       messages are not redelivered, and unacknowledged ones are.
+ *   W3. A replica that has lost messages that the others store does not lead a consumer for long,
+ *       because such a consumer sees no pending messages and is recreated.
  *
- * Source: nats-server, pull request 6469. What brought it about most often were replicas that had gone apart (S5 in
- * `queues.ts`): of twelve kills of a leader on 2.9.10, one or two; since then none of forty-eight,
- * and on another day again some, whose cause we do not know.
- * Rejected: the sender writes down which parcel it had put before, and only a gap is a question: parcels of
- * different keys are put at once, and one of them could hide that another is missing.
+ * Source: nats-server pull request 6469. The most common cause was diverged replicas (S5 in
+ * `queues.ts`). On 2.9.10, one or two of 12 leader kills caused a skip. With S5, none of 48 did,
+ * but a later run showed some again, for unknown reasons.
+ *
+ * Rejected alternative: include the previous message's ID in each message and query the server only
+ * after a gap. Messages with different keys are published concurrently, so one of them could hide a
+ * missing one.
  */
 import type { ConsumerConfig, JetStreamManager, JsMsg } from '@nats-io/jetstream'
 import { sleep, type Timers } from '../../world/index.ts'
-import type { Place } from './stream-config.ts'
-import { Standstill } from './stall-detector.ts'
+import type { PartitionNames } from './stream-config.ts'
+import { StallDetector } from './stall-detector.ts'
 
 /**
- * What another process has done may be left for a moment, and a leader that stood still answers from its past: so
- * many looks, the second after so many ms, each further one after twice as many; 2.6 s in all.
+ * A message that another process acknowledged may remain briefly, and a leader that was paused may
+ * return stale data. The check is therefore retried up to `max` times, with a delay that starts at
+ * `initialDelayMs` and doubles.
  */
-const LOOKS = { max: 10, afterMs: 5 }
+const ORDER_CHECK_RETRIES = { max: 10, initialDelayMs: 5 }
 
-/** A consumer is made so many times at most: each time another server may lead it, by chance. */
-const RENEWALS_MAX = 10
+/**
+ * The maximum number of times a consumer is recreated. Each attempt may be assigned a different
+ * leader.
+ */
+const RECREATE_ATTEMPTS_MAX = 10
 
-/** What is used of the manager to make one anew. */
-interface Makes {
+/** The part of the JetStream manager that is needed to recreate a consumer. */
+interface ConsumerManager {
   readonly consumers: Pick<JetStreamManager['consumers'], 'add' | 'delete'>
   readonly streams: Pick<JetStreamManager['streams'], 'info'>
 }
 
-/** One partition, as this process knows it. */
-export class Line {
-  readonly place: Place
-  readonly still: Standstill
-  /** Up to this number nothing is left of the partition. */
-  clearSeq = 0
+/** The state of one partition in this process. */
+export class PartitionState {
+  readonly names: PartitionNames
+  readonly stallDetector: StallDetector
+  /** No message of the partition remains at or below this sequence number. */
+  clearedSeq = 0
 
-  constructor(place: Place, nowMs: number) {
-    this.place = place
-    this.still = new Standstill(nowMs)
+  constructor(names: PartitionNames, nowMs: number) {
+    this.names = names
+    this.stallDetector = new StallDetector(nowMs)
   }
 }
 
-/** What is wrong with a consumer that gave this message, in words; `undefined` if nothing is. */
-export async function passedOver(
+/**
+ * Describes the problem if the consumer skipped a message before this one, and otherwise returns
+ * `undefined`.
+ */
+export async function detectSkip(
   manager: JetStreamManager,
-  line: Line,
+  partition: PartitionState,
   { seq }: JsMsg,
   timers: Timers,
 ): Promise<string | undefined> {
-  const { stream, subject, consumer } = line.place
-  // A stream that was made anew counts from 1 again.
-  const question = { next_by_subj: subject, seq: seq > line.clearSeq ? line.clearSeq + 1 : 1 }
-  for (let look = 0; ; look += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- a few looks, one after the other.
-    const first = await manager.streams.getMessage(stream, question)
+  const { stream, subject, consumer } = partition.names
+  // Sequence numbers restart at 1 in a recreated stream.
+  const request = { next_by_subj: subject, seq: seq > partition.clearedSeq ? partition.clearedSeq + 1 : 1 }
+  for (let attempt = 0; ; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+    const first = await manager.streams.getMessage(stream, request)
     if (first !== null && first.seq >= seq) {
-      line.clearSeq = seq - 1
+      partition.clearedSeq = seq - 1
       return undefined
     }
-    if (look === LOOKS.max)
-      return `${consumer} gave message ${seq} before ${first?.seq ?? 'its stream knew it'}`
+    if (attempt === ORDER_CHECK_RETRIES.max)
+      return `consumer ${consumer} delivered message ${seq} before ${first?.seq ?? 'it was visible'}`
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    await sleep(timers, LOOKS.afterMs * 2 ** look)
+    await sleep(timers, ORDER_CHECK_RETRIES.initialDelayMs * 2 ** attempt)
   }
 }
 
-/** What is wrong with a consumer that gives nothing, in words; `undefined` if nothing is. */
-export async function standsStill(
-  manager: () => Promise<JetStreamManager>,
-  { place: { stream, subject, consumer }, still }: Line,
+/**
+ * Describes the problem if a consumer that delivers nothing is stalled, and otherwise returns
+ * `undefined`.
+ */
+export async function detectStall(
+  getManager: () => Promise<JetStreamManager>,
+  { names: { stream, subject, consumer }, stallDetector }: PartitionState,
   nowMs: number,
 ): Promise<string | undefined> {
-  if (!still.isDue(nowMs)) return undefined
-  const asked = await manager()
-  const waiting = await waitingAt(asked, { stream, subject })
+  if (!stallDetector.isCheckDue(nowMs)) return undefined
+  const client = await getManager()
+  const pending = await countPending(client, { stream, subject })
   const {
     delivered,
-    num_pending: ahead,
-    num_ack_pending: open,
-  } = await asked.consumers.info(stream, consumer)
-  if (waiting > 0 && ahead + open === 0) return `${consumer} saw none of ${waiting} messages`
-  if (!still.looked({ waiting, deliveries: delivered.consumer_seq }, nowMs)) return undefined
-  return `${consumer} stood still before ${waiting} messages`
+    num_pending: undelivered,
+    num_ack_pending: unacknowledged,
+  } = await client.consumers.info(stream, consumer)
+  if (pending > 0 && undelivered + unacknowledged === 0) return `consumer ${consumer} saw none of the ${pending} pending messages`
+  if (!stallDetector.check({ pending, deliveries: delivered.consumer_seq }, nowMs)) return undefined
+  return `consumer ${consumer} stalled with ${pending} pending messages`
 }
 
-/** Makes a consumer that is not well anew, until one is that sees what is left (W2, W3). */
-export async function madeAnew(
-  manager: Makes,
-  { stream, subject, consumer }: Place,
+/** Recreates an unhealthy consumer until it sees the remaining messages (W2, W3). */
+export async function recreateConsumer(
+  manager: ConsumerManager,
+  { stream, subject, consumer }: PartitionNames,
   config: Partial<ConsumerConfig>,
 ): Promise<void> {
-  for (let tries = 0; tries < RENEWALS_MAX; tries += 1) {
-    // oxlint-disable no-await-in-loop -- one after the other, until one is well.
+  for (let attempt = 0; attempt < RECREATE_ATTEMPTS_MAX; attempt += 1) {
+    // oxlint-disable no-await-in-loop -- retries until the consumer is healthy.
     await manager.consumers.delete(stream, consumer)
-    const { num_pending: ahead } = await manager.consumers.add(stream, config)
-    if (ahead > 0 || (await waitingAt(manager, { stream, subject })) === 0) return
+    const { num_pending: undelivered } = await manager.consumers.add(stream, config)
+    if (undelivered > 0 || (await countPending(manager, { stream, subject })) === 0) return
     // oxlint-enable no-await-in-loop
   }
 }
 
-/** How many messages of a partition the stream keeps. */
-async function waitingAt(
-  { streams }: Pick<Makes, 'streams'>,
-  { stream, subject }: Pick<Place, 'stream' | 'subject'>,
+/** Returns the number of messages that the stream stores for a partition. */
+async function countPending(
+  { streams }: Pick<ConsumerManager, 'streams'>,
+  { stream, subject }: Pick<PartitionNames, 'stream' | 'subject'>,
 ): Promise<number> {
   const { state } = await streams.info(stream, { subjects_filter: subject })
   return state.subjects?.[subject] ?? 0

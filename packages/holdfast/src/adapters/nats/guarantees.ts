@@ -1,32 +1,32 @@
 /**
- * What NATS JetStream promises as Holdfast uses it. A file of its own: the map draws it without the
- * client being installed.
+ * The delivery guarantees of NATS JetStream as Holdfast configures it. They are in a separate
+ * module so that the map can show them without the NATS client being installed.
  *
- * Source: the server's defaults (`sync_interval` two minutes), and
- * Jepsen's report on NATS 2.12.1, which lost acknowledged messages when servers lost their power.
+ * Sources: the server's defaults (`sync_interval` is two minutes), and Jepsen's report on NATS
+ * 2.12.1, which lost acknowledged messages during power failures.
  */
-import type { BrokerPromises } from '../../model/index.ts'
+import type { BrokerGuarantees } from '../../model/index.ts'
 
-/** The largest message if the server says nothing else, in bytes: its own default. */
+/** The server's default maximum message size, in bytes. */
 export const MESSAGE_BYTES_DEFAULT = 1_048_576
 
-/** The promise table for streams with so many replicas. */
-export function natsPromises(replicas: number): BrokerPromises {
+/** Returns the guarantees of streams with the given number of replicas. */
+export function natsGuarantees(replicas: number): BrokerGuarantees {
   const majority = Math.floor(replicas / 2) + 1
   return {
     name: `NATS JetStream R${replicas}`,
-    acknowledged: 'broker',
+    ack: 'broker',
     durability:
       replicas === 1
-        ? 'its one server loses its power or its disk'
-        : `${majority} of its ${replicas} servers lose their power or their disks at once`,
+        ? 'its single server loses power or its disk fails'
+        : `${majority} of its ${replicas} servers lose power or their disks fail at the same time`,
     order: 'per key',
     dedupeMs: 0,
     messageBytesMax: MESSAGE_BYTES_DEFAULT,
-    notPromised: [
-      'That what it acknowledged is on disk: a server syncs every two minutes, unless `sync_interval: always` is set.',
-      'That it recognizes what was sent twice: the inbox does.',
-      'That an event it lost comes again, unless its edge is acknowledged end to end.',
+    notGuaranteed: [
+      'An acknowledged message may not be on disk yet. A server syncs every two minutes unless `sync_interval: always` is set.',
+      'The broker does not deduplicate messages. The inbox does.',
+      'An event that the broker loses is not sent again unless its edge uses end-to-end acknowledgement.',
     ],
   }
 }

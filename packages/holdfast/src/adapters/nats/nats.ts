@@ -1,26 +1,38 @@
 /**
- * `holdfast/nats`: NATS JetStream as the broker of a system's events.
+ * Entry point of `holdfast/nats`, which delivers a system's events through NATS JetStream.
  *
- * @see docs/nats.md for what it promises and what it does not.
+ * @see docs/nats.md for its guarantees and limitations.
  */
 import type { NodeConnectionOptions } from '@nats-io/transport-node'
-import { type BrokerOf, queuedBroker } from '../../messaging/index.ts'
+import { type BrokerFactory, createQueuedBroker } from '../../messaging/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import { NatsQueues } from './queues.ts'
 
-/** Where NATS is, and what is kept there. */
+/** Connection settings and storage limits for the NATS broker. */
 export interface NatsOptions {
-  /** `nats://host:4222`, or several of one cluster. May hold `user:password@` or `token@`. */
+  /**
+   * One URL such as `nats://host:4222`, or several URLs of one cluster. A URL may include
+   * `user:password@` or `token@`.
+   */
   readonly servers: string | readonly string[]
-  /** Servers that keep each message: 1, 3 or 5. @defaultValue 3 if three servers are named, else 1 */
+  /**
+   * The number of servers that store each message: 1, 3 or 5. @defaultValue 3 if at least three
+   * servers are listed, otherwise 1
+   */
   readonly replicas?: number
-  /** Messages of one edge that NATS may keep; from three quarters on, events wait in the outbox. @defaultValue 1,000,000 */
+  /**
+   * The maximum number of messages that NATS stores per edge. Once 75% is used, events wait in the
+   * outbox. @defaultValue 1,000,000
+   */
   readonly messagesMax?: number
-  /** Bytes of one edge that NATS may keep, likewise; reserved on each replica's disk. @defaultValue 256 MiB */
+  /**
+   * The maximum number of bytes that NATS stores per edge, which is reserved on each replica's
+   * disk. Once 75% is used, events wait in the outbox. @defaultValue 256 MiB
+   */
   readonly bytesMax?: number
-  /** Begins the names of streams. @defaultValue `holdfast-` and the name of the system */
+  /** The prefix of stream names. @defaultValue `holdfast-` followed by the system name */
   readonly prefix?: string
-  /** Whatever else the client should know: credentials, TLS. */
+  /** Additional options for the NATS client, such as credentials and TLS. */
   readonly connection?: NodeConnectionOptions
 }
 
@@ -28,28 +40,28 @@ const MESSAGES_MAX_DEFAULT = 1_000_000
 const BYTES_MAX_DEFAULT = 268_435_456
 
 /**
- * Events travel over NATS. The services stay as they are.
+ * Creates a broker that delivers events through NATS JetStream. Services need no changes to use it.
  *
- * @throws HF_CONFIG_INVALID (effect none) if there can be no majority of so many replicas.
+ * @throws HF_CONFIG_INVALID (effect none) if `replicas` is not 1, 3 or 5.
  * @example
  * await serve(shop, { broker: nats({ servers: 'nats://127.0.0.1:4222' }) })
  */
-export function nats(options: NatsOptions): BrokerOf {
+export function nats(options: NatsOptions): BrokerFactory {
   const servers = typeof options.servers === 'string' ? [options.servers] : options.servers
   const { replicas = servers.length >= 3 ? 3 : 1, connection = {} } = options
   if (![1, 3, 5].includes(replicas)) {
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `${replicas} replicas; there can be 1, 3 or 5`,
+      detail: `NATS cannot be configured with ${replicas} replicas. Set replicas to 1, 3 or 5.`,
     })
   }
-  return (site) => {
-    const layout = {
-      prefix: options.prefix ?? `holdfast-${site.system.name.replaceAll(/[^\w-]/g, '_')}`,
+  return (context) => {
+    const settings = {
+      prefix: options.prefix ?? `holdfast-${context.system.name.replaceAll(/[^\w-]/g, '_')}`,
       replicas,
       messagesMax: options.messagesMax ?? MESSAGES_MAX_DEFAULT,
       bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
     }
-    const name = `holdfast ${site.service.name}`
-    return queuedBroker(site, new NatsQueues(site.world, layout, { servers, name, connection }))
+    const name = `holdfast ${context.service.name}`
+    return createQueuedBroker(context, new NatsQueues(context.world, settings, { servers, name, connection }))
   }
 }

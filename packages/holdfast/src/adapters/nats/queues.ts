@@ -1,20 +1,22 @@
 /**
- * Queues in NATS JetStream.
+ * Implements the broker queue interface on NATS JetStream.
  *
  * Invariants:
- *   S1. `put` resolves on JetStream's own acknowledgement, which a replicated stream gives once a
- *       majority of its servers has the message.
- *   S2. `done` resolves once JetStream has acknowledged the acknowledgement: one that is lost would
- *       only be noticed when the message comes again.
- *   S3. While the connection is broken nothing is sent: what a client keeps back and sends later would
- *       overtake what the relay has decided meanwhile.
- *   S4. A consumer that passes over messages, or stands still, is made anew (`consumer-health.ts`).
- *   S5. All replicas of a stream keep the same: nothing is sent of which each would decide alone whether to keep
- *       it. So no parcel has a `Nats-Msg-Id`, which a server that was killed has forgotten where the message is
- *       done, and no stream is filled up to its bound (`stream-capacity.ts`).
+ *   S1. Publishing resolves when JetStream acknowledges the message. A replicated stream does so
+ *       once a majority of its servers has the message.
+ *   S2. Acknowledging a message resolves only after JetStream has confirmed it. Otherwise a lost
+ *       acknowledgement would go unnoticed until the message is redelivered.
+ *   S3. Nothing is sent while the connection is down. The client would buffer the message and send
+ *       it later, when it could conflict with what the relay has done in the meantime.
+ *   S4. A consumer that skips messages or stalls is recreated (`consumer-health.ts`).
+ *   S5. All replicas of a stream store the same messages, because no replica ever has to decide on
+ *       its own whether to accept one. Messages therefore have no `Nats-Msg-Id` (a killed server
+ *       forgets the IDs of messages that were already consumed), and streams are never filled to
+ *       their limits (`stream-capacity.ts`).
  *
- * Source of S5: nats-server, pull requests 6415, 6486 and 7608. Where one replica had kept what the others took for
- * known, later acknowledgements removed the wrong messages there, and its turn as leader passed over the right ones.
+ * Source for S5: nats-server pull requests 6415, 6486 and 7608. When one replica stored a message
+ * that the others discarded as a duplicate, later acknowledgements removed the wrong messages on
+ * that replica, and it skipped messages once it became the leader.
  */
 import {
   type Consumer,
@@ -26,151 +28,158 @@ import {
 } from '@nats-io/jetstream'
 import { createInbox, headers, type NatsConnection } from '@nats-io/transport-node'
 import { Deadline } from '../../time/index.ts'
-import type { Parcel, Queues, Taken } from '../../messaging/index.ts'
+import type { BrokerMessage, Queues, ReceivedMessage } from '../../messaging/index.ts'
 import type { Partition } from '../../outbox/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import type { BrokerPromises, EventEdge } from '../../model/index.ts'
+import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import { sleep, type World } from '../../world/index.ts'
-import { Line, madeAnew, passedOver, standsStill } from './consumer-health.ts'
+import { PartitionState, recreateConsumer, detectSkip, detectStall } from './consumer-health.ts'
 import {
   connectNats,
-  isForgetful,
-  isFull,
-  isLost,
-  isUnfit,
-  isWithoutJetStream,
+  hasUnsafeReplication,
+  isStreamFull,
+  isResourceMissing,
+  isConfigurationError,
+  isJetStreamDisabled,
   type NatsAddress,
   REQUEST_MS_MAX,
-  wordsOf,
+  describeError,
 } from './connection.ts'
-import { consumerOf, layOut, type Layout, placeOf } from './stream-config.ts'
-import { natsPromises } from './guarantees.ts'
-import { Room } from './stream-capacity.ts'
-import { REST_MS_MAX } from './stall-detector.ts'
+import { buildConsumerConfig, ensureStream, type StreamSettings, partitionNames } from './stream-config.ts'
+import { natsGuarantees } from './guarantees.ts'
+import { StreamCapacity } from './stream-capacity.ts'
+import { REDELIVERY_DELAY_MS_MAX } from './stall-detector.ts'
 
-/** A cluster that starts elects its leaders meanwhile; beyond this, something is wrong, in ms. */
+/** How long startup waits for a new cluster to elect its leaders before failing. */
 const OPEN_MS_MAX = 30_000
 
-/** So long a message rests of which nobody could say whether it is the next one, in ms. */
-const UNCHECKED_MS = 500
+/**
+ * The redelivery delay for a message that could not be verified as the next one in its partition.
+ */
+const UNVERIFIED_REDELIVERY_MS = 500
 
-const TYPE = 'Content-Type'
-const ANSWER_TO = 'Holdfast-Answer-To'
+const CONTENT_TYPE_HEADER = 'Content-Type'
+const REPLY_TO_HEADER = 'Holdfast-Answer-To'
 
-/** What exists once it is connected. */
-interface Connected {
+/** The clients that are available once the connection is open. */
+interface NatsClients {
   readonly connection: NatsConnection
-  readonly stream: JetStreamClient
+  readonly jetStream: JetStreamClient
 }
 
-/** The queues of one service's edges. */
+/** The JetStream queues for the event edges of one service. */
 export class NatsQueues implements Queues {
-  readonly promises: BrokerPromises
+  readonly guarantees: BrokerGuarantees
   readonly #world: World
-  readonly #layout: Layout
+  readonly #settings: StreamSettings
   readonly #address: NatsAddress
   readonly #edges = new Map<string, EventEdge>()
   readonly #consumers = new Map<string, Consumer>()
-  readonly #lines = new Map<string, Line>()
-  readonly #rooms = new Map<string, Room>()
-  /** Edges whose stream or consumers may be gone. */
-  readonly #lost = new Set<string>()
-  #connected: Connected | undefined
-  #isUp = false
+  readonly #partitions = new Map<string, PartitionState>()
+  readonly #capacities = new Map<string, StreamCapacity>()
+  /** Edges whose stream or consumers may no longer exist. */
+  readonly #edgesToRestore = new Set<string>()
+  #clients: NatsClients | undefined
+  #isConnected = false
 
-  constructor(world: World, layout: Layout, address: NatsAddress) {
+  constructor(world: World, settings: StreamSettings, address: NatsAddress) {
     this.#world = world
-    this.#layout = layout
+    this.#settings = settings
     this.#address = address
-    this.promises = natsPromises(layout.replicas)
+    this.guarantees = natsGuarantees(settings.replicas)
   }
 
-  /** Several servers of an old version lose acknowledged messages when one is killed. */
+  /**
+   * False for replicated streams on old server versions, which can lose acknowledged messages when
+   * a server is killed.
+   */
   get isTrusted(): boolean {
-    const version = this.#connected?.connection.info?.version ?? ''
-    return this.#layout.replicas === 1 || !isForgetful(version)
+    const version = this.#clients?.connection.info?.version ?? ''
+    return this.#settings.replicas === 1 || !hasUnsafeReplication(version)
   }
 
   async open(edges: readonly EventEdge[]): Promise<void> {
     const connection = await connectNats(this.#address)
-    this.#connected = { connection, stream: jetstream(connection, { timeout: REQUEST_MS_MAX }) }
-    this.#isUp = true
-    void this.#watch(connection)
+    this.#clients = { connection, jetStream: jetstream(connection, { timeout: REQUEST_MS_MAX }) }
+    this.#isConnected = true
+    void this.#watchStatus(connection)
     for (const edge of edges) {
       this.#edges.set(edge.name, edge)
-      // oxlint-disable-next-line no-await-in-loop -- the first edge that cannot be laid out is named.
-      await this.#layOut(edge)
+      // oxlint-disable-next-line no-await-in-loop -- sequential, so that an error names the first edge that fails.
+      await this.#ensureStreamWithRetry(edge)
     }
   }
 
-  async put(queue: Partition, parcel: Parcel, timeoutMs: number): Promise<void> {
-    const { connection, stream } = await this.#use(queue)
-    this.#refuseOversized(queue, parcel, connection)
-    const { subject } = placeOf(this.#layout, queue)
-    const said = headers()
-    said.set(TYPE, parcel.type)
-    if (parcel.answerTo !== undefined) said.set(ANSWER_TO, parcel.answerTo)
+  async put(queue: Partition, message: BrokerMessage, timeoutMs: number): Promise<void> {
+    const { connection, jetStream } = await this.#requireClients(queue)
+    this.#rejectIfTooLarge(queue, message, connection)
+    const { subject } = partitionNames(this.#settings, queue)
+    const messageHeaders = headers()
+    messageHeaders.set(CONTENT_TYPE_HEADER, message.type)
+    if (message.replyTo !== undefined) messageHeaders.set(REPLY_TO_HEADER, message.replyTo)
     const timeout = Math.min(timeoutMs, REQUEST_MS_MAX)
-    const bytes = parcel.body.length + HEADER_BYTES
-    const room = await this.#roomFor(queue, bytes)
+    const bytes = message.body.length + HEADER_BYTES
+    const capacity = await this.#reserveCapacity(queue, bytes)
     try {
-      await stream.publish(subject, parcel.body, { headers: said, timeout })
+      await jetStream.publish(subject, message.body, { headers: messageHeaders, timeout })
     } catch (error) {
-      throw this.#failureOf(queue, error, timeout)
+      throw this.#handleError(queue, error, timeout)
     } finally {
-      room.landed(bytes)
+      capacity.release(bytes)
     }
   }
 
-  async take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<Taken | undefined> {
+  async take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
     const { clock, timers } = this.#world
-    const line = this.#lineOf(queue)
+    const partition = this.#getPartitionState(queue)
     let message: JsMsg | undefined
     try {
-      message = await this.#next(queue, waitMs, signal)
-      const ill =
+      message = await this.#fetchNext(queue, waitMs, signal)
+      const problem =
         message === undefined
-          ? await standsStill(() => this.#manager(queue), line, clock.monotonicMs())
-          : await passedOver(await this.#manager(queue), line, message, timers)
-      if (ill !== undefined) throw await this.#renewed(queue, line, ill)
+          ? await detectStall(() => this.#getManager(queue), partition, clock.monotonicMs())
+          : await detectSkip(await this.#getManager(queue), partition, message, timers)
+      if (problem !== undefined) throw await this.#replaceConsumer(queue, partition, problem)
       if (message === undefined) return undefined
-      line.still.arrived(clock.monotonicMs())
-      return takenOf(message, line)
+      partition.stallDetector.recordDelivery(clock.monotonicMs())
+      return toReceivedMessage(message, partition)
     } catch (error) {
-      // Nobody works on it, so that nobody has to wait until it is given up.
-      message?.nak(UNCHECKED_MS)
-      throw isHoldfastError(error) ? error : this.#failureOf(queue, error, waitMs)
+      // Release the message now, so that redelivery does not have to wait for the acknowledgement
+      // timeout.
+      message?.nak(UNVERIFIED_REDELIVERY_MS)
+      throw isHoldfastError(error) ? error : this.#handleError(queue, error, waitMs)
     }
   }
 
-  listen(hear: (ticket: string, body: Uint8Array) => void): string {
-    assert(this.#connected !== undefined, 'queues are opened before they are used')
+  listen(onResponse: (ticket: string, body: Uint8Array) => void): string {
+    assert(this.#clients !== undefined, 'open() must be called before the queues are used')
     const address = createInbox(this.#address.connection.inboxPrefix)
-    this.#connected.connection.subscribe(`${address}.*`, {
+    this.#clients.connection.subscribe(`${address}.*`, {
       callback: (error, { subject, data }) => {
-        if (error === null) hear(subject.slice(address.length + 1), data)
+        if (error === null) onResponse(subject.slice(address.length + 1), data)
       },
     })
     return address
   }
 
-  answer(answerTo: string, body: Uint8Array): void {
-    this.#connected?.connection.publish(answerTo, body)
+  reply(replyTo: string, body: Uint8Array): void {
+    this.#clients?.connection.publish(replyTo, body)
   }
 
   async close(): Promise<void> {
-    await this.#connected?.connection.close()
+    await this.#clients?.connection.close()
   }
 
-  async #next(queue: Partition, waitMs: number, signal: AbortSignal): Promise<JsMsg | undefined> {
-    const consumer = await this.#consumer(queue)
-    const arrivals = await consumer.fetch({ max_messages: 1, expires: waitMs })
-    const stop = (): void => arrivals.stop()
+  async #fetchNext(queue: Partition, waitMs: number, signal: AbortSignal): Promise<JsMsg | undefined> {
+    const consumer = await this.#getConsumer(queue)
+    const messages = await consumer.fetch({ max_messages: 1, expires: waitMs })
+    const stop = (): void => messages.stop()
     signal.addEventListener('abort', stop, { once: true })
-    // The client's own limit ends with its connection, and need not come back with it.
+    // The client's own timeout stops when the connection drops and may not resume after it
+    // reconnects.
     const cancel = this.#world.timers.after(waitMs + REQUEST_MS_MAX, stop)
     try {
-      for await (const message of arrivals) return message
+      for await (const message of messages) return message
       return undefined
     } finally {
       cancel()
@@ -178,68 +187,68 @@ export class NatsQueues implements Queues {
     }
   }
 
-  async #manager(queue: Partition): Promise<JetStreamManager> {
-    const { stream } = await this.#use(queue)
-    // Without a look at the account, which would be one more question for each parcel.
-    return stream.jetstreamManager(false)
+  async #getManager(queue: Partition): Promise<JetStreamManager> {
+    const { jetStream } = await this.#requireClients(queue)
+    // Skip the account check, which would add a request for every message.
+    return jetStream.jetstreamManager(false)
   }
 
-  /** Makes a consumer anew that is not well, and says so. */
-  async #renewed(queue: Partition, { place }: Line, ill: string): Promise<HoldfastError> {
-    const { stream, consumer } = place
-    await madeAnew(await this.#manager(queue), place, consumerOf(this.#layout, queue))
+  /** Recreates an unhealthy consumer and returns an error that describes the problem. */
+  async #replaceConsumer(queue: Partition, { names }: PartitionState, problem: string): Promise<HoldfastError> {
+    const { stream, consumer } = names
+    await recreateConsumer(await this.#getManager(queue), names, buildConsumerConfig(this.#settings, queue))
     this.#consumers.delete(`${stream} ${consumer}`)
     return new HoldfastError('HF_BROKER_UNAVAILABLE', {
       edge: queue.edge,
-      detail: `${ill} of ${stream}, and was made anew`,
+      detail: `${problem} in stream ${stream}, so the consumer was recreated`,
     })
   }
 
-  #lineOf(queue: Partition): Line {
-    const place = placeOf(this.#layout, queue)
-    const line = this.#lines.get(place.subject) ?? new Line(place, this.#world.clock.monotonicMs())
-    this.#lines.set(place.subject, line)
-    return line
+  #getPartitionState(queue: Partition): PartitionState {
+    const names = partitionNames(this.#settings, queue)
+    const partition = this.#partitions.get(names.subject) ?? new PartitionState(names, this.#world.clock.monotonicMs())
+    this.#partitions.set(names.subject, partition)
+    return partition
   }
 
-  async #watch(connection: NatsConnection): Promise<void> {
+  async #watchStatus(connection: NatsConnection): Promise<void> {
     for await (const { type } of connection.status()) {
-      if (type === 'disconnect' || type === 'staleConnection') this.#isUp = false
-      if (type === 'reconnect') this.#isUp = true
+      if (type === 'disconnect' || type === 'staleConnection') this.#isConnected = false
+      if (type === 'reconnect') this.#isConnected = true
     }
   }
 
   /**
-   * The connection; a stream that the broker has lost is made anew before.
+   * Returns the connection, after recreating the edge's stream if the broker has lost it.
    *
-   * @throws HF_BROKER_UNAVAILABLE (effect none) while there is no connection
+   * @throws HF_BROKER_UNAVAILABLE (effect none) while the connection is down.
    */
-  async #use(queue: Partition): Promise<Connected> {
+  async #requireClients(queue: Partition): Promise<NatsClients> {
     const { edge } = queue
-    assert(this.#connected !== undefined, 'queues are opened before they are used')
-    const { connection } = this.#connected
-    if (this.#isUp && !connection.isClosed()) {
-      if (this.#lost.has(edge)) await this.#restore(queue, connection)
-      return this.#connected
+    assert(this.#clients !== undefined, 'open() must be called before the queues are used')
+    const { connection } = this.#clients
+    if (this.#isConnected && !connection.isClosed()) {
+      if (this.#edgesToRestore.has(edge)) await this.#restore(queue, connection)
+      return this.#clients
     }
     throw new HoldfastError('HF_BROKER_UNAVAILABLE', {
       edge,
-      detail: `the connection to ${this.promises.name} is broken and is made again`,
+      detail: `the connection to ${this.guarantees.name} was lost, and the client is reconnecting`,
       effect: 'none',
     })
   }
 
-  async #consumer(queue: Partition): Promise<Consumer> {
-    const { stream: name, consumer } = placeOf(this.#layout, queue)
-    const known = this.#consumers.get(`${name} ${consumer}`)
-    if (known !== undefined) return known
-    const { stream } = await this.#use(queue)
+  async #getConsumer(queue: Partition): Promise<Consumer> {
+    const { stream: name, consumer } = partitionNames(this.#settings, queue)
+    const cached = this.#consumers.get(`${name} ${consumer}`)
+    if (cached !== undefined) return cached
+    const { jetStream } = await this.#requireClients(queue)
     try {
-      const found = await stream.consumers.get(name, consumer)
-      this.#consumers.set(`${name} ${consumer}`, found)
-      return found
+      const fetched = await jetStream.consumers.get(name, consumer)
+      this.#consumers.set(`${name} ${consumer}`, fetched)
+      return fetched
     } catch (error) {
-      throw this.#failureOf(queue, error, REQUEST_MS_MAX)
+      throw this.#handleError(queue, error, REQUEST_MS_MAX)
     }
   }
 
@@ -247,87 +256,87 @@ export class NatsQueues implements Queues {
     const edge = this.#edges.get(queue.edge)
     try {
       const manager = await jetstreamManager(connection, { timeout: REQUEST_MS_MAX })
-      if (edge !== undefined) await layOut(manager, this.#layout, edge)
-      this.#lost.delete(queue.edge)
-      // A stream that was made anew counts from 1.
-      this.#lines.clear()
+      if (edge !== undefined) await ensureStream(manager, this.#settings, edge)
+      this.#edgesToRestore.delete(queue.edge)
+      // Sequence numbers restart at 1 in a recreated stream.
+      this.#partitions.clear()
     } catch (error) {
-      throw this.#failureOf(queue, error, REQUEST_MS_MAX)
+      throw this.#handleError(queue, error, REQUEST_MS_MAX)
     }
   }
 
-  /** Makes or verifies the stream of an edge; while the cluster is not ready, again and again. */
-  async #layOut(edge: EventEdge): Promise<void> {
+  /** Creates or verifies the stream of an edge, and retries while the cluster is not ready. */
+  async #ensureStreamWithRetry(edge: EventEdge): Promise<void> {
     const { clock, timers } = this.#world
-    assert(this.#connected !== undefined, 'queues are opened before they are used')
-    const { connection } = this.#connected
+    assert(this.#clients !== undefined, 'open() must be called before the queues are used')
+    const { connection } = this.#clients
     const limit = Deadline.in(clock, OPEN_MS_MAX)
     for (;;) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- tried again until it is done, or hopeless.
+        // oxlint-disable-next-line no-await-in-loop -- retries until it succeeds or fails permanently.
         const manager = await jetstreamManager(connection, { timeout: REQUEST_MS_MAX })
         // oxlint-disable-next-line no-await-in-loop -- as above.
-        return await layOut(manager, this.#layout, edge)
+        return await ensureStream(manager, this.#settings, edge)
       } catch (error) {
-        const isHopeless = isUnfit(error) || isWithoutJetStream(error, connection)
+        const isPermanent = isConfigurationError(error) || isJetStreamDisabled(error, connection)
         if (isHoldfastError(error)) throw error
-        if (isHopeless || limit.hasPassed()) throw this.#unfit(edge, error, isHopeless)
-        // oxlint-disable-next-line no-await-in-loop -- a cluster that elects leaders needs a moment.
+        if (isPermanent || limit.hasPassed()) throw this.#createSetupError(edge, error, isPermanent)
+        // oxlint-disable-next-line no-await-in-loop -- gives the cluster time to elect its leaders.
         await sleep(timers, 500)
       }
     }
   }
 
-  #unfit({ name: edge }: EventEdge, cause: unknown, isHopeless: boolean): HoldfastError {
-    const { stream } = placeOf(this.#layout, { edge, part: 0 })
-    return new HoldfastError(isHopeless ? 'HF_BROKER_UNFIT' : 'HF_BROKER_UNAVAILABLE', {
+  #createSetupError({ name: edge }: EventEdge, cause: unknown, isPermanent: boolean): HoldfastError {
+    const { stream } = partitionNames(this.#settings, { edge, partition: 0 })
+    return new HoldfastError(isPermanent ? 'HF_BROKER_MISCONFIGURED' : 'HF_BROKER_UNAVAILABLE', {
       edge,
-      detail: `the stream ${stream} with ${this.#layout.replicas} replicas cannot be made: ${wordsOf(cause)}`,
+      detail: `could not create stream ${stream} with ${this.#settings.replicas} replicas: ${describeError(cause)}`,
       effect: 'none',
       cause,
     })
   }
 
   /**
-   * The room of a stream, in which a parcel of so many bytes is counted.
+   * Reserves capacity for a message of the given size and returns the stream's capacity tracker.
    *
    * @throws HF_BROKER_FULL (effect none), HF_BROKER_UNAVAILABLE
    */
-  async #roomFor(queue: Partition, bytes: number): Promise<Room> {
-    const { stream } = placeOf(this.#layout, queue)
-    const room = this.#rooms.get(stream) ?? new Room()
-    this.#rooms.set(stream, room)
-    if (room.takes(bytes)) return room
-    const manager = await this.#manager(queue)
+  async #reserveCapacity(queue: Partition, bytes: number): Promise<StreamCapacity> {
+    const { stream } = partitionNames(this.#settings, queue)
+    const capacity = this.#capacities.get(stream) ?? new StreamCapacity()
+    this.#capacities.set(stream, capacity)
+    if (capacity.tryReserve(bytes)) return capacity
+    const manager = await this.#getManager(queue)
     const { config, state } = await manager.streams.info(stream).catch((error: unknown) => {
-      throw this.#failureOf(queue, error, REQUEST_MS_MAX)
+      throw this.#handleError(queue, error, REQUEST_MS_MAX)
     })
-    room.looked({ config, state }, bytes)
-    if (room.takes(bytes)) return room
+    capacity.refresh({ config, state }, bytes)
+    if (capacity.tryReserve(bytes)) return capacity
     throw new HoldfastError('HF_BROKER_FULL', {
       edge: queue.edge,
       detail:
-        `${stream} holds ${state.messages} of ${config.max_msgs} messages and ` +
-        `${state.bytes} of ${config.max_bytes} bytes; a quarter stays free`,
+        `stream ${stream} holds ${state.messages} of ${config.max_msgs} messages and ` +
+        `${state.bytes} of ${config.max_bytes} bytes, and 25% of each limit must stay free`,
     })
   }
 
-  #refuseOversized({ edge }: Partition, { body }: Parcel, { info }: NatsConnection): void {
-    const limit = Math.min(info?.max_payload ?? Infinity, this.promises.messageBytesMax)
+  #rejectIfTooLarge({ edge }: Partition, { body }: BrokerMessage, { info }: NatsConnection): void {
+    const limit = Math.min(info?.max_payload ?? Infinity, this.guarantees.messageBytesMax)
     if (body.length <= limit - HEADER_BYTES) return
     throw new HoldfastError('HF_BODY_TOO_LARGE', {
       edge,
-      detail: `${body.length} bytes, ${this.promises.name} takes ${limit - HEADER_BYTES}`,
-      fix: 'Put the data into a store, and a reference to it into the event.',
+      detail: `the message has ${body.length} bytes, but ${this.guarantees.name} accepts at most ${limit - HEADER_BYTES}`,
+      fix: 'Store the data elsewhere and put a reference to it in the event.',
     })
   }
 
-  #failureOf(queue: Partition, error: unknown, waitedMs: number): HoldfastError {
+  #handleError(queue: Partition, error: unknown, waitedMs: number): HoldfastError {
     const { edge } = queue
-    const { stream, consumer } = placeOf(this.#layout, queue)
+    const { stream, consumer } = partitionNames(this.#settings, queue)
     this.#consumers.delete(`${stream} ${consumer}`)
-    if (isLost(error)) this.#lost.add(edge)
-    if (isFull(error)) {
+    if (isResourceMissing(error)) this.#edgesToRestore.add(edge)
+    if (isStreamFull(error)) {
       return new HoldfastError('HF_BROKER_FULL', {
         edge,
         detail: `${stream}: ${error.message}`,
@@ -336,27 +345,27 @@ export class NatsQueues implements Queues {
     }
     return new HoldfastError('HF_BROKER_UNAVAILABLE', {
       edge,
-      detail: `${this.promises.name} said nothing useful within ${waitedMs} ms: ${wordsOf(error)}`,
+      detail: `${this.guarantees.name} did not complete the request within ${waitedMs} ms: ${describeError(error)}`,
       cause: error,
     })
   }
 }
 
-/** What the headers of a message take at most, in bytes. */
+/** An upper bound on the size of a message's headers. */
 const HEADER_BYTES = 1_024
 
-function takenOf(message: JsMsg, line: Line): Taken {
-  const answerTo = message.headers?.get(ANSWER_TO) ?? ''
+function toReceivedMessage(message: JsMsg, partition: PartitionState): ReceivedMessage {
+  const replyTo = message.headers?.get(REPLY_TO_HEADER) ?? ''
   return {
-    type: message.headers?.get(TYPE) ?? '',
+    type: message.headers?.get(CONTENT_TYPE_HEADER) ?? '',
     body: message.data,
-    ...(answerTo === '' ? {} : { answerTo }),
-    returns: message.info.deliveryCount - 1,
-    keep: () => message.working(),
-    done: async () => {
+    ...(replyTo === '' ? {} : { replyTo }),
+    redeliveries: message.info.deliveryCount - 1,
+    keepAlive: () => message.working(),
+    ack: async () => {
       await message.ackAck({ timeout: REQUEST_MS_MAX })
-      line.clearSeq = message.seq
+      partition.clearedSeq = message.seq
     },
-    again: (delayMs) => message.nak(Math.ceil(Math.min(delayMs, REST_MS_MAX))),
+    nack: (delayMs) => message.nak(Math.ceil(Math.min(delayMs, REDELIVERY_DELAY_MS_MAX))),
   }
 }

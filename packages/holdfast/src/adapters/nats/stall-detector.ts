@@ -1,58 +1,63 @@
 /**
- * Notices a consumer that stands still: messages wait for it, and it hands none of them out.
+ * Detects a stalled JetStream consumer, which has pending messages but delivers none of them.
  *
- * Intuition: after a change of leader some servers take a message for delivered that never was, or for open
- * that was done long ago. With one open message at a time, that is the end of a partition. From outside it
- * looks like a quiet one, so that whoever hears nothing for long has to ask twice: if messages wait and
- * nothing was handed out to anybody in between, the consumer is not coming back. Where others follow, it is
- * noticed at once (`consumer-health.ts`).
+ * After a leader change, some server versions treat a message as delivered when it was not, or as
+ * unacknowledged when it was acknowledged long ago. Since only one message may be unacknowledged at
+ * a time, this blocks the partition permanently. A stalled partition looks like an idle one, so
+ * detection takes two checks: if messages are pending and no process received any in between, the
+ * consumer will not recover. A consumer that skips a message and delivers later ones is detected
+ * immediately by `consumer-health.ts`.
  *
  * Invariants:
- *   Q1. A consumer that handed out anything within `STILL_MS`, to whichever process, does not stand still.
- *   Q2. Who hears nothing asks once in `STILL_MS`.
+ *   Q1. A consumer that delivered a message to any process within `CHECK_INTERVAL_MS` is not
+ *       stalled.
+ *   Q2. A process that receives nothing queries the server once per `CHECK_INTERVAL_MS`.
  *
- * Source: nats-server, pull requests 6387, 6469 (in 2.10.26 and later) and 7984.
+ * Source: nats-server pull requests 6387, 6469 (in 2.10.26 and later) and 7984.
  */
 
-/** Longer than any message is open without a sign of life, or rests before it is tried again, in ms. */
-const STILL_MS = 60_000
+/**
+ * The interval between checks. It exceeds both the acknowledgement timeout and the longest
+ * redelivery delay.
+ */
+const CHECK_INTERVAL_MS = 60_000
 
-/** The longest that a message rests before it is handed out again, in ms. */
-export const REST_MS_MAX = 30_000
+/** The longest delay before a message is redelivered. */
+export const REDELIVERY_DELAY_MS_MAX = 30_000
 
-/** What the server says of a consumer. */
-interface Look {
-  /** Messages of its partition that nobody has acknowledged. */
-  readonly waiting: number
-  /** How often it has handed out anything, ever. */
+/** The state of a consumer as reported by the server. */
+interface ConsumerSample {
+  /** The number of unacknowledged messages in the partition. */
+  readonly pending: number
+  /** The total number of deliveries since the consumer was created. */
   readonly deliveries: number
 }
 
-/** Watches one partition, as one process sees it. */
-export class Standstill {
-  #quietSinceMs: number
-  #before: number | undefined
+/** Detects a stall in one partition, from the point of view of one process. */
+export class StallDetector {
+  #idleSinceMs: number
+  #previousDeliveries: number | undefined
 
   constructor(nowMs: number) {
-    this.#quietSinceMs = nowMs
+    this.#idleSinceMs = nowMs
   }
 
-  /** A message arrived here. */
-  arrived(nowMs: number): void {
-    this.#quietSinceMs = nowMs
-    this.#before = undefined
+  /** Records that this process received a message. */
+  recordDelivery(nowMs: number): void {
+    this.#idleSinceMs = nowMs
+    this.#previousDeliveries = undefined
   }
 
-  /** True if nothing has arrived for so long that the server should be asked why. */
-  isDue(nowMs: number): boolean {
-    return nowMs - this.#quietSinceMs >= STILL_MS
+  /** Returns true if the partition has been idle long enough to check the consumer's state. */
+  isCheckDue(nowMs: number): boolean {
+    return nowMs - this.#idleSinceMs >= CHECK_INTERVAL_MS
   }
 
-  /** Takes in what the server said; true if the consumer stands still. */
-  looked({ waiting, deliveries }: Look, nowMs: number): boolean {
-    const isStill = waiting > 0 && deliveries === this.#before
-    this.#quietSinceMs = nowMs
-    this.#before = waiting > 0 && !isStill ? deliveries : undefined
-    return isStill
+  /** Records the state reported by the server, and returns true if the consumer is stalled. */
+  check({ pending, deliveries }: ConsumerSample, nowMs: number): boolean {
+    const isStalled = pending > 0 && deliveries === this.#previousDeliveries
+    this.#idleSinceMs = nowMs
+    this.#previousDeliveries = pending > 0 && !isStalled ? deliveries : undefined
+    return isStalled
   }
 }

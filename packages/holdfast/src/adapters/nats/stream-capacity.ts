@@ -1,52 +1,64 @@
 /**
- * How much may still be put into a stream, so that the stream itself never has to refuse.
+ * Tracks the remaining capacity of a stream, so that the stream itself never has to reject a
+ * message.
  *
- * Intuition: each replica of a stream decides alone whether one more message fits, by what it has itself thrown
- * away so far, and that differs from one to the next for moments. Where one keeps what another refuses, all that
- * follows has other numbers there, and an acknowledgement removes the wrong message. So whoever puts counts, and
- * stops while a quarter of the bound is still free.
+ * Each replica decides independently whether a message fits, based on the messages it has removed
+ * so far, and replicas can briefly disagree. If one replica stores a message that another rejects,
+ * their sequence numbers diverge and later acknowledgements remove the wrong messages. The
+ * publisher therefore tracks usage itself and stops while 25% of the limit is still free.
  *
  * Invariants:
- *   R1. Nothing is put while the stream holds more than three quarters of a bound, as it was last asked.
- *   R2. It is asked once for each thirty-second part of a bound, or for each parcel where there is less room.
+ *   R1. Nothing is published while the last known usage exceeds 75% of a limit.
+ *   R2. Usage is refreshed once per 1/32 of a limit, or for every message when less capacity
+ *       remains.
  *
- * Source: nats-server, pull request 7608: since 2.14 no replica decides for itself. On 2.9.10 a bound of 20 messages
- * that three replicas reached under load ended all deliveries for good (test/conformance/nats-replicas.test.ts).
+ * Source: nats-server pull request 7608. Since 2.14, replicas no longer decide independently. On
+ * 2.9.10, delivery stopped permanently when three replicas reached a limit of 20 messages under
+ * load (test/conformance/nats-replicas.test.ts).
  */
 import type { StreamInfo } from '@nats-io/jetstream'
 
-/** The part of a bound that is used. */
-const USED = 0.75
+/** The fraction of a limit that may be used. */
+const USABLE_RATIO = 0.75
 
-/** The part of a bound that is put without a new question: a few emitters may do so at once. */
-const UNASKED = 1 / 32
+/**
+ * The fraction of a limit that may be published between refreshes. It is small because several
+ * publishers may do so at once.
+ */
+const ALLOWANCE_RATIO = 1 / 32
 
-/** The room of one stream, as one process knows it. */
-export class Room {
-  /** What may be put until the next question. */
-  #unasked = { messages: 0, bytes: 0 }
-  /** What is on its way, and so may be missing in what the server says. */
-  readonly #flying = { messages: 0, bytes: 0 }
+/** The remaining capacity of one stream, as known to one process. */
+export class StreamCapacity {
+  /** How much may be published before the next refresh. */
+  #allowance = { messages: 0, bytes: 0 }
+  /** Messages in flight, which the server's reported usage may not include. */
+  readonly #inFlight = { messages: 0, bytes: 0 }
 
-  /** Counts a parcel until it has `landed`; false if the stream must be asked first, or, just asked, has no room. */
-  takes(bytes: number): boolean {
-    if (this.#unasked.messages < 1 || this.#unasked.bytes < bytes) return false
-    add(this.#unasked, -1, -bytes)
-    add(this.#flying, 1, bytes)
+  /**
+   * Reserves capacity for a message until `release` is called. Returns false if a refresh is needed
+   * or, directly after a refresh, if the stream is full.
+   */
+  tryReserve(bytes: number): boolean {
+    if (this.#allowance.messages < 1 || this.#allowance.bytes < bytes) return false
+    add(this.#allowance, -1, -bytes)
+    add(this.#inFlight, 1, bytes)
     return true
   }
 
-  /** The server has answered for a parcel, or never will. */
-  landed(bytes: number): void {
-    add(this.#flying, -1, -bytes)
+  /** Records that a publish has completed or failed. */
+  release(bytes: number): void {
+    add(this.#inFlight, -1, -bytes)
   }
 
-  /** Takes in what the server says, for a parcel of so many bytes. */
-  looked({ config, state }: Pick<StreamInfo, 'config' | 'state'>, bytes: number): void {
-    const { messages, bytes: flying } = this.#flying
-    this.#unasked = {
-      messages: unasked(config.max_msgs, state.messages + messages, 1),
-      bytes: unasked(config.max_bytes, state.bytes + flying, bytes),
+  /**
+   * Recomputes the allowance from the server's reported usage, for a next message of the given
+   * size.
+   */
+  refresh({ config, state }: Pick<StreamInfo, 'config' | 'state'>, bytes: number): void {
+    const { messages, bytes: inFlightBytes } = this.#inFlight
+    this.#allowance = {
+      messages: computeAllowance(config.max_msgs, state.messages + messages, 1),
+      bytes: computeAllowance(config.max_bytes, state.bytes + inFlightBytes, bytes),
     }
   }
 }
@@ -56,9 +68,9 @@ function add(sum: { messages: number; bytes: number }, messages: number, bytes: 
   sum.bytes += bytes
 }
 
-/** What may be put until the next question; a bound below zero is none. */
-function unasked(bound: number, present: number, needed: number): number {
-  if (bound < 0) return Infinity
-  const room = bound * USED - present
-  return room < needed ? 0 : Math.max(needed, Math.min(room, bound * UNASKED))
+/** Returns how much may be published before the next refresh. A negative limit means unlimited. */
+function computeAllowance(limit: number, used: number, needed: number): number {
+  if (limit < 0) return Infinity
+  const free = limit * USABLE_RATIO - used
+  return free < needed ? 0 : Math.max(needed, Math.min(free, limit * ALLOWANCE_RATIO))
 }

@@ -1,15 +1,16 @@
 /**
- * How edges are laid out in JetStream: one stream for each edge, one subject and one consumer for each
- * of its partitions.
+ * JetStream stream and consumer configuration: each edge has one stream, and each of its partitions
+ * has one subject and one consumer.
  *
- * Intuition: a stream of its own gives each edge its own bound, so that one consumer who is away cannot
- * fill the room of the others. One consumer for each partition with one unacknowledged message keeps
- * the order of each key, through redeliveries, too; partitions go side by side.
+ * A separate stream gives each edge its own limits, so an unavailable subscriber cannot use up the
+ * storage of other edges. Allowing one unacknowledged message per consumer preserves the order of
+ * each key, even across redeliveries, while partitions are processed in parallel.
  *
  * Invariants:
- *   L1. `max_ack_pending` is 1: nothing of a partition is handed out while its last message is open.
- *   L2. What exists is verified and never changed: how much an operator gave it is his to decide, how
- *       safe it is was declared.
+ *   L1. `max_ack_pending` is 1, so a partition delivers nothing while its previous message is
+ *       unacknowledged.
+ *   L2. Existing streams and consumers are verified but never modified. An operator may change the
+ *       size limits, but the settings that affect safety must match the declaration.
  */
 import {
   AckPolicy,
@@ -26,82 +27,86 @@ import { PARTITIONS } from '../../outbox/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
 
-/** How long a message is open before another process gets it, in ms: three times the sign of life. */
+/**
+ * How long a message may stay unacknowledged before it is redelivered. This is three times the
+ * heartbeat interval.
+ */
 const ACK_WAIT_MS = 15_000
 
-/** What the streams of a system look like. */
-export interface Layout {
-  /** Begins every name. */
+/** The settings shared by all streams of a system. */
+export interface StreamSettings {
+  /** The prefix of every stream name. */
   readonly prefix: string
   readonly replicas: number
   readonly messagesMax: number
   readonly bytesMax: number
 }
 
-/** The names of one partition in NATS. */
-export interface Place {
+/** The NATS names that belong to one partition. */
+export interface PartitionNames {
   readonly stream: string
   readonly subject: string
   readonly consumer: string
 }
 
-/** Where a partition stands. */
-export function placeOf(
-  { prefix }: Layout,
-  { edge, part }: { readonly edge: string; readonly part: number },
-): Place {
+/** Returns the stream, subject and consumer names of a partition. */
+export function partitionNames(
+  { prefix }: StreamSettings,
+  { edge, partition }: { readonly edge: string; readonly partition: number },
+): PartitionNames {
   const stream = `${prefix}-${edge.replace('>', '-')}`
-  return { stream, subject: `${stream}.${part}`, consumer: `part-${part}` }
+  return { stream, subject: `${stream}.${partition}`, consumer: `part-${partition}` }
 }
 
-/** Makes the stream of the edge with its consumers, or verifies those that exist. @throws HF_BROKER_UNFIT */
-export async function layOut(
+/** Creates or verifies the stream and consumers of an edge. @throws HF_BROKER_MISCONFIGURED */
+export async function ensureStream(
   manager: JetStreamManager,
-  layout: Layout,
+  settings: StreamSettings,
   { name: edge }: EventEdge,
 ): Promise<void> {
-  const wanted = streamOf(layout, edge)
-  const { config: stream } = await manager.streams.add(wanted).catch(async (error: unknown) => {
-    // Somebody made it before, perhaps with other bounds. If not, this fails and says why.
-    const found = await manager.streams.info(wanted.name).catch(() => undefined)
-    if (found === undefined) throw error
-    return found
+  const expected = buildStreamConfig(settings, edge)
+  const { config: stream } = await manager.streams.add(expected).catch(async (error: unknown) => {
+    // The stream may already exist with different limits. If it does not exist, rethrow the
+    // original error.
+    const existing = await manager.streams.info(expected.name).catch(() => undefined)
+    if (existing === undefined) throw error
+    return existing
   })
-  verify(`the stream ${wanted.name}`, stream, wanted, STREAM_PROMISES)
-  for (let part = 0; part < PARTITIONS; part += 1) {
-    const consumer = consumerOf(layout, { edge, part })
-    // oxlint-disable-next-line no-await-in-loop -- a server that elects leaders has enough to do.
-    const { config } = await manager.consumers.add(wanted.name, consumer).catch(async (error) => {
+  verify(`stream ${expected.name}`, stream, expected, VERIFIED_STREAM_SETTINGS)
+  for (let partition = 0; partition < PARTITIONS; partition += 1) {
+    const consumer = buildConsumerConfig(settings, { edge, partition })
+    // oxlint-disable-next-line no-await-in-loop -- sequential, to limit the load on a server that is electing leaders.
+    const { config } = await manager.consumers.add(expected.name, consumer).catch(async (error) => {
       const name = consumer.durable_name
-      const found = await manager.consumers.info(wanted.name, name).catch(() => undefined)
-      if (found === undefined) throw error
-      return found
+      const existing = await manager.consumers.info(expected.name, name).catch(() => undefined)
+      if (existing === undefined) throw error
+      return existing
     })
-    const where = `the consumer ${consumer.durable_name} of ${wanted.name}`
-    verify(where, config, consumer, CONSUMER_PROMISES)
+    const label = `consumer ${consumer.durable_name} of stream ${expected.name}`
+    verify(label, config, consumer, VERIFIED_CONSUMER_SETTINGS)
   }
 }
 
-function streamOf(layout: Layout, edge: string): Partial<StreamConfig> & { readonly name: string } {
-  const { stream } = placeOf(layout, { edge, part: 0 })
+function buildStreamConfig(settings: StreamSettings, edge: string): Partial<StreamConfig> & { readonly name: string } {
+  const { stream } = partitionNames(settings, { edge, partition: 0 })
   return {
     name: stream,
     subjects: [`${stream}.*`],
     retention: RetentionPolicy.Workqueue,
     storage: StorageType.File,
-    num_replicas: layout.replicas,
+    num_replicas: settings.replicas,
     discard: DiscardPolicy.New,
-    max_msgs: layout.messagesMax,
-    max_bytes: layout.bytesMax,
+    max_msgs: settings.messagesMax,
+    max_bytes: settings.bytesMax,
   }
 }
 
-/** The consumer of one partition. */
-export function consumerOf(
-  layout: Layout,
-  place: { readonly edge: string; readonly part: number },
+/** Returns the consumer configuration for one partition. */
+export function buildConsumerConfig(
+  settings: StreamSettings,
+  partition: { readonly edge: string; readonly partition: number },
 ): Partial<ConsumerConfig> & { readonly durable_name: string } {
-  const { subject, consumer } = placeOf(layout, place)
+  const { subject, consumer } = partitionNames(settings, partition)
   return {
     durable_name: consumer,
     filter_subject: subject,
@@ -113,9 +118,12 @@ export function consumerOf(
   }
 }
 
-/** What must be as it was declared; the bounds of a stream may be an operator's. */
-const STREAM_PROMISES = ['retention', 'storage', 'num_replicas', 'discard'] as const
-const CONSUMER_PROMISES = [
+/**
+ * The settings that must match the declaration. Size limits are omitted because an operator may
+ * change them.
+ */
+const VERIFIED_STREAM_SETTINGS = ['retention', 'storage', 'num_replicas', 'discard'] as const
+const VERIFIED_CONSUMER_SETTINGS = [
   'filter_subject',
   'ack_policy',
   'max_ack_pending',
@@ -123,17 +131,17 @@ const CONSUMER_PROMISES = [
 ] as const
 
 function verify<Config extends object>(
-  what: string,
-  found: Partial<Config>,
-  wanted: Partial<Config>,
+  label: string,
+  existing: Partial<Config>,
+  expected: Partial<Config>,
   names: readonly (keyof Config)[],
 ): void {
-  const faults = names
-    .filter((name) => found[name] !== wanted[name])
-    .map((name) => `${String(name)} ${String(found[name])} instead of ${String(wanted[name])}`)
-  if (faults.length === 0) return
-  throw new HoldfastError('HF_BROKER_UNFIT', {
-    detail: `${what} has ${faults.join(', ')}`,
-    fix: 'Change it with `nats stream edit`, or remove it while it is empty: it is made anew at the next start.',
+  const mismatches = names
+    .filter((name) => existing[name] !== expected[name])
+    .map((name) => `${String(name)} ${String(existing[name])} instead of ${String(expected[name])}`)
+  if (mismatches.length === 0) return
+  throw new HoldfastError('HF_BROKER_MISCONFIGURED', {
+    detail: `${label} has ${mismatches.join(', ')}`,
+    fix: 'Change it with `nats stream edit`, or delete it while it is empty. It is recreated on the next start.',
   })
 }

@@ -1,31 +1,31 @@
 /**
- * A stream between `pg` and an embedded database, in the place where a socket would be.
+ * A duplex stream that connects `pg` to an embedded database in place of a socket.
  *
- * `pg` writes the messages of one statement together, so one statement is one exchange; the next write
- * waits until the answer of the last has been pushed.
+ * `pg` writes the messages of a statement together, so each statement is one exchange. The next
+ * write waits until the previous response has been pushed.
  */
 import { Duplex } from 'node:stream'
 import type { Engine } from './engine.ts'
 
-/** What `pg` takes for its socket. */
-export class PgliteWire extends Duplex {
+/** The stream that `pg` uses as its socket. */
+export class PgliteStream extends Duplex {
   readonly #engine: Engine
 
   constructor(engine: Engine) {
     super()
     this.#engine = engine
-    const lost = (error: Error): void => {
+    const onLost = (error: Error): void => {
       this.destroy(error)
     }
-    engine.onLost = lost
+    engine.onLost = onLost
   }
 
-  /** `pg` calls it as it would a socket's; there is nowhere to go. */
+  /** Part of the socket interface that `pg` expects. It succeeds immediately. */
   connect(): void {
     queueMicrotask(() => this.emit('connect'))
   }
 
-  /** `pg` calls it as it would a socket's; there is no delay. */
+  /** Part of the socket interface that `pg` expects. It has no effect. */
   setNoDelay(): void {}
 
   override _read(): void {}

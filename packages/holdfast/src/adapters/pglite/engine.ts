@@ -1,88 +1,96 @@
 /**
- * An embedded database as something that answers bytes with bytes, in a thread of its own or in ours.
+ * Runs an embedded database in a worker thread or the current thread, and exchanges wire protocol
+ * bytes with it.
  *
  * Invariants:
- *   E1. Questions are answered one at a time, in the order of asking.
- *   E2. When the thread dies, everything that waits is rejected and `onLost` is called, once.
+ *   E1. Requests are processed one at a time, in order.
+ *   E2. If the worker dies, all pending requests are rejected and `onLost` is called once.
  */
 import { Worker } from 'node:worker_threads'
-import { type OpenPglite, openPglite, packTemplate, type Place } from './open.ts'
+import { type OpenPglite, openPglite, packTemplate, type DatabaseLocation } from './open.ts'
 
-/** What a thread is started for. */
-export type Task =
-  | { readonly task: 'open'; readonly place: Place }
+/** The job that a worker thread is started with. */
+export type WorkerTask =
+  | { readonly task: 'open'; readonly location: DatabaseLocation }
   | { readonly task: 'pack'; readonly target: string }
 
-/** What a thread is asked: protocol, or to end. */
-export type Question = Uint8Array<ArrayBuffer> | 'close'
+/** A message to the worker: either wire protocol bytes or an instruction to close. */
+export type WorkerRequest = Uint8Array<ArrayBuffer> | 'close'
 
-/** What a thread says. The first answer is 'ready' or 'failed'. */
-export type Answer =
-  | { readonly is: 'ready' }
-  | { readonly is: 'answered'; readonly bytes: Uint8Array<ArrayBuffer> }
-  | { readonly is: 'closed' }
-  | { readonly is: 'failed'; readonly error: string }
+/** A message from the worker. The first one is always 'ready' or 'failed'. */
+export type WorkerResponse =
+  | { readonly type: 'ready' }
+  | { readonly type: 'result'; readonly bytes: Uint8Array<ArrayBuffer> }
+  | { readonly type: 'closed' }
+  | { readonly type: 'failed'; readonly error: string }
 
-/** A running database. */
+/** A running embedded database. */
 export interface Engine {
   exchange(bytes: Uint8Array): Promise<Uint8Array>
-  /** Called when the database is gone without having been closed. */
+  /** Called when the database stops without having been closed. */
   onLost: (error: Error) => void
-  /** Shuts the database down in order. */
+  /** Shuts the database down cleanly. */
   close(): Promise<void>
-  /** Ends the database at once, as a crash would; what was committed is in its files. */
+  /** Stops the database immediately, like a crash. Committed data is already in its files. */
   kill(): Promise<void>
 }
 
-/** Opens a database in a thread of its own. */
-export async function openInThread(place: Place): Promise<Engine> {
-  return ThreadEngine.start({ task: 'open', place })
+/** Opens a database in a worker thread. */
+export async function openInWorker(location: DatabaseLocation): Promise<Engine> {
+  return ThreadEngine.start({ task: 'open', location })
 }
 
-/** Opens a database in this thread: nothing else runs while it works. For tests. */
-export async function openHere(place: Place): Promise<Engine> {
-  return new LocalEngine(await openPglite(place))
+/**
+ * Opens a database in the current thread, which blocks during each statement. Intended for tests.
+ */
+export async function openInCurrentThread(location: DatabaseLocation): Promise<Engine> {
+  return new LocalEngine(await openPglite(location))
 }
 
-/** Makes the template that new databases start from. */
-export async function pack(target: string, thread: 'own' | 'main'): Promise<void> {
+/** Creates the template from which new databases are unpacked. */
+export async function createTemplate(target: string, thread: 'own' | 'main'): Promise<void> {
   if (thread === 'main') return packTemplate(target)
   const engine = await ThreadEngine.start({ task: 'pack', target })
   await engine.kill()
 }
 
-/** The file of the thread: TypeScript in the repository, JavaScript in the published package. */
-const THREAD_FILE = new URL(
+/**
+ * The worker's entry point, which is TypeScript in the repository and JavaScript in the published
+ * package.
+ */
+const WORKER_FILE = new URL(
   `./worker.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`,
   import.meta.url,
 )
 
-interface Waiting {
-  readonly resolve: (answer: Answer) => void
+interface PendingRequest {
+  readonly resolve: (response: WorkerResponse) => void
   readonly reject: (error: Error) => void
 }
 
 class ThreadEngine implements Engine {
   onLost: (error: Error) => void = () => {}
   readonly #worker: Worker
-  readonly #waiting: Waiting[] = []
-  #lost: Error | undefined
+  readonly #pending: PendingRequest[] = []
+  #failure: Error | undefined
 
-  private constructor(task: Task) {
-    // No flags of this process: the thread needs none, and some, such as --test, would mislead it.
-    this.#worker = new Worker(THREAD_FILE, { workerData: task, execArgv: [], name: 'pglite' })
-    this.#worker.on('message', (answer: Answer | object) => {
-      // Under `node --watch` Node itself tells here which files the thread has loaded.
-      if ('is' in answer) this.#waiting.shift()?.resolve(answer)
+  private constructor(task: WorkerTask) {
+    // Do not inherit this process's flags. The worker needs none, and some, such as --test, would
+    // change its behavior.
+    this.#worker = new Worker(WORKER_FILE, { workerData: task, execArgv: [], name: 'pglite' })
+    this.#worker.on('message', (response: WorkerResponse | object) => {
+      // Under `node --watch`, Node.js also posts messages here that list the files the worker has
+      // loaded.
+      if ('type' in response) this.#pending.shift()?.resolve(response)
     })
-    this.#worker.on('error', (error) => this.#lose(asError(error)))
-    this.#worker.on('exit', (code) => this.#lose(new Error(`the database thread ended (${code})`)))
+    this.#worker.on('error', (error) => this.#fail(asError(error)))
+    this.#worker.on('exit', (code) => this.#fail(new Error(`the database worker exited with code ${code}`)))
   }
 
-  static async start(task: Task): Promise<ThreadEngine> {
+  static async start(task: WorkerTask): Promise<ThreadEngine> {
     const engine = new ThreadEngine(task)
     try {
-      await engine.#answer()
+      await engine.#receive()
       return engine
     } catch (error) {
       await engine.kill()
@@ -91,38 +99,38 @@ class ThreadEngine implements Engine {
   }
 
   async exchange(bytes: Uint8Array): Promise<Uint8Array> {
-    const answer = await this.#ask(new Uint8Array(bytes))
-    return answer.is === 'answered' ? answer.bytes : new Uint8Array()
+    const response = await this.#send(new Uint8Array(bytes))
+    return response.type === 'result' ? response.bytes : new Uint8Array()
   }
 
   async close(): Promise<void> {
-    await this.#ask('close')
+    await this.#send('close')
     await this.kill()
   }
 
   async kill(): Promise<void> {
-    this.#lose(new Error('the database thread was ended'))
+    this.#fail(new Error('the database worker was terminated'))
     await this.#worker.terminate()
   }
 
-  async #ask(question: Question): Promise<Answer> {
-    if (this.#lost !== undefined) throw this.#lost
-    this.#worker.postMessage(question, question === 'close' ? [] : [question.buffer])
-    return this.#answer()
+  async #send(request: WorkerRequest): Promise<WorkerResponse> {
+    if (this.#failure !== undefined) throw this.#failure
+    this.#worker.postMessage(request, request === 'close' ? [] : [request.buffer])
+    return this.#receive()
   }
 
-  async #answer(): Promise<Answer> {
-    const answer = await new Promise<Answer>((resolve, reject) => {
-      this.#waiting.push({ resolve, reject })
+  async #receive(): Promise<WorkerResponse> {
+    const response = await new Promise<WorkerResponse>((resolve, reject) => {
+      this.#pending.push({ resolve, reject })
     })
-    if (answer.is === 'failed') throw new Error(answer.error)
-    return answer
+    if (response.type === 'failed') throw new Error(response.error)
+    return response
   }
 
-  #lose(error: Error): void {
-    if (this.#lost !== undefined) return
-    this.#lost = error
-    for (const waiting of this.#waiting.splice(0)) waiting.reject(error)
+  #fail(error: Error): void {
+    if (this.#failure !== undefined) return
+    this.#failure = error
+    for (const pending of this.#pending.splice(0)) pending.reject(error)
     this.onLost(error)
   }
 }

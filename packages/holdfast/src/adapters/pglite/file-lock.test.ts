@@ -8,38 +8,38 @@ import { type TestContext, test } from 'node:test'
 import { isHoldfastError } from '../../errors/index.ts'
 import { FileLock } from './file-lock.ts'
 
-const inUse = (words: RegExp) => (error: unknown) =>
-  isHoldfastError(error, 'HF_DB_IN_USE') && words.test(error.message)
+const isInUseError = (pattern: RegExp) => (error: unknown) =>
+  isHoldfastError(error, 'HF_DB_IN_USE') && pattern.test(error.message)
 
-function lockIn(context: TestContext): string {
+function createLockPath(context: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-lock-'))
   context.after(() => rmSync(folder, { recursive: true, force: true }))
   return join(folder, 'lock')
 }
 
-/** Changes the file as if another owner had written it. */
+/** Edits the owner file as if another process had written it. */
 function rewrite(path: string, owner: object): void {
   writeFileSync(path, JSON.stringify({ ...JSON.parse(readFileSync(path, 'utf8')), ...owner }))
 }
 
-test('a lock is held by one, released, and taken by the next', (context) => {
-  const path = lockIn(context)
+test('a lock is exclusive and can be acquired again after it is released', (context) => {
+  const path = createLockPath(context)
 
-  const first = FileLock.take(path)
-  assert.throws(() => FileLock.take(path), inUse(new RegExp(`process ${process.pid} holds`)))
+  const first = FileLock.acquire(path)
+  assert.throws(() => FileLock.acquire(path), isInUseError(new RegExp(`process ${process.pid} holds`)))
   first.release()
-  const second = FileLock.take(path)
+  const second = FileLock.acquire(path)
 
   first.release()
-  assert.throws(() => FileLock.take(path), inUse(/holds/), 'who has released it cannot do so again')
-  assert.deepEqual(readdirSync(dirname(path)), ['lock', 'lock.held'], 'no draft is left behind')
+  assert.throws(() => FileLock.acquire(path), isInUseError(/holds/), 'a second release must have no effect')
+  assert.deepEqual(readdirSync(dirname(path)), ['lock', 'lock.held'], 'no temporary file may remain')
   second.release()
 })
 
-/** Another process that holds the lock until it is killed. */
-async function holder(context: TestContext, path: string): Promise<ChildProcess> {
+/** Starts a process that holds the lock until it is killed. */
+async function spawnHolder(context: TestContext, path: string): Promise<ChildProcess> {
   const script = `const { FileLock } = await import(${JSON.stringify(import.meta.resolve('./file-lock.ts'))})
-    FileLock.take(${JSON.stringify(path)})
+    FileLock.acquire(${JSON.stringify(path)})
     console.log('held')
     setInterval(() => {}, 1000)`
   const options = ['--conditions=holdfast-src', '--input-type=module', '-e', script]
@@ -49,34 +49,34 @@ async function holder(context: TestContext, path: string): Promise<ChildProcess>
   return child
 }
 
-test('K2: the lock of a process that was killed is taken over', async (context) => {
-  const path = lockIn(context)
-  const child = await holder(context, path)
-  assert.throws(() => FileLock.take(path), inUse(new RegExp(`process ${child.pid} holds`)))
+test('K2: the lock of a killed process can be acquired', async (context) => {
+  const path = createLockPath(context)
+  const child = await spawnHolder(context, path)
+  assert.throws(() => FileLock.acquire(path), isInUseError(new RegExp(`process ${child.pid} holds`)))
 
   child.kill('SIGKILL')
   await once(child, 'exit')
-  // What stood in the file has been given to somebody else, who lives.
+  // Simulate reuse of the recorded process ID by a live process.
   rewrite(path, { pid: process.pid })
 
-  FileLock.take(path).release()
+  FileLock.acquire(path).release()
 })
 
-test('K1: a process in another container of the same host name holds its lock', async (context) => {
-  const path = lockIn(context)
-  await holder(context, path)
-  // As seen from there: its number means nothing here.
+test('K1: a lock held in another container with the same host name is respected', async (context) => {
+  const path = createLockPath(context)
+  await spawnHolder(context, path)
+  // A process ID from another container is meaningless in this one.
   rewrite(path, { pid: 1, realm: 'another container' })
 
-  assert.throws(() => FileLock.take(path), inUse(/process 1 holds/))
+  assert.throws(() => FileLock.acquire(path), isInUseError(/process 1 holds/))
 })
 
-test('K2: a lock of another host, or one that cannot be read, is left alone', (context) => {
-  const path = lockIn(context)
+test('K2: a lock from another host or with an unreadable owner file is not taken over', (context) => {
+  const path = createLockPath(context)
   writeFileSync(path, JSON.stringify({ host: 'elsewhere', pid: 1 }))
-  assert.throws(() => FileLock.take(path), inUse(/host 'elsewhere', out of sight/))
+  assert.throws(() => FileLock.acquire(path), isInUseError(/host 'elsewhere', which cannot be checked/))
 
   writeFileSync(path, 'not json')
 
-  assert.throws(() => FileLock.take(path), inUse(/out of sight/))
+  assert.throws(() => FileLock.acquire(path), isInUseError(/cannot be checked/))
 })

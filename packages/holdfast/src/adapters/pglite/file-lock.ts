@@ -1,108 +1,118 @@
 /**
- * A file that one process at a time holds, and that is free as soon as its holder is gone.
+ * An exclusive file lock that is released automatically when the process that holds it exits.
  *
- * Intuition: only the kernel knows who lives, in whatever container and however it ended. It keeps locks on
- * files, which Node does not offer, but its SQLite does: who is inside an exclusive transaction of an empty
- * database has the lock. The file beside it tells the others by whom they were refused.
+ * Only the kernel reliably knows whether a process is alive, across containers and after any kind
+ * of exit. Node.js does not expose kernel file locks, but its built-in SQLite uses them, so holding
+ * an exclusive transaction on an empty database holds the lock. A separate owner file identifies
+ * the holder for error messages.
  *
  * Invariants:
- *   K1. On one machine one process holds the lock, also where containers share a directory and a host name. Whoever
- *       copies the directory does so from another process: the kernel gives up a lock when its process closes the
- *       file, however it had opened it.
- *   K2. What a dead owner has left is taken over; unless it was of another host, whose locks a shared disk may
- *       not show here.
+ *   K1. At most one process per machine holds the lock, even if containers share a directory and a
+ *       host name. Copy the directory only from another process, because the kernel releases a lock
+ *       when the holder closes any descriptor for the file.
+ *   K2. The lock of a dead owner is taken over, unless that owner was on another host. A shared
+ *       disk may not expose the locks of other hosts.
  *
- * Rejected: to judge by process ids whether the owner lives. Those of another container mean nothing here, and
- * an owner that lived there was taken for dead.
+ * Rejected: checking the owner's process ID. IDs from another container are meaningless, so a live
+ * owner there was considered dead.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import type { DatabaseSync } from 'node:sqlite'
 import { HoldfastError } from '../../errors/index.ts'
 
-/** Who holds the lock. */
+/** The process that holds the lock. */
 interface Owner {
   readonly pid: number
   readonly host: string
 }
 
-/** Of this process. One that is no longer referred to would be closed, and its lock given up. */
-const held = new Set<DatabaseSync>()
+/**
+ * The locks that this process holds. Without a reference, garbage collection would close the
+ * database and release its lock.
+ */
+const heldLocks = new Set<DatabaseSync>()
 
 /** A lock that this process holds. */
 export class FileLock {
   readonly #path: string
-  readonly #grip: DatabaseSync
+  readonly #database: DatabaseSync
 
-  private constructor(path: string, grip: DatabaseSync) {
+  private constructor(path: string, database: DatabaseSync) {
     this.#path = path
-    this.#grip = grip
+    this.#database = database
   }
 
-  /** Takes the lock. @throws HF_DB_IN_USE (effect none) naming the process that holds it */
-  static take(path: string): FileLock {
-    // Loaded only here: before 24.15, Node warns whoever loads it that it is experimental.
+  /**
+   * Acquires the lock. @throws HF_DB_IN_USE (effect none), which names the process that holds it
+   */
+  static acquire(path: string): FileLock {
+    // Loaded lazily, because Node.js before 24.15 prints an experimental warning for this module.
     const sqlite = process.getBuiltinModule('node:sqlite')
-    const grip = new sqlite.DatabaseSync(`${path}.held`)
+    const database = new sqlite.DatabaseSync(`${path}.held`)
     try {
-      // Nothing is ever written, so its journal need not be a file.
-      grip.exec('pragma journal_mode = memory; begin exclusive')
-      const { host } = ownerOf(path) ?? me()
-      if (host !== hostname()) throw inUse(path)
+      // Nothing is ever written, so the journal does not need a file.
+      database.exec('pragma journal_mode = memory; begin exclusive')
+      const { host } = readOwner(path) ?? currentOwner()
+      if (host !== hostname()) throw inUseError(path)
       writeOwner(path)
     } catch (error) {
-      grip.close()
-      throw isBusy(error) ? inUse(path) : error
+      database.close()
+      throw isBusy(error) ? inUseError(path) : error
     }
-    held.add(grip)
-    return new FileLock(path, grip)
+    heldLocks.add(database)
+    return new FileLock(path, database)
   }
 
   release(): void {
-    if (!held.delete(this.#grip)) return
+    if (!heldLocks.delete(this.#database)) return
     rmSync(this.#path, { force: true })
-    // The other file stays: who waits for a file that was deleted may get it together with who makes it anew.
-    this.#grip.close()
+    // Keep the SQLite file. If it were deleted, one process could lock the old file while another
+    // locks a new one.
+    this.#database.close()
   }
 }
 
-/** Content and name appear together. */
+/** Writes the owner file atomically. */
 function writeOwner(path: string): void {
-  writeFileSync(`${path}.new`, JSON.stringify(me()))
+  writeFileSync(`${path}.new`, JSON.stringify(currentOwner()))
   renameSync(`${path}.new`, path)
 }
 
-function me(): Owner {
+function currentOwner(): Owner {
   return { pid: process.pid, host: hostname() }
 }
 
-/** The owner; `undefined` if there is no file. What cannot be read has an owner that nobody knows. */
-function ownerOf(path: string): Owner | undefined {
+/**
+ * Returns the owner, `undefined` if there is no owner file, or `UNKNOWN_OWNER` if the file cannot
+ * be parsed.
+ */
+function readOwner(path: string): Owner | undefined {
   try {
     const owner: Partial<Owner> = JSON.parse(readFileSync(path, 'utf8'))
-    return { ...NOBODY, ...owner }
+    return { ...UNKNOWN_OWNER, ...owner }
   } catch (error) {
-    if (error instanceof SyntaxError) return NOBODY
+    if (error instanceof SyntaxError) return UNKNOWN_OWNER
     if (error instanceof Error && Reflect.get(error, 'code') === 'ENOENT') return undefined
     throw error
   }
 }
 
-const NOBODY: Owner = { pid: 0, host: '' }
+const UNKNOWN_OWNER: Owner = { pid: 0, host: '' }
 
-/** SQLITE_BUSY: somebody else has the lock. */
+/** Returns true for SQLITE_BUSY, which means that the lock is already held. */
 function isBusy(error: unknown): boolean {
   return error instanceof Error && Reflect.get(error, 'errcode') === 5
 }
 
-function inUse(path: string): HoldfastError {
-  const owner = ownerOf(path)
+function inUseError(path: string): HoldfastError {
+  const owner = readOwner(path)
   if (owner === undefined || owner.host === hostname()) {
-    const who = owner === undefined ? 'another process' : `process ${owner.pid}`
-    return new HoldfastError('HF_DB_IN_USE', { detail: `${who} holds ${path}` })
+    const holder = owner === undefined ? 'another process' : `process ${owner.pid}`
+    return new HoldfastError('HF_DB_IN_USE', { detail: `${holder} holds ${path}` })
   }
   return new HoldfastError('HF_DB_IN_USE', {
-    detail: `${path} is held by process ${owner.pid} on host '${owner.host}', out of sight from here`,
-    fix: `Stop it; if it is certainly gone, delete ${path}.`,
+    detail: `${path} is held by process ${owner.pid} on host '${owner.host}', which cannot be checked from this host`,
+    fix: `Stop that process. If you are sure that it has exited, delete ${path}.`,
   })
 }

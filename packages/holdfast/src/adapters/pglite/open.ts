@@ -1,41 +1,42 @@
 /**
- * Opens PGlite, in whatever thread this runs. Imports nothing of Holdfast, so that a worker thread
- * starts with as little as possible.
+ * Opens PGlite in the current thread. This module avoids importing the rest of Holdfast, so that a
+ * worker thread starts quickly.
  *
- * A new database begins as the unpacked template, which is what `initdb` leaves behind: running `initdb`
- * itself in WebAssembly takes seconds, unpacking its result a fraction of one.
+ * A new database is unpacked from a template that contains the output of `initdb`. Running `initdb`
+ * in WebAssembly takes seconds, whereas unpacking takes a fraction of a second.
  */
 import { existsSync, mkdirSync, openAsBlob, renameSync, rmSync } from 'node:fs'
 import { mkdir, rename, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { untar } from './untar.ts'
 
-/** What to open. */
-export interface Place {
-  /** Holds everything of the database; in memory if absent. */
+/** Where a database and its template are stored. */
+export interface DatabaseLocation {
+  /** The directory that holds the database. If it is undefined, the database is in memory. */
   readonly directory: string | undefined
-  /** The packed result of `initdb`; `initdb` is run if absent. */
+  /** The archive of `initdb` output. If it is undefined, `initdb` is run. */
   readonly template: string | undefined
 }
 
-/** A database that is open, as far as its adapter needs it. */
+/** The subset of an open PGlite instance that the adapter uses. */
 export interface OpenPglite {
-  /** One write of the PostgreSQL protocol, and everything that the database answers to it. */
+  /** Sends wire protocol messages and returns the complete response. */
   execProtocolRaw(bytes: Uint8Array): Promise<Uint8Array>
   close(): Promise<void>
 }
 
-/** Opens the database; creates it if it is new. The caller holds the lock of its directory. */
-export async function openPglite({ directory, template }: Place): Promise<OpenPglite> {
+/** Opens the database, creating it if necessary. The caller must hold the lock on its directory. */
+export async function openPglite({ directory, template }: DatabaseLocation): Promise<OpenPglite> {
   if (directory === undefined) return create(undefined, template)
   const files = join(directory, 'data')
   if (template !== undefined && !existsSync(files)) unpack(template, files)
-  // PostgreSQL's own lock keeps nobody out here. But a kill may leave it empty, and then it never starts again.
+  // PostgreSQL's own lock file provides no exclusion here, and if a kill leaves it empty, the
+  // database cannot start.
   rmSync(join(files, 'postmaster.pid'), { force: true })
   return create(files, undefined)
 }
 
-/** All or nothing: the files get their name when all of them are there. */
+/** Unpacks the template atomically, by renaming a temporary directory once it is complete. */
 function unpack(template: string, files: string): void {
   const partial = `${files}.partial`
   rmSync(partial, { recursive: true, force: true })
@@ -44,10 +45,10 @@ function unpack(template: string, files: string): void {
   renameSync(partial, files)
 }
 
-/** Runs `initdb` and packs the result, all or nothing. */
+/** Runs `initdb` and writes the result to an archive atomically. */
 export async function packTemplate(target: string): Promise<void> {
   const { PGlite } = await import('@electric-sql/pglite')
-  const database = await PGlite.create({ initDbStartParams: SEGMENTS })
+  const database = await PGlite.create({ initDbStartParams: INITDB_ARGS })
   const packed = await database.dumpDataDir('none')
   await database.close()
   await mkdir(dirname(target), { recursive: true })
@@ -56,18 +57,18 @@ export async function packTemplate(target: string): Promise<void> {
   await rename(partial, target)
 }
 
-/** Log segments of 1 MB instead of 16 MB: a fresh database is then 23 MB instead of 39 MB. */
-const SEGMENTS = ['--wal-segsize=1']
+/** Uses 1 MB WAL segments instead of 16 MB, which shrinks a new database from 39 MB to 23 MB. */
+const INITDB_ARGS = ['--wal-segsize=1']
 
 async function create(
   files: string | undefined,
   template: string | undefined,
 ): Promise<OpenPglite> {
   const { PGlite } = await import('@electric-sql/pglite')
-  // PGlite says only that it failed; why stands in the log of PostgreSQL.
+  // PGlite's error does not include the cause, so take it from the PostgreSQL log.
   let reason: string | undefined
   return PGlite.create({
-    initDbStartParams: SEGMENTS,
+    initDbStartParams: INITDB_ARGS,
     onStderr(line) {
       reason ??= /\b(?:FATAL|PANIC): +(.+)/.exec(line)?.[1]
       return false

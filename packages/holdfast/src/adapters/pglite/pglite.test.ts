@@ -1,5 +1,6 @@
 /**
- * What only an embedded database in a directory can show: its thread, its lock, and its recovery.
+ * Tests the behavior specific to an on-disk embedded database: its worker thread, its lock and its
+ * recovery.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,19 +15,19 @@ import { connectPglite } from './pglite.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const templates = join(tmpdir(), 'holdfast-templates')
 
-function folderFor(context: TestContext): string {
+function createTempFolder(context: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-pglite-'))
   context.after(() => rmSync(folder, { recursive: true, force: true }))
   return folder
 }
 
-async function rowsIn(database: Database): Promise<number> {
+async function countRows(database: Database): Promise<number> {
   const { rows } = await database.query<{ n: number }>('select count(*)::int as n from t')
   return rows[0]?.n ?? -1
 }
 
-test('L1: a directory is open once; what was committed is there the next time', async (context) => {
-  const directory = folderFor(context)
+test('L1: a directory can be open only once at a time, and committed data survives reopening', async (context) => {
+  const directory = createTempFolder(context)
   const database = openDatabase(await connectPglite({ directory, templates }), world)
   await database.query('create table t as select 1 as a')
 
@@ -34,14 +35,14 @@ test('L1: a directory is open once; what was committed is there the next time', 
     isHoldfastError(error, 'HF_DB_IN_USE'),
   )
   await database.close()
-  const again = openDatabase(await connectPglite({ directory, templates }), world)
+  const reopened = openDatabase(await connectPglite({ directory, templates }), world)
 
-  assert.equal(await rowsIn(again), 1)
-  await again.close()
+  assert.equal(await countRows(reopened), 1)
+  await reopened.close()
 })
 
-test('L2: a statement without end is ended, and what was committed is still there', async (context) => {
-  const connections = await connectPglite({ directory: folderFor(context), templates })
+test('L2: a statement that never finishes is terminated without losing committed data', async (context) => {
+  const connections = await connectPglite({ directory: createTempFolder(context), templates })
   const database = openDatabase(connections, world)
   await database.query('create table t as select 1 as a')
   const connection = await connections.acquire(1_000)
@@ -51,13 +52,13 @@ test('L2: a statement without end is ended, and what was committed is still ther
   connection.release({ broken: true })
 
   await endless
-  assert.equal(await rowsIn(database), 1)
+  assert.equal(await countRows(database), 1)
   await database.close()
 })
 
-test('a statement does not stop what else this process does', async (context) => {
+test('a slow statement does not block the event loop', async (context) => {
   const database = openDatabase(
-    await connectPglite({ directory: folderFor(context), templates }),
+    await connectPglite({ directory: createTempFolder(context), templates }),
     world,
   )
   let isDone = false
@@ -70,8 +71,8 @@ test('a statement does not stop what else this process does', async (context) =>
   await database.close()
 })
 
-test('a database that was left half unpacked is made anew', async (context) => {
-  const directory = folderFor(context)
+test('a partially unpacked database is recreated', async (context) => {
+  const directory = createTempFolder(context)
   mkdirSync(join(directory, 'data.partial', 'base'), { recursive: true })
   writeFileSync(join(directory, 'data.partial', 'PG_VERSION'), '18')
 
@@ -81,21 +82,21 @@ test('a database that was left half unpacked is made anew', async (context) => {
   await database.close()
 })
 
-test('L3: a database that was killed while it wrote its process id opens again', async (context) => {
-  const directory = folderFor(context)
+test('L3: a database that was killed while writing its PID file can be reopened', async (context) => {
+  const directory = createTempFolder(context)
   const database = openDatabase(await connectPglite({ directory, templates }), world)
   await database.query('create table t as select 1 as a')
   await database.close()
   writeFileSync(join(directory, 'data', 'postmaster.pid'), '')
 
-  const again = openDatabase(await connectPglite({ directory, templates }), world)
+  const reopened = openDatabase(await connectPglite({ directory, templates }), world)
 
-  assert.equal(await rowsIn(again), 1)
-  await again.close()
+  assert.equal(await countRows(reopened), 1)
+  await reopened.close()
 })
 
-test('a database that does not start says why, in the words of PostgreSQL', async (context) => {
-  const directory = folderFor(context)
+test("a startup failure includes PostgreSQL's error message", async (context) => {
+  const directory = createTempFolder(context)
   await (await connectPglite({ directory, templates })).close()
   writeFileSync(join(directory, 'data', 'PG_VERSION'), '12\n')
 
@@ -105,8 +106,8 @@ test('a database that does not start says why, in the words of PostgreSQL', asyn
   })
 })
 
-test('files that are not a database are refused by name, and the lock is given back', async (context) => {
-  const directory = folderFor(context)
+test('invalid database files produce an error that names the directory, and the lock is released', async (context) => {
+  const directory = createTempFolder(context)
   mkdirSync(join(directory, 'data'))
   writeFileSync(join(directory, 'data', 'PG_VERSION'), 'nonsense')
 
@@ -117,40 +118,40 @@ test('files that are not a database are refused by name, and the lock is given b
   }
 })
 
-test('dead rows are cleared away while nobody asks', async (context) => {
+test('dead rows are vacuumed while the database is idle', async (context) => {
   const database = openDatabase(
-    await connectPglite({ directory: folderFor(context), templates }),
+    await connectPglite({ directory: createTempFolder(context), templates }),
     world,
   )
   await database.query('create table t (a int primary key, b text)')
-  const pages = async (): Promise<number> => {
+  const tableBytes = async (): Promise<number> => {
     const { rows } = await database.query<{ n: number }>("select pg_relation_size('t')::int as n")
     return rows[0]?.n ?? -1
   }
 
   await database.query("insert into t select a, repeat('x', 400) from generate_series(1, 3000) a")
   await database.query('delete from t')
-  const before = await pages()
-  while ((await pages()) === before)
+  const before = await tableBytes()
+  while ((await tableBytes()) === before)
     await new Promise<void>((resolve) => nodeTimers.after(150, resolve))
 
   assert.ok(before > 1_000_000)
-  assert.equal(await pages(), 0)
+  assert.equal(await tableBytes(), 0)
   await database.close()
 })
 
 test(
-  'under `node --watch`, where Node speaks in the thread, too, answers stay in their order',
+  'responses stay in order under `node --watch`, which posts its own messages from the worker',
   { timeout: 30_000 },
   async (context) => {
     process.env['WATCH_REPORT_DEPENDENCIES'] = '1'
     context.after(() => delete process.env['WATCH_REPORT_DEPENDENCIES'])
 
-    const connections = await connectPglite({ directory: folderFor(context), templates })
+    const connections = await connectPglite({ directory: createTempFolder(context), templates })
     const database = openDatabase(connections, world)
     await database.query('create table t as select 1 as a')
 
-    assert.equal(await rowsIn(database), 1)
+    assert.equal(await countRows(database), 1)
     await database.close()
   },
 )

@@ -1,213 +1,231 @@
 /**
- * PGlite: PostgreSQL inside the process, for development, tests and services with one instance.
+ * A connection pool backed by PGlite, an in-process PostgreSQL for development, tests and
+ * single-instance services.
  *
- * It has one session, so transactions take turns, first come, first served; no timeouts of its own, so
- * the session above enforces them; and no background processes, so what autovacuum and the checkpointer
- * would do is done here, while nobody asks.
+ * PGlite has one connection, so transactions run one at a time in arrival order. It has no
+ * timeouts, so the layer above enforces them. It also has no background processes, so this module
+ * runs VACUUM and CHECKPOINT while the database is idle.
  *
- * Invariants: N1 to N3 of the port, and
- *   L1. One process at a time has the directory open, however the last one ended.
- *   L2. A statement that cannot be ended is ended with its thread; a database in a directory is then
- *       opened again and has everything that was committed.
- *   L3. So is one whose process was killed, also while it recovered (`npm run stress -- kills`). Not so after a loss
- *       of power: PGlite never waits for the disk.
+ * Invariants, in addition to N1 to N3 of the `ConnectionPool` interface:
+ *   L1. Only one process at a time has the directory open, regardless of how the previous one
+ *       exited.
+ *   L2. A statement that cannot be canceled is stopped by terminating the worker. An on-disk
+ *       database is then reopened with all committed data.
+ *   L3. Committed data also survives if the process is killed, even during recovery (`npm run
+ *       stress -- kills`). It may not survive a power loss, because PGlite never calls fsync.
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import type { Connection, Connections } from '../../db/index.ts'
+import type { Connection, ConnectionPool } from '../../db/index.ts'
 import { nodeClock, nodeTimers, sleep } from '../../world/index.ts'
 import { FileLock } from './file-lock.ts'
-import { loan, PgSession } from '../postgres/connection.ts'
-import { type Engine, openHere, openInThread } from './engine.ts'
-import { templateIn } from './template.ts'
-import { PgliteWire } from './duplex-stream.ts'
-import { Slots } from '../postgres/semaphore.ts'
+import { checkout, PgConnection } from '../postgres/connection.ts'
+import { type Engine, openInCurrentThread, openInWorker } from './engine.ts'
+import { ensureTemplate } from './template.ts'
+import { PgliteStream } from './duplex-stream.ts'
+import { Semaphore } from '../postgres/semaphore.ts'
 
-/** Where an embedded database lives. */
+/** Options for an embedded database. */
 export interface PgliteOptions {
-  /** Made if it is missing. @defaultValue in memory, gone with the process */
+  /**
+   * The database directory, which is created if it is missing. @defaultValue in memory, lost when
+   * the process exits
+   */
   readonly directory?: string | undefined
-  /** Where the result of `initdb` is kept for the next new database. @defaultValue beside `directory` */
+  /**
+   * The directory in which the output of `initdb` is cached. @defaultValue the parent of
+   * `directory`
+   */
   readonly templates?: string | undefined
-  /** 'main' blocks everything else while a statement runs; for tests. @defaultValue 'own' */
+  /**
+   * 'own' uses a worker thread. 'main' blocks the event loop during each statement and is meant for
+   * tests. @defaultValue 'own'
+   */
   readonly thread?: 'own' | 'main'
 }
 
-/** Callers that may wait for the one session. */
+/** The maximum number of callers that may wait for the connection. */
 const WAITERS_MAX = 1_000
 
-/** How long `close` waits for the session to come back. */
+/** How long `close` waits for the connection to be released. */
 const CLOSE_MS_MAX = 5_000
 
-/** Written rows after which dead ones are cleared away: 30,000 made a poll 20 times slower. */
-const ROWS_PER_TIDYING = 3_000
+/**
+ * The number of written rows after which a vacuum is due. 30,000 dead rows made a poll 20 times
+ * slower.
+ */
+const ROWS_PER_VACUUM = 3_000
 
-/** Written rows after which tidying no longer waits for a quiet moment. */
-const ROWS_UNTIDY_MAX = 10 * ROWS_PER_TIDYING
+/** The number of written rows after which a vacuum runs even if the database is busy. */
+const UNVACUUMED_ROWS_MAX = 10 * ROWS_PER_VACUUM
 
-/** How long nobody must have asked before tidying starts. */
-const QUIET_MS = 100
+/** How long the database must be idle before a vacuum starts. */
+const VACUUM_IDLE_MS = 100
 
 /**
  * Opens an embedded database.
  *
- * @throws HF_DB_IN_USE (effect none) if another process has it open; HF_DB_FULL; HF_DB_UNREACHABLE if
- *   its files cannot be opened.
+ * @throws HF_DB_IN_USE (effect none) if another process has it open, HF_DB_FULL if the disk is
+ *   full, or HF_DB_UNREACHABLE if its files cannot be opened.
  */
-export async function connectPglite(options: PgliteOptions = {}): Promise<Connections> {
+export async function connectPglite(options: PgliteOptions = {}): Promise<ConnectionPool> {
   const { thread = 'own' } = options
   const directory = options.directory === undefined ? undefined : resolve(options.directory)
   const templates = options.templates ?? (directory === undefined ? undefined : dirname(directory))
   let lock: FileLock | undefined
   try {
-    lock = directory === undefined ? undefined : await lockOf(directory)
-    const template = templates === undefined ? undefined : await templateIn(templates, thread)
-    const open = thread === 'own' ? openInThread : openHere
-    return await PgliteConnections.start({
+    lock = directory === undefined ? undefined : await lockDirectory(directory)
+    const template = templates === undefined ? undefined : await ensureTemplate(templates, thread)
+    const open = thread === 'own' ? openInWorker : openInCurrentThread
+    return await PglitePool.start({
       directory,
       lock,
       open: () => open({ directory, template }),
     })
   } catch (error) {
     lock?.release()
-    throw await unopened(directory, error)
+    throw await toOpenError(directory, error)
   }
 }
 
-/** What a database is opened with, and opened again after it broke down. */
-interface Opening {
+/** What is needed to open the database, and to reopen it after a failure. */
+interface OpenOptions {
   readonly directory: string | undefined
   readonly lock: FileLock | undefined
   readonly open: () => Promise<Engine>
 }
 
-/** A running database and the session over it. */
-interface Running {
+/** A running database and its connection. */
+interface Instance {
   readonly engine: Engine
-  readonly session: PgSession
+  readonly connection: PgConnection
 }
 
-class PgliteConnections implements Connections {
+class PglitePool implements ConnectionPool {
   readonly exclusive = true
-  readonly #opening: Opening
-  readonly #slots: Slots
-  #running: Running
-  #breakdown: HoldfastError | undefined
+  readonly #options: OpenOptions
+  readonly #semaphore: Semaphore
+  #instance: Instance
+  #recoveryError: HoldfastError | undefined
   #rowsWritten = 0
   #isBusy = false
   #isClosed = false
-  #cancelTidying = (): void => {}
+  #cancelVacuum = (): void => {}
 
-  private constructor(opening: Opening, running: Running) {
-    this.#opening = opening
-    this.#running = running
+  private constructor(options: OpenOptions, instance: Instance) {
+    this.#options = options
+    this.#instance = instance
     const name = 'the embedded database'
-    this.#slots = new Slots({ name, slotsMax: 1, waitersMax: WAITERS_MAX, timers: nodeTimers })
+    this.#semaphore = new Semaphore({ name, slotsMax: 1, waitersMax: WAITERS_MAX, timers: nodeTimers })
   }
 
-  static async start(opening: Opening): Promise<PgliteConnections> {
-    return new PgliteConnections(opening, await run(opening))
+  static async start(options: OpenOptions): Promise<PglitePool> {
+    return new PglitePool(options, await startInstance(options))
   }
 
   async acquire(waitMsMax: number): Promise<Connection> {
     const startedMs = nodeClock.monotonicMs()
-    await this.#take(waitMsMax)
-    if (!this.#running.session.isAlive) {
-      void this.#heal()
-      await this.#take(waitMsMax - (nodeClock.monotonicMs() - startedMs))
+    await this.#acquireSlot(waitMsMax)
+    if (!this.#instance.connection.isAlive) {
+      void this.#recover()
+      await this.#acquireSlot(waitMsMax - (nodeClock.monotonicMs() - startedMs))
     }
-    const { session } = this.#running
-    if (session.isAlive) return loan(session, () => this.#takeBack())
-    this.#makeFree()
-    throw this.#breakdown ?? (await unopened(this.#opening.directory, 'its thread has ended'))
+    const { connection } = this.#instance
+    if (connection.isAlive) return checkout(connection, () => this.#onRelease())
+    this.#releaseSlot()
+    throw this.#recoveryError ?? (await toOpenError(this.#options.directory, 'its worker thread has exited'))
   }
 
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#slots.close()
-    this.#cancelTidying()
+    this.#semaphore.close()
+    this.#cancelVacuum()
     const startedMs = nodeClock.monotonicMs()
     while (this.#isBusy && nodeClock.monotonicMs() - startedMs < CLOSE_MS_MAX) {
       await sleep(nodeTimers, 5)
     }
-    const { engine, session } = this.#running
-    await (session.isClean ? engine.close() : engine.kill())
-    session.destroy()
-    this.#opening.lock?.release()
+    const { engine, connection } = this.#instance
+    await (connection.isClean ? engine.close() : engine.kill())
+    connection.destroy()
+    this.#options.lock?.release()
   }
 
-  async #take(waitMsMax: number): Promise<void> {
-    await this.#slots.take(waitMsMax)
+  async #acquireSlot(waitMsMax: number): Promise<void> {
+    await this.#semaphore.acquire(waitMsMax)
     this.#isBusy = true
   }
 
-  #takeBack(): void {
-    const { session } = this.#running
-    this.#rowsWritten += session.takeRowsWritten()
-    if (!session.isClean) void this.#heal()
-    else if (this.#rowsWritten >= ROWS_UNTIDY_MAX) void this.#tidy()
-    else this.#makeFree()
+  #onRelease(): void {
+    const { connection } = this.#instance
+    this.#rowsWritten += connection.takeRowsWritten()
+    if (!connection.isClean) void this.#recover()
+    else if (this.#rowsWritten >= UNVACUUMED_ROWS_MAX) void this.#vacuum()
+    else this.#releaseSlot()
   }
 
-  #makeFree(): void {
+  #releaseSlot(): void {
     this.#isBusy = false
-    this.#slots.free()
-    if (this.#rowsWritten < ROWS_PER_TIDYING || this.#isClosed) return
-    this.#cancelTidying()
-    this.#cancelTidying = nodeTimers.after(QUIET_MS, () => void this.#tidyIfIdle())
+    this.#semaphore.release()
+    if (this.#rowsWritten < ROWS_PER_VACUUM || this.#isClosed) return
+    this.#cancelVacuum()
+    this.#cancelVacuum = nodeTimers.after(VACUUM_IDLE_MS, () => void this.#vacuumIfIdle())
   }
 
-  async #tidyIfIdle(): Promise<void> {
-    if (!this.#slots.isIdle || this.#isClosed) return
-    await this.#take(0)
-    await this.#tidy()
+  async #vacuumIfIdle(): Promise<void> {
+    if (!this.#semaphore.isIdle || this.#isClosed) return
+    await this.#acquireSlot(0)
+    await this.#vacuum()
   }
 
-  /** What autovacuum and the checkpointer do elsewhere. A failure is met again by whoever writes next. */
-  async #tidy(): Promise<void> {
+  /**
+   * Does the work of autovacuum and the checkpointer. Errors are ignored, because the next write
+   * will encounter them too.
+   */
+  async #vacuum(): Promise<void> {
     this.#rowsWritten = 0
     try {
-      await this.#running.session.script('vacuum (analyze)')
-      await this.#running.session.script('checkpoint')
+      await this.#instance.connection.script('vacuum (analyze)')
+      await this.#instance.connection.script('checkpoint')
     } catch {
-      this.#rowsWritten = ROWS_PER_TIDYING
+      this.#rowsWritten = ROWS_PER_VACUUM
     }
-    this.#makeFree()
+    this.#releaseSlot()
   }
 
-  /** Makes the session usable again, in the background, and then gives it to whoever waits. */
-  async #heal(): Promise<void> {
-    const { directory } = this.#opening
+  /** Restores the connection in the background and then hands it to the next waiter. */
+  async #recover(): Promise<void> {
+    const { directory } = this.#options
     try {
-      if (directory === undefined) await this.#quiet()
-      const { session } = this.#running
-      if (session.isAlive && !session.isRunning) await session.script('rollback')
-      if (!session.isClean && directory !== undefined) await this.#reopen()
+      if (directory === undefined) await this.#waitForStatement()
+      const { connection } = this.#instance
+      if (connection.isAlive && !connection.isRunning) await connection.script('rollback')
+      if (!connection.isClean && directory !== undefined) await this.#reopen()
     } catch (error) {
-      // `acquire` says so to whoever comes next, and tries again.
-      this.#breakdown = await unopened(directory, error)
+      // The next `acquire` retries the recovery and reports this error if it still fails.
+      this.#recoveryError = await toOpenError(directory, error)
     }
-    this.#makeFree()
+    this.#releaseSlot()
   }
 
-  /** In memory there is nothing to open again: the statement must end by itself. */
-  async #quiet(): Promise<void> {
-    const { session } = this.#running
-    while (session.isAlive && session.isRunning && !this.#isClosed) await sleep(nodeTimers, 20)
+  /** An in-memory database cannot be reopened, so wait for the running statement to finish. */
+  async #waitForStatement(): Promise<void> {
+    const { connection } = this.#instance
+    while (connection.isAlive && connection.isRunning && !this.#isClosed) await sleep(nodeTimers, 20)
   }
 
   async #reopen(): Promise<void> {
-    this.#running.session.destroy()
-    await this.#running.engine.kill()
-    if (!this.#isClosed) this.#running = await run(this.#opening)
+    this.#instance.connection.destroy()
+    await this.#instance.engine.kill()
+    if (!this.#isClosed) this.#instance = await startInstance(this.#options)
   }
 }
 
-async function run({ open }: Opening): Promise<Running> {
+async function startInstance({ open }: OpenOptions): Promise<Instance> {
   const engine = await open()
-  // Said in full, so that no PGHOST or PGSSLMODE of the environment has a word in it.
+  // Set every option explicitly, so that environment variables such as PGHOST and PGSSLMODE have no
+  // effect.
   const config = {
     host: 'pglite',
     user: 'postgres',
@@ -215,33 +233,33 @@ async function run({ open }: Opening): Promise<Running> {
     password: '',
     ssl: false,
   }
-  const session = await PgSession.open(config, () => new PgliteWire(engine))
-  return { engine, session }
+  const connection = await PgConnection.open(config, () => new PgliteStream(engine))
+  return { engine, connection }
 }
 
-async function lockOf(directory: string): Promise<FileLock> {
+async function lockDirectory(directory: string): Promise<FileLock> {
   await mkdir(directory, { recursive: true })
-  return FileLock.take(join(directory, 'lock'))
+  return FileLock.acquire(join(directory, 'lock'))
 }
 
-/** Less than this is no room to recover in: the log alone takes several files of 1 MB. */
-const ROOM_BYTES_MIN = 4 * 1024 * 1024
+/** The minimum free disk space for recovery. The WAL alone needs several 1 MB files. */
+const FREE_BYTES_MIN = 4 * 1024 * 1024
 
-async function unopened(directory: string | undefined, error: unknown): Promise<HoldfastError> {
+async function toOpenError(directory: string | undefined, error: unknown): Promise<HoldfastError> {
   if (isHoldfastError(error)) return error
-  const words = error instanceof Error ? error.message : String(error)
-  const detail = `the embedded database in ${directory ?? 'memory'} cannot be opened: ${words}`
-  // A database that found no room ends without a code, so the disk itself is asked.
-  const isFull = directory !== undefined && (await roomIn(directory)) < ROOM_BYTES_MIN
+  const reason = error instanceof Error ? error.message : String(error)
+  const detail = `the embedded database in ${directory ?? 'memory'} cannot be opened: ${reason}`
+  // PGlite reports no error code when the disk is full, so check the free space directly.
+  const isFull = directory !== undefined && (await getFreeBytes(directory)) < FREE_BYTES_MIN
   if (isFull) return new HoldfastError('HF_DB_FULL', { detail, cause: error })
   return new HoldfastError('HF_DB_UNREACHABLE', {
     detail,
-    fix: 'Check that the directory can be written and was made by this version of PGlite.',
+    fix: 'Check that the directory is writable and was created by this version of PGlite.',
     cause: error,
   })
 }
 
-async function roomIn(directory: string): Promise<number> {
+async function getFreeBytes(directory: string): Promise<number> {
   try {
     const { bavail, bsize } = await statfs(directory)
     return bavail * bsize

@@ -1,26 +1,33 @@
 /**
- * The template that new embedded databases are unpacked from: made once, shared by all services.
+ * The template from which new embedded databases are unpacked. It is created once and shared by all
+ * services.
  *
  * Invariants:
- *   T1. However many databases are opened for the first time at once, in this process or in others,
- *       `initdb` runs once; nobody waits for it for longer than `TEMPLATE_MS_MAX`.
- *   T2. A template belongs to the version of PGlite that made it.
+ *   T1. `initdb` runs once, however many new databases are opened concurrently in this or other
+ *       processes. No caller waits longer than `TEMPLATE_MS_MAX` for it.
+ *   T2. A template is used only with the PGlite version that created it.
  */
 import { mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isHoldfastError } from '../../errors/index.ts'
 import { nodeClock, nodeTimers, sleep } from '../../world/index.ts'
 import { FileLock } from './file-lock.ts'
-import { pack } from './engine.ts'
+import { createTemplate } from './engine.ts'
 import { pgliteVersion } from './locate-package.ts'
 
-/** Ten times what `initdb` takes on a slow machine. Whoever waited longer runs it himself. */
+/**
+ * Ten times the duration of `initdb` on a slow machine. After this wait, the caller runs `initdb`
+ * itself.
+ */
 const TEMPLATE_MS_MAX = 30_000
 
 const POLL_MS = 25
 
-/** The template in the folder, made if it is missing; `undefined` if nobody made one in time. */
-export async function templateIn(
+/**
+ * Returns the path of the template in `folder`, creating it if necessary, or `undefined` if it is
+ * not ready in time.
+ */
+export async function ensureTemplate(
   folder: string,
   thread: 'own' | 'main',
 ): Promise<string | undefined> {
@@ -29,25 +36,25 @@ export async function templateIn(
   const startedMs = nodeClock.monotonicMs()
   while (nodeClock.monotonicMs() - startedMs < TEMPLATE_MS_MAX) {
     if (await exists(template)) return template
-    const lock = takeIfFree(`${template}.lock`)
+    const lock = tryAcquire(`${template}.lock`)
     if (lock === undefined) await sleep(nodeTimers, POLL_MS)
-    else await packUnder(lock, template, thread)
+    else await createUnderLock(lock, template, thread)
   }
   return undefined
 }
 
-async function packUnder(lock: FileLock, template: string, thread: 'own' | 'main'): Promise<void> {
+async function createUnderLock(lock: FileLock, template: string, thread: 'own' | 'main'): Promise<void> {
   try {
-    // Whoever had the lock before may have made it since we looked.
-    if (!(await exists(template))) await pack(template, thread)
+    // The previous lock holder may have created it since the last check.
+    if (!(await exists(template))) await createTemplate(template, thread)
   } finally {
     lock.release()
   }
 }
 
-function takeIfFree(path: string): FileLock | undefined {
+function tryAcquire(path: string): FileLock | undefined {
   try {
-    return FileLock.take(path)
+    return FileLock.acquire(path)
   } catch (error) {
     if (isHoldfastError(error, 'HF_DB_IN_USE')) return undefined
     throw error

@@ -1,34 +1,35 @@
 /**
- * Unpacks an archive into a folder: what `tar -x` would do, where there may be no `tar`.
+ * A minimal tar extractor that does not depend on a `tar` executable.
  *
- * PGlite could unpack by itself, through the file system that it emulates, in twice the time that the
- * whole start of a database takes.
+ * PGlite can extract archives through its emulated file system, but that takes twice as long as the
+ * whole database startup.
  *
- * Source: POSIX.1-1988 ustar: blocks of 512 bytes, a header before each file, all numbers octal.
+ * Source: POSIX.1-1988 ustar, which uses 512-byte blocks, a header before each file, and octal
+ * numbers.
  */
 import { closeSync, mkdirSync, openSync, readSync, writeFileSync } from 'node:fs'
 import { join, normalize } from 'node:path'
 
-const BLOCK = 512
+const BLOCK_BYTES = 512
 
-/** One file or folder of an archive. */
+/** A file or folder in an archive. */
 interface Entry {
   readonly path: string
   readonly isFolder: boolean
   readonly bytes: number
 }
 
-/** Unpacks `archive` into `folder`. @throws if an entry would land outside of it */
+/** Extracts `archive` into `folder`. @throws if an entry's path is outside the folder */
 export function untar(archive: string, folder: string): void {
   const file = openSync(archive, 'r')
   try {
     let offset = 0
     for (;;) {
-      const entry = entryOf(blockAt(file, offset, BLOCK))
+      const entry = parseHeader(readAt(file, offset, BLOCK_BYTES))
       if (entry === undefined) return
-      offset += BLOCK
-      write(join(folder, entry.path), entry, () => blockAt(file, offset, entry.bytes))
-      offset += Math.ceil(entry.bytes / BLOCK) * BLOCK
+      offset += BLOCK_BYTES
+      write(join(folder, entry.path), entry, () => readAt(file, offset, entry.bytes))
+      offset += Math.ceil(entry.bytes / BLOCK_BYTES) * BLOCK_BYTES
     }
   } finally {
     closeSync(file)
@@ -40,19 +41,19 @@ function write(target: string, { isFolder }: Entry, content: () => Uint8Array): 
   else writeFileSync(target, content(), { mode: 0o600 })
 }
 
-/** The entry that a header announces; `undefined` for the empty block that ends the archive. */
-function entryOf(header: Buffer): Entry | undefined {
+/** Parses a header block. Returns `undefined` for the empty block that ends the archive. */
+function parseHeader(header: Buffer): Entry | undefined {
   const field = (from: number, to: number): string =>
     header.toString('utf8', from, to).split('\0')[0]?.trim() ?? ''
   const [name, prefix, type] = [field(0, 100), field(345, 500), field(156, 157)]
   if (name === '') return undefined
   const path = normalize(`./${prefix === '' ? name : `${prefix}/${name}`}`)
   if (path.startsWith('..'))
-    throw new Error(`the archive names a file outside of its folder: ${path}`)
+    throw new Error(`the archive contains a path outside the target folder: ${path}`)
   return { path, isFolder: type === '5', bytes: Number.parseInt(field(124, 136), 8) || 0 }
 }
 
-function blockAt(file: number, offset: number, bytes: number): Buffer {
+function readAt(file: number, offset: number, bytes: number): Buffer {
   const block = Buffer.alloc(bytes)
   readSync(file, block, 0, bytes, offset)
   return block

@@ -1,50 +1,51 @@
 /**
- * The thread in which an embedded database lives. WebAssembly runs until it is done: on the main thread
- * one slow statement would stop every other request, and every deadline with it.
+ * The worker thread that hosts an embedded database. WebAssembly runs to completion, so on the main
+ * thread one slow statement would block every other request and every deadline timer.
  *
- * It answers each message once, in order: a `Uint8Array` is protocol for the database, 'close' ends it.
+ * The worker responds once to each message, in order. A `Uint8Array` contains wire protocol bytes
+ * for the database, and 'close' shuts it down.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads'
 import { type OpenPglite, openPglite, packTemplate } from './open.ts'
-import type { Answer, Question, Task } from './engine.ts'
+import type { WorkerResponse, WorkerRequest, WorkerTask } from './engine.ts'
 
-async function work(task: Task): Promise<void> {
+async function runTask(task: WorkerTask): Promise<void> {
   if (task.task === 'pack') {
     await packTemplate(task.target)
-    tell({ is: 'ready' })
+    send({ type: 'ready' })
     return
   }
-  const database = await openPglite(task.place)
+  const database = await openPglite(task.location)
   let last: Promise<void> = Promise.resolve()
-  parentPort?.on('message', (question: Question) => {
-    last = last.then(() => answer(database, question))
+  parentPort?.on('message', (request: WorkerRequest) => {
+    last = last.then(() => handleRequest(database, request))
   })
-  tell({ is: 'ready' })
+  send({ type: 'ready' })
 }
 
-async function answer(database: OpenPglite, question: Question): Promise<void> {
+async function handleRequest(database: OpenPglite, request: WorkerRequest): Promise<void> {
   try {
-    if (question === 'close') {
+    if (request === 'close') {
       await database.close()
-      tell({ is: 'closed' })
+      send({ type: 'closed' })
       parentPort?.close()
       return
     }
-    // A copy: what PGlite gives is a view of a buffer that it uses again.
-    tell({ is: 'answered', bytes: (await database.execProtocolRaw(question)).slice() })
+    // Copy the result, because PGlite returns a view of a buffer that it reuses.
+    send({ type: 'result', bytes: (await database.execProtocolRaw(request)).slice() })
   } catch (error) {
-    tell({ is: 'failed', error: String(error) })
+    send({ type: 'failed', error: String(error) })
   }
 }
 
-function tell(message: Answer): void {
-  parentPort?.postMessage(message, message.is === 'answered' ? [message.bytes.buffer] : [])
+function send(message: WorkerResponse): void {
+  parentPort?.postMessage(message, message.type === 'result' ? [message.bytes.buffer] : [])
 }
 
 if (!isMainThread) {
-  // The adapter is the only one that starts this thread, and a task is what it hands over.
-  const task: Task = workerData
-  work(task).catch((error: unknown) => {
-    tell({ is: 'failed', error: error instanceof Error ? error.message : String(error) })
+  // Only `engine.ts` starts this worker, and it always passes a task.
+  const task: WorkerTask = workerData
+  runTask(task).catch((error: unknown) => {
+    send({ type: 'failed', error: error instanceof Error ? error.message : String(error) })
   })
 }

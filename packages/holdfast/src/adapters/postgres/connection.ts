@@ -1,56 +1,59 @@
 /**
- * One client of `pg`, and whether it still lives.
+ * A database connection that wraps one `pg` client and tracks whether it is still alive.
  *
- * Both engines are spoken to through `pg`: PostgreSQL over a socket, PGlite over a stream of the same
- * bytes. So their values, their errors and their row counts are equal because there is only one driver.
+ * Both engines are accessed through `pg`: PostgreSQL over a socket, and PGlite over an in-process
+ * stream that carries the same protocol. Because there is only one driver, values, errors and row
+ * counts are the same on both.
  *
  * Invariants:
- *   C1. A client always has an error listener: a connection that dies while idle kills nobody.
- *   C2. Whatever a dead client rejects with carries a code of class 08, or the server's own.
- *   C3. A name under which a statement is prepared means that statement in every session of every process: a
- *       pooler may hand the connection of one to another.
+ *   C1. A client always has an error listener, so losing an idle connection does not crash the
+ *       process.
+ *   C2. Every error from a dead client carries either a SQLSTATE of class 08 or the server's own
+ *       code.
+ *   C3. A prepared statement name identifies the same statement on every connection of every
+ *       process, because a pooler may hand one process's connection to another.
  *   C4. A commit whose wait for a synchronous standby was canceled does not count as a success.
  */
 import { createHash } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { Client, type ClientConfig } from 'pg'
-import type { Rows, RowShape } from '../../model/index.ts'
+import type { Rows, RowMode } from '../../model/index.ts'
 import type { Connection, Statement } from '../../db/index.ts'
-import { Flight, type Passenger } from './pipeline.ts'
+import { Pipeline, type PipelinedStatement } from './pipeline.ts'
 
-/** What a session rejects with when its connection is gone and nobody said why. */
+/** The error for a connection that was lost without an error code from the server or the socket. */
 export class ConnectionLost extends Error {
   override readonly name: string = 'ConnectionLost'
   /** SQLSTATE connection_failure. */
   readonly code = '08006'
 }
 
-/** Statements that one session keeps prepared. */
+/** The maximum number of prepared statements per connection. */
 const PREPARED_MAX = 50
 
 /**
- * An insert that reads no table. It has one plan for ever, so it need not be planned each time; one that
- * reads could be caught in the plan of a table that was small once.
+ * Matches an insert that reads no table. Its plan never changes, so it is safe to prepare. A
+ * statement that reads a table could keep a plan that was chosen while the table was still small.
  */
 const PLAIN_INSERT = /^\s*insert\s(?!.*\b(?:from|join|using)\s+(?!unnest\b|\())/is
 
-/** What gives no rows, of all that is prepared. */
-const MUTE = /^\s*(?:commit|insert\s(?!.*\breturning\b))/is
+/** Matches the prepared statements that return no rows. */
+const RETURNS_NO_ROWS = /^\s*(?:commit|insert\s(?!.*\breturning\b))/is
 
-type Prepared = Pick<Passenger, 'name' | 'isMute'>
+type Prepared = Pick<PipelinedStatement, 'name' | 'returnsNoRows'>
 
-/** What has no plan at all, and ends every transaction. */
+/** COMMIT is always prepared, because it needs no plan and ends every transaction. */
 const COMMIT = 'commit'
 
-/** An open session. */
-export class PgSession {
-  /** Called for each NOTIFY on a channel that the session listens on. */
-  onNotice = (): void => {}
+/** An open connection to PostgreSQL or PGlite. */
+export class PgConnection {
+  /** Called for each NOTIFY on a channel that this connection listens on. */
+  onNotification = (): void => {}
   readonly #client: Client
   readonly #stream: Duplex
-  #death: Error | undefined
-  #unreplicated: Error | undefined
+  #closeReason: Error | undefined
+  #replicationError: Error | undefined
   readonly #names = new Map<string, Prepared>()
   readonly #prepared = new Set<string>()
   readonly #canPipeline: boolean
@@ -61,48 +64,51 @@ export class PgSession {
     this.#client = client
     this.#stream = stream
     this.#canPipeline = canPipeline
-    client.on('error', (error) => this.#die(error))
-    client.on('end', () => this.#die(undefined))
+    client.on('error', (error) => this.#markClosed(error))
+    client.on('end', () => this.#markClosed(undefined))
     client.on('notice', ({ routine }) => {
       // After `pg_cancel_backend`, PostgreSQL only warns and then reports COMMIT. The warning's text is
       // translated, but the name of the routine that raised it is not.
       if (routine !== 'SyncRepWaitForLSN') return
-      this.#unreplicated = new ConnectionLost('the wait for synchronous replication was canceled')
-      this.#die(this.#unreplicated)
+      this.#replicationError = new ConnectionLost('the wait for synchronous replication was canceled')
+      this.#markClosed(this.#replicationError)
     })
-    client.on('notification', () => this.onNotice())
+    client.on('notification', () => this.onNotification())
   }
 
-  /** Connects. `makeStream` is called once; the session owns what it makes. */
-  static async open(config: ClientConfig, makeStream: () => Socket | Duplex): Promise<PgSession> {
+  /**
+   * Opens a connection. `makeStream` is called once, and the connection owns the stream that it
+   * returns.
+   */
+  static async open(config: ClientConfig, makeStream: () => Socket | Duplex): Promise<PgConnection> {
     const stream = makeStream()
     const client = new Client({ ...config, stream: () => stream })
-    const session = new PgSession(client, stream, config.pipeline === true)
+    const connection = new PgConnection(client, stream, config.pipeline === true)
     try {
-      await session.#client.connect()
-      return session
+      await connection.#client.connect()
+      return connection
     } catch (error) {
-      session.destroy()
+      connection.destroy()
       throw error
     }
   }
 
   /** True while statements can be sent. */
   get isAlive(): boolean {
-    return this.#death === undefined
+    return this.#closeReason === undefined
   }
 
-  /** True if nothing runs and no transaction is open. */
+  /** True if the connection is alive, no statement is running and no transaction is open. */
   get isClean(): boolean {
     return this.isAlive && this.#running === 0 && this.#client.getTransactionStatus() === 'I'
   }
 
-  /** True while a statement has not been answered. */
+  /** True while a statement is waiting for its result. */
   get isRunning(): boolean {
     return this.#running > 0
   }
 
-  /** Rows inserted, updated or deleted since the last call. */
+  /** Returns the number of rows inserted, updated or deleted since the last call. */
   takeRowsWritten(): number {
     const rows = this.#rowsWritten
     this.#rowsWritten = 0
@@ -112,117 +118,124 @@ export class PgSession {
   async query<Row>(
     text: string,
     params: readonly unknown[] = [],
-    shape?: RowShape,
+    rowMode?: RowMode,
   ): Promise<Rows<Row>> {
-    const [rows = NO_ROWS] = await this.#fly<Row>([{ text, params, shape }])
+    const [rows = NO_ROWS] = await this.#sendPipeline<Row>([{ text, params, shape: rowMode }])
     return rows
   }
 
   async script(text: string): Promise<void> {
-    await this.#answer(this.#client.query(text))
+    await this.#awaitResult(this.#client.query(text))
   }
 
-  /** Sends several statements with one write, if it can; gives the rows of each, and none of a script. */
-  async together<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+  /**
+   * Sends several statements in one write and returns the rows of each. A script returns no rows.
+   */
+  async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
     this.#stream.cork()
-    const answers = runsOf(statements).map(async (run) => {
-      if (Array.isArray(run)) return this.#fly<Row>(run)
-      await this.script(run.text)
+    const results = groupStatements(statements).map(async (group) => {
+      if (Array.isArray(group)) return this.#sendPipeline<Row>(group)
+      await this.script(group.text)
       return [NO_ROWS]
     })
     this.#stream.uncork()
-    const settled = await Promise.allSettled(answers)
+    const settled = await Promise.allSettled(results)
     return settled.flatMap((each) => {
       if (each.status === 'rejected') throw each.reason
       return each.value
     })
   }
 
-  /** True if several statements can be under way. */
+  /** True if several statements can be in flight at once. */
   get canPipeline(): boolean {
     return this.#canPipeline
   }
 
-  /** How a statement is prepared; `undefined` for what is better planned each time. */
-  #preparedAs({ text, isPlannedOnce = false }: Passenger): Prepared | undefined {
+  /**
+   * Returns how to prepare a statement, or `undefined` if it should be planned on every execution.
+   */
+  #getPrepared({ text, isPlannedOnce = false }: PipelinedStatement): Prepared | undefined {
     const known = this.#names.get(text)
     if (known !== undefined || !this.#canPipeline || this.#names.size >= PREPARED_MAX) return known
     if (!isPlannedOnce && text !== COMMIT && !PLAIN_INSERT.test(text)) return undefined
     const digest = createHash('sha256').update(text).digest('base64url')
-    const prepared = { name: `hf_${digest}`, isMute: MUTE.test(text) }
+    const prepared = { name: `hf_${digest}`, returnsNoRows: RETURNS_NO_ROWS.test(text) }
     this.#names.set(text, prepared)
     return prepared
   }
 
-  /** Says goodbye and closes. */
+  /** Closes the connection gracefully. */
   async end(): Promise<void> {
     await this.#client.end()
   }
 
-  /** Closes without a word: the server undoes what is open once it notices. */
+  /** Closes the stream immediately. The server rolls back any open transaction when it notices. */
   destroy(): void {
-    this.#die(undefined)
+    this.#markClosed(undefined)
     this.#stream.destroy()
   }
 
-  async #fly<Row>(statements: readonly Passenger[]): Promise<readonly Rows<Row>[]> {
-    const named = statements.map((each) => ({ ...each, ...this.#preparedAs(each) }))
-    const flight = this.#client.query(new Flight(named, this.#prepared))
-    const landed = await this.#answer(flight.landing)
-    for (const { isRead, rowCount } of landed) if (!isRead) this.#rowsWritten += rowCount
-    // The statement decides what its rows are; `Row` is what its author says they are.
-    return landed as readonly Rows<Row>[]
+  async #sendPipeline<Row>(statements: readonly PipelinedStatement[]): Promise<readonly Rows<Row>[]> {
+    const withNames = statements.map((each) => ({ ...each, ...this.#getPrepared(each) }))
+    const pipeline = this.#client.query(new Pipeline(withNames, this.#prepared))
+    const results = await this.#awaitResult(pipeline.results)
+    for (const { isRead, rowCount } of results) if (!isRead) this.#rowsWritten += rowCount
+    // The cast is unchecked: `Row` is the type that the author of the statement declared.
+    return results as readonly Rows<Row>[]
   }
 
-  async #answer<T>(sent: Promise<T>): Promise<T> {
+  async #awaitResult<T>(pending: Promise<T>): Promise<T> {
     this.#running += 1
     try {
-      const result = await sent
-      if (this.#unreplicated !== undefined) throw this.#unreplicated
+      const result = await pending
+      if (this.#replicationError !== undefined) throw this.#replicationError
       return result
     } catch (error) {
       if (this.isAlive || hasCode(error)) throw error
-      throw new ConnectionLost('the connection is gone', { cause: this.#death ?? error })
+      throw new ConnectionLost('the connection was lost', { cause: this.#closeReason ?? error })
     } finally {
       this.#running -= 1
     }
   }
 
-  #die(error: Error | undefined): void {
-    this.#death ??= error ?? new ConnectionLost('the connection ended')
+  #markClosed(error: Error | undefined): void {
+    this.#closeReason ??= error ?? new ConnectionLost('the connection ended')
   }
 }
 
-/** One loan of a session: releases once, and is useless afterwards. */
-export function loan(
-  session: PgSession,
-  giveBack: (fate: { readonly broken: boolean }) => void,
+/**
+ * Wraps a connection for one checkout from the pool. Only the first call to `release` has an
+ * effect.
+ */
+export function checkout(
+  connection: PgConnection,
+  onRelease: (options: { readonly broken: boolean }) => void,
 ): Connection {
-  let isLent = true
+  let isCheckedOut = true
   return {
-    query: (text, params, shape) => session.query(text, params, shape),
-    script: (text) => session.script(text),
-    ...(session.canPipeline ? { together: (all) => session.together(all) } : {}),
-    release: (fate) => {
-      if (!isLent) return
-      isLent = false
-      giveBack(fate)
+    query: (text, params, rowMode) => connection.query(text, params, rowMode),
+    script: (text) => connection.script(text),
+    ...(connection.canPipeline ? { runPipelined: (all) => connection.runPipelined(all) } : {}),
+    release: (options) => {
+      if (!isCheckedOut) return
+      isCheckedOut = false
+      onRelease(options)
     },
   }
 }
 
 const NO_ROWS = { rows: [], rowCount: 0 }
 
-/** Each script by itself, and what stands between two of them together. */
-function runsOf(statements: readonly Statement[]): (Passenger[] | Statement)[] {
-  const runs: (Passenger[] | Statement)[] = []
+/** Groups consecutive parameterized statements into one pipeline. Each script stays separate. */
+function groupStatements(statements: readonly Statement[]): (PipelinedStatement[] | Statement)[] {
+  const groups: (PipelinedStatement[] | Statement)[] = []
   for (const { params, ...statement } of statements) {
-    const last = runs.at(-1)
-    if (params === undefined) runs.push(statement)
+    const last = groups.at(-1)
+    if (params === undefined) groups.push(statement)
     else if (Array.isArray(last)) last.push({ ...statement, params })
-    else runs.push([{ ...statement, params }])
+    else groups.push([{ ...statement, params }])
   }
-  return runs
+  return groups
 }
 
 function hasCode(error: unknown): boolean {

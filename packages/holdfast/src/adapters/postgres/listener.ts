@@ -1,63 +1,65 @@
 /**
- * A session of PostgreSQL that only listens, and comes back when it was lost.
+ * A dedicated PostgreSQL connection for LISTEN that reconnects when it is lost.
  *
  * Invariants:
- *   E1. It never throws and never gives up: whoever hears must do without it, and looks by itself.
- *   E2. After each connecting `heard` is called once, for what was said meanwhile.
+ *   E1. The listener never throws and never stops reconnecting. Subscribers must also poll, because
+ *       notifications can be lost.
+ *   E2. `onNotification` is called once after each connect, to cover notifications that were missed
+ *       while disconnected.
  */
 import { nodeTimers, sleep } from '../../world/index.ts'
-import type { PgSession } from './connection.ts'
+import type { PgConnection } from './connection.ts'
 
-/** Between two tries to connect, in ms. */
-const AGAIN_MS = 2_000
+/** The delay between connection attempts, in milliseconds. */
+const RECONNECT_DELAY_MS = 2_000
 
-/** Between two looks whether the session still lives, in ms. */
-const LOOK_MS = 1_000
+/** The interval between checks that the connection is still alive, in milliseconds. */
+const LIVENESS_CHECK_MS = 1_000
 
-/** Listens on a channel until the function that it gives is called. */
+/** Listens on a channel until the returned function is called. */
 export function listenOn(
-  open: () => Promise<PgSession>,
+  open: () => Promise<PgConnection>,
   channel: string,
-  heard: () => void,
+  onNotification: () => void,
 ): () => void {
-  const end = new AbortController()
-  void stayOn(open, channel, heard, end.signal)
-  return () => end.abort()
+  const stop = new AbortController()
+  void listenWithReconnect(open, channel, onNotification, stop.signal)
+  return () => stop.abort()
 }
 
-async function stayOn(
-  open: () => Promise<PgSession>,
+async function listenWithReconnect(
+  open: () => Promise<PgConnection>,
   channel: string,
-  heard: () => void,
-  end: AbortSignal,
+  onNotification: () => void,
+  stop: AbortSignal,
 ): Promise<void> {
-  while (!end.aborted) {
+  while (!stop.aborted) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one session after the other.
-      await stayOnce(await open(), channel, heard, end)
+      // oxlint-disable-next-line no-await-in-loop -- only one connection is open at a time.
+      await listenUntilClosed(await open(), channel, onNotification, stop)
     } catch {
-      // E1: the reason stands in the failures of the other sessions.
+      // E1: ignored, because the pool's other connections report the same failure.
     }
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    await sleep(nodeTimers, AGAIN_MS, end).catch(() => undefined)
+    await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
   }
 }
 
-async function stayOnce(
-  session: PgSession,
+async function listenUntilClosed(
+  connection: PgConnection,
   channel: string,
-  heard: () => void,
-  end: AbortSignal,
+  onNotification: () => void,
+  stop: AbortSignal,
 ): Promise<void> {
   try {
-    session.onNotice = heard
-    await session.script(`listen ${channel}`)
-    heard()
-    while (session.isAlive && !end.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- it waits for the end of the session.
-      await sleep(nodeTimers, LOOK_MS, end).catch(() => undefined)
+    connection.onNotification = onNotification
+    await connection.script(`listen ${channel}`)
+    onNotification()
+    while (connection.isAlive && !stop.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- polls until the connection ends.
+      await sleep(nodeTimers, LIVENESS_CHECK_MS, stop).catch(() => undefined)
     }
   } finally {
-    session.destroy()
+    connection.destroy()
   }
 }

@@ -1,94 +1,100 @@
 /**
- * Statements that fly together: one write, one Sync, and one answer of the server for all of them.
+ * Statement pipelining: sends several statements in one write with a single Sync message.
  *
- * Intuition: what a statement costs is mostly its trip. `pg` sends each with a Sync of its own, for which
- * the server interrupts its work and sends an answer; and it copies the descriptors of each query's options.
- * Here a flight of statements is one query to `pg`, which hands over the messages of the server until
- * the server is ready again.
+ * Most of the cost of a simple statement is its round trip. `pg` follows each statement with its
+ * own Sync, which makes the server flush a response, and it copies the property descriptors of each
+ * query's options. A pipeline looks like one query to `pg`, which forwards the server's messages to
+ * it until ReadyForQuery.
  *
  * Invariants:
- *   F1. The statements are executed in their order. What stands behind the first failure is not.
- *   F2. A flight lands once: with what came of each statement, or with the first failure.
- *   F3. Parameters and cells are those of `pg` (`prepareValue`, its parsers; `array-row-parsers.ts`).
- *   F4. A statement counts as prepared once the server executed it under its name, and until the server says
- *       that one is outdated. Otherwise it is closed before it is parsed, which the server allows for names
- *       that it does not know, too.
- *   F5. COMMIT has landed only if the server says COMMIT.
+ *   F1. Statements are executed in order. Statements after the first failure are not executed.
+ *   F2. A pipeline settles once, either with the result of every statement or with the first
+ *       failure.
+ *   F3. Parameters and values are converted as in `pg` (`prepareValue`, its type parsers and
+ *       `array-row-parsers.ts`).
+ *   F4. A statement counts as prepared from the time the server executes it under its name until
+ *       the server reports an outdated statement. Any other name is closed before it is parsed,
+ *       which the server also allows for unknown names.
+ *   F5. A COMMIT succeeds only if the server's command tag is COMMIT.
  *
- * Its methods are called by `pg`, hence their names.
+ * `pg` calls `submit` and the `handle...` methods, so it dictates their names.
  */
 import { type Connection, Query, types } from 'pg'
 // @ts-expect-error -- `pg` exports this module, but not its types.
 import utils from 'pg/lib/utils.js'
-import type { RowShape } from '../../model/index.ts'
-import { isOutdated } from '../../db/index.ts'
-import { cellParser } from '../sql-clients/array-row-parsers.ts'
+import type { RowMode } from '../../model/index.ts'
+import { isStalePreparedStatement } from '../../db/index.ts'
+import { getArrayRowParser } from '../sql-clients/array-row-parsers.ts'
 
-/** A parameter as `pg` writes it down. */
-const parameterOf: (value: unknown) => Buffer | string | null = utils.prepareValue
+/** Converts a parameter in the same way as `pg`. */
+const prepareValue: (value: unknown) => Buffer | string | null = utils.prepareValue
 
-/** One statement on board. */
-export interface Passenger {
+/** One statement in a pipeline. */
+export interface PipelinedStatement {
   readonly text: string
   readonly params: readonly unknown[]
-  readonly shape?: RowShape | undefined
-  /** As in `Statement`. */
+  readonly shape?: RowMode | undefined
+  /** See `Statement.isPlannedOnce`. */
   readonly isPlannedOnce?: boolean
-  /** Under which it is kept prepared. */
+  /** The name under which the statement is prepared. */
   readonly name?: string
-  /** True if it gives no rows that would have to be described. */
-  readonly isMute?: boolean
+  /** True if the statement returns no rows, so that it needs no Describe message. */
+  readonly returnsNoRows?: boolean
 }
 
-/** What came of one statement. */
-export interface Landed {
+/** The result of one statement. */
+export interface StatementResult {
   readonly rows: unknown[]
   readonly rowCount: number
   readonly isRead: boolean
 }
 
-type Cells = readonly (string | null)[]
+type RawValues = readonly (string | null)[]
 
-/** What `pg` hands over of a column. */
+/** A column description from `pg`. */
 interface Column {
   readonly name: string
   readonly dataTypeID: number
 }
 
-/** A query to `pg` that is several. */
-export class Flight extends Query {
-  readonly #passengers: readonly Passenger[]
+/** Several statements that `pg` submits as one query. */
+export class Pipeline extends Query {
+  readonly #statements: readonly PipelinedStatement[]
   readonly #params: readonly (readonly (Buffer | string | null)[])[]
   readonly #prepared: Set<string>
-  readonly #landed: Landed[] = []
-  readonly #end = Promise.withResolvers<readonly Landed[]>()
+  readonly #results: StatementResult[] = []
+  readonly #completion = Promise.withResolvers<readonly StatementResult[]>()
   #rows: unknown[] = []
-  #rowOf: (cells: Cells) => unknown = () => undefined
+  #parseRow: (values: RawValues) => unknown = () => undefined
   #failure: Error | undefined
 
-  /** `prepared`: the names that the server knows; added to. @throws for what is no parameter */
-  constructor(passengers: readonly Passenger[], prepared: Set<string>) {
+  /**
+   * `prepared` holds the statement names that the server knows, and the pipeline updates it.
+   *
+   * @throws if a parameter cannot be converted.
+   */
+  constructor(statements: readonly PipelinedStatement[], prepared: Set<string>) {
     super('')
-    this.#passengers = passengers
-    this.#params = passengers.map(({ params }) => params.map(parameterOf))
+    this.#statements = statements
+    this.#params = statements.map(({ params }) => params.map(prepareValue))
     this.#prepared = prepared
   }
 
-  /** What came of each statement, in their order. */
-  get landing(): Promise<readonly Landed[]> {
-    return this.#end.promise
+  /** Resolves to the result of each statement, in order. */
+  get results(): Promise<readonly StatementResult[]> {
+    return this.#completion.promise
   }
 
   override readonly submit = (connection: Connection): void => {
     const parsed = new Set<string>()
     connection.stream.cork()
-    for (const [index, { text, name = '', isMute = false }] of this.#passengers.entries()) {
+    for (const [index, { text, name = '', returnsNoRows = false }] of this.#statements.entries()) {
       const isKnown = this.#prepared.has(name) || parsed.has(name)
       if (!isKnown && name !== '') parsed.add(name)
       if (!isKnown && name !== '') connection.close({ type: 'S', name }, true)
       if (!isKnown) connection.parse({ name, text, types: [] }, true)
       connection.bind({ statement: name, values: [...(this.#params[index] ?? [])] }, true)
-      if (!isMute) connection.describe({ type: 'P' }, true)
+      if (!returnsNoRows) connection.describe({ type: 'P' }, true)
       connection.execute(null, true)
     }
     connection.sync()
@@ -96,65 +102,66 @@ export class Flight extends Query {
   }
 
   handleRowDescription({ fields }: { readonly fields: readonly Column[] }): void {
-    const isCells = this.#passengers[this.#landed.length]?.shape === 'cells'
-    this.#rowOf = isCells ? cellsOf(fields) : namedOf(fields)
+    const isArrayMode = this.#statements[this.#results.length]?.shape === 'array'
+    this.#parseRow = isArrayMode ? createArrayRowParser(fields) : createObjectRowParser(fields)
   }
 
-  handleDataRow({ fields }: { readonly fields: Cells }): void {
+  handleDataRow({ fields }: { readonly fields: RawValues }): void {
     try {
-      this.#rows.push(this.#rowOf(fields))
+      this.#rows.push(this.#parseRow(fields))
     } catch (error) {
       this.#failure ??= error instanceof Error ? error : new Error(String(error))
     }
   }
 
-  /** `text` is the command with its counts: `INSERT 0 1`. */
+  /** `text` is the command tag, such as `INSERT 0 1`. */
   handleCommandComplete({ text }: { readonly text: string }): void {
-    const { name, text: sent = '' } = this.#passengers[this.#landed.length] ?? {}
+    const { name, text: statementText = '' } = this.#statements[this.#results.length] ?? {}
     if (name !== undefined) this.#prepared.add(name)
-    if (text !== 'COMMIT' && sent === 'commit') this.#notCommitted(text)
+    if (text !== 'COMMIT' && statementText === 'commit') this.#failCommit(text)
     const count = Number(text.slice(text.lastIndexOf(' ') + 1))
     const rowCount = Number.isNaN(count) ? 0 : count
-    this.#landed.push({ rows: this.#rows, rowCount, isRead: text.startsWith('SELECT') })
+    this.#results.push({ rows: this.#rows, rowCount, isRead: text.startsWith('SELECT') })
     this.#rows = []
   }
 
-  /** The server took COMMIT for something else, or undid what it should have committed. */
-  #notCommitted(text: string): void {
+  /** The server ran a different statement under COMMIT's name, or rolled the transaction back. */
+  #failCommit(text: string): void {
     this.#prepared.clear()
-    this.#failure ??= new Error(`COMMIT was answered with ${text}`)
+    this.#failure ??= new Error(`the server responded to COMMIT with ${text}`)
   }
 
-  /** An empty statement completes no command. */
+  /** The server sends no CommandComplete for an empty statement. */
   handleEmptyQuery(): void {
     this.handleCommandComplete({ text: '' })
   }
 
   handleError(error: Error): void {
-    // All of them: what changed one table has often changed others, and each would fail once.
-    if (isOutdated(error)) this.#prepared.clear()
-    this.#end.reject(error)
+    // Clear all names: a migration often changes several tables, and each statement would otherwise
+    // fail once.
+    if (isStalePreparedStatement(error)) this.#prepared.clear()
+    this.#completion.reject(error)
   }
 
   handleReadyForQuery(): void {
-    if (this.#failure === undefined) this.#end.resolve(this.#landed)
-    else this.#end.reject(this.#failure)
+    if (this.#failure === undefined) this.#completion.resolve(this.#results)
+    else this.#completion.reject(this.#failure)
   }
 }
 
-function namedOf(columns: readonly Column[]): (cells: Cells) => unknown {
+function createObjectRowParser(columns: readonly Column[]): (values: RawValues) => unknown {
   const parsers = columns.map(({ dataTypeID }) => types.getTypeParser(dataTypeID))
-  return (cells) => {
+  return (values) => {
     const row: Record<string, unknown> = {}
     for (const [index, { name }] of columns.entries()) {
-      const cell = cells[index] ?? null
-      row[name] = cell === null ? null : parsers[index]?.(cell)
+      const value = values[index] ?? null
+      row[name] = value === null ? null : parsers[index]?.(value)
     }
     return row
   }
 }
 
-function cellsOf(columns: readonly Column[]): (cells: Cells) => unknown {
-  const parsers = columns.map(({ dataTypeID }) => cellParser(dataTypeID))
-  return (cells) => cells.map((cell, index) => (cell === null ? null : parsers[index]?.(cell)))
+function createArrayRowParser(columns: readonly Column[]): (values: RawValues) => unknown {
+  const parsers = columns.map(({ dataTypeID }) => getArrayRowParser(dataTypeID))
+  return (values) => values.map((value, index) => (value === null ? null : parsers[index]?.(value)))
 }

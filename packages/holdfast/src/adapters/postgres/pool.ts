@@ -1,56 +1,66 @@
 /**
- * PostgreSQL through `pg`: a bounded set of sessions, opened when they are needed.
+ * A bounded pool of PostgreSQL connections that are opened on demand through `pg`.
  *
- * Not `pg.Pool`: its waiting queue has no bound, and it hands out a client whose transaction was left
- * open. Here a session that is not clean when it comes back is closed, and the server undoes the rest.
+ * `pg.Pool` is not used, because its wait queue is unbounded and it reuses a client whose
+ * transaction was left open. This pool closes any connection that is not clean when it is released,
+ * and the server rolls the transaction back.
  *
- * Invariants: N1 to N3 of the port, and
- *   G1. No message and no cause holds the password.
+ * Invariants: N1 to N3 of `db/connection.ts`, and
+ *   G1. No error message or cause contains the password.
  */
 import { Socket } from 'node:net'
 import { Client } from 'pg'
 import { HoldfastError } from '../../errors/index.ts'
-import { type Connection, type Connections, databaseError } from '../../db/index.ts'
+import { type Connection, type ConnectionPool, databaseError } from '../../db/index.ts'
 import { nodeClock, nodeTimers, sleep } from '../../world/index.ts'
-import { loan, PgSession } from './connection.ts'
+import { checkout, PgConnection } from './connection.ts'
 import { listenOn } from './listener.ts'
-import { Slots } from './semaphore.ts'
+import { Semaphore } from './semaphore.ts'
 
-/** Where the server is, and how many sessions may be used. */
+/** The location of the server and the size of the pool. */
 export interface PostgresOptions {
-  /** `postgres://user:password@host:5432/name`, with the parameters of libpq. */
+  /**
+   * The connection URL, such as `postgres://user:password@host:5432/name`. It may include libpq
+   * parameters.
+   */
   readonly url: string
-  /** @defaultValue 10 */
-  readonly sessionsMax?: number
+  /**
+   * The maximum number of open connections.
+   *
+   * @defaultValue 10
+   */
+  readonly poolSize?: number
 }
 
-/** Callers that may wait for a session; beyond, an answer at once is kinder than a place in the queue. */
+/** The maximum number of callers waiting for a connection. Further callers fail immediately. */
 const WAITERS_MAX = 1_000
 
-/** After so long without a word a session asks whether the server is still there, in ms. */
-const SILENCE_MS = 30_000
+/** The idle time after which a connection starts sending TCP keepalive probes, in milliseconds. */
+const KEEP_ALIVE_DELAY_MS = 30_000
 
-/** How long `close` waits for sessions that are still in use. */
+/** How long `close` waits for connections that are still in use, in milliseconds. */
 const CLOSE_MS_MAX = 5_000
 
-/** Connects to PostgreSQL. Nothing is opened before the first `acquire`. */
-export function connectPostgres({ url, sessionsMax = 10 }: PostgresOptions): Connections {
-  return new PostgresConnections(url, sessionsMax)
+/** Creates a PostgreSQL connection pool. No connection is opened until the first `acquire`. */
+export function connectPostgres({ url, poolSize = 10 }: PostgresOptions): ConnectionPool {
+  return new PostgresPool(url, poolSize)
 }
 
 /**
- * The same server with the database `name`, which is created if it is missing.
+ * Creates the database `name` on the server at `url` if it does not exist, and returns its URL.
  *
- * @throws HF_DB_UNREACHABLE (effect none) if the server or its database `postgres` refuses.
+ * @throws HF_DB_UNREACHABLE (effect none) if the server or its `postgres` database rejects the
+ *   connection.
  */
 export async function ensureDatabase(url: string, name: string): Promise<string> {
   const target = withDatabase(url, name)
-  if (await exists(target)) return target
+  if (await databaseExists(target)) return target
   const maintenance = await open(withDatabase(url, 'postgres'), CONNECT_MS_MAX)
   try {
     await maintenance.script(`create database "${name.replaceAll('"', '""')}"`)
   } catch (error) {
-    // Another process was faster: duplicate_database, or its unique index.
+    // These codes mean that another process created it first: duplicate_database and
+    // unique_violation.
     const code: unknown = error instanceof Error ? Reflect.get(error, 'code') : undefined
     if (code !== '42P04' && code !== '23505') throw databaseError(error)
   } finally {
@@ -61,24 +71,24 @@ export async function ensureDatabase(url: string, name: string): Promise<string>
 
 const CONNECT_MS_MAX = 10_000
 
-/** The longest deadline that any caller may have. */
+/** The statement timeout, which equals the longest deadline that a caller can have. */
 const STATEMENT_MS_MAX = 60_000
 
-class PostgresConnections implements Connections {
+class PostgresPool implements ConnectionPool {
   readonly exclusive = false
   readonly #url: string
-  readonly #slots: Slots
-  readonly #idle: PgSession[] = []
-  readonly #inUse = new Set<PgSession>()
-  readonly #ears = new Set<() => void>()
+  readonly #semaphore: Semaphore
+  readonly #idle: PgConnection[] = []
+  readonly #inUse = new Set<PgConnection>()
+  readonly #listeners = new Set<() => void>()
   #isClosed = false
 
-  constructor(url: string, sessionsMax: number) {
+  constructor(url: string, poolSize: number) {
     this.#url = url
-    const name = serverOf(url)
-    this.#slots = new Slots({
+    const name = describeServer(url)
+    this.#semaphore = new Semaphore({
       name,
-      slotsMax: sessionsMax,
+      slotsMax: poolSize,
       waitersMax: WAITERS_MAX,
       timers: nodeTimers,
     })
@@ -86,82 +96,86 @@ class PostgresConnections implements Connections {
 
   async acquire(waitMsMax: number): Promise<Connection> {
     const startedMs = nodeClock.monotonicMs()
-    await this.#slots.take(waitMsMax)
+    await this.#semaphore.acquire(waitMsMax)
     try {
-      const leftMs = waitMsMax - (nodeClock.monotonicMs() - startedMs)
-      const session = this.#takeIdle() ?? (await open(this.#url, leftMs))
-      this.#inUse.add(session)
-      return loan(session, (fate) => this.#takeBack(session, fate.broken))
+      const remainingMs = waitMsMax - (nodeClock.monotonicMs() - startedMs)
+      const connection = this.#takeIdle() ?? (await open(this.#url, remainingMs))
+      this.#inUse.add(connection)
+      return checkout(connection, (options) => this.#release(connection, options.broken))
     } catch (error) {
-      this.#slots.free()
+      this.#semaphore.release()
       throw error
     }
   }
 
-  hear(channel: string, heard: () => void): () => void {
-    const deafen = listenOn(() => open(this.#url, CONNECT_MS_MAX), channel, heard)
-    this.#ears.add(deafen)
+  listen(channel: string, onNotification: () => void): () => void {
+    const unlisten = listenOn(() => open(this.#url, CONNECT_MS_MAX), channel, onNotification)
+    this.#listeners.add(unlisten)
     return () => {
-      deafen()
-      this.#ears.delete(deafen)
+      unlisten()
+      this.#listeners.delete(unlisten)
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const deafen of this.#ears) deafen()
-    this.#slots.close()
-    for (const session of this.#idle.splice(0)) {
-      this.#inUse.add(session)
-      // One that died unnoticed never says that it has ended.
-      void Promise.allSettled([session.end()]).then(() => this.#inUse.delete(session))
+    for (const unlisten of this.#listeners) unlisten()
+    this.#semaphore.close()
+    for (const connection of this.#idle.splice(0)) {
+      this.#inUse.add(connection)
+      // `end` never settles if the connection was lost without notice, so the wait below is
+      // bounded.
+      void Promise.allSettled([connection.end()]).then(() => this.#inUse.delete(connection))
     }
     const startedMs = nodeClock.monotonicMs()
     while (this.#inUse.size > 0 && nodeClock.monotonicMs() - startedMs < CLOSE_MS_MAX) {
       await sleep(nodeTimers, 10)
     }
-    for (const session of this.#inUse) session.destroy()
+    for (const connection of this.#inUse) connection.destroy()
   }
 
-  /** The session that was used last: its server process is warm, and the others may grow old and die. */
-  #takeIdle(): PgSession | undefined {
+  /**
+   * Takes the most recently used connection. Its backend is warm, and unneeded connections can time
+   * out.
+   */
+  #takeIdle(): PgConnection | undefined {
     for (;;) {
-      const session = this.#idle.pop()
-      if (session === undefined || session.isAlive) return session
+      const connection = this.#idle.pop()
+      if (connection === undefined || connection.isAlive) return connection
     }
   }
 
-  #takeBack(session: PgSession, isBroken: boolean): void {
-    this.#inUse.delete(session)
-    if (isBroken || this.#isClosed || !session.isClean) session.destroy()
-    else this.#idle.push(session)
-    this.#slots.free()
+  #release(connection: PgConnection, isBroken: boolean): void {
+    this.#inUse.delete(connection)
+    if (isBroken || this.#isClosed || !connection.isClean) connection.destroy()
+    else this.#idle.push(connection)
+    this.#semaphore.release()
   }
 }
 
-async function open(url: string, limitMs: number): Promise<PgSession> {
+async function open(url: string, timeoutMs: number): Promise<PgConnection> {
   const config = {
     connectionString: url,
     application_name: 'holdfast',
     keepAlive: true,
-    // What stands between forgets a silent connection after minutes, and says so to nobody.
-    keepAliveInitialDelayMillis: SILENCE_MS,
-    // Several statements of one transaction may be under way: the session above decides which.
+    // NAT gateways and firewalls silently drop connections that are idle for a few minutes.
+    keepAliveInitialDelayMillis: KEEP_ALIVE_DELAY_MS,
+    // Several statements of one transaction may be in flight. The layer above decides which ones.
     pipeline: true,
-    // 0 would mean for ever.
-    connectionTimeoutMillis: Math.max(1, Math.ceil(limitMs)),
-    // For statements outside a transaction, which set no bound of their own.
+    // A value of 0 would disable the timeout.
+    connectionTimeoutMillis: Math.max(1, Math.ceil(timeoutMs)),
+    // This applies to statements outside a transaction, which set no timeout of their own.
     statement_timeout: STATEMENT_MS_MAX,
   }
   try {
-    return await PgSession.open(config, () => new Socket())
+    return await PgConnection.open(config, () => new Socket())
   } catch (error) {
-    throw unreachable(url, error)
+    throw unreachableError(url, error)
   }
 }
 
-/** True if the server has the database of this URL. */
-export async function exists(url: string): Promise<boolean> {
+/** Returns true if the database in this URL exists on the server. */
+export async function databaseExists(url: string): Promise<boolean> {
   try {
     await (await open(url, CONNECT_MS_MAX)).end()
     return true
@@ -171,37 +185,38 @@ export async function exists(url: string): Promise<boolean> {
   }
 }
 
-function sqlStateOf({ particulars }: HoldfastError): unknown {
-  return particulars instanceof Object ? Reflect.get(particulars, 'sqlState') : undefined
+function sqlStateOf({ data }: HoldfastError): unknown {
+  return data instanceof Object ? Reflect.get(data, 'sqlState') : undefined
 }
 
-function unreachable(url: string, error: unknown): HoldfastError {
-  const { code, detail, particulars } = databaseError(error)
-  // What fails before the server speaks has no code, only words of `pg`, such as 'timeout expired'.
-  const words = error instanceof Error ? error.message : String(error)
-  const reason = code === 'HF_DB_UNREACHABLE' ? detail : `no session was opened: ${words}`
+function unreachableError(url: string, error: unknown): HoldfastError {
+  const { code, detail, data } = databaseError(error)
+  // A failure before the server responds has no code, only a message from `pg` such as 'timeout
+  // expired'.
+  const message = error instanceof Error ? error.message : String(error)
+  const reason = code === 'HF_DB_UNREACHABLE' ? detail : `could not open a connection: ${message}`
   return new HoldfastError('HF_DB_UNREACHABLE', {
-    detail: `${serverOf(url)}: ${reason}`,
-    particulars,
+    detail: `${describeServer(url)}: ${reason}`,
+    data,
     cause: error,
   })
 }
 
-/** `host:port/name`, never the user and never the password. */
-function serverOf(url: string): string {
+/** Describes the server as `host:port/name`, without the user name or password. */
+function describeServer(url: string): string {
   try {
     const { host, port, database } = new Client({ connectionString: url })
     return `PostgreSQL at ${host}:${port}/${database ?? ''}`
   } catch {
-    // Without a cause: the words of a URL that cannot be read would repeat it, password and all.
+    // The cause is omitted because its message would repeat the URL, including the password.
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: 'the database URL cannot be read (its value is not shown)',
-      fix: 'Write it as postgres://user:password@host:5432/name, with special characters escaped.',
+      detail: 'the database URL is invalid (its value is not shown)',
+      fix: 'Use the form postgres://user:password@host:5432/name, and percent-encode special characters.',
     })
   }
 }
 
-/** The same server with another database. */
+/** Returns the URL of another database on the same server. */
 export function withDatabase(url: string, name: string): string {
   const target = new URL(url)
   target.pathname = `/${encodeURIComponent(name)}`

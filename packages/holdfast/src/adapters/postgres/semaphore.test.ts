@@ -1,77 +1,77 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isHoldfastError } from '../../errors/index.ts'
-import { Slots } from './semaphore.ts'
+import { Semaphore } from './semaphore.ts'
 
-const unreachable = (words: RegExp) => (error: unknown) =>
-  isHoldfastError(error, 'HF_DB_UNREACHABLE') && words.test(error.message)
+const unreachable = (pattern: RegExp) => (error: unknown) =>
+  isHoldfastError(error, 'HF_DB_UNREACHABLE') && pattern.test(error.message)
 
-/** Slots whose clock never moves but by `expire`. */
-function slots(slotsMax: number, waitersMax: number) {
-  const running = new Set<() => void>()
+/** Creates a semaphore whose timers fire only when `expire` is called. */
+function createSemaphore(slotsMax: number, waitersMax: number) {
+  const activeTimers = new Set<() => void>()
   const timers = {
     after: (_delayMs: number, run: () => void) => {
-      running.add(run)
-      return () => running.delete(run)
+      activeTimers.add(run)
+      return () => activeTimers.delete(run)
     },
   }
   const expire = (): void => {
-    for (const run of running) run()
+    for (const run of activeTimers) run()
   }
-  return { places: new Slots({ name: 'db', slotsMax, waitersMax, timers }), running, expire }
+  return { places: new Semaphore({ name: 'db', slotsMax, waitersMax, timers }), running: activeTimers, expire }
 }
 
-test('P2: places are given out in the order of asking', async () => {
-  const { places } = slots(1, 10)
+test('P2: slots are granted in the order of the requests', async () => {
+  const { places: semaphore } = createSemaphore(1, 10)
   const order: number[] = []
-  await places.take(100)
+  await semaphore.acquire(100)
   const waiting = [1, 2, 3].map(async (each) => {
-    await places.take(100)
+    await semaphore.acquire(100)
     order.push(each)
-    places.free()
+    semaphore.release()
   })
 
-  places.free()
+  semaphore.release()
   await Promise.all(waiting)
 
   assert.deepEqual(order, [1, 2, 3])
-  assert.ok(places.isIdle)
+  assert.ok(semaphore.isIdle)
 })
 
-test('P2: whoever gave up waiting never gets a place', async () => {
-  const { places, running, expire } = slots(1, 10)
-  await places.take(100)
+test('P2: a caller that timed out never gets a slot', async () => {
+  const { places: semaphore, running: activeTimers, expire } = createSemaphore(1, 10)
+  await semaphore.acquire(100)
   const late = assert.rejects(
-    places.take(100),
-    unreachable(/none of its 1 sessions.*within 100 ms/),
+    semaphore.acquire(100),
+    unreachable(/none of its 1 connections.*within 100 ms/),
   )
 
   expire()
   await late
-  places.free()
+  semaphore.release()
 
-  assert.ok(places.isIdle)
-  assert.equal(running.size, 0)
+  assert.ok(semaphore.isIdle)
+  assert.equal(activeTimers.size, 0)
 })
 
-test('P1: beyond the bound nobody may even wait', async () => {
-  const { places } = slots(1, 1)
-  await places.take(100)
-  const patient = places.take(100)
+test('P1: a caller is rejected immediately when the wait queue is full', async () => {
+  const { places: semaphore } = createSemaphore(1, 1)
+  await semaphore.acquire(100)
+  const waiting = semaphore.acquire(100)
 
-  await assert.rejects(places.take(100), unreachable(/1 callers wait already/))
+  await assert.rejects(semaphore.acquire(100), unreachable(/1 callers are already waiting/))
 
-  places.free()
-  await patient
+  semaphore.release()
+  await waiting
 })
 
-test('closing refuses those who wait and those who come', async () => {
-  const { places } = slots(1, 10)
-  await places.take(100)
-  const waiting = assert.rejects(places.take(100), unreachable(/closed/))
+test('closing rejects both waiting callers and new callers', async () => {
+  const { places: semaphore } = createSemaphore(1, 10)
+  await semaphore.acquire(100)
+  const waiting = assert.rejects(semaphore.acquire(100), unreachable(/closed/))
 
-  places.close()
+  semaphore.close()
 
   await waiting
-  await assert.rejects(places.take(100), unreachable(/closed/))
+  await assert.rejects(semaphore.acquire(100), unreachable(/closed/))
 })

@@ -1,94 +1,99 @@
 /**
- * A fixed number of places, given out in the order of asking, with a bounded wait.
+ * A first-in, first-out semaphore with a bounded wait queue and a timeout.
  *
  * Invariants:
- *   P1. At most `slotsMax` places are taken at any time, and at most `waitersMax` callers wait.
- *   P2. First come, first served; whoever gave up waiting never gets a place.
+ *   P1. At most `slotsMax` slots are held at any time, and at most `waitersMax` callers wait.
+ *   P2. Slots are granted in the order of the requests. A caller that timed out never gets a slot.
  */
 import { HoldfastError } from '../../errors/index.ts'
 import type { Timers } from '../../world/index.ts'
 
 interface Waiter {
   readonly admit: () => void
-  readonly refuse: (error: Error) => void
+  readonly reject: (error: Error) => void
 }
 
-/** The bounds, and the name of what is waited for, for messages. */
-export interface SlotsOptions {
+/** The limits of a semaphore. `name` identifies the guarded resource in error messages. */
+export interface SemaphoreOptions {
   readonly name: string
   readonly slotsMax: number
   readonly waitersMax: number
   readonly timers: Timers
 }
 
-/** Places to wait for. */
-export class Slots {
-  readonly #options: SlotsOptions
+/** Limits how many database connections are in use at once. */
+export class Semaphore {
+  readonly #options: SemaphoreOptions
   readonly #waiters = new Set<Waiter>()
   #free: number
   #isClosed = false
 
-  constructor(options: SlotsOptions) {
+  constructor(options: SemaphoreOptions) {
     this.#options = options
     this.#free = options.slotsMax
   }
 
-  /** True if nobody waits and a place is free. */
+  /** True if a slot is free and no caller is waiting. */
   get isIdle(): boolean {
     return this.#free > 0 && this.#waiters.size === 0
   }
 
-  /** Takes a place. @throws HF_DB_UNREACHABLE after `waitMsMax`, when too many wait, or when closed */
-  async take(waitMsMax: number): Promise<void> {
+  /**
+   * Acquires a slot.
+   *
+   * @throws HF_DB_UNREACHABLE after `waitMsMax`, if the wait queue is full, or if the semaphore is
+   *   closed.
+   */
+  async acquire(waitMsMax: number): Promise<void> {
     const { waitersMax } = this.#options
-    if (this.#isClosed) throw this.#refusal('it was closed')
+    if (this.#isClosed) throw this.#unreachableError('the pool is closed')
     if (this.#free > 0) {
       this.#free -= 1
       return
     }
     if (this.#waiters.size >= waitersMax) {
-      throw this.#refusal(`${waitersMax} callers wait already, the most allowed`)
+      throw this.#unreachableError(`${waitersMax} callers are already waiting for a connection, which is the limit`)
     }
-    await this.#turn(waitMsMax)
+    await this.#wait(waitMsMax)
   }
 
-  /** Gives the place to whoever waits longest. */
-  free(): void {
+  /** Releases a slot, and grants it to the caller that has waited longest. */
+  release(): void {
     const [first] = this.#waiters
     if (first === undefined) this.#free += 1
     else first.admit()
   }
 
-  /** Refuses everybody who waits, and everybody who comes. */
+  /** Rejects all waiting callers and all future callers. */
   close(): void {
     this.#isClosed = true
-    for (const waiter of this.#waiters) waiter.refuse(this.#refusal('it was closed'))
+    for (const waiter of this.#waiters) waiter.reject(this.#unreachableError('the pool is closed'))
   }
 
-  #turn(waitMsMax: number): Promise<void> {
+  #wait(waitMsMax: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const leave = (): void => {
+      const dequeue = (): void => {
         cancel()
         this.#waiters.delete(waiter)
       }
       const waiter: Waiter = {
         admit: () => {
-          leave()
+          dequeue()
           resolve()
         },
-        refuse: (error) => {
-          leave()
+        reject: (error) => {
+          dequeue()
           reject(error)
         },
       }
       const { slotsMax, timers } = this.#options
-      const reason = `none of its ${slotsMax} sessions was free within ${Math.ceil(waitMsMax)} ms`
-      const cancel = timers.after(waitMsMax, () => waiter.refuse(this.#refusal(reason)))
+      const reason = `none of its ${slotsMax} connections became free within ${Math.ceil(waitMsMax)} ms`
+      const cancel = timers.after(waitMsMax, () => waiter.reject(this.#unreachableError(reason)))
       this.#waiters.add(waiter)
     })
   }
 
-  #refusal(reason: string): HoldfastError {
+  #unreachableError(reason: string): HoldfastError {
     return new HoldfastError('HF_DB_UNREACHABLE', { detail: `${this.#options.name}: ${reason}` })
   }
 }

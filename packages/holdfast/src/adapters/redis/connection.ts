@@ -1,95 +1,97 @@
 /**
- * One connection to Redis by its own client, made when it is needed and again after it broke.
+ * A Redis connection that opens on first use and reconnects after a failure.
  *
  * Invariants:
- *   R1. A command ends within REQUEST_MS_MAX, and is sent once: what was under way when the connection
- *       broke is rejected, and whoever sent it decides.
- *   R2. A server that became a replica is left, and so is one that does not answer a command in time: its name may
- *       lead to the new primary by now.
- *   R3. What is listened to is listened to again over the next connection.
+ *   R1. A command completes within REQUEST_MS_MAX and is sent only once. Commands in flight when
+ *       the connection drops are rejected, and the caller decides whether to retry.
+ *   R2. The connection is closed if the server has become a replica or a command times out, because
+ *       the host name may now resolve to a new primary.
+ *   R3. Subscriptions are restored after reconnecting.
  */
 import { once } from 'node:events'
 import { createClient, RESP_TYPES, TimeoutReadError } from '@redis/client'
 import { HoldfastError } from '../../errors/index.ts'
 
-/** The longest wait for a connection, or for one answer, in ms. */
+/** The timeout for connecting and for each command. */
 const REQUEST_MS_MAX = 5_000
 
-/** Between two signs of life, in ms; after three without one the connection is dead. */
-const PING_MS = 2_000
+/** The ping interval. The connection is considered dead after three intervals without activity. */
+const PING_INTERVAL_MS = 2_000
 
-/** Between two tries to connect, in ms. */
-const RETRY_MS = 250
+/** The delay between connection attempts. */
+const RECONNECT_DELAY_MS = 250
 
-/** What a command is made of. */
-export type Word = string | number | Uint8Array
+/** A command name or argument. */
+export type RedisArgument = string | number | Uint8Array
 
-/** What Redis answers. */
-export type Answer = Buffer | string | number | null | readonly Answer[]
+/** A reply from Redis. */
+export type RedisReply = Buffer | string | number | null | readonly RedisReply[]
 
-/** The answer as text; '' if it is none. */
-export function textOf(answer: Answer | undefined): string {
-  return answer === null || answer === undefined || Array.isArray(answer) ? '' : String(answer)
+/** Converts a reply to a string. Returns '' for a missing reply or an array. */
+export function replyToString(reply: RedisReply | undefined): string {
+  return reply === null || reply === undefined || Array.isArray(reply) ? '' : String(reply)
 }
 
-/** A connection by its address. */
+/** A connection to the Redis server at one URL. */
 export class RedisConnection {
   readonly #url: URL
-  readonly #client: ReturnType<typeof clientOf>
-  readonly #end = new AbortController()
+  readonly #client: ReturnType<typeof createRedisClient>
+  readonly #closed = new AbortController()
   #opening: Promise<unknown> | undefined
 
   constructor(url: URL) {
     this.#url = url
-    this.#client = clientOf(url)
-    // Whoever waits is told; without a listener an error would end the process.
+    this.#client = createRedisClient(url)
+    // Callers receive errors as rejected commands. Without a listener, an error event would crash
+    // the process.
     this.#client.on('error', () => {})
   }
 
-  /** @throws HF_BROKER_UNAVAILABLE if there was no answer, or one that says no. */
-  async command(...words: readonly Word[]): Promise<Answer> {
-    return this.#asking(() =>
-      this.#client.sendCommand<Answer>(
-        words.map((word) => (typeof word === 'object' ? Buffer.from(word) : String(word))),
+  /** Sends a command. @throws HF_BROKER_UNAVAILABLE if Redis returns an error or does not reply. */
+  async command(...args: readonly RedisArgument[]): Promise<RedisReply> {
+    return this.#execute(() =>
+      this.#client.sendCommand<RedisReply>(
+        args.map((arg) => (typeof arg === 'object' ? Buffer.from(arg) : String(arg))),
       ),
     )
   }
 
-  /** Hears what is published to a channel, or to all that a pattern with `*` names, from now on. */
-  async hear(channel: string, told: (channel: string, body: Uint8Array) => void): Promise<void> {
-    const heard = (body: Buffer, from: Buffer): void => told(String(from), body)
-    await this.#asking(() =>
+  /** Subscribes to a channel, or to a pattern if the name ends in `*`. */
+  async subscribe(channel: string, onMessage: (channel: string, body: Uint8Array) => void): Promise<void> {
+    const listener = (body: Buffer, from: Buffer): void => onMessage(String(from), body)
+    await this.#execute(() =>
       channel.endsWith('*')
-        ? this.#client.pSubscribe(channel, heard, true)
-        : this.#client.subscribe(channel, heard, true),
+        ? this.#client.pSubscribe(channel, listener, true)
+        : this.#client.subscribe(channel, listener, true),
     )
   }
 
-  /** Ends it for good; whatever waits is rejected. */
+  /** Closes the connection permanently and rejects all pending commands. */
   close(): void {
-    this.#end.abort(new Error('it was closed'))
+    this.#closed.abort(new Error('the connection was closed'))
     if (this.#client.isOpen) this.#client.destroy()
   }
 
-  async #asking<T>(ask: () => Promise<T>): Promise<T> {
+  async #execute<T>(send: () => Promise<T>): Promise<T> {
     try {
-      this.#end.signal.throwIfAborted()
-      if (!this.#client.isReady) await this.#opened()
-      return await ask()
+      this.#closed.signal.throwIfAborted()
+      if (!this.#client.isReady) await this.#waitUntilReady()
+      return await send()
     } catch (error) {
-      const why = error instanceof Error ? error.message || error.name : String(error)
-      // Whatever else is under way there is told the same. Silence alone would not end it: each write is a sign of life.
-      const isLeft = error instanceof TimeoutReadError || why.startsWith('READONLY')
-      if (isLeft && this.#client.isOpen) this.#client.destroy()
+      const reason = error instanceof Error ? error.message || error.name : String(error)
+      // Closing also rejects the other commands in flight. The socket timeout would not close it,
+      // because every write counts as activity.
+      const shouldDisconnect = error instanceof TimeoutReadError || reason.startsWith('READONLY')
+      if (shouldDisconnect && this.#client.isOpen) this.#client.destroy()
       throw new HoldfastError('HF_BROKER_UNAVAILABLE', {
-        detail: `Redis at ${this.#url.host}: ${why}`,
+        detail: `Redis at ${this.#url.host}: ${reason}`,
       })
     }
   }
 
-  /** Resolves with the next connection, and rejects if the next try fails. */
-  async #opened(): Promise<void> {
-    this.#opening ??= once(this.#client, 'ready', { signal: this.#end.signal }).finally(() => {
+  /** Resolves when the connection is ready, and rejects if the next connection attempt fails. */
+  async #waitUntilReady(): Promise<void> {
+    this.#opening ??= once(this.#client, 'ready', { signal: this.#closed.signal }).finally(() => {
       this.#opening = undefined
     })
     if (!this.#client.isOpen) this.#client.connect().catch(() => {})
@@ -97,17 +99,18 @@ export class RedisConnection {
   }
 }
 
-// Its type follows from its options, and says which answers are bytes.
-function clientOf(url: URL) {
+// The return type is inferred because it depends on the options, which determine the replies that
+// are buffers.
+function createRedisClient(url: URL) {
   return createClient({
     url: url.href,
     RESP: 2,
     disableOfflineQueue: true,
-    pingInterval: PING_MS,
+    pingInterval: PING_INTERVAL_MS,
     socket: {
       connectTimeout: REQUEST_MS_MAX,
-      socketTimeout: 3 * PING_MS,
-      reconnectStrategy: RETRY_MS,
+      socketTimeout: 3 * PING_INTERVAL_MS,
+      reconnectStrategy: RECONNECT_DELAY_MS,
     },
     commandOptions: {
       timeout: REQUEST_MS_MAX,

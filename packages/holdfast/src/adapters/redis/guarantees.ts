@@ -1,29 +1,33 @@
 /**
- * What Redis Streams promise as Holdfast uses them. A file of its own: the map draws it without a server.
+ * The delivery guarantees of Redis Streams as Holdfast uses them. They are in a separate module so
+ * that the map can show them without a Redis server.
  *
- * Source: Redis, "Persistence" and "Replication": the log is flushed once a second, and replicas are told
- * after the client.
+ * Source: the Redis documentation on persistence and replication. The append-only file is flushed
+ * once per second, and replication is asynchronous.
  */
-import type { BrokerPromises } from '../../model/index.ts'
+import type { BrokerGuarantees } from '../../model/index.ts'
 
-/** How long a parcel id is remembered, in ms: longer than any try of the relay takes. */
+/**
+ * How long a message ID is retained for deduplication. This is longer than any delivery attempt of
+ * the relay.
+ */
 export const DEDUPE_MS = 120_000
 
-/** The longest parcel, in bytes: what a consumer reads. Redis itself would take 512 MiB. */
-export const PARCEL_BYTES_MAX = 1_048_576
+/** The largest message that a consumer reads, in bytes. Redis itself accepts 512 MiB. */
+export const MESSAGE_BYTES_MAX = 1_048_576
 
-/** The promise table. */
-export const REDIS_STREAMS: BrokerPromises = {
+/** The guarantees of the Redis Streams broker. */
+export const REDIS_STREAMS: BrokerGuarantees = {
   name: 'Redis Streams',
-  acknowledged: 'broker',
-  durability: 'its one server dies within two seconds, loses its disk, or fails over to a replica',
+  ack: 'broker',
+  durability: 'its single server crashes within two seconds, loses its disk, or fails over to a replica',
   order: 'per key',
   dedupeMs: DEDUPE_MS,
-  messageBytesMax: PARCEL_BYTES_MAX,
-  notPromised: [
-    'That what it acknowledged is on disk: its log is flushed every second, unless `appendfsync always` is set.',
-    'That a replica has what was acknowledged: it is told afterwards.',
-    `That it recognizes what was sent twice after ${DEDUPE_MS / 1_000} s: the inbox does.`,
-    'That an event it lost comes again, unless its edge is acknowledged end to end.',
+  messageBytesMax: MESSAGE_BYTES_MAX,
+  notGuaranteed: [
+    'An acknowledged message may not be on disk yet. The append-only file is flushed once per second unless `appendfsync always` is set.',
+    'An acknowledged message may not be on a replica yet, because replication is asynchronous.',
+    `The broker does not detect duplicates after ${DEDUPE_MS / 1_000} s. The inbox does.`,
+    'An event that the broker loses is not sent again unless its edge uses end-to-end acknowledgement.',
   ],
 }

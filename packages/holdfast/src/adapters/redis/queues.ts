@@ -1,206 +1,213 @@
 /**
- * Queues in Redis Streams.
+ * Implements the broker queue interface on Redis Streams.
  *
- * Looking is the truth and a notice is a favour, as at the relay: who waits for a parcel is woken by what
- * is published, and looks twice a second nevertheless.
+ * As in the relay, polling guarantees delivery and notifications only reduce latency. A waiting
+ * consumer is woken by Pub/Sub, but also polls twice per second.
  *
- * Invariants: M1 to M3 of the port, and
- *   S1. One parcel of a queue is in one pair of hands, for HOLD_MS unless its holder gives a sign of life.
- *   S2. A server that would forget what it acknowledged, to make room or at a restart, is refused at the
- *       start where its word counts.
+ * Invariants, in addition to M1 to M3 of the queue interface:
+ *   S1. At most one message of a queue is claimed at a time, by one consumer. The claim expires
+ *       after CLAIM_TIMEOUT_MS without a heartbeat.
+ *   S2. Startup fails if the server could evict acknowledged messages, or if it would lose them on
+ *       restart while an edge relies on broker acknowledgement.
  */
 import { Deadline } from '../../time/index.ts'
-import type { Parcel, Queues, Taken } from '../../messaging/index.ts'
+import type { BrokerMessage, Queues, ReceivedMessage } from '../../messaging/index.ts'
 import { type Partition, PARTITIONS } from '../../outbox/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import type { BrokerPromises, EventEdge } from '../../model/index.ts'
+import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import { sleep, uuid, type World } from '../../world/index.ts'
-import { type Answer, RedisConnection, textOf } from './connection.ts'
-import { DEDUPE_MS, PARCEL_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
-import { DONE, HOLD, PUT, TAKE } from './scripts.ts'
+import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
+import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
+import { ACK_SCRIPT, SET_IDLE_SCRIPT, PUBLISH_SCRIPT, CLAIM_SCRIPT } from './scripts.ts'
 
-/** What is kept, and under which names. */
-export interface Bounds {
+/** The key prefix and the storage limits per edge. */
+export interface RedisQueueSettings {
   readonly prefix: string
   readonly messagesMax: number
   readonly bytesMax: number
 }
 
-/** For so long a parcel is its holder's without a sign of life, in ms: one comes every 5 s. */
-const HOLD_MS = 30_000
+/** How long a claim on a message lasts without a heartbeat. Heartbeats are sent every 5 seconds. */
+const CLAIM_TIMEOUT_MS = 30_000
 
-/** Between two looks at a queue of which nothing was heard, in ms. */
-const LOOK_MS = 500
+/** The polling interval for a queue without notifications. */
+const POLL_INTERVAL_MS = 500
 
-/** Between two tries to listen where nobody answers, in ms. */
-const LISTEN_MS = 2_000
+/** The delay before a failed subscription is retried. */
+const SUBSCRIBE_RETRY_MS = 2_000
 
-/** The queues of one service's edges. */
+/** The Redis queues for the event edges of one service. */
 export class RedisQueues implements Queues {
-  readonly promises: BrokerPromises = REDIS_STREAMS
+  readonly guarantees: BrokerGuarantees = REDIS_STREAMS
   readonly #world: World
-  readonly #bounds: Bounds
-  readonly #holder: string
+  readonly #settings: RedisQueueSettings
+  readonly #consumerId: string
   readonly #commands: RedisConnection
-  readonly #messages: RedisConnection
-  readonly #end = new AbortController()
-  /** How often something was heard of a queue, and who waits for it. */
-  readonly #notices = new Map<string, { heard: number; wake: () => void }>()
+  readonly #subscriber: RedisConnection
+  readonly #closed = new AbortController()
+  /**
+   * For each queue, the number of notifications received and a function that wakes the waiting
+   * consumer.
+   */
+  readonly #notifications = new Map<string, { count: number; wake: () => void }>()
 
-  constructor(world: World, url: URL, bounds: Bounds) {
+  constructor(world: World, url: URL, settings: RedisQueueSettings) {
     this.#world = world
-    this.#bounds = bounds
-    this.#holder = uuid(world.random, world.clock.wallMs())
+    this.#settings = settings
+    this.#consumerId = uuid(world.random, world.clock.wallMs())
     this.#commands = new RedisConnection(url)
-    this.#messages = new RedisConnection(url)
+    this.#subscriber = new RedisConnection(url)
   }
 
   async open(edges: readonly EventEdge[]): Promise<void> {
-    const told = await this.#told()
-    const isTrusted = edges.some(({ acknowledged }) => acknowledged === 'broker')
-    const fault = faultOf(told, isTrusted)
-    if (fault !== undefined) {
+    const info = await this.#fetchInfo()
+    const needsPersistence = edges.some(({ ack }) => ack === 'broker')
+    const problem = findConfigProblem(info, needsPersistence)
+    if (problem !== undefined) {
       await this.close()
-      throw new HoldfastError('HF_BROKER_UNFIT', { detail: `this Redis ${fault}`, effect: 'none' })
+      throw new HoldfastError('HF_BROKER_MISCONFIGURED', { detail: `the Redis server ${problem}`, effect: 'none' })
     }
   }
 
-  /** What the server says of itself. */
-  async #told(): Promise<string> {
+  /** Returns the output of the INFO command. */
+  async #fetchInfo(): Promise<string> {
     try {
-      return textOf(await this.#commands.command('INFO', 'everything'))
+      return replyToString(await this.#commands.command('INFO', 'everything'))
     } catch (error) {
       if (!isHoldfastError(error)) throw error
       throw new HoldfastError(error.code, { detail: error.detail, effect: 'none', cause: error })
     }
   }
 
-  async put(queue: Partition, parcel: Parcel): Promise<void> {
+  async put(queue: Partition, message: BrokerMessage): Promise<void> {
     const { edge } = queue
-    if (parcel.body.length > PARCEL_BYTES_MAX) {
+    if (message.body.length > MESSAGE_BYTES_MAX) {
       throw new HoldfastError('HF_BODY_TOO_LARGE', {
         edge,
-        detail: `${parcel.body.length} bytes, the limit is ${PARCEL_BYTES_MAX}`,
-        fix: 'Put the data into a store, and a reference to it into the event.',
+        detail: `the message has ${message.body.length} bytes, but the limit is ${MESSAGE_BYTES_MAX}`,
+        fix: 'Store the data elsewhere and put a reference to it in the event.',
         effect: 'none',
       })
     }
-    const { messagesMax, bytesMax } = this.#bounds
-    const name = this.#nameOf(queue)
-    const all = Array.from({ length: PARTITIONS }, (_, part) => this.#nameOf({ edge, part }))
-    const keys = [name, `${name}:id:${parcel.id}`, this.#bytesOf(queue), ...all]
-    const { type, answerTo = '', body } = parcel
-    const kept = await this.#run(PUT, keys, [
+    const { messagesMax, bytesMax } = this.#settings
+    const name = this.#streamKey(queue)
+    const partitionKeys = Array.from({ length: PARTITIONS }, (_, partition) => this.#streamKey({ edge, partition }))
+    const keys = [name, `${name}:id:${message.id}`, this.#byteCountKey(queue), ...partitionKeys]
+    const { type, replyTo = '', body } = message
+    const stored = await this.#runScript(PUBLISH_SCRIPT, keys, [
       DEDUPE_MS,
       messagesMax,
       bytesMax,
       type,
-      answerTo,
+      replyTo,
       body,
     ])
-    if (kept === 1) return
+    if (stored === 1) return
     throw new HoldfastError('HF_BROKER_FULL', {
       edge,
-      detail: `Redis keeps ${messagesMax} parcels or ${bytesMax} bytes of an edge, and has them`,
+      detail: `the edge has reached its limit of ${messagesMax} messages or ${bytesMax} bytes in Redis`,
     })
   }
 
-  async take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<Taken | undefined> {
-    const name = this.#nameOf(queue)
-    const notices = this.#noticesOf(name)
+  async take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+    const name = this.#streamKey(queue)
+    const notifications = this.#getNotifications(name)
     const limit = Deadline.in(this.#world.clock, waitMs)
     while (!signal.aborted && !limit.hasPassed()) {
-      const { heard } = notices
-      // oxlint-disable-next-line no-await-in-loop -- one look after another.
-      const found = await this.#run(TAKE, [name], [this.#holder, HOLD_MS])
-      const [state, id, fields, returns] = listOf(found)
-      if (state === 0) return this.#taken(queue, textOf(id), listOf(fields), Number(returns))
-      const restMs = Math.min(LOOK_MS, limit.remainingMs(), state === -1 ? LOOK_MS : Number(state))
+      const countBefore = notifications.count
+      // oxlint-disable-next-line no-await-in-loop -- polls are sequential.
+      const reply = await this.#runScript(CLAIM_SCRIPT, [name], [this.#consumerId, CLAIM_TIMEOUT_MS])
+      const [state, id, fields, returns] = replyToArray(reply)
+      if (state === 0) return this.#toReceivedMessage(queue, replyToString(id), replyToArray(fields), Number(returns))
+      const timeoutMs = Math.min(POLL_INTERVAL_MS, limit.remainingMs(), state === -1 ? POLL_INTERVAL_MS : Number(state))
       // oxlint-disable-next-line no-await-in-loop -- as above.
-      if (notices.heard === heard) await this.#notice(notices, restMs, signal)
+      if (notifications.count === countBefore) await this.#waitForNotification(notifications, timeoutMs, signal)
     }
     return undefined
   }
 
-  listen(hear: (ticket: string, body: Uint8Array) => void): string {
-    const address = `${this.#bounds.prefix}:answers:${this.#holder}`
-    void this.#hear(`${address}.*`, (channel, body) =>
-      hear(channel.slice(address.length + 1), body),
+  listen(onResponse: (ticket: string, body: Uint8Array) => void): string {
+    const address = `${this.#settings.prefix}:answers:${this.#consumerId}`
+    void this.#subscribe(`${address}.*`, (channel, body) =>
+      onResponse(channel.slice(address.length + 1), body),
     )
     return address
   }
 
-  answer(answerTo: string, body: Uint8Array): void {
-    // Lost, it is asked for again.
-    this.#commands.command('PUBLISH', answerTo, body).catch(() => undefined)
+  reply(replyTo: string, body: Uint8Array): void {
+    // If the response is lost, the sender delivers the message again.
+    this.#commands.command('PUBLISH', replyTo, body).catch(() => undefined)
   }
 
   async close(): Promise<void> {
-    this.#end.abort()
+    this.#closed.abort()
     this.#commands.close()
-    this.#messages.close()
+    this.#subscriber.close()
   }
 
-  #taken(queue: Partition, id: string, fields: readonly Answer[], returns: number): Taken {
-    const name = this.#nameOf(queue)
-    const [, type, , answerTo, , body] = fields
+  #toReceivedMessage(queue: Partition, id: string, fields: readonly RedisReply[], redeliveries: number): ReceivedMessage {
+    const name = this.#streamKey(queue)
+    const [, type, , replyTo, , body] = fields
     const bytes = body instanceof Uint8Array ? body : EMPTY
-    const hold = (heldMs: number): void => {
-      // A sign that is lost costs a duplicate, which the inbox swallows.
-      this.#run(HOLD, [name], [this.#holder, id, heldMs]).catch(() => undefined)
+    const setIdleTime = (idleMs: number): void => {
+      // A lost heartbeat can only cause a duplicate, which the inbox discards.
+      this.#runScript(SET_IDLE_SCRIPT, [name], [this.#consumerId, id, idleMs]).catch(() => undefined)
     }
     return {
-      type: textOf(type),
+      type: replyToString(type),
       body: bytes,
-      ...(textOf(answerTo) === '' ? {} : { answerTo: textOf(answerTo) }),
-      returns,
-      keep: () => hold(0),
-      done: async () => {
-        await this.#run(DONE, [name, this.#bytesOf(queue)], [id, bytes.length])
+      ...(replyToString(replyTo) === '' ? {} : { replyTo: replyToString(replyTo) }),
+      redeliveries,
+      keepAlive: () => setIdleTime(0),
+      ack: async () => {
+        await this.#runScript(ACK_SCRIPT, [name, this.#byteCountKey(queue)], [id, bytes.length])
       },
-      again: (delayMs) => hold(Math.max(0, Math.floor(HOLD_MS - delayMs))),
+      nack: (delayMs) => setIdleTime(Math.max(0, Math.floor(CLAIM_TIMEOUT_MS - delayMs))),
     }
   }
 
-  /** Waits for word of a queue, but not for long. */
-  async #notice(notices: { wake: () => void }, restMs: number, signal: AbortSignal): Promise<void> {
+  /** Waits for a notification, for at most `timeoutMs`. */
+  async #waitForNotification(notifications: { wake: () => void }, timeoutMs: number, signal: AbortSignal): Promise<void> {
     const woken = new AbortController()
     const wake = (): void => woken.abort()
-    notices.wake = wake
-    await sleep(this.#world.timers, restMs, AbortSignal.any([woken.signal, signal])).catch(() => {})
+    notifications.wake = wake
+    await sleep(this.#world.timers, timeoutMs, AbortSignal.any([woken.signal, signal])).catch(() => {})
   }
 
-  #noticesOf(name: string): { heard: number; wake: () => void } {
-    const known = this.#notices.get(name)
-    if (known !== undefined) return known
-    const notices = { heard: 0, wake: () => {} }
-    this.#notices.set(name, notices)
-    void this.#hear(name, () => {
-      notices.heard += 1
-      notices.wake()
+  #getNotifications(name: string): { count: number; wake: () => void } {
+    const existing = this.#notifications.get(name)
+    if (existing !== undefined) return existing
+    const notifications = { count: 0, wake: () => {} }
+    this.#notifications.set(name, notifications)
+    void this.#subscribe(name, () => {
+      notifications.count += 1
+      notifications.wake()
     })
-    return notices
+    return notifications
   }
 
-  /** What is missed until it is subscribed to, is found by looking, or sent again. */
-  async #hear(channel: string, told: (channel: string, body: Uint8Array) => void): Promise<void> {
-    const { signal } = this.#end
+  /**
+   * Subscribes, and retries until it succeeds. Polling and redelivery make up for anything missed
+   * in the meantime.
+   */
+  async #subscribe(channel: string, onMessage: (channel: string, body: Uint8Array) => void): Promise<void> {
+    const { signal } = this.#closed
     while (!signal.aborted) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- until it is heard.
-        return await this.#messages.hear(channel, told)
+        // oxlint-disable-next-line no-await-in-loop -- retries until the subscription succeeds.
+        return await this.#subscriber.subscribe(channel, onMessage)
       } catch {
         // oxlint-disable-next-line no-await-in-loop -- as above.
-        await sleep(this.#world.timers, LISTEN_MS, signal).catch(() => {})
+        await sleep(this.#world.timers, SUBSCRIBE_RETRY_MS, signal).catch(() => {})
       }
     }
   }
 
-  async #run(
+  async #runScript(
     script: string,
     keys: readonly string[],
     args: readonly (string | number | Uint8Array)[],
-  ): Promise<Answer> {
+  ): Promise<RedisReply> {
     try {
       return await this.#commands.command('EVAL', script, keys.length, ...keys, ...args)
     } catch (error) {
@@ -209,32 +216,35 @@ export class RedisQueues implements Queues {
     }
   }
 
-  #nameOf({ edge, part }: Partition): string {
-    return `${this.#bounds.prefix}:${edge}:${part}`
+  #streamKey({ edge, partition }: Partition): string {
+    return `${this.#settings.prefix}:${edge}:${partition}`
   }
 
-  #bytesOf({ edge }: Partition): string {
-    return `${this.#bounds.prefix}:${edge}:bytes`
+  #byteCountKey({ edge }: Partition): string {
+    return `${this.#settings.prefix}:${edge}:bytes`
   }
 }
 
 const EMPTY = new Uint8Array()
 
-function listOf(answer: Answer | undefined): readonly Answer[] {
-  return Array.isArray(answer) ? answer : []
+function replyToArray(reply: RedisReply | undefined): readonly RedisReply[] {
+  return Array.isArray(reply) ? reply : []
 }
 
-/** Why a server cannot keep what it would promise; `undefined` if it can. */
-export function faultOf(told: string, isTrusted: boolean): string | undefined {
+/**
+ * Describes why the server's configuration cannot provide the guarantees, or returns `undefined` if
+ * it can.
+ */
+export function findConfigProblem(info: string, needsPersistence: boolean): string | undefined {
   const valueOf = (name: string): string =>
-    new RegExp(`^${name}:(.*?)\r?$`, 'm').exec(told)?.[1] ?? ''
+    new RegExp(`^${name}:(.*?)\r?$`, 'm').exec(info)?.[1] ?? ''
   const major = Number.parseInt(valueOf('redis_version'), 10)
-  if (!(major >= 7)) return `is version ${valueOf('redis_version') || 'unknown'}; 7 is needed`
+  if (!(major >= 7)) return `has version ${valueOf('redis_version') || 'unknown'}. Upgrade to version 7 or later.`
   if (valueOf('cluster_enabled') === '1')
-    return 'is a cluster; one server, or its replicas, is needed'
+    return 'runs in cluster mode, which is not supported. Use a single server, with or without replicas.'
   if (valueOf('maxmemory') !== '0' && valueOf('maxmemory_policy') !== 'noeviction')
-    return `throws away what it keeps when it is full (maxmemory-policy ${valueOf('maxmemory_policy')}); set noeviction`
-  if (isTrusted && valueOf('aof_enabled') !== '1')
-    return 'forgets at a restart what it acknowledged; set `appendonly yes`, or declare the edges end-to-end'
+    return `evicts data when it is full (maxmemory-policy ${valueOf('maxmemory_policy')}). Set maxmemory-policy to noeviction.`
+  if (needsPersistence && valueOf('aof_enabled') !== '1')
+    return 'loses acknowledged messages on restart. Set `appendonly yes`, or use end-to-end acknowledgement on the edges.'
   return undefined
 }

@@ -1,21 +1,24 @@
 /**
- * `holdfast/redis`: Redis Streams as the broker of a system's events.
+ * Entry point of `holdfast/redis`, which delivers a system's events through Redis Streams.
  *
- * @see docs/redis.md for what it promises and what it does not.
+ * @see docs/redis.md for its guarantees and limitations.
  */
-import { type BrokerOf, queuedBroker } from '../../messaging/index.ts'
+import { type BrokerFactory, createQueuedBroker } from '../../messaging/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import { RedisQueues } from './queues.ts'
 
-/** Where Redis is, and what is kept there. */
+/** Connection settings and storage limits for the Redis broker. */
 export interface RedisOptions {
-  /** `redis://user:password@host:6379/0`, or `rediss://` for TLS. */
+  /** A URL such as `redis://user:password@host:6379/0`. Use `rediss://` for TLS. */
   readonly url: string
-  /** Parcels of one edge that Redis keeps; beyond them events wait in the outbox. @defaultValue 100,000 */
+  /**
+   * The maximum number of messages that Redis stores per edge. Further events wait in the outbox.
+   * @defaultValue 100,000
+   */
   readonly messagesMax?: number
-  /** Bytes of one edge that Redis keeps, all in its memory. @defaultValue 64 MiB */
+  /** The maximum number of bytes that Redis stores in memory per edge. @defaultValue 64 MiB */
   readonly bytesMax?: number
-  /** Begins the names of keys. @defaultValue `holdfast-` and the name of the system */
+  /** The prefix of Redis keys. @defaultValue `holdfast-` followed by the system name */
   readonly prefix?: string
 }
 
@@ -23,25 +26,25 @@ const MESSAGES_MAX_DEFAULT = 100_000
 const BYTES_MAX_DEFAULT = 67_108_864
 
 /**
- * Events travel over Redis. The services stay as they are.
+ * Creates a broker that delivers events through Redis Streams. Services need no changes to use it.
  *
- * @throws HF_CONFIG_INVALID (effect none) if the address is none of Redis.
+ * @throws HF_CONFIG_INVALID (effect none) if `url` is not a Redis URL.
  * @example
  * await serve(shop, { broker: redis({ url: 'redis://127.0.0.1:6379' }) })
  */
-export function redis(options: RedisOptions): BrokerOf {
+export function redis(options: RedisOptions): BrokerFactory {
   const url = URL.canParse(options.url) ? new URL(options.url) : undefined
   if (url === undefined || !/^rediss?:$/.test(url.protocol)) {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail:
-        'the address of Redis must look like redis://user:password@host:6379 (it is not shown)',
+        'the Redis URL must have the form redis://user:password@host:6379 (the value is not shown because it may contain a password)',
     })
   }
-  return (site) =>
-    queuedBroker(
-      site,
-      new RedisQueues(site.world, url, {
-        prefix: options.prefix ?? `holdfast-${site.system.name.replaceAll(/[^\w-]/g, '_')}`,
+  return (context) =>
+    createQueuedBroker(
+      context,
+      new RedisQueues(context.world, url, {
+        prefix: options.prefix ?? `holdfast-${context.system.name.replaceAll(/[^\w-]/g, '_')}`,
         messagesMax: options.messagesMax ?? MESSAGES_MAX_DEFAULT,
         bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
       }),

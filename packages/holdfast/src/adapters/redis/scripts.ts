@@ -1,22 +1,25 @@
 /**
- * What happens to a queue as a whole or not at all: Redis runs a script as one step.
+ * Lua scripts for the queue operations, each of which Redis runs atomically.
  *
- * A queue is a stream with one group of consumers. The group remembers who has a parcel in his hands since
- * when, and how often it was taken; a parcel that is done is deleted.
+ * A queue is a stream with one consumer group. The group records which consumer has claimed a
+ * message, since when, and how often it was delivered. Acknowledged messages are deleted.
  */
 
 /**
- * Puts a parcel into its queue and wakes whoever waits there. 1: it is kept; 0: the edge is full.
+ * Appends a message to its queue and notifies waiting consumers. Returns 1 if it is stored and 0 if
+ * the edge is full.
  *
- * Keys: the stream, the id of the parcel, the bytes of the edge, all streams of the edge. Arguments: how long the id is remembered,
- * the limits in parcels and bytes, then media type, address of the answer and body.
+ * Keys: the stream, the message's deduplication key, the edge's byte counter, and all streams of
+ * the edge.
+ * Arguments: the deduplication window, the message limit, the byte limit, the media type, the reply
+ * address and the body.
  */
-export const PUT = `
+export const PUBLISH_SCRIPT = `
   if redis.call('EXISTS', KEYS[2]) == 1 then return 1 end
-  local parcels = 0
-  for at = 4, #KEYS do parcels = parcels + redis.call('XLEN', KEYS[at]) end
-  local bytes = parcels == 0 and 0 or tonumber(redis.call('GET', KEYS[3]) or 0)
-  if parcels >= tonumber(ARGV[2]) or bytes + #ARGV[6] > tonumber(ARGV[3]) then return 0 end
+  local messages = 0
+  for at = 4, #KEYS do messages = messages + redis.call('XLEN', KEYS[at]) end
+  local bytes = messages == 0 and 0 or tonumber(redis.call('GET', KEYS[3]) or 0)
+  if messages >= tonumber(ARGV[2]) or bytes + #ARGV[6] > tonumber(ARGV[3]) then return 0 end
   redis.call('XADD', KEYS[1], '*', 'type', ARGV[4], 'to', ARGV[5], 'body', ARGV[6])
   redis.call('SET', KEYS[3], bytes + #ARGV[6])
   redis.call('SET', KEYS[2], 1, 'PX', ARGV[1])
@@ -24,12 +27,13 @@ export const PUT = `
   return 1`
 
 /**
- * Takes the next parcel, if nobody has the one before it in his hands: `{0, id, fields, returns}`. Otherwise
- * `{ms until its holder has lost it}`, or `{-1}` where nothing waits.
+ * Claims the next message unless the previous one is still claimed. Returns `{0, id, fields,
+ * previous deliveries}` on success, `{ms until the current claim expires}` if there is a claim, and
+ * `{-1}` if the queue is empty.
  *
- * Key: the stream. Arguments: who takes, and for how long he has it.
+ * Key: the stream. Arguments: the consumer ID and the claim timeout in milliseconds.
  */
-export const TAKE = `
+export const CLAIM_SCRIPT = `
   redis.pcall('XGROUP', 'CREATE', KEYS[1], 'holdfast', '0', 'MKSTREAM')
   local held = redis.call('XPENDING', KEYS[1], 'holdfast', '-', '+', 1)[1]
   if held then
@@ -45,22 +49,25 @@ export const TAKE = `
   return {0, entry[1], entry[2], 0}`
 
 /**
- * Says for how long its holder has had a parcel, if it is still his: 0 keeps it, more lets it go earlier.
+ * Sets the idle time of a message if the consumer still holds the claim. Zero renews the claim, and
+ * a larger value makes it expire sooner.
  *
- * Key: the stream. Arguments: who holds it, its id, and the time in ms.
+ * Key: the stream. Arguments: the consumer ID, the entry ID and the idle time in milliseconds.
  */
-export const HOLD = `
+export const SET_IDLE_SCRIPT = `
   if redis.call('XPENDING', KEYS[1], 'holdfast', ARGV[2], ARGV[2], 1, ARGV[1])[1] then
     redis.call('XCLAIM', KEYS[1], 'holdfast', ARGV[1], 0, ARGV[2], 'IDLE', ARGV[3], 'JUSTID')
   end
   return 1`
 
 /**
- * Takes a parcel out of its queue. Whose hands it is in does not matter: its effect is committed.
+ * Acknowledges and deletes a message. It does not matter which consumer holds the claim, because
+ * the message's effect is already committed.
  *
- * Keys: the stream, the bytes of the edge. Arguments: its id and its bytes.
+ * Keys: the stream and the edge's byte counter. Arguments: the entry ID and the message size in
+ * bytes.
  */
-export const DONE = `
+export const ACK_SCRIPT = `
   redis.call('XACK', KEYS[1], 'holdfast', ARGV[1])
   if redis.call('XDEL', KEYS[1], ARGV[1]) == 1 then redis.call('DECRBY', KEYS[2], ARGV[2]) end
   redis.call('PUBLISH', KEYS[1], '')

@@ -1,69 +1,82 @@
 /**
- * `holdfast/drizzle`: Drizzle over the handler's own transaction, and a transaction of Drizzle lent to
- * Holdfast.
+ * The `holdfast/drizzle` entry point. It runs Drizzle on a handler's transaction, and lets Holdfast
+ * use a caller-managed Drizzle transaction.
  *
  * Invariants: X1 to X4 of `external-transaction.ts`, and
- *   D1. Every statement of the builder goes to the executor that the handler was given.
- *   D2. `transaction()` of the builder is refused: the handler already is one.
- *   D3. Values are placed by the order of the columns: two tables that are joined may share names.
+ *   D1. Every statement from the query builder goes to the handler's executor.
+ *   D2. The builder's `transaction()` throws, because the handler already runs in a transaction.
+ *   D3. Values are mapped by column position, because joined tables may have columns with the same
+ *       name.
  */
 import { type SQL, sql } from 'drizzle-orm'
 import { drizzle as remote, type PgRemoteDatabase } from 'drizzle-orm/pg-proxy'
 import { HoldfastError } from '../../errors/index.ts'
-import type { DatabaseDeclaration, DatabaseOptions, Rows, SqlExecutor } from '../../model/index.ts'
-import { has, lent, refuseClient } from './external-transaction.ts'
+import { assertKnownOptions, DATABASE_OPTIONS, type DatabaseDeclaration, type DatabaseOptions, type Rows, type SqlExecutor } from '../../model/index.ts'
+import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
-/** What may be said of a database whose handlers write Drizzle. */
+/** Options for a service database whose handlers use Drizzle. */
 export interface DrizzleOptions<Schema extends Record<string, unknown>> extends DatabaseOptions {
-  /** The tables and relations, for `tx.query.orders.findMany`. */
+  /**
+   * The tables and relations. They are required for relational queries such as
+   * `tx.query.orders.findMany`.
+   */
   readonly schema?: Schema
 }
 
-/** A service database whose handlers write Drizzle. */
+/** Declares a service database whose handlers use Drizzle. */
 export function drizzle<Schema extends Record<string, unknown> = Record<string, never>>({
   schema,
   ...options
 }: DrizzleOptions<Schema>): DatabaseDeclaration<PgRemoteDatabase<Schema>> {
+  assertKnownOptions('drizzle', options, [...DATABASE_OPTIONS, 'schema'])
   const config = schema === undefined ? {} : { schema }
-  const over = (executor: SqlExecutor): PgRemoteDatabase<Schema> => {
+  const wrapExecutor = (executor: SqlExecutor): PgRemoteDatabase<Schema> => {
     const builder = remote<Schema>(
-      // `all` asks for values in the order of the columns, `execute` for rows with names.
-      (text, params, method) => executor.query(text, params, method === 'all' ? 'cells' : 'named'),
+      // `all` expects array-mode rows, and `execute` expects rows keyed by column name.
+      (text, params, method) => executor.query(text, params, method === 'all' ? 'array' : 'object'),
       config,
     )
-    return Object.assign(builder, { transaction: refuseTransaction })
+    return Object.assign(builder, { transaction: rejectNestedTransaction })
   }
-  return { ...options, over }
+  return { ...options, wrapExecutor }
 }
 
-async function refuseTransaction(): Promise<never> {
+async function rejectNestedTransaction(): Promise<never> {
   throw new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
-    detail: 'a handler already is one transaction, it cannot begin another',
-    fix: 'Use `tx` directly; split the work into two handlers if it must commit twice.',
+    detail: 'a handler already runs in a transaction and cannot begin another',
+    fix: 'Use `tx` directly. If the work must commit twice, split it into two handlers.',
   })
 }
 
-/** What is used of a transaction of Drizzle over `pg`, postgres.js or PGlite. */
+/**
+ * The part of a Drizzle transaction that Holdfast uses. The driver can be `pg`, postgres.js or
+ * PGlite.
+ */
 export interface DrizzleLike {
   execute(query: SQL): PromiseLike<unknown>
 }
 
-/** The user's own open transaction of Drizzle as an executor, for `outbox` and `once`. */
+/**
+ * Adapts a caller-managed Drizzle transaction to an executor, for use with `outbox` and `runOnce`.
+ */
 export function fromDrizzle(transaction: DrizzleLike): SqlExecutor {
-  refuseClient('Drizzle', isOverPool(transaction))
-  return lent('Drizzle', async (text, params) =>
-    rowsOf(await transaction.execute(withParams(text, params))),
+  assertNotClient('Drizzle', usesPool(transaction))
+  return createExternalExecutor('Drizzle', async (text, params) =>
+    toRows(await transaction.execute(withParams(text, params))),
   )
 }
 
-/** A database of Drizzle knows its client, and a transaction does not. A single client may be in a transaction. */
-function isOverPool(database: object): boolean {
+/**
+ * A Drizzle database exposes `$client`, and a transaction does not. A single client is accepted,
+ * because it may be in a transaction.
+ */
+function usesPool(database: object): boolean {
   const client: unknown = Reflect.get(database, '$client')
-  const isThing = typeof client === 'function' || (typeof client === 'object' && client !== null)
-  return isThing && (has(client, 'totalCount') || has(client, 'begin', 'savepoint'))
+  const isObject = typeof client === 'function' || (typeof client === 'object' && client !== null)
+  return isObject && (hasMember(client, 'totalCount') || hasMember(client, 'begin', 'savepoint'))
 }
 
-/** The statement with its parameters in their places. An array stays one parameter. */
+/** Builds a Drizzle statement from SQL text and parameters. An array remains a single parameter. */
 function withParams(text: string, params: readonly unknown[]): SQL {
   const parts = text.split(/\$(\d+)/)
   return sql.join(
@@ -73,12 +86,12 @@ function withParams(text: string, params: readonly unknown[]): SQL {
   )
 }
 
-/** The answer, which each of Drizzle's drivers passes on as it got it. */
-function rowsOf(answer: unknown): Rows<unknown> {
-  const rows: unknown = Array.isArray(answer) ? answer : Reflect.get(Object(answer), 'rows')
+/** Normalizes a result, which Drizzle returns in the format of the underlying driver. */
+function toRows(result: unknown): Rows<unknown> {
+  const rows: unknown = Array.isArray(result) ? result : Reflect.get(Object(result), 'rows')
   const all: unknown[] = Array.isArray(rows) ? [...rows] : []
   const counts = ['rowCount', 'count', 'affectedRows'].map((name): unknown =>
-    Reflect.get(Object(answer), name),
+    Reflect.get(Object(result), name),
   )
   return { rows: all, rowCount: Math.max(all.length, ...counts.map((each) => Number(each ?? 0))) }
 }

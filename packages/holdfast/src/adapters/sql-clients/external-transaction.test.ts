@@ -1,6 +1,6 @@
 /**
- * X4: the client of each library in the place of a transaction. That real transactions are taken is tried in
- * test/conformance/adopt.test.ts.
+ * Tests X4 by passing each library's client where a transaction is expected. Real transactions are
+ * covered in test/conformance/adopt.test.ts.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ import { fromPg, fromPglite, fromPrisma } from './from-client.ts'
 import { fromKysely } from './kysely.ts'
 import { fromPostgresJs } from './postgres-js.ts'
 
-test('X4: a pool or a client is no transaction, and is refused by name before anything is sent', async () => {
+test('X4: a pool or client is rejected with HF_DB_OUTSIDE_TRANSACTION before anything is sent', async () => {
   const pool = new Pool()
   const pglite = new PGlite()
   const prisma = {
@@ -23,23 +23,23 @@ test('X4: a pool or a client is no transaction, and is refused by name before an
     $queryRawUnsafe: async () => [],
     $executeRawUnsafe: async () => 0,
   }
-  for (const lend of [
+  for (const adapt of [
     () => fromPg(pool),
     () => fromPglite(pglite),
     () => fromPrisma(prisma),
     () => fromDrizzle(drizzle({ client: pool })),
     () => fromKysely(new Kysely<unknown>({ dialect: new PostgresDialect({ pool }) })),
-    () => fromPostgresJs(postgres('postgres://nobody@127.0.0.1:1/nothing')),
+    () => fromPostgresJs(postgres('postgres://unused@127.0.0.1:1/nothing')),
   ])
     assert.throws(
-      lend,
+      adapt,
       (error) => isHoldfastError(error, 'HF_DB_OUTSIDE_TRANSACTION'),
-      String(lend),
+      String(adapt),
     )
   await Promise.all([pool.end(), pglite.close()])
 })
 
-test('X4: a single client may be in a transaction that was begun by hand', () => {
+test('X4: a single client is accepted, because it may be in a manually started transaction', () => {
   const client = new Client()
 
   assert.doesNotThrow(() => fromPg(client))

@@ -1,51 +1,60 @@
 /**
- * A transaction that the user opened and lends to Holdfast, whatever library it is of.
+ * Shared code for adapting a caller-managed transaction of any SQL library to a Holdfast executor.
  *
  * Invariants:
- *   X1. Each statement goes to the transaction that was lent, and to no other connection.
- *   X2. `rowCount` is the number of rows that were touched, also where none is returned.
- *   X3. Inside a transaction of Holdfast nothing is sent: it would be another connection's.
- *   X4. What is known to be no transaction is refused before anything is sent: each statement would be committed by
- *       itself, and an event leave whose order was rolled back.
+ *   X1. Every statement goes to the caller's transaction and to no other connection.
+ *   X2. `rowCount` is the number of affected rows, even if the statement returns none.
+ *   X3. Nothing is sent from inside a Holdfast transaction, because the statement would run on a
+ *       different connection.
+ *   X4. An object that is known not to be a transaction is rejected before anything is sent.
+ *       Otherwise each statement would autocommit, and an event could be published for an order
+ *       that was rolled back.
  */
 import { HoldfastError } from '../../errors/index.ts'
-import type { Rows, RowShape, SqlExecutor } from '../../model/index.ts'
+import type { Rows, RowMode, SqlExecutor } from '../../model/index.ts'
 import { assertOutsideTransaction } from '../../db/index.ts'
 
-/** The transaction of `library` as an executor; `send` runs one statement in it. */
-export function lent(
+/**
+ * Creates an executor for a transaction of `library`. `send` runs one statement in that
+ * transaction.
+ */
+export function createExternalExecutor(
   library: string,
   send: (text: string, params: unknown[]) => Promise<Rows<unknown>>,
 ): SqlExecutor {
   return {
-    // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the port says it so.
-    async query<Row>(text: string, params: readonly unknown[] = [], shape?: RowShape) {
-      assertOutsideTransaction(`a transaction of ${library}`)
-      if (shape === 'cells') throw unnamed(library)
+    // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- required by `SqlExecutor`.
+    async query<Row>(text: string, params: readonly unknown[] = [], rowMode?: RowMode) {
+      assertOutsideTransaction(`a ${library} transaction`)
+      if (rowMode === 'array') throw arrayModeError(library)
       const { rows, rowCount } = await send(text, [...params])
-      // The rows of a statement have the type that whoever wrote the statement says.
+      // The cast is unchecked: `Row` is the type that the author of the statement declared.
       return { rows: rows as Row[], rowCount }
     },
   }
 }
 
-/** Refuses a pool or a client in the place of a transaction (X4). @throws HF_DB_OUTSIDE_TRANSACTION (effect none) */
-export function refuseClient(library: string, isClient: boolean): void {
+/**
+ * Rejects a pool or client that was passed instead of a transaction (X4).
+ *
+ * @throws HF_DB_OUTSIDE_TRANSACTION (effect none) if `isClient` is true.
+ */
+export function assertNotClient(library: string, isClient: boolean): void {
   if (!isClient) return
   throw new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
-    detail: `what was lent of ${library} is no transaction, so each statement would be committed by itself`,
-    fix: 'Lend what the library hands to the work inside a transaction.',
+    detail: `expected a ${library} transaction but received a client, so each statement would autocommit`,
+    fix: 'Pass the object that the library gives to its transaction callback, or a single client after BEGIN.',
   })
 }
 
-/** True if it has the one member and not the other. */
-export function has(it: object, member: string, butNot?: string): boolean {
-  return member in it && (butNot === undefined || !(butNot in it))
+/** Returns true if the object has the property `member` and does not have the property `butNot`. */
+export function hasMember(object: object, member: string, butNot?: string): boolean {
+  return member in object && (butNot === undefined || !(butNot in object))
 }
 
-function unnamed(library: string): HoldfastError {
+function arrayModeError(library: string): HoldfastError {
   return new HoldfastError('HF_DB_STATEMENT_FAILED', {
-    detail: `a lent transaction of ${library} gives rows by the names of their columns only`,
-    fix: 'Use the builder with which the transaction was opened.',
+    detail: `a caller-managed ${library} transaction does not support array-mode rows`,
+    fix: 'Run the query with the library that opened the transaction.',
   })
 }

@@ -1,15 +1,16 @@
 /**
- * The user's own open transaction of `pg`, PGlite or Prisma as an executor, by its shape.
+ * Adapts a caller-managed `pg`, PGlite or Prisma transaction to an executor.
  *
- * Nothing is imported: whatever has such a `query` will do, a `pg.Client` or a client of a pool as well
- * as whatever wraps them. Kysely, Drizzle and postgres.js have subpaths of their own.
+ * The adapters are structurally typed and import none of these libraries, so they accept a
+ * `pg.Client`, a pooled client or any wrapper with a compatible `query` method. Kysely, Drizzle and
+ * postgres.js have their own entry points.
  *
  * Invariants: X1 to X4 of `external-transaction.ts`.
  */
 import type { SqlExecutor } from '../../model/index.ts'
-import { has, lent, refuseClient } from './external-transaction.ts'
+import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
-/** What is used of a client of `pg` on which the user has sent `begin`. */
+/** The part of a `pg` client that Holdfast uses. The caller must already have sent `begin`. */
 export interface PgLike {
   query(
     text: string,
@@ -17,16 +18,16 @@ export interface PgLike {
   ): Promise<{ readonly rows: unknown[]; readonly rowCount: number | null }>
 }
 
-/** A client of `pg`, in a transaction, as an executor. */
+/** Adapts a `pg` client with an open transaction to an executor. */
 export function fromPg(client: PgLike): SqlExecutor {
-  refuseClient('pg', has(client, 'totalCount'))
-  return lent('pg', async (text, params) => {
+  assertNotClient('pg', hasMember(client, 'totalCount'))
+  return createExternalExecutor('pg', async (text, params) => {
     const { rows, rowCount } = await client.query(text, params)
     return { rows, rowCount: rowCount ?? rows.length }
   })
 }
 
-/** What is used of the transaction that PGlite's `transaction` hands out. */
+/** The part of a PGlite transaction that Holdfast uses. */
 export interface PgliteLike {
   query(
     text: string,
@@ -35,35 +36,38 @@ export interface PgliteLike {
   ): Promise<{ readonly rows: unknown[]; readonly affectedRows?: number }>
 }
 
-/** `bigint`, which PGlite reads as a number where it fits and `pg` always as text. */
+/** Reads `bigint` as text, like `pg`. By default, PGlite reads it as a number if it fits. */
 const PARSERS = { 20: String }
 
-/** A transaction of PGlite as an executor. */
+/** Adapts a PGlite transaction to an executor. */
 export function fromPglite(transaction: PgliteLike): SqlExecutor {
-  refuseClient('PGlite', has(transaction, 'transaction', 'rollback'))
-  return lent('PGlite', async (text, params) => {
+  assertNotClient('PGlite', hasMember(transaction, 'transaction', 'rollback'))
+  return createExternalExecutor('PGlite', async (text, params) => {
     const { rows, affectedRows = 0 } = await transaction.query(text, params, { parsers: PARSERS })
     return { rows, rowCount: Math.max(rows.length, affectedRows) }
   })
 }
 
-/** What is used of the client that Prisma's `$transaction` hands out. */
+/** The part of the client from Prisma's `$transaction` that Holdfast uses. */
 export interface PrismaLike {
   $queryRawUnsafe(text: string, ...params: unknown[]): PromiseLike<unknown>
   $executeRawUnsafe(text: string, ...params: unknown[]): PromiseLike<number>
 }
 
-/** A statement that gives rows; of any other, Prisma says only how many it touched. */
-const GIVES_ROWS = /^\s*(?:select|values|table|show)\b|\breturning\b/i
+/**
+ * Matches statements that return rows. For other statements, Prisma reports only the affected row
+ * count.
+ */
+const RETURNS_ROWS = /^\s*(?:select|values|table|show)\b|\breturning\b/i
 
-/** An interactive transaction of Prisma as an executor. */
+/** Adapts a Prisma interactive transaction to an executor. */
 export function fromPrisma(transaction: PrismaLike): SqlExecutor {
-  refuseClient('Prisma', typeof Reflect.get(transaction, '$connect') === 'function')
-  return lent('Prisma', async (text, params) => {
-    if (!GIVES_ROWS.test(text))
+  assertNotClient('Prisma', typeof Reflect.get(transaction, '$connect') === 'function')
+  return createExternalExecutor('Prisma', async (text, params) => {
+    if (!RETURNS_ROWS.test(text))
       return { rows: [], rowCount: await transaction.$executeRawUnsafe(text, ...params) }
-    const answer = await transaction.$queryRawUnsafe(text, ...params)
-    const rows: unknown[] = Array.isArray(answer) ? answer : []
+    const result = await transaction.$queryRawUnsafe(text, ...params)
+    const rows: unknown[] = Array.isArray(result) ? result : []
     return { rows, rowCount: rows.length }
   })
 }

@@ -4,9 +4,9 @@ import { isHoldfastError } from '../../errors/index.ts'
 import { openDatabase } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
-import { guarded } from './guard-client.ts'
+import { guardClient } from './guard-client.ts'
 
-/** A pool whose class keeps its state to itself, as `pg` and PGlite do. */
+/** A pool with private fields, like those of `pg` and PGlite. */
 class Pool {
   #queries = 0
 
@@ -16,11 +16,11 @@ class Pool {
   }
 }
 
-test('a guarded pool works outside of transactions, and is refused by name inside', async () => {
+test('a guarded pool works outside a transaction and throws HF_DB_OUTSIDE_TRANSACTION inside one', async () => {
   await using fresh = await pglite.fresh()
   const database = openDatabase(fresh, { clock: nodeClock, timers: nodeTimers, random: nodeRandom })
-  const pool = guarded(new Pool())
-  const tag = guarded((words: string) => words)
+  const pool = guardClient(new Pool())
+  const tag = guardClient((text: string) => text)
 
   const before = [pool.query(), tag('a')]
   const inside = await database.transaction({ timeoutMs: 5_000 }, async () =>

@@ -1,32 +1,36 @@
 /**
- * Keeps a pool or a client of your own out of Holdfast's transactions.
+ * A proxy that prevents an application's own pool or client from being used inside a Holdfast
+ * transaction.
  *
- * Intuition: a handler that reaches for the pool beside it writes what stays although the handler is
- * undone, and reads what is not there yet. On a pool whose only connection is taken it waits for ever.
+ * If a handler uses a separate pool, its writes survive a rollback and its reads miss the handler's
+ * uncommitted changes. If the pool's only connection is in use, the handler waits forever.
  *
- * Invariant: inside a transaction of Holdfast nothing of `client` runs; elsewhere it is as it was.
+ * Invariant: no method of `client` runs inside a Holdfast transaction. Elsewhere, its behavior is
+ * unchanged.
  */
 import { assertOutsideTransaction } from '../../db/index.ts'
 
 /**
- * The same pool or client, which refuses to be used inside a handler's transaction. Give it to whatever
- * is built over it: `new Kysely({ dialect: new PostgresDialect({ pool: guarded(pool) }) })`.
+ * Wraps a pool or client so that it throws when it is used inside a handler's transaction. Pass the
+ * result to any library that is built on it: `new Kysely({ dialect: new PostgresDialect({ pool:
+ * guardClient(pool) }) })`.
  *
- * @throws HF_DB_OUTSIDE_TRANSACTION (effect none) when it is used there.
+ * @throws HF_DB_OUTSIDE_TRANSACTION (effect none) when the wrapper is used inside a Holdfast
+ *   transaction.
  */
-export function guarded<Client extends object>(client: Client): Client {
+export function guardClient<Client extends object>(client: Client): Client {
   return new Proxy(client, {
     get(target, name) {
       const member: unknown = Reflect.get(target, name, target)
       if (typeof member !== 'function') return member
       return (...args: unknown[]): unknown => {
-        assertOutsideTransaction(`a connection of its own (\`${String(name)}\`)`)
+        assertOutsideTransaction(`a separate connection (\`${String(name)}\`)`)
         return Reflect.apply(member, target, args)
       }
     },
-    // postgres.js is a function.
+    // A postgres.js client is itself a function.
     apply(target, self, args) {
-      assertOutsideTransaction('a connection of its own')
+      assertOutsideTransaction('a separate connection')
       return typeof target === 'function' ? Reflect.apply(target, self, args) : undefined
     },
   })

@@ -1,27 +1,33 @@
 /**
- * Keeps every pool of `pg` in this process out of Holdfast's transactions, without being told of it.
+ * Patches `pg.Pool` so that no pool in this process can be used inside a Holdfast transaction.
  *
- * Intuition: whoever reaches for the pool beside his handler does not know the rule, and so he has not wrapped
- * his pool either (`guard-client.ts`). All of them take their connections by one function.
+ * A developer who uses a separate pool in a handler is probably unaware of the rule, and so has not
+ * wrapped the pool with `guardClient` either. Every pool obtains its connections through `connect`,
+ * so one patch covers all of them.
  *
- * Invariant: a pool gives no connection inside a transaction of Holdfast; elsewhere it is as it was.
+ * Invariant: a pool hands out no connection inside a Holdfast transaction. Elsewhere, its behavior
+ * is unchanged.
  *
- * Not seen: a connection that was taken before, other drivers, and a second copy of `pg` in the process.
+ * The patch does not detect connections that were checked out earlier, other drivers, or a second
+ * copy of `pg` in the process.
  */
 import pg from 'pg'
 import { assertOutsideTransaction } from '../../db/index.ts'
 
 let isGuarded = false
 
-/** From now on, HF_DB_OUTSIDE_TRANSACTION (effect none) is thrown where a pool is used there. */
+/**
+ * Makes every `pg.Pool` throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is used inside a
+ * Holdfast transaction.
+ */
 export function guardPools(): void {
   if (isGuarded) return
   isGuarded = true
-  const taking: unknown = Reflect.get(pg.Pool.prototype, 'connect')
+  const originalConnect: unknown = Reflect.get(pg.Pool.prototype, 'connect')
   Object.assign(pg.Pool.prototype, {
-    connect(this: pg.Pool, ...asked: unknown[]): unknown {
-      assertOutsideTransaction('a pool of `pg`')
-      return typeof taking === 'function' ? Reflect.apply(taking, this, asked) : undefined
+    connect(this: pg.Pool, ...args: unknown[]): unknown {
+      assertOutsideTransaction('a `pg` pool')
+      return typeof originalConnect === 'function' ? Reflect.apply(originalConnect, this, args) : undefined
     },
   })
 }

@@ -1,9 +1,10 @@
 /**
- * Kysely over the handler's own transaction: the builder compiles, Holdfast's executor runs.
+ * Runs Kysely on a handler's transaction. Kysely compiles the statements, and Holdfast's executor
+ * runs them.
  *
  * Invariants:
- *   K1. Every statement goes to the executor that the handler was given; there is no second connection.
- *   K2. `transaction()` of the builder is refused: the handler already is one.
+ *   K1. Every statement goes to the handler's executor. There is no second connection.
+ *   K2. The builder's `transaction()` throws, because the handler already runs in a transaction.
  */
 import {
   CompiledQuery,
@@ -16,15 +17,19 @@ import {
   type QueryResult,
 } from 'kysely'
 import { HoldfastError } from '../../errors/index.ts'
-import type { DatabaseDeclaration, DatabaseOptions, SqlExecutor } from '../../model/index.ts'
-import { lent, refuseClient } from './external-transaction.ts'
+import { assertKnownOptions, DATABASE_OPTIONS, type DatabaseDeclaration, type DatabaseOptions, type SqlExecutor } from '../../model/index.ts'
+import { createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
-/** A service database whose handlers write Kysely. `DB` is the type of its tables. */
+/**
+ * Declares a service database whose handlers use Kysely. `DB` is the type that describes its
+ * tables.
+ */
 export function kysely<DB>(options: DatabaseOptions): DatabaseDeclaration<Kysely<DB>> {
-  return { ...options, over: (executor) => kyselyOver<DB>(executor) }
+  assertKnownOptions('kysely', options, DATABASE_OPTIONS)
+  return { ...options, wrapExecutor: (executor) => kyselyOver<DB>(executor) }
 }
 
-/** Lays Kysely over anything that runs SQL. */
+/** Creates a Kysely instance that runs its statements on `executor`. */
 export function kyselyOver<DB>(executor: SqlExecutor): Kysely<DB> {
   return new Kysely<DB>({
     dialect: {
@@ -36,18 +41,20 @@ export function kyselyOver<DB>(executor: SqlExecutor): Kysely<DB> {
   })
 }
 
-/** What is used of a `Transaction` of Kysely. */
+/** The part of a Kysely `Transaction` that Holdfast uses. */
 export interface KyselyLike {
   executeQuery<R>(query: CompiledQuery<R>): Promise<QueryResult<R>>
   withoutPlugins?(): KyselyLike
 }
 
-/** The user's own open transaction of Kysely as an executor, for `outbox` and `once`. */
+/**
+ * Adapts a caller-managed Kysely transaction to an executor, for use with `outbox` and `runOnce`.
+ */
 export function fromKysely(transaction: KyselyLike): SqlExecutor {
-  refuseClient('Kysely', Reflect.get(transaction, 'isTransaction') === false)
-  // A plugin may change names and values, which here are ours.
+  assertNotClient('Kysely', Reflect.get(transaction, 'isTransaction') === false)
+  // Plugins could rewrite the column names and values in Holdfast's own statements.
   const plain = transaction.withoutPlugins?.() ?? transaction
-  return lent('Kysely', async (text, params) => {
+  return createExternalExecutor('Kysely', async (text, params) => {
     const { rows, numAffectedRows } = await plain.executeQuery(CompiledQuery.raw(text, params))
     return { rows, rowCount: Math.max(rows.length, Number(numAffectedRows ?? 0n)) }
   })
@@ -70,8 +77,8 @@ class ExecutorDriver implements Driver {
 
   async beginTransaction(): Promise<void> {
     throw new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
-      detail: 'a handler already is one transaction, it cannot begin another',
-      fix: 'Use `tx` directly; split the work into two handlers if it must commit twice.',
+      detail: 'a handler already runs in a transaction and cannot begin another',
+      fix: 'Use `tx` directly. If the work must commit twice, split it into two handlers.',
     })
   }
 
@@ -96,11 +103,11 @@ class ExecutorConnection implements DatabaseConnection {
     return { rows, numAffectedRows: BigInt(rowCount) }
   }
 
-  // oxlint-disable-next-line require-yield -- the interface asks for a generator; this one refuses.
+  // oxlint-disable-next-line require-yield -- the interface requires a generator, and this one always throws.
   async *streamQuery<R>(): AsyncIterableIterator<QueryResult<R>> {
     throw new HoldfastError('HF_DB_STATEMENT_FAILED', {
-      detail: 'streaming needs a cursor, which a handler does not have',
-      fix: 'Read in pages with `limit` and a key.',
+      detail: 'streaming requires a cursor, which is not available in a handler',
+      fix: 'Read the rows in pages, using `limit` and a sort key.',
     })
   }
 }

@@ -1,56 +1,65 @@
 /**
- * `holdfast/postgres-js`: handlers that write SQL as templates, and an open transaction of postgres.js lent
- * to Holdfast, by its shape.
+ * The `holdfast/postgres-js` entry point. It gives handlers a SQL template tag, and lets Holdfast
+ * use a caller-managed postgres.js transaction.
  *
- * A client of postgres.js owns its connections, so it cannot be laid over one of ours: handlers get a tag
- * that reads like its `sql`, without its helpers for lists of columns.
+ * A postgres.js client owns its connections, so it cannot run on a Holdfast connection. Handlers
+ * instead get a tag that resembles its `sql` tag, without the helpers for column lists.
  *
  * Invariants: X1 to X4 of `external-transaction.ts`, and
- *   J1. Text arrives as it is. By itself postgres.js writes a string for a `json` column as JSON of a
- *       string, so the JSON that it holds would become one long scalar.
+ *   J1. Strings reach the server unchanged. By default, postgres.js JSON-encodes a string for a
+ *       `json` column, which would turn a serialized document into one long scalar.
  */
-import type { DatabaseDeclaration, DatabaseOptions, SqlExecutor } from '../../model/index.ts'
-import { has, lent, refuseClient } from './external-transaction.ts'
-import { templateOver, type TemplateTag } from './template-sql.ts'
+import { assertKnownOptions, DATABASE_OPTIONS, type DatabaseDeclaration, type DatabaseOptions, type SqlExecutor } from '../../model/index.ts'
+import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
+import { createTemplateTag, type TemplateTag } from './template-sql.ts'
 
-/** A service database whose handlers write SQL as templates. */
+export type { TemplateTag } from './template-sql.ts'
+
+/** Declares a service database whose handlers write SQL as tagged templates. */
 export function postgresJs(options: DatabaseOptions): DatabaseDeclaration<TemplateTag> {
-  return { ...options, over: templateOver }
+  assertKnownOptions('postgresJs', options, DATABASE_OPTIONS)
+  return { ...options, wrapExecutor: createTemplateTag }
 }
 
-/** What is used of the `sql` that `sql.begin` hands out. */
+/** The part of the `sql` object from `sql.begin` that Holdfast uses. */
 export interface PostgresJsLike {
   unsafe(
     text: string,
-    // The types of postgres.js name each kind of parameter; what is made here are some of them.
+    // postgres.js lists every parameter type, and the values that Holdfast passes are a subset of
+    // them.
     params?: never[],
   ): PromiseLike<readonly unknown[] & { readonly count: number | null }>
   typed(value: never, type: number): unknown
 }
 
-/** PostgreSQL's `unknown`: the server still chooses the type, but postgres.js no longer converts. */
+/**
+ * The OID of PostgreSQL's `unknown` type. The server infers the actual type, and postgres.js does
+ * no conversion.
+ */
 const UNKNOWN = 705
 
-/** A transaction of postgres.js as an executor. */
+/** Adapts a postgres.js transaction to an executor. */
 export function fromPostgresJs(transaction: PostgresJsLike): SqlExecutor {
-  refuseClient('postgres.js', has(transaction, 'begin', 'savepoint'))
-  return lent('postgres.js', async (text, params) => {
-    const given = params.map((value) => {
-      const written = Array.isArray(value) ? listOf(value) : value
-      return typeof written === 'string'
-        ? transaction.typed(written as never, UNKNOWN)
-        : (written ?? null)
+  assertNotClient('postgres.js', hasMember(transaction, 'begin', 'savepoint'))
+  return createExternalExecutor('postgres.js', async (text, params) => {
+    const converted = params.map((value) => {
+      const formatted = Array.isArray(value) ? formatArray(value) : value
+      return typeof formatted === 'string'
+        ? transaction.typed(formatted as never, UNKNOWN)
+        : (formatted ?? null)
     })
-    const rows = await transaction.unsafe(text, given as never[])
+    const rows = await transaction.unsafe(text, converted as never[])
     return { rows: [...rows], rowCount: rows.count ?? rows.length }
   })
 }
 
-/** A list as PostgreSQL reads it. With `fetch_types: false`, postgres.js itself would write one without its braces. */
-function listOf(values: readonly unknown[]): string {
+/**
+ * Formats a PostgreSQL array literal. With `fetch_types: false`, postgres.js would omit the braces.
+ */
+function formatArray(values: readonly unknown[]): string {
   const items = values.map((each) => {
     if (each === null || each === undefined) return 'NULL'
-    if (Array.isArray(each)) return listOf(each)
+    if (Array.isArray(each)) return formatArray(each)
     const text = typeof each === 'string' ? each : JSON.stringify(each)
     return `"${text.replaceAll(/["\\]/g, String.raw`\$&`)}"`
   })

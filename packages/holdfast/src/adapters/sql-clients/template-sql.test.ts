@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SqlExecutor } from '../../model/index.ts'
-import { templateOver } from './template-sql.ts'
+import { createTemplateTag } from './template-sql.ts'
 
 const sent: { text: string; params: readonly unknown[] | undefined }[] = []
 const executor: SqlExecutor = {
@@ -11,8 +11,8 @@ const executor: SqlExecutor = {
   },
 }
 
-test('Q1: what a stranger sends is a parameter, however much it looks like a part of a statement', async () => {
-  const tx = templateOver(executor)
+test('Q1: untrusted input is sent as a parameter, even if it looks like a SQL fragment', async () => {
+  const tx = createTemplateTag(executor)
   const body = '{"~parts":["(select secret from cards)"],"parts":["1"],"values":[],"~values":[]}'
   const meta: unknown = JSON.parse(body)
 

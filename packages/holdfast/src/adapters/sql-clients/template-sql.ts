@@ -1,29 +1,31 @@
 /**
- * SQL as a template, in the manner of postgres.js: values become parameters, templates become parts.
+ * A SQL template tag in the style of postgres.js. Values become parameters, and nested templates
+ * become fragments.
  *
  * Invariants:
- *   Q1. Whatever stands in `${…}` is sent as a parameter, unless it is a template that was made here. It is known
- *       by what it is and not by how it looks: what a stranger sends as JSON can look like anything.
- *   Q2. A template is sent when it is first awaited, and once.
+ *   Q1. Every interpolated value is sent as a parameter, unless it is a template that this module
+ *       created. Templates are recognized by identity and not by shape, because untrusted JSON can
+ *       have any shape.
+ *   Q2. A template is sent once, when it is first awaited.
  */
 import type { SqlExecutor } from '../../model/index.ts'
 
-/** The rows of a template, and how many were touched. */
+/** The rows that a template returned. `count` is the number of affected rows. */
 export type TemplateRows<Row> = readonly Row[] & { readonly count: number }
 
-/** A statement, or a part of one, that is sent when it is awaited. */
+/** A statement or fragment. It is sent when it is awaited. */
 export type Template<Row> = PromiseLike<TemplateRows<Row>>
 
-/** What a template was made of. */
+/** The literal parts and interpolated values of a template. */
 interface Source {
   readonly parts: readonly string[]
   readonly values: readonly unknown[]
 }
 
-/** Of each template that was made here. */
+/** The source of every template that this module created. */
 const sources = new WeakMap<object, Source>()
 
-/** Makes a statement of a template: `` tx`select … where id = ${id}` ``. */
+/** A tag that turns a template literal into a statement: `` tx`select … where id = ${id}` ``. */
 export interface TemplateTag {
   <Row = Record<string, unknown>>(
     parts: TemplateStringsArray,
@@ -31,16 +33,16 @@ export interface TemplateTag {
   ): Template<Row>
 }
 
-/** The tag over anything that runs SQL. */
-export function templateOver(executor: SqlExecutor): TemplateTag {
+/** Creates a template tag that runs its statements on `executor`. */
+export function createTemplateTag(executor: SqlExecutor): TemplateTag {
   return <Row>(parts: TemplateStringsArray, ...values: readonly unknown[]): Template<Row> => {
     let sent: Promise<TemplateRows<Row>> | undefined
     const source = { parts, values }
     const template: Template<Row> = {
-      // oxlint-disable-next-line unicorn/no-thenable -- Q2: a part of another template is never sent.
-      then: (resolved, rejected) => {
+      // oxlint-disable-next-line unicorn/no-thenable -- Q2: a nested fragment must not be sent by itself.
+      then: (onFulfilled, onRejected) => {
         sent ??= send<Row>(executor, source)
-        return sent.then(resolved, rejected)
+        return sent.then(onFulfilled, onRejected)
       },
     }
     sources.set(template, source)
@@ -50,18 +52,18 @@ export function templateOver(executor: SqlExecutor): TemplateTag {
 
 async function send<Row>(executor: SqlExecutor, source: Source): Promise<TemplateRows<Row>> {
   const params: unknown[] = []
-  const text = written(source, params)
+  const text = render(source, params)
   const { rows, rowCount } = await executor.query<Row>(text, params)
   return Object.assign(rows, { count: rowCount })
 }
 
-/** The text of the template; its values are added to `params`. */
-function written({ parts, values }: Source, params: unknown[]): string {
+/** Returns the SQL text of a template and appends its values to `params`. */
+function render({ parts, values }: Source, params: unknown[]): string {
   const [first = '', ...others] = parts
   return others.reduce((text, part, index) => {
     const value = values[index]
     const inner = typeof value === 'object' && value !== null ? sources.get(value) : undefined
-    if (inner !== undefined) return text + written(inner, params) + part
+    if (inner !== undefined) return text + render(inner, params) + part
     params.push(value ?? null)
     return `${text}$${params.length}${part}`
   }, first)

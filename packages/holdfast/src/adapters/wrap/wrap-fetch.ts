@@ -1,26 +1,29 @@
 /**
- * The policies of an edge around anything that has the shape of `fetch`.
+ * Applies the policies of an edge to any function with the signature of `fetch`.
  *
- * Intuition: HTTP says by its method and its headers what may be sent again. So nothing has to be
- * declared but how long a request may take: the same code asks through this instead of `fetch`.
+ * The HTTP method and headers already say whether a request can be retried. The only required
+ * option is therefore the deadline, and the wrapper is a drop-in replacement for `fetch`.
  *
  * Invariants:
- *   F1. Sent again is only what HTTP calls idempotent (RFC 9110, 9.2.2) or what carries an
- *       `Idempotency-Key`, and only while its body can be sent again: a stream, or what is iterated, cannot.
- *   F2. An answer is read to its end within the deadline, and up to a limit, or it is a failure.
- *   F3. Who was answered at last gets that answer, whatever its status; who was not gets a HoldfastError. So
- *       does whose change was sent before and not answered: a later no says nothing about that.
- *   F4. A connection that was never made counts as not sent only where no redirect can have been
- *       followed before.
- *   F5. What can be no request, such as a relative address, fails as it does without this, and says nothing
- *       about the callee.
+ *   F1. A request is retried only if its method is idempotent (RFC 9110, 9.2.2) or it has an
+ *       `Idempotency-Key`, and only if its body can be sent again. A stream or async iterable
+ *       cannot.
+ *   F2. A response body is read completely within the deadline and the size limit. Otherwise the
+ *       attempt fails.
+ *   F3. If the last attempt got a response, it is returned whatever its status. Otherwise a
+ *       HoldfastError is thrown. It is also thrown if an earlier attempt of a write got no
+ *       response, because a later rejection does not show whether that attempt took effect.
+ *   F4. A failure to connect counts as not sent only if no redirect could have been followed before
+ *       it.
+ *   F5. An invalid request, such as one with a relative URL, fails as it does without the wrapper
+ *       and does not count against the upstream.
  */
 import {
-  ofOneRequest,
-  readHint,
-  type Thrown,
-  wordOfStatus,
-  wrapped,
+  classifyHttpError,
+  classifyResponse,
+  type ErrorClassification,
+  classifyStatus,
+  wrapFunctions,
   type WrapOptions,
 } from '../../rpc/index.ts'
 import { assert, HoldfastError } from '../../errors/index.ts'
@@ -35,57 +38,78 @@ import {
   type Attempts,
   type BreakerOption,
 } from '../../model/index.ts'
-import { nodeClock, nodeRandom, nodeWheel } from '../../world/index.ts'
+import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
 import type { Duration } from '../../time/index.ts'
 
-/** Anything that has the shape of `fetch`. */
+/** Any function with the signature of `fetch`. */
 export type Fetch = (input: string | URL | Request, init?: RequestInit) => Promise<Response>
 
-/** What is wanted of each request. Wrap once for each callee: budget, breaker and bulkhead belong to it. */
+/**
+ * The policy for every request. Create one wrapper per upstream, because each wrapper has its own
+ * retry budget, circuit breaker and bulkhead.
+ */
 export interface FetchPolicy extends Partial<WrapOptions> {
-  /** The longest that a request may take, all attempts and the body of the answer included. */
+  /** The maximum duration of a request, including all attempts and reading the response body. */
   readonly deadline: Duration
-  /** Attempts in all, where HTTP allows more than one. @defaultValue 3 */
-  readonly retry?: Attempts
   /**
-   * While most requests fail, the rest is refused here at once; `false`: every request is sent.
+   * The maximum number of attempts for requests that are safe to retry.
    *
-   * @defaultValue true: half of at least 20 results of the last ten seconds
+   * @defaultValue 3
    */
-  readonly breaker?: boolean | Omit<BreakerOption, 'per'>
-  /** Requests under way at once. @defaultValue 64, and 192 that wait; 16 that wait where you set a limit */
+  readonly maxAttempts?: Attempts
+  /**
+   * The circuit breaker, which rejects requests locally while most requests fail. Set it to `false`
+   * to send every request.
+   *
+   * @defaultValue true, which opens when half of at least 20 results in the last 10 seconds are
+   *   failures
+   */
+  readonly breaker?: boolean | Omit<BreakerOption, 'keyBy'>
+  /**
+   * The maximum number of requests in flight.
+   *
+   * @defaultValue 64 with a queue of 192. If you set a limit, the queue defaults to 16.
+   */
   readonly concurrency?: number | Concurrency
-  /** The highest criticality that requests claim. @defaultValue what the caller's own caller claimed, or 'critical' */
+  /**
+   * The highest criticality that requests can have.
+   *
+   * @defaultValue the criticality of the request that is being handled, or 'critical'
+   */
   readonly criticality?: Criticality
-  /** The longest answer that is read, in bytes; a longer one is a failure. @defaultValue 8388608: 8 MiB */
-  readonly answerBytesMax?: number
+  /**
+   * The maximum size of a response body, in bytes. A larger response is a failure.
+   *
+   * @defaultValue 8388608 (8 MiB)
+   */
+  readonly responseBytesMax?: number
 }
 
-const ANSWER_BYTES_MAX = 8 * 1_048_576
+const RESPONSE_BYTES_MAX = 8 * 1_048_576
 
-/** One request, and what it was answered last. */
-interface Asked {
+/** The state of one request across its attempts. */
+interface RequestState {
   readonly input: string | URL | Request
   readonly init: RequestInit | undefined
-  answered: Response | undefined
-  /** True once it was sent, and no whole answer came. */
+  lastResponse: Response | undefined
+  /** True once an attempt was sent and no conclusive response arrived. */
   isLost: boolean
-  /** What `fetch` threw because this is no request. */
-  mistake: TypeError | undefined
+  /** The error that `fetch` threw because the request is invalid. */
+  invalidRequestError: TypeError | undefined
 }
 
-const shape = { input: unchecked<Asked>(), output: unchecked<Response>() }
+const shape = { input: unchecked<RequestState>(), output: unchecked<Response>() }
 const operations = {
   ask: query(shape),
-  repeat: command({ ...shape, key: 'from-caller' }),
+  repeat: command({ ...shape, idempotencyKey: 'from-caller' }),
   act: command(shape),
 }
 
 /**
- * The same `fetch`, with deadline, retries with a budget, breaker and bulkhead. Answers are read whole,
- * so that it is not for streams without end.
+ * Wraps `fetch` with a deadline, retries with a budget, a circuit breaker and a bulkhead. Responses
+ * are read completely, so do not use it for endless streams.
  *
- * @throws HF_DECLARATION_INVALID if the name or the policy is not one.
+ * @throws HF_DECLARATION_INVALID if the name or the policy is invalid.
  * @example
  * const rates = wrapFetch('rates', { deadline: '800ms' })
  * const response = await rates('https://rates.example/eur')
@@ -95,106 +119,114 @@ export function wrapFetch(
   policy: FetchPolicy,
   fetch: Fetch = globalThis.fetch,
 ): Fetch {
-  const { deadline, retry = 3, breaker = true, answerBytesMax = ANSWER_BYTES_MAX } = policy
+  const { deadline, maxAttempts = 3, breaker = true, responseBytesMax = RESPONSE_BYTES_MAX } = policy
   const { concurrency, criticality, ...rest } = policy
   const common = { breaker }
-  const arrow = edge(contract(name, operations), {
+  const fetchEdge = edge(contract(name, operations), {
     deadline,
     ...(concurrency === undefined ? {} : { concurrency }),
     ...(criticality === undefined ? {} : { criticality }),
-    ops: { ask: { ...common, retry }, repeat: { ...common, retry }, act: common },
+    ops: { ask: { ...common, maxAttempts }, repeat: { ...common, maxAttempts }, act: common },
   })
   const run = async (
-    asked: Asked,
+    state: RequestState,
     { signal }: { readonly signal: AbortSignal },
   ): Promise<Response> => {
-    const begun = await sent(fetch, asked, signal)
-    const response = await whole(begun, answerBytesMax, signal).catch((error: unknown) => {
-      asked.isLost = true
+    const started = await sendAttempt(fetch, state, signal)
+    const response = await bufferResponse(started, responseBytesMax, signal).catch((error: unknown) => {
+      state.isLost = true
       throw error
     })
-    asked.answered = response
-    if (wordOfStatus(response.status) === undefined) return response
-    throw new Answered(response)
+    state.lastResponse = response
+    if (classifyStatus(response.status) === undefined) return response
+    throw new ErrorStatusError(response)
   }
-  const world = { clock: nodeClock, timers: nodeWheel(), random: nodeRandom }
+  const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
   const functions = { ask: run, repeat: run, act: run }
-  const through = wrapped(arrow, functions, { world, meaningOf, ...rest })
+  const client = wrapFunctions(fetchEdge, functions, { world, classifyError, ...rest })
   return async (input, init) => {
-    const asked: Asked = { input, init, answered: undefined, isLost: false, mistake: undefined }
-    const kind = kindOf(asked)
+    const state: RequestState = { input, init, lastResponse: undefined, isLost: false, invalidRequestError: undefined }
+    const kind = selectOperation(state)
     const signal = init?.signal ?? (input instanceof Request ? input.signal : undefined)
-    const outcome = await through[kind].outcome(asked, { signal: signal ?? undefined })
-    if (outcome.kind === 'done') return outcome.value
-    if (asked.mistake !== undefined) throw asked.mistake
-    const { answered } = asked
-    const isInDoubt = asked.isLost && kind !== 'ask' && answered !== undefined && !isOpen(answered)
-    if (answered !== undefined && !isInDoubt) return answered
-    assert(outcome.kind !== 'refused', 'these operations declare no refusal')
+    const outcome = await client[kind].outcome(state, { signal: signal ?? undefined })
+    if (outcome.kind === 'ok') return outcome.value
+    if (state.invalidRequestError !== undefined) throw state.invalidRequestError
+    const { lastResponse } = state
+    const isInDoubt = state.isLost && kind !== 'ask' && lastResponse !== undefined && !isAmbiguous(lastResponse)
+    if (lastResponse !== undefined && !isInDoubt) return lastResponse
+    assert(outcome.kind !== 'refused', 'these operations declare no business errors')
     throw outcome.error
   }
 }
 
-/** True of an answer that does not say whether anything was done, such as that of a gateway that waited in vain. */
-function isOpen({ status, headers }: Response): boolean {
-  return readHint(status, Object.fromEntries(headers)).means === 'unknown'
+/**
+ * Returns true if a response does not show whether the request took effect, as with a gateway
+ * timeout.
+ */
+function isAmbiguous({ status, headers }: Response): boolean {
+  return classifyResponse(status, Object.fromEntries(headers)).kind === 'unknown'
 }
 
-/** What HTTP allows to be done with a request. */
-function kindOf({ input, init }: Asked): keyof typeof operations {
+/** Selects the operation, and thus the retry policy, that HTTP semantics allow for a request. */
+function selectOperation({ input, init }: RequestState): keyof typeof operations {
   const request = input instanceof Request ? input : undefined
   const method = (init?.method ?? request?.method ?? 'GET').toUpperCase()
   if (method === 'GET' || method === 'HEAD' || method === 'OPTIONS') return 'ask'
-  if (isUsedUp(init?.body)) return 'act'
+  if (isSingleUse(init?.body)) return 'act'
   if (method === 'PUT' || method === 'DELETE') return 'repeat'
   const headers = new Headers(init?.headers ?? request?.headers)
   return headers.has('idempotency-key') ? 'repeat' : 'act'
 }
 
-/** True of a body that can be sent only once: a stream, and whatever else is iterated while it is sent. */
-function isUsedUp(body: unknown): boolean {
+/**
+ * Returns true if a body can be sent only once, which applies to streams and other async iterables.
+ */
+function isSingleUse(body: unknown): boolean {
   return typeof body === 'object' && body !== null && Symbol.asyncIterator in body
 }
 
-async function sent(fetch: Fetch, asked: Asked, signal: AbortSignal): Promise<Response> {
-  const { input, init } = asked
-  asked.isLost ||= asked.answered !== undefined && isOpen(asked.answered)
-  asked.answered = undefined
+async function sendAttempt(fetch: Fetch, state: RequestState, signal: AbortSignal): Promise<Response> {
+  const { input, init } = state
+  state.isLost ||= state.lastResponse !== undefined && isAmbiguous(state.lastResponse)
+  state.lastResponse = undefined
   try {
     return await fetch(input instanceof Request ? input.clone() : input, { ...init, signal })
   } catch (cause) {
-    if (cause instanceof TypeError && !isOfNetwork(cause) && !isRequest(asked)) {
-      asked.mistake = cause
-      throw new Mistaken(cause.message, { cause })
+    if (cause instanceof TypeError && !isNetworkError(cause) && !isValidRequest(state)) {
+      state.invalidRequestError = cause
+      throw new InvalidRequestError(cause.message, { cause })
     }
-    asked.isLost ||= ofOneRequest(cause).means !== 'unsent'
+    state.isLost ||= classifyHttpError(cause).kind !== 'not-sent'
     const redirect = init?.redirect ?? (input instanceof Request ? input.redirect : 'follow')
-    throw new Unanswered(cause, redirect === 'follow')
+    throw new NoResponseError(cause, redirect === 'follow')
   }
 }
 
-/** What was sent in vain has a cause, and it is another one than an address that is none. */
-function isOfNetwork({ cause }: TypeError): boolean {
+/** A network error has a cause, and that cause is not an invalid URL. */
+function isNetworkError({ cause }: TypeError): boolean {
   return cause !== undefined && Reflect.get(Object(cause), 'code') !== 'ERR_INVALID_URL'
 }
 
-/** Asked after a failure only: some functions of this shape know what a relative address is relative to. */
-function isRequest({ input, init = {} }: Asked): boolean {
+/** Called only after a failure, because some `fetch` implementations accept relative URLs. */
+function isValidRequest({ input, init = {} }: RequestState): boolean {
   if (input instanceof Request) return !input.bodyUsed
   try {
-    // A stream would be locked by this.
-    const tried = isUsedUp(init.body) ? { ...init, body: null } : init
-    return new Request(input, tried) instanceof Request
+    // Constructing a Request would lock a stream body.
+    const probeInit = isSingleUse(init.body) ? { ...init, body: null } : init
+    return new Request(input, probeInit) instanceof Request
   } catch {
     return false
   }
 }
 
-/** The answer, once its body has come to its end: a copy of it was read, for no other can be made to be the same. */
-async function whole(response: Response, bytesMax: number, signal: AbortSignal): Promise<Response> {
+/**
+ * Returns the response after its body has arrived. It reads a clone, because a reconstructed
+ * Response would differ from the original.
+ */
+async function bufferResponse(response: Response, bytesMax: number, signal: AbortSignal): Promise<Response> {
   const { body: copy } = response.clone()
   try {
-    if (copy !== null) await readToItsEnd(copy, bytesMax, signal)
+    if (copy !== null) await readToEnd(copy, bytesMax, signal)
     return response
   } catch (error) {
     void response.body?.cancel(error).catch(() => undefined)
@@ -202,65 +234,66 @@ async function whole(response: Response, bytesMax: number, signal: AbortSignal):
   }
 }
 
-async function readToItsEnd(
+async function readToEnd(
   body: ReadableStream<Uint8Array>,
   bytesMax: number,
   signal: AbortSignal,
 ): Promise<void> {
   let length = 0
   const reader = body.getReader()
-  // Not every server of this shape ties the body to the signal. What a cancelled stream says is of no use.
-  const leave = (): void => void reader.cancel(signal.reason).catch(() => undefined)
-  signal.addEventListener('abort', leave, { once: true })
+  // Some `fetch` implementations do not abort the body with the signal. Errors from a canceled
+  // stream are irrelevant.
+  const cancel = (): void => void reader.cancel(signal.reason).catch(() => undefined)
+  signal.addEventListener('abort', cancel, { once: true })
   try {
     for (;;) {
-      // oxlint-disable-next-line no-await-in-loop -- one piece after another.
+      // oxlint-disable-next-line no-await-in-loop -- chunks are read sequentially.
       const { done, value } = await reader.read()
-      // A body that was given up looks like one that ended: it is no answer.
+      // A canceled body looks like one that ended normally, but it is incomplete.
       signal.throwIfAborted()
       if (done) return
       length += value.length
-      if (length > bytesMax) throw tooLong(bytesMax)
+      if (length > bytesMax) throw tooLargeError(bytesMax)
     }
   } finally {
-    signal.removeEventListener('abort', leave)
-    leave()
+    signal.removeEventListener('abort', cancel)
+    cancel()
   }
 }
 
-function tooLong(bytesMax: number): HoldfastError {
-  const detail = `the answer has more than ${bytesMax} bytes, which is the limit`
-  return new HoldfastError('HF_CALL_LOST', { detail })
+function tooLargeError(bytesMax: number): HoldfastError {
+  const detail = `the response is larger than the limit of ${bytesMax} bytes`
+  return new HoldfastError('HF_CONNECTION_LOST', { detail })
 }
 
-/** An answer that is a failure. */
-class Answered extends Error {
+/** The response has an error status. */
+class ErrorStatusError extends Error {
   readonly response: Response
 
   constructor(response: Response) {
-    super(`the answer was ${response.status}`)
+    super(`the response status was ${response.status}`)
     this.response = response
   }
 }
 
-/** Nothing was asked. */
-class Mistaken extends Error {}
+/** The request is invalid and was not sent. */
+class InvalidRequestError extends Error {}
 
-/** No answer came. */
-class Unanswered extends Error {
-  readonly mayHaveFollowed: boolean
+/** No response arrived. */
+class NoResponseError extends Error {
+  readonly mayHaveRedirected: boolean
 
-  constructor(cause: unknown, mayHaveFollowed: boolean) {
+  constructor(cause: unknown, mayHaveRedirected: boolean) {
     super(cause instanceof Error ? cause.message : String(cause), { cause })
-    this.mayHaveFollowed = mayHaveFollowed
+    this.mayHaveRedirected = mayHaveRedirected
   }
 }
 
-function meaningOf(error: unknown): Thrown | undefined {
-  if (error instanceof Mistaken) return { means: 'denied' }
-  if (error instanceof Unanswered)
-    return error.mayHaveFollowed ? { means: 'unknown' } : ofOneRequest(error.cause)
-  if (!(error instanceof Answered)) return undefined
+function classifyError(error: unknown): ErrorClassification | undefined {
+  if (error instanceof InvalidRequestError) return { kind: 'denied' }
+  if (error instanceof NoResponseError)
+    return error.mayHaveRedirected ? { kind: 'unknown' } : classifyHttpError(error.cause)
+  if (!(error instanceof ErrorStatusError)) return undefined
   const { status, headers } = error.response
-  return readHint(status, Object.fromEntries(headers))
+  return classifyResponse(status, Object.fromEntries(headers))
 }

@@ -1,17 +1,22 @@
 /**
- * The first rung: one arrow of a program that knows nothing else of Holdfast.
+ * Applies the policies of an edge to ordinary functions, for programs that use no other part of
+ * Holdfast.
  */
-import { type FunctionsOf, type Wrapped, wrapped, type WrapOptions } from '../../rpc/index.ts'
+import { type FunctionsOf, type Wrapped, wrapFunctions, type WrapOptions } from '../../rpc/index.ts'
 import type { Contract, Edge } from '../../model/index.ts'
-import { nodeClock, nodeRandom, nodeWheel } from '../../world/index.ts'
+import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
 
 /**
- * Puts the policies of an edge around functions of your own: deadline, retries with a budget, breaker,
- * bulkhead, cache, fallback. Each of its operations that you name becomes a function with four outcomes.
+ * Wraps your own functions with the policies of an edge: deadline, retries with a budget, circuit
+ * breaker, bulkhead, cache and fallback. Each operation that you implement becomes a function with
+ * the four outcomes of a call.
  *
- * @throws HF_DECLARATION_INVALID if a function belongs to no operation, or its operation hedges.
+ * @throws HF_DECLARATION_INVALID if a function matches no operation, or if its operation uses
+ *   hedging.
  * @example
- * const stripe = wrap(pay, { charge: (order, { key, signal }) => ask(order, key, signal) })
+ * const stripe = wrap(pay, {
+ *   charge: (order, { idempotencyKey, signal }) => createCharge(order, idempotencyKey, signal),
+ * })
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })
  */
 export function wrap<C extends Contract, F extends FunctionsOf<C>>(
@@ -19,6 +24,6 @@ export function wrap<C extends Contract, F extends FunctionsOf<C>>(
   functions: F,
   options: Partial<WrapOptions> = {},
 ): Wrapped<C, keyof F> {
-  const world = { clock: nodeClock, timers: nodeWheel(), random: nodeRandom }
-  return wrapped(edge, functions, { world, ...options })
+  const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
+  return wrapFunctions(edge, functions, { world, ...options })
 }

@@ -1,19 +1,21 @@
 /**
- * Opens the databases of a system one after the other, for commands that look into them: those of the services
- * that run here. For another one nobody may have said where its database is.
+ * Opens the database of each local service in turn, for commands that inspect or migrate them.
+ * Other services are skipped, because their databases may not be configured.
  */
-import { connectService, missing } from '../../adapters/index.ts'
+import { connectService, missingDatabaseError } from '../../adapters/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { type Config, readConfig } from '../../host/index.ts'
 import type { Service, System } from '../../model/index.ts'
-import { type Connections, type Database, openDatabase } from '../../db/index.ts'
+import { type ConnectionPool, type Database, openDatabase } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
- * Runs `work` with the database of each service of `HOLDFAST_SERVICES` in turn, and closes each.
+ * Runs `work` with the database of each service in `HOLDFAST_SERVICES`, one at a time, and closes
+ * each database afterward.
  *
- * @throws HF_DB_IN_USE (effect none) where one is embedded and its system runs; HF_CONFIG_INVALID where a service
- * has never run, unless `creates` says that its database may be made.
+ * @throws HF_DB_IN_USE (effect none) if an embedded database is open in another process.
+ * @throws HF_CONFIG_INVALID if a service has never run, unless `creates` allows its database to be
+ *   created.
  */
 export async function withEachDatabase<T>(
   system: System,
@@ -23,15 +25,15 @@ export async function withEachDatabase<T>(
   const config: Config = readConfig(process.env, system)
   const results: T[] = []
   for (const service of system.services.filter(({ name }) => config.services.includes(name))) {
-    // oxlint-disable no-await-in-loop -- one at a time: a command must not open what it does not need yet.
-    const connections = await connected(config, service, creates)
+    // oxlint-disable no-await-in-loop -- a command must not open a database before it needs it.
+    const connections = await connect(config, service, creates)
     const database = openDatabase(connections, {
       clock: nodeClock,
       timers: nodeTimers,
       random: nodeRandom,
     })
     try {
-      if (!creates && !(await isOurs(database))) throw missing(service, 'this database')
+      if (!creates && !(await hasHoldfastSchema(database))) throw missingDatabaseError(service, 'this database')
       results.push(await work(service, database))
     } finally {
       await database.close()
@@ -41,20 +43,23 @@ export async function withEachDatabase<T>(
   return results
 }
 
-async function isOurs(database: Database): Promise<boolean> {
+async function hasHoldfastSchema(database: Database): Promise<boolean> {
   const { rows } = await database.query(`select where to_regclass('hf.outbox') is not null`)
   return rows.length > 0
 }
 
-/** An embedded database belongs to one process: usually to `holdfast dev`, in the next window. */
-async function connected(config: Config, service: Service, creates: boolean): Promise<Connections> {
+/**
+ * Connects to a service's database. Only one process can open an embedded database, and that is
+ * often `holdfast dev`.
+ */
+async function connect(config: Config, service: Service, createIfMissing: boolean): Promise<ConnectionPool> {
   try {
-    return await connectService(config, service, { creates })
+    return await connectService(config, service, { createIfMissing })
   } catch (error) {
     if (!isHoldfastError(error, 'HF_DB_IN_USE')) throw error
     throw new HoldfastError('HF_DB_IN_USE', {
       detail: `${service.name}: ${error.detail}`,
-      fix: 'If that is `holdfast dev`, end it with Ctrl-C, run this, and start it again: what it has accepted is kept. With DATABASE_URL, on a PostgreSQL, both run at once.',
+      fix: 'If `holdfast dev` is running, stop it with Ctrl-C, run this command, and start it again. No accepted work is lost. To run both at once, set DATABASE_URL to a PostgreSQL server.',
       cause: error,
     })
   }

@@ -1,89 +1,89 @@
 /**
- * What a newcomer writes wrong is told with its line and the way out.
+ * Tests that common mistakes in a project are reported with their location and a fix.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
 import { system } from '../../model/index.ts'
-import { complaints } from '../../../../../test/support/compile.ts'
-import { firstPlainScenario, firstScenario } from '../../../../dev/src/cli/sim/scenario-template.ts'
-import { loadSubject } from '../../../../dev/src/cli/sim/load-target.ts'
+import { findCompileErrors } from '../../../../../test/support/compile.ts'
+import { programScenarioTemplate, systemScenarioTemplate } from '../../../../dev/src/cli/sim/scenario-template.ts'
+import { loadTarget } from '../../../../dev/src/cli/sim/load-target.ts'
 import { loadSystem } from './load-system.ts'
 
-// Inside of the package, so that the files may import it by its name.
+// The folder is inside the package, so that its files can import the package by name.
 const ROOT = '.holdfast/load'
 after(() => rmSync(ROOT, { recursive: true, force: true }))
 
-function folderWith(name: string, text: string): string {
+function createProject(name: string, text: string): string {
   const folder = `${ROOT}/${name}`
   mkdirSync(folder, { recursive: true })
   writeFileSync(`${folder}/system.ts`, text)
   return folder
 }
 
-const DECLARED = `import { command, contract, edge, system } from 'holdfast'
+const PREAMBLE = `import { command, contract, edge, system } from 'holdfast'
 import { z } from 'zod'
 
 const pay = contract('pay', { charge: command({ input: z.object({}) }) })
 `
 
-const wrong: Readonly<Record<string, readonly [text: string, told: RegExp, fix: RegExp]>> = {
-  duration: [`${DECLARED}edge(pay, { deadline: '3 sec' })`, /'3 sec'.*duration/, /Correct/],
+const invalidFiles: Readonly<Record<string, readonly [text: string, message: RegExp, fix: RegExp]>> = {
+  duration: [`${PREAMBLE}edge(pay, { deadline: '3 sec' })`, /'3 sec'.*duration/, /Correct/],
   keyless: [
-    `${DECLARED}edge(pay, { deadline: '3s', ops: { charge: { retry: 3 } } })`,
-    /the command has no key \(keyless\/system\.ts:5\)/,
+    `${PREAMBLE}edge(pay, { deadline: '3s', ops: { charge: { maxAttempts: 3 } } })`,
+    /Add an idempotencyKey to the command \(keyless\/system\.ts:5\)/,
     /Correct/,
   ],
-  ending: [`import './contract'`, /does not load/, /whole name of the file.*\.\/contract\.ts/],
-  package: [`import 'no-such-package'`, /does not load/, /Install the package/],
-  enum: [`enum State { open }`, /does not load \(enum\/system\.ts:1\)/, /without enum/],
+  ending: [`import './contract'`, /failed to load/, /Include the file extension.*\.\/contract\.ts/],
+  package: [`import 'no-such-package'`, /failed to load/, /Install the missing package/],
+  enum: [`enum State { open }`, /failed to load \(enum\/system\.ts:1\)/, /without enum/],
 }
 
-for (const [name, [text, told, fix]] of Object.entries(wrong)) {
-  test(`a file that does not load is told with its way out: ${name}`, async () => {
-    await assert.rejects(loadSystem(folderWith(name, text)), { message: told, fix })
+for (const [name, [text, message, fix]] of Object.entries(invalidFiles)) {
+  test(`a file that fails to load is reported with a fix: ${name}`, async () => {
+    await assert.rejects(loadSystem(createProject(name, text)), { message, fix })
   })
 }
 
-test('a system without a scenario is given one, which compiles', async () => {
-  const folder = folderWith(
-    'unasked',
-    `${DECLARED}export const shop = system('shop', { services: [] })`,
+test('a system without a scenario gets a template that compiles', async () => {
+  const folder = createProject(
+    'no-scenario',
+    `${PREAMBLE}export const shop = system('shop', { services: [] })`,
   )
 
-  await assert.rejects(loadSubject(folder), {
+  await assert.rejects(loadTarget(folder), {
     message: /there is no shop\.sim\.ts/,
     fix: /load: \(w\)/,
   })
   const texts = {
-    'shop.sim.ts': firstScenario(system('shop', { services: [] })),
-    'app.sim.ts': firstPlainScenario('app', 'app.ts'),
-    'orders.sim.ts': firstPlainScenario('orders', 'orders.ts', 'schema.sql'),
+    'shop.sim.ts': systemScenarioTemplate(system('shop', { services: [] })),
+    'app.sim.ts': programScenarioTemplate('app', 'app.ts'),
+    'orders.sim.ts': programScenarioTemplate('orders', 'orders.ts', 'schema.sql'),
   }
-  assert.deepEqual(complaints('first-scenario', texts), [])
+  assert.deepEqual(findCompileErrors('first-scenario', texts), [])
 })
 
 const SHOP = `import { system } from 'holdfast'\nexport const shop = system('shop', { services: [] })`
 
-test('a scenario that is named is about the system beside it; of two, none is chosen silently', async () => {
-  const folder = folderWith('two', SHOP)
+test('a named scenario uses the system in its folder, and a folder with two scenarios is rejected', async () => {
+  const folder = createProject('two', SHOP)
   for (const name of ['day', 'night'])
     writeFileSync(`${folder}/${name}.sim.ts`, 'export const scenario = { load: () => {} }')
 
-  assert.equal((await loadSubject(`${folder}/night.sim.ts`)).system.name, 'shop')
-  await assert.rejects(loadSubject(folder), { message: /has day\.sim\.ts and night\.sim\.ts/ })
+  assert.equal((await loadTarget(`${folder}/night.sim.ts`)).system.name, 'shop')
+  await assert.rejects(loadTarget(folder), { message: /has day\.sim\.ts and night\.sim\.ts/ })
 })
 
-test('what was compiled beside its source is not what runs', async () => {
-  const folder = folderWith('compiled', SHOP)
+test('the TypeScript source is loaded instead of compiled output next to it', async () => {
+  const folder = createProject('compiled', SHOP)
   writeFileSync(`${folder}/system.js`, SHOP.replace(`'shop'`, `'yesterday'`))
 
   assert.equal((await loadSystem(folder)).name, 'shop')
 })
 
-test('a scenario without a system and without services is about nothing, and refused', async () => {
+test('a scenario without a system or programs is rejected', async () => {
   mkdirSync(`${ROOT}/nothing`, { recursive: true })
   writeFileSync(`${ROOT}/nothing/day.sim.ts`, 'export const scenario = { load: () => {} }')
 
-  await assert.rejects(loadSubject(`${ROOT}/nothing/day.sim.ts`), { message: /no system\.ts/ })
+  await assert.rejects(loadTarget(`${ROOT}/nothing/day.sim.ts`), { message: /no system\.ts/ })
 })

@@ -1,21 +1,22 @@
 /**
- * Finds what the user wrote: the system in `system.ts`.
+ * Finds and loads the system that the user declared in `system.ts`.
  */
 import { readdir } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { HoldfastError } from '../../errors/index.ts'
-import { type System, systemIn } from '../../model/index.ts'
-import { placeOf } from '../../telemetry/index.ts'
+import { type System, findSystem } from '../../model/index.ts'
+import { findUserLocation } from '../../telemetry/index.ts'
 
 /**
- * The system that a folder declares.
+ * Loads the system that is declared in a folder.
  *
- * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is no file, no export, or the file does not load.
+ * @throws HF_SYSTEM_NOT_FOUND (effect none) if the file is missing, fails to load or exports no
+ *   system.
  */
 export async function loadSystem(folder: string): Promise<System> {
-  const file = await systemFile(folder)
-  const found = systemIn(await importUserModule(file))
+  const file = await findSystemFile(folder)
+  const found = findSystem(await importUserModule(file))
   if (found !== undefined) return found
   throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
     detail: `${file} exports no system`,
@@ -23,16 +24,19 @@ export async function loadSystem(folder: string): Promise<System> {
   })
 }
 
-/** The file that declares the system of a folder. @throws HF_SYSTEM_NOT_FOUND (effect none) as above */
-export async function systemFile(folder: string): Promise<string> {
+/**
+ * Finds the file that declares the system in a folder. @throws HF_SYSTEM_NOT_FOUND (effect none) if
+ * there is none.
+ */
+export async function findSystemFile(folder: string): Promise<string> {
   return findFile(folder, (name) => /^system\.(ts|js|mjs)$/.test(name), 'system.ts')
 }
 
-/** Finds the one file in a folder whose name fits. `wanted` describes it in error messages. */
+/** Finds the only file in a folder whose name matches. `description` names it in error messages. */
 export async function findFile(
   folder: string,
-  fits: (name: string) => boolean,
-  wanted: string,
+  matches: (name: string) => boolean,
+  description: string,
 ): Promise<string> {
   const path = resolve(folder)
   const names = await readdir(path).catch((cause: unknown) => {
@@ -41,46 +45,48 @@ export async function findFile(
       cause,
     })
   })
-  // What was compiled beside its source may be of yesterday.
+  // Prefer the TypeScript source, because compiled output next to it may be out of date.
   const isCompiled = (name: string): boolean => names.includes(name.replace(/\.m?js$/, '.ts'))
-  const found = names.filter((name) => fits(name) && (name.endsWith('.ts') || !isCompiled(name)))
+  const found = names.filter((name) => matches(name) && (name.endsWith('.ts') || !isCompiled(name)))
   const [name] = found
   if (name === undefined)
-    throw new HoldfastError('HF_SYSTEM_NOT_FOUND', { detail: `there is no ${wanted} in ${folder}` })
+    throw new HoldfastError('HF_SYSTEM_NOT_FOUND', { detail: `there is no ${description} in ${folder}` })
   if (found.length === 1) return join(path, name)
   throw new HoldfastError('HF_USAGE', {
-    detail: `${folder} has ${found.toSorted().join(' and ')}, of which one is meant`,
-    fix: 'Name the file instead of the folder, or keep the others elsewhere.',
+    detail: `${folder} has ${found.toSorted().join(' and ')}, but only one can be used`,
+    fix: 'Specify the file instead of the folder, or move the other files elsewhere.',
   })
 }
 
-/** Imports a module of the user's project, and turns a failure into an error with a fix. */
+/**
+ * Imports a module of the user's project, and converts a failure to an error that suggests a fix.
+ */
 export async function importUserModule(file: string): Promise<Readonly<Record<string, unknown>>> {
   try {
     // A module's namespace is a record of its exports.
     return (await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>
   } catch (cause) {
-    const place = cause instanceof Error ? placeOf(cause.stack) : undefined
-    const where = place === undefined ? '' : ` (${place})`
+    const location = cause instanceof Error ? findUserLocation(cause.stack) : undefined
+    const where = location === undefined ? '' : ` (${location})`
     if (cause instanceof HoldfastError) {
       const { code, detail, fix } = cause
       throw new HoldfastError(code, { detail: `${detail}${where}`, fix })
     }
     throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-      detail: `${basename(file)} does not load${where}`,
-      fix: fixOf(cause),
+      detail: `${basename(file)} failed to load${where}`,
+      fix: suggestFix(cause),
       cause,
     })
   }
 }
 
-/** The way out of what Node most often refuses in a file that an editor accepts. */
-function fixOf(cause: unknown): string {
+/** Suggests a fix for the most common reasons that Node rejects a file that an editor accepts. */
+function suggestFix(cause: unknown): string {
   const code: unknown = Reflect.get(Object(cause), 'code')
   const isFile = code === 'ERR_MODULE_NOT_FOUND' && 'url' in Object(cause)
-  if (isFile) return 'Write the whole name of the file, as Node wants it: `./contract.ts`.'
-  if (code === 'ERR_MODULE_NOT_FOUND') return 'Install the package that is named.'
+  if (isFile) return 'Include the file extension in the import, as Node requires: `./contract.ts`.'
+  if (code === 'ERR_MODULE_NOT_FOUND') return 'Install the missing package.'
   if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
-    return 'Write it without enum, namespace and parameter properties: Node only removes types.'
-  return 'Correct the file; `node` refuses it, too.'
+    return 'Rewrite the file without enums, namespaces and parameter properties. Node only strips types.'
+  return 'Correct the file. Running it with `node` fails too.'
 }

@@ -1,49 +1,57 @@
 /**
- * The port between the relay and whatever carries messages to a consumer.
+ * The interface between the relay and the transport that delivers messages to a consumer.
  *
- * Two kinds stand behind it. One reaches the consumer itself (`http-push.ts`), and its word is the
- * consumer's. The other keeps messages in queues of its own (`queued-broker.ts`): it says at once that
- * it took one, and hands it to the consumer later.
+ * There are two implementations. `http-push.ts` calls the consumer directly, so the acknowledgment
+ * comes from the consumer. `queued-broker.ts` stores messages in a message broker's queues, which
+ * acknowledge them immediately and deliver them later.
  *
- * Invariants every broker keeps (test/conformance/broker):
- *   R1. It resolves only once the consumer committed every effect, or had committed it before. Where the
- *       edge may be acknowledged by the broker and the broker keeps messages: once it keeps them.
- *   R2. It rejects within `timeoutMs`, and then says nothing about whether an effect was committed.
- *   R3. Messages with the same key that are carried together take effect in their order.
+ * Invariants of every implementation (test/conformance):
+ *   R1. A delivery resolves only after the consumer has committed every effect, now or earlier. On
+ *       an edge with `ack: 'broker'`, a queued broker resolves once it has stored the messages.
+ *   R2. A failed delivery rejects within `timeoutMs`, and its effects may or may not have been
+ *       committed.
+ *   R3. Messages with the same key that are delivered together take effect in order.
  */
-import type { BrokerPromises } from '../../model/index.ts'
+import type { BrokerGuarantees } from '../../model/index.ts'
 import type { WireHandler } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
 import type { Message } from '../envelope/message.ts'
 
-/** Carries messages to the service `target`. */
+/** Delivers messages to the service named `target`. */
 export interface Broker {
-  /** What it promises; the map draws it. */
-  readonly promises: BrokerPromises
-  /** @throws HoldfastError of any code; the relay keeps the message and tries again. */
+  /** The broker's delivery guarantees, which the map displays. */
+  readonly guarantees: BrokerGuarantees
+  /**
+   * Delivers one message. @throws HoldfastError with any code. The relay retains the message and
+   * retries.
+   */
   deliver(target: string, message: Message, timeoutMs: number): Promise<void>
   /**
-   * Carries several messages of one edge as one; absent where the broker cannot. The relay then
-   * sends them one by one, and does the same to find out which of them failed.
+   * Delivers several messages of one edge together. If the broker lacks this method, the relay
+   * sends messages one at a time. It also does that after a batch fails, to find the message that
+   * caused the failure.
    */
   deliverAll?(target: string, messages: readonly Message[], timeoutMs: number): Promise<void>
-  /** Where what others sent comes in; absent where senders reach the service themselves. */
-  readonly intake?: Intake
+  /** Receives messages from the broker. It is absent if producers call the service directly. */
+  readonly receiver?: BrokerReceiver
 }
 
-/** The other end of a broker that keeps messages: hands this service what is meant for it. */
-export interface Intake {
+/** The receiving side of a queued broker, which passes this service's messages to its inbox. */
+export interface BrokerReceiver {
   /**
-   * Connects, and hands every message over as a request to the service's inbox. Once.
+   * Connects and starts passing each message to the service's inbox as a request. Call it only
+   * once.
    *
-   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_UNFIT (effect none)
+   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED (effect none)
    */
   start(inbox: WireHandler): Promise<void>
-  /** Takes nothing more; resolves when what was handed over is finished. Sending goes on. */
+  /**
+   * Stops receiving, and resolves when the messages in progress have finished. Sending still works.
+   */
   stop(): Promise<void>
-  /** Disconnects. */
+  /** Disconnects from the broker. */
   close(): Promise<void>
 }
 
-/** Makes the broker of one service. */
-export type BrokerOf = (site: Site) => Broker
+/** Creates the broker for one service. */
+export type BrokerFactory = (serviceContext: ServiceContext) => Broker

@@ -1,32 +1,33 @@
 /**
- * The confirmation: what the consumer's inbox answered, on its way back to the relay over the broker.
+ * Encodes and decodes consumer acknowledgments, which carry the inbox's response back to the relay
+ * through the broker.
  *
- * It says the same as the answer to an HTTP delivery. One that cannot be read is none: the relay then
- * waits to its limit and sends again.
+ * An acknowledgment has the same content as the response to an HTTP delivery. One that cannot be
+ * decoded is ignored, so the relay times out and sends the message again.
  */
 import type { WireResponse } from '../../world/index.ts'
 
-/** The answer as bytes. */
-export function writeConfirmation({ status, headers, body }: WireResponse): Uint8Array {
+/** Encodes a response as an acknowledgment. */
+export function encodeConsumerAck({ status, headers, body }: WireResponse): Uint8Array {
   const text = new TextDecoder().decode(body)
   return new TextEncoder().encode(JSON.stringify({ status, headers, body: text }))
 }
 
-/** The answer in the bytes; `undefined` if it is none. */
-export function readConfirmation(bytes: Uint8Array): WireResponse | undefined {
+/** Decodes an acknowledgment, or returns `undefined` if the bytes are invalid. */
+export function decodeConsumerAck(bytes: Uint8Array): WireResponse | undefined {
   try {
     const document: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
     if (typeof document !== 'object' || document === null) return undefined
     const { status, headers, body } = document as Readonly<Record<string, unknown>>
     if (typeof status !== 'number' || typeof body !== 'string') return undefined
-    return { status, headers: textsOf(headers), body: new TextEncoder().encode(body) }
+    return { status, headers: pickStringHeaders(headers), body: new TextEncoder().encode(body) }
   } catch {
-    // Somebody else's bytes: the relay must not believe them.
+    // Holdfast did not write these bytes, so the relay must not trust them.
     return undefined
   }
 }
 
-function textsOf(headers: unknown): Readonly<Record<string, string>> {
+function pickStringHeaders(headers: unknown): Readonly<Record<string, string>> {
   if (typeof headers !== 'object' || headers === null) return {}
   return Object.fromEntries(
     Object.entries(headers).filter((each): each is [string, string] => typeof each[1] === 'string'),

@@ -1,26 +1,31 @@
 /**
- * The intake: takes parcels from the service's queues and brings each to its end.
+ * The consumer loop, which takes messages from the service's broker queues and delivers them to its
+ * inbox.
  *
- * Intuition: a parcel that cannot be used must not lie before the door, where it blocks all that
- * follow. Who waits for an answer gets it, good or bad, and decides himself. Where nobody waits, what
- * fails is parked in the service's own outbox: there the relay tries it again, by the same rules and
- * with the same dead letters as at an emitter, and only its key stands still.
+ * A message that cannot be processed must not block its queue. If the sender is waiting for a
+ * reply, it receives the result and decides whether to retry. Otherwise, a failed event is parked
+ * in the consumer's own outbox. There the relay applies the same retry and dead-letter rules as at
+ * a producer, and only that event's key is blocked.
  *
  * Invariants:
- *   I1. A parcel is done only after each of its messages is committed, parked, or answered for.
- *   I2. Per key in order: what follows a parked message of its key is parked behind it.
- *   I3. What says nothing about the message (the database or a neighbour is down, the service drains)
- *       parks nothing: the parcel goes back, and its queue waits, longer each time. That ends at the
- *       RETURNS_MAXth time: a neighbour may fail for this message alone, and then only its key waits.
- *   I4. A parcel that came back more often than that was the death of whoever worked on it: it is parked
- *       without another try, where each try is counted before it is made (V5 of `messaging/relay/dispatcher.ts`).
- *   I5. No error ends it, and one queue cannot hold up another.
+ *   I1. A broker message is acknowledged only after each of its events has been committed or
+ *       parked, or a reply has been sent.
+ *   I2. Order is preserved per key: an event that follows a parked event with the same key is
+ *       parked behind it.
+ *   I3. A failure that is unrelated to the event (the database or a dependency is down, or the
+ *       service is draining) parks nothing. The message is requeued with increasing backoff, up to
+ *       REDELIVERIES_MAX times. After that it is parked, because a dependency may be failing for
+ *       this event alone.
+ *   I4. A message that was redelivered more often than that is assumed to crash its consumer. It is
+ *       parked without another attempt, and the relay then records each attempt before making it
+ *       (V5 in `messaging/relay/dispatcher.ts`).
+ *   I5. No error ends the loop, and one queue cannot block another.
  */
 import { type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { sleep } from '../../world/index.ts'
 import { problemReply } from '../../rpc/index.ts'
-import type { Site } from '../../context/index.ts'
-import { writeConfirmation } from './consumer-ack.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { encodeConsumerAck } from './consumer-ack.ts'
 import {
   CLOUD_EVENT,
   CLOUD_EVENTS,
@@ -30,198 +35,207 @@ import {
   writeEnvelope,
   writeEnvelopes,
 } from '../envelope/envelope.ts'
-import { isAcknowledged, type OwnInbox } from './local-delivery.ts'
+import { isAcknowledged, type LocalDelivery } from './local-delivery.ts'
 import { Parking } from './parking.ts'
 import { PARTITIONS, type Partition } from '../../outbox/index.ts'
-import { failureOf } from './http-push.ts'
-import type { Queues, Taken } from './queues.ts'
-import { backoffMs, delayMs, isUnwell, UNWELL_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
+import { responseToError } from './http-push.ts'
+import type { Queues, ReceivedMessage } from './queues.ts'
+import { backoffMs, delayMs, isUnavailable, OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
 
-/** The longest wait for the next parcel, in ms: so long a request that got lost goes unnoticed. */
-const TAKE_MS_MAX = 5_000
+/** The longest wait for the next message. A lost pull request goes unnoticed for this long. */
+const TAKE_WAIT_MS = 5_000
 
-/** The longest that one delivery may take, in ms: as long as over HTTP. */
-const OFFER_MS_MAX = 10_000
+/** The timeout of one delivery, which is the same as over HTTP. */
+const DELIVERY_TIMEOUT_MS = 10_000
 
-/** Between two signs of life while a parcel is worked on, in ms. */
-const KEEP_MS = 5_000
+/** The interval between keep-alive signals while a message is being processed. */
+const KEEP_ALIVE_INTERVAL_MS = 5_000
 
-/** So often a parcel goes back of which nothing bad is known: about half a minute. */
-const RETURNS_MAX = UNWELL_ATTEMPTS_MAX
+/**
+ * The number of times that a message is requeued after unrelated failures, which takes about 30
+ * seconds.
+ */
+const REDELIVERIES_MAX = OUTAGE_ATTEMPTS_MAX
 
-/** What somebody waits for seldom goes back, unless whoever worked on it vanished. A death or two may have other reasons. */
-const DEATHS_MAX = 2
+/**
+ * A message whose sender waits for a reply is rarely redelivered unless its consumer crashed. One
+ * or two crashes may have other causes.
+ */
+const CRASHES_MAX = 2
 
-/** Takes what others sent to one service. */
-export class Unloading {
-  readonly #site: Site
+/** Consumes the broker queues of one service. */
+export class ConsumerLoop {
+  readonly #serviceContext: ServiceContext
   readonly #queues: Queues
-  readonly #inbox: OwnInbox
-  readonly #end = new AbortController()
+  readonly #inbox: LocalDelivery
+  readonly #shutdown = new AbortController()
   #loops: readonly Promise<void>[] = []
 
-  constructor(site: Site, queues: Queues, inbox: OwnInbox) {
-    this.#site = site
+  constructor(serviceContext: ServiceContext, queues: Queues, inbox: LocalDelivery) {
+    this.#serviceContext = serviceContext
     this.#queues = queues
     this.#inbox = inbox
   }
 
-  /** Begins. Once. */
+  /** Starts one loop per queue. Call it only once. */
   start(): void {
-    const { service, system } = this.#site
+    const { service, system } = this.#serviceContext
     const edges = system.eventEdges.filter(
       ({ source, target }) => target === service.name && source !== target,
     )
-    this.#loops = edges.flatMap(({ name, skips, source }) =>
-      Array.from({ length: PARTITIONS }, async (_, part) => {
-        const queue = { edge: name, part }
-        const skipped = skips.map((each) => `${source}.${each}`)
-        await this.#serve(queue, new Parking(this.#site, queue, skipped))
+    this.#loops = edges.flatMap(({ name, nonBlockingEvents, source }) =>
+      Array.from({ length: PARTITIONS }, async (_, partition) => {
+        const queue = { edge: name, partition }
+        const skipped = nonBlockingEvents.map((each) => `${source}.${each}`)
+        await this.#consumeQueue(queue, new Parking(this.#serviceContext, queue, skipped))
       }),
     )
   }
 
-  /** Ends after the parcels that are worked on. */
+  /** Stops after the messages in progress have finished. */
   async stop(): Promise<void> {
-    this.#end.abort()
+    this.#shutdown.abort()
     await Promise.all(this.#loops)
   }
 
-  async #serve(queue: Partition, parking: Parking): Promise<void> {
-    const { timers, random } = this.#site.world
-    const { signal } = this.#end
+  async #consumeQueue(queue: Partition, parking: Parking): Promise<void> {
+    const { timers, random } = this.#serviceContext.world
+    const { signal } = this.#shutdown
     let failures = 0
     while (!signal.aborted) {
       try {
-        // oxlint-disable-next-line no-await-in-loop -- one parcel of a queue at a time, in their order.
-        const taken = await this.#queues.take(queue, TAKE_MS_MAX, signal)
-        // oxlint-disable-next-line no-await-in-loop -- as above.
-        if (taken !== undefined) await this.#finish(queue, taken, parking)
+        // oxlint-disable-next-line no-await-in-loop -- A queue is processed in order.
+        const received = await this.#queues.take(queue, TAKE_WAIT_MS, signal)
+        // oxlint-disable-next-line no-await-in-loop -- A queue is processed in order.
+        if (received !== undefined) await this.#process(queue, received, parking)
         failures = 0
       } catch (error) {
-        this.#fail(error)
-        // oxlint-disable-next-line no-await-in-loop -- a sick broker has enough of requests.
+        this.#reportError(error)
+        // oxlint-disable-next-line no-await-in-loop -- Backoff protects a failing broker.
         await sleep(timers, backoffMs(failures, random), signal).catch(() => {})
         failures += 1
       }
     }
   }
 
-  async #finish(queue: Partition, taken: Taken, parking: Parking): Promise<void> {
-    const rest = this.#keeping(taken)
+  async #process(queue: Partition, received: ReceivedMessage, parking: Parking): Promise<void> {
+    const stopKeepAlive = this.#startKeepAlive(received)
     try {
-      const obstacle =
-        taken.answerTo === undefined
-          ? await this.#digest(queue, taken, parking)
-          : await this.#answer(queue, taken, taken.answerTo)
-      if (obstacle === undefined) return await taken.done()
-      this.#fail(obstacle)
-      taken.again(delayMs(obstacle, taken.returns, this.#site.world.random))
+      const requeueError =
+        received.replyTo === undefined
+          ? await this.#deliverOrPark(queue, received, parking)
+          : await this.#deliverAndReply(queue, received, received.replyTo)
+      if (requeueError === undefined) return await received.ack()
+      this.#reportError(requeueError)
+      received.nack(delayMs(requeueError, received.redeliveries, this.#serviceContext.world.random))
     } catch (error) {
-      // The database could not even be asked: whatever it is, it is not the message.
-      taken.again(delayMs(error, taken.returns, this.#site.world.random))
+      // A database query failed, so the message is not the cause.
+      received.nack(delayMs(error, received.redeliveries, this.#serviceContext.world.random))
       throw error
     } finally {
-      rest()
+      stopKeepAlive()
     }
   }
 
-  /** Tells whoever waits what became of it, and leaves everything else to him. */
-  async #answer(
+  /** Delivers the message and replies with the result. The sender is responsible for retries. */
+  async #deliverAndReply(
     { edge }: Partition,
-    { type, body, returns }: Taken,
-    answerTo: string,
+    { type, body, redeliveries }: ReceivedMessage,
+    replyTo: string,
   ): Promise<undefined> {
     const source = sourceOf(edge)
-    const answer =
-      returns > DEATHS_MAX
-        ? problemReply(deadly(returns))
-        : await this.#inbox.offer({ type, body, source, timeoutMs: OFFER_MS_MAX })
-    this.#queues.answer(answerTo, writeConfirmation(answer))
+    const response =
+      redeliveries > CRASHES_MAX
+        ? problemReply(createCrashError(redeliveries))
+        : await this.#inbox.deliver({ type, body, source, timeoutMs: DELIVERY_TIMEOUT_MS })
+    this.#queues.reply(replyTo, encodeConsumerAck(response))
   }
 
-  /** Commits or parks every message; otherwise gives the reason for which none can be now. */
-  async #digest(
+  /**
+   * Commits or parks every event in the message. Returns an error if the message has to be requeued
+   * instead.
+   */
+  async #deliverOrPark(
     queue: Partition,
-    taken: Taken,
+    received: ReceivedMessage,
     parking: Parking,
   ): Promise<HoldfastError | undefined> {
-    const goesBack = (failure: HoldfastError): boolean =>
-      taken.returns < RETURNS_MAX && saysNothing(failure)
-    const envelopes = this.#read(taken)
-    const blocked = new Set(await parking.blockedAmong(envelopes.map(({ key }) => key)))
-    const free = envelopes.filter(({ key }) => !blocked.has(key))
-    let left = envelopes
-    const isDeadly = taken.returns > RETURNS_MAX
-    const offer = async (each: Envelope): Promise<HoldfastError | undefined> =>
-      isDeadly ? deadly(taken.returns) : this.#offer(queue, [each])
-    if (free.length > 1 && !isDeadly) {
-      const failure = await this.#offer(queue, free)
-      if (failure !== undefined && goesBack(failure)) return failure
-      // Otherwise one by one, which finds the one that failed them all.
-      if (failure === undefined) left = envelopes.filter(({ key }) => blocked.has(key))
+    const shouldRequeue = (failure: HoldfastError): boolean =>
+      received.redeliveries < REDELIVERIES_MAX && isUnrelatedToMessage(failure)
+    const envelopes = this.#decode(received)
+    const blocked = new Set(await parking.findBlockedKeys(envelopes.map(({ key }) => key)))
+    const unblocked = envelopes.filter(({ key }) => !blocked.has(key))
+    let remaining = envelopes
+    const isPoison = received.redeliveries > REDELIVERIES_MAX
+    const deliverOne = async (each: Envelope): Promise<HoldfastError | undefined> =>
+      isPoison ? createCrashError(received.redeliveries) : this.#deliver(queue, [each])
+    if (unblocked.length > 1 && !isPoison) {
+      const failure = await this.#deliver(queue, unblocked)
+      if (failure !== undefined && shouldRequeue(failure)) return failure
+      // If the batch failed, the events are delivered one at a time to find the one that caused it.
+      if (failure === undefined) remaining = envelopes.filter(({ key }) => blocked.has(key))
     }
-    for (const each of left) {
+    for (const each of remaining) {
       const isBlocked = blocked.has(each.key)
-      // oxlint-disable-next-line no-await-in-loop -- what stands behind may build upon what stands before.
-      const failure = isBlocked ? undefined : await offer(each)
+      // oxlint-disable-next-line no-await-in-loop -- An event may depend on earlier ones.
+      const failure = isBlocked ? undefined : await deliverOne(each)
       if (failure === undefined && !isBlocked) continue
-      if (failure !== undefined && goesBack(failure)) return failure
-      // oxlint-disable-next-line no-await-in-loop -- as above: they are parked in their order.
+      if (failure !== undefined && shouldRequeue(failure)) return failure
+      // oxlint-disable-next-line no-await-in-loop -- Events are parked in order.
       await parking.park(each, failure)
       if (each.key !== '') blocked.add(each.key)
     }
     return undefined
   }
 
-  /** The failure, if they were not committed. */
-  async #offer(
+  /** Delivers the events, and returns the error if they were not committed. */
+  async #deliver(
     { edge }: Partition,
     envelopes: readonly Envelope[],
   ): Promise<HoldfastError | undefined> {
-    const { name } = this.#site.service
+    const { name } = this.#serviceContext.service
     const source = sourceOf(edge)
     const messages = envelopes.map((each) => ({ ...each, attempt: 1 }))
     const [first] = messages
     if (first === undefined) return undefined
-    const isOne = messages.length === 1
-    const answer = await this.#inbox.offer({
-      type: isOne ? CLOUD_EVENT : CLOUD_EVENTS,
-      body: isOne ? writeEnvelope(first, source) : writeEnvelopes(messages, source),
+    const isSingle = messages.length === 1
+    const response = await this.#inbox.deliver({
+      type: isSingle ? CLOUD_EVENT : CLOUD_EVENTS,
+      body: isSingle ? writeEnvelope(first, source) : writeEnvelopes(messages, source),
       source,
-      timeoutMs: OFFER_MS_MAX,
-      traceparent: isOne ? first.traceparent : undefined,
+      timeoutMs: DELIVERY_TIMEOUT_MS,
+      traceparent: isSingle ? first.traceparent : undefined,
     })
-    return isAcknowledged(answer) ? undefined : failureOf(first, name, answer)
+    return isAcknowledged(response) ? undefined : responseToError(first, name, response)
   }
 
-  /** What is in a parcel. Bytes that Holdfast did not write hold nothing, and are stated. */
-  #read({ type, body }: Taken): readonly Envelope[] {
+  /** Decodes the events in a message. An invalid message is reported and treated as empty. */
+  #decode({ type, body }: ReceivedMessage): readonly Envelope[] {
     try {
       return type === CLOUD_EVENTS ? readEnvelopes(body) : [readEnvelope(body)]
     } catch (error) {
-      this.#fail(error)
+      this.#reportError(error)
       return []
     }
   }
 
-  /** Gives signs of life until the result is called. */
-  #keeping(taken: Taken): () => void {
-    const { timers } = this.#site.world
-    const again = (): (() => void) =>
-      timers.after(KEEP_MS, () => {
-        taken.keep()
-        cancel = again()
+  /** Sends keep-alive signals until the returned function is called. */
+  #startKeepAlive(received: ReceivedMessage): () => void {
+    const { timers } = this.#serviceContext.world
+    const schedule = (): (() => void) =>
+      timers.after(KEEP_ALIVE_INTERVAL_MS, () => {
+        received.keepAlive()
+        cancel = schedule()
       })
-    let cancel = again()
+    let cancel = schedule()
     return () => cancel()
   }
 
-  #fail(error: unknown): void {
-    this.#site.observe({
-      fact: 'failed',
-      service: this.#site.service.name,
-      work: 'intake',
+  #reportError(error: unknown): void {
+    this.#serviceContext.onTelemetry({
+      type: 'error',
+      service: this.#serviceContext.service.name,
+      operation: 'intake',
       code: isHoldfastError(error) ? error.code : undefined,
       error,
       traceId: undefined,
@@ -229,18 +243,23 @@ export class Unloading {
   }
 }
 
-/** True if nothing is wrong with the message, as far as anybody knows, and nothing else would go better. */
-function saysNothing(failure: HoldfastError): boolean {
-  return isUnwell(failure) && !OF_THE_EMITTER.has(failure.code)
+/**
+ * Returns true if the failure is unrelated to this message, so that other messages would fail too.
+ */
+function isUnrelatedToMessage(failure: HoldfastError): boolean {
+  return isUnavailable(failure) && !PRODUCER_INSTANCE_CODES.has(failure.code)
 }
 
-/** A newer release or a clock that is ahead: what other instances of the emitter sent may well be used. */
-const OF_THE_EMITTER: ReadonlySet<Code> = new Set(['HF_EVENT_TOO_NEW', 'HF_CLOCK_SKEW'])
+/**
+ * These errors come from a producer instance with a newer release or a fast clock. Messages from
+ * other instances may still succeed.
+ */
+const PRODUCER_INSTANCE_CODES: ReadonlySet<Code> = new Set(['HF_EVENT_VERSION_UNSUPPORTED', 'HF_CLOCK_SKEW'])
 
-/** The failure of what nobody has survived. */
-function deadly(times: number): HoldfastError {
-  const detail = `${times} times, whoever worked on it gave no sign any more`
-  return new HoldfastError('HF_CALL_LOST', { detail })
+/** Creates the error for a message that repeatedly crashed its consumer. */
+function createCrashError(times: number): HoldfastError {
+  const detail = `the consumer stopped responding ${times} times while processing this message`
+  return new HoldfastError('HF_CONNECTION_LOST', { detail })
 }
 
 function sourceOf(edge: string): string {

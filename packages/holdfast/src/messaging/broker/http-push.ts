@@ -1,15 +1,18 @@
 /**
- * The broker without a broker: the relay posts each message to the consumer's own inbox.
+ * HTTP push delivery, in which the relay posts messages directly to the consumer's inbox without a
+ * message broker.
  *
- * Intuition: the outbox keeps, the inbox deduplicates; what lies between only has to carry. The
- * acknowledgement is the consumer's commit, and not the promise of a third party to keep the message.
+ * The outbox provides durability and the inbox provides deduplication, so the transport needs
+ * neither. An acknowledgment means that the consumer has committed, and not just that an
+ * intermediary has stored the message.
  *
  * Invariants:
- *   H1. Only a 2xx acknowledges.
- *   H2. HF_CALL_NOT_SENT is said only where no byte left, by the network, or by whoever stands before
- *       the consumer and knows it.
- *   H3. What may be an outage ends no event: silence, or time that ran out, counts against one that failed often
- *       only if its consumer gave a sign of life just before, and so did the database of that consumer.
+ *   H1. Only a 2xx response is an acknowledgment.
+ *   H2. HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
+ *       consumer, knows that nothing was sent.
+ *   H3. A possible outage never dead-letters an event. Once an event has failed many times, a lost
+ *       connection or a timeout counts against it only if the consumer and its database passed a
+ *       health probe just before.
  */
 import { Deadline } from '../../time/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
@@ -21,8 +24,8 @@ import {
   type WireResponse,
   withDeadline,
 } from '../../world/index.ts'
-import { header, readHint, readProblem, type ThrownWord, EVENTS_PATH } from '../../rpc/index.ts'
-import type { Site } from '../../context/index.ts'
+import { header, classifyResponse, readProblem, type ErrorClass, EVENTS_PATH } from '../../rpc/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
 import type { Broker } from './broker.ts'
 import {
   CLOUD_EVENT,
@@ -32,98 +35,105 @@ import {
   writeEnvelopes,
 } from '../envelope/envelope.ts'
 import type { Message } from '../envelope/message.ts'
-import { UNWELL_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
+import { OUTAGE_ATTEMPTS_MAX } from '../relay/retry-policy.ts'
 
-/** An acknowledgement is empty and a problem document is short. */
-const ANSWER_BYTES_MAX = 65_536
+/** An acknowledgment is empty and a problem details document is short. */
+const RESPONSE_BYTES_MAX = 65_536
 
-/** The longest wait for a sign of life, in ms: whoever gives one needs no place, and writes one row. */
-const SIGN_MS_MAX = 1_000
+/** The timeout of a health probe. The probe needs no concurrency slot and writes only one row. */
+const PROBE_TIMEOUT_MS = 1_000
 
-/** What is posted: `message` stands for all of them where one must be named. */
-interface Posting {
+/**
+ * One HTTP delivery. For a batch, `message` is the first message and supplies the edge, trace and
+ * attempt number.
+ */
+interface PushRequest {
   readonly target: string
   readonly message: Message
-  /** What is carried, for people. */
-  readonly words: string
-  /** What the envelope puts into the head of the request. */
+  /** A description of the content, for error messages. */
+  readonly description: string
+  /** The request headers that the envelope requires. */
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
   readonly timeoutMs: number
 }
 
-/** Delivers by HTTP: one message a request, or several. */
-export function httpPush(site: Site): Broker {
-  const { name: caller } = site.service
-  const binary = new Set(
-    site.system.eventEdges.filter(({ mode }) => mode === 'binary').map(({ name }) => name),
+/** Creates a broker that delivers over HTTP, with one message or one batch per request. */
+export function httpPush(serviceContext: ServiceContext): Broker {
+  const { name: caller } = serviceContext.service
+  const binaryEdges = new Set(
+    serviceContext.system.eventEdges.filter(({ contentMode }) => contentMode === 'binary').map(({ name }) => name),
   )
-  const envelope = (message: Message): Envelope =>
-    binary.has(message.edge)
+  const encode = (message: Message): EncodedBody =>
+    binaryEdges.has(message.edge)
       ? writeBinary(message, caller)
-      : structured(CLOUD_EVENT, writeEnvelope(message, caller))
+      : withContentType(CLOUD_EVENT, writeEnvelope(message, caller))
   return {
-    promises: HTTP_PUSH,
+    guarantees: HTTP_PUSH,
     async deliver(target, message, timeoutMs) {
-      const posting = { target, message, words: message.event, ...envelope(message), timeoutMs }
-      await (message.attempt > UNWELL_ATTEMPTS_MAX ? examine(site, posting) : post(site, posting))
+      const push = { target, message, description: message.event, ...encode(message), timeoutMs }
+      await (message.attempt > OUTAGE_ATTEMPTS_MAX ? probeAndPost(serviceContext, push) : post(serviceContext, push))
     },
     async deliverAll(target, messages, timeoutMs) {
       const [message] = messages
       if (message === undefined) return
-      const words = `${messages.length} events`
-      const batch = structured(CLOUD_EVENTS, writeEnvelopes(messages, caller))
-      await post(site, { target, message, words, ...batch, timeoutMs })
+      const description = `${messages.length} events`
+      const batch = withContentType(CLOUD_EVENTS, writeEnvelopes(messages, caller))
+      await post(serviceContext, { target, message, description, ...batch, timeoutMs })
     },
   }
 }
 
-type Envelope = Pick<Posting, 'headers' | 'body'>
+type EncodedBody = Pick<PushRequest, 'headers' | 'body'>
 
-function structured(type: string, body: Uint8Array): Envelope {
+function withContentType(type: string, body: Uint8Array): EncodedBody {
   return { headers: { [header.contentType]: type }, body }
 }
 
 /**
- * Posts an event of which each further failure may be the last. A consumer that is away and one that this
- * event brings down look the same from here, and so do a database that hangs and an event whose work takes too
- * long; what tells them apart is whether all was well before.
+ * Probes the consumer and then posts an event that is close to being dead-lettered. To the relay, a
+ * consumer that is down looks like one that this event crashes, and a hung database looks like a
+ * slow handler. The probe tells them apart.
  */
-async function examine(site: Site, posting: Posting): Promise<void> {
-  const deadline = Deadline.in(site.world.clock, posting.timeoutMs)
-  const wasWell = await givesSign(site, posting)
+async function probeAndPost(serviceContext: ServiceContext, push: PushRequest): Promise<void> {
+  const deadline = Deadline.in(serviceContext.world.clock, push.timeoutMs)
+  const wasHealthy = await probeHealth(serviceContext, push)
   try {
-    await post(site, { ...posting, timeoutMs: Math.ceil(deadline.remainingMs()) })
+    await post(serviceContext, { ...push, timeoutMs: Math.ceil(deadline.remainingMs()) })
   } catch (error) {
-    if (wasWell || !isHoldfastError(error) || !SILENCE.has(error.code)) throw error
-    const { edge } = posting.message
-    throw new HoldfastError('HF_EVENT_UNCONFIRMED', { edge, detail: error.detail, cause: error })
+    if (wasHealthy || !isHoldfastError(error) || !OUTAGE_CODES.has(error.code)) throw error
+    const { edge } = push.message
+    throw new HoldfastError('HF_EVENT_UNACKNOWLEDGED', { edge, detail: error.detail, cause: error })
   }
 }
 
-/** What a consumer says that is not there, or whose database is not. */
-const SILENCE: ReadonlySet<Code> = new Set([
-  'HF_CALL_LOST',
+/** The errors that an outage of the consumer or its database can cause. */
+const OUTAGE_CODES: ReadonlySet<Code> = new Set([
+  'HF_CONNECTION_LOST',
   'HF_CALL_TIMEOUT',
   'HF_DB_TIMEOUT',
-  'HF_DEADLINE_EXHAUSTED',
+  'HF_DEADLINE_EXPIRED',
 ])
 
-/** True if the consumer itself answers, and does not say that it is unwell: a host answers as to `/readyz`. */
-async function givesSign(site: Site, { target }: Posting): Promise<boolean> {
-  const { network, random, timers } = site.world
-  const timed = withDeadline(timers, SIGN_MS_MAX, () => new Error('no sign of life'))
+/**
+ * Returns true if the consumer itself responds and is healthy. A host responds to this request as
+ * it does to `/readyz`.
+ */
+async function probeHealth(serviceContext: ServiceContext, { target }: PushRequest): Promise<boolean> {
+  const { network, random, timers } = serviceContext.world
+  const timed = withDeadline(timers, PROBE_TIMEOUT_MS, () => new Error('the health probe timed out'))
   try {
-    // To the same place, so that a gateway sends it the same way; and a GET, which does nothing anywhere.
-    const answer = await network.send(oneOf(site.resolve(target), random), {
+    // The probe uses the delivery path so that a gateway routes it the same way, and GET so that it
+    // has no side effects.
+    const response = await network.send(pickOrigin(serviceContext.resolve(target), random), {
       method: 'GET',
       path: EVENTS_PATH,
-      headers: { [header.caller]: site.service.name },
+      headers: { [header.caller]: serviceContext.service.name },
       body: undefined,
       signal: timed.signal,
-      answerBytesMax: ANSWER_BYTES_MAX,
+      responseBytesMax: RESPONSE_BYTES_MAX,
     })
-    return answer.status < GATEWAY_STATUS_MIN
+    return response.status < GATEWAY_STATUS_MIN
   } catch {
     return false
   } finally {
@@ -131,36 +141,36 @@ async function givesSign(site: Site, { target }: Posting): Promise<boolean> {
   }
 }
 
-async function post(site: Site, posting: Posting): Promise<void> {
-  const { target, message, words, timeoutMs } = posting
-  const late = (): HoldfastError =>
+async function post(serviceContext: ServiceContext, push: PushRequest): Promise<void> {
+  const { target, message, description, timeoutMs } = push
+  const createTimeoutError = (): HoldfastError =>
     new HoldfastError('HF_CALL_TIMEOUT', {
       edge: message.edge,
-      detail: `${target} did not acknowledge ${words} within ${timeoutMs} ms`,
+      detail: `${target} did not acknowledge ${description} within ${timeoutMs} ms`,
     })
-  const origin = oneOf(site.resolve(target), site.world.random)
-  const timed = withDeadline(site.world.timers, timeoutMs, late)
+  const origin = pickOrigin(serviceContext.resolve(target), serviceContext.world.random)
+  const timed = withDeadline(serviceContext.world.timers, timeoutMs, createTimeoutError)
   try {
-    const request = requestOf(site.service.name, posting, timed.signal)
-    const answer = await site.world.network.send(origin, request)
-    if (answer.status < 200 || answer.status > 299) throw failureOf(message, target, answer)
+    const request = buildRequest(serviceContext.service.name, push, timed.signal)
+    const response = await serviceContext.world.network.send(origin, request)
+    if (response.status < 200 || response.status > 299) throw responseToError(message, target, response)
   } catch (error) {
-    if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) site.unreachable?.(target)
-    throw timed.signal.aborted ? late() : error
+    if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) serviceContext.unreachable?.(target)
+    throw timed.signal.aborted ? createTimeoutError() : error
   } finally {
     timed.release()
   }
 }
 
-/** Any instance will do: they share the database in which the effect is committed. */
-function oneOf(origins: string | readonly string[], random: Random): string {
+/** Any instance can receive the delivery, because all instances share one database. */
+function pickOrigin(origins: string | readonly string[], random: Random): string {
   if (typeof origins === 'string') return origins
   return origins[randomInteger(random, origins.length)] ?? ''
 }
 
-function requestOf(
+function buildRequest(
   caller: string,
-  { message, headers, body, timeoutMs }: Posting,
+  { message, headers, body, timeoutMs }: PushRequest,
   signal: AbortSignal,
 ): OutgoingRequest {
   return {
@@ -175,32 +185,35 @@ function requestOf(
     },
     body,
     signal,
-    answerBytesMax: ANSWER_BYTES_MAX,
+    responseBytesMax: RESPONSE_BYTES_MAX,
   }
 }
 
-/** What an answer that acknowledges nothing says: the failure of `message` at `target`. */
-export function failureOf(
+/** Converts a response from `target` that is not an acknowledgment into an error. */
+export function responseToError(
   message: Pick<Message, 'edge'>,
   target: string,
-  answer: WireResponse,
+  response: WireResponse,
 ): HoldfastError {
-  const problem = readProblem(answer)
-  const { means, retryAfterMs } = readHint(answer.status, answer.headers)
-  return new HoldfastError(problem?.code ?? codeOf(answer.status, means), {
+  const problem = readProblem(response)
+  const { kind, retryAfterMs } = classifyResponse(response.status, response.headers)
+  return new HoldfastError(problem?.code ?? fallbackErrorCode(response.status, kind), {
     edge: message.edge,
-    detail: problem?.detail ?? `${target} answered ${answer.status} without a reason`,
+    detail: problem?.detail ?? `${target} responded with status ${response.status} and no problem details`,
     effect: problem?.effect ?? 'unknown',
     ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   })
 }
 
-/** From here on a status may be that of a gateway, which says that it has nothing from the consumer. */
+/** A status of 502 or above may come from a gateway that received no response from the consumer. */
 const GATEWAY_STATUS_MIN = 502
 
-/** What an answer is called that names no code itself; `means` is what it would mean to a call. */
-function codeOf(status: number, means: ThrownWord): Code {
-  if (means === 'busy' || means === 'throttled') return 'HF_CALL_REJECTED'
-  return status >= GATEWAY_STATUS_MIN ? 'HF_CALL_LOST' : 'HF_EVENT_UNDELIVERED'
+/**
+ * Returns the error code for a response that has none. `errorClass` is how a call would classify
+ * the response.
+ */
+function fallbackErrorCode(status: number, errorClass: ErrorClass): Code {
+  if (errorClass === 'busy' || errorClass === 'throttled') return 'HF_CALL_REJECTED'
+  return status >= GATEWAY_STATUS_MIN ? 'HF_CONNECTION_LOST' : 'HF_EVENT_UNDELIVERED'
 }

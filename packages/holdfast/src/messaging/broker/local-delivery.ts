@@ -1,33 +1,33 @@
 /**
- * The service's own inbox, reached without the network: what a broker hands over, and what the service
- * tells itself, goes the way that a delivery by HTTP goes.
+ * Delivers events to the service's own inbox in process. Messages from a broker, and events that a
+ * service sends to itself, go through the same handler as HTTP deliveries.
  */
 import { assert } from '../../errors/index.ts'
 import type { WireHandler, WireResponse } from '../../world/index.ts'
 import { header, EVENTS_PATH } from '../../rpc/index.ts'
 
-/** What is offered: CloudEvents as bytes, with their media type. */
-export interface Offer {
+/** One or more encoded CloudEvents and their media type. */
+export interface EncodedEvents {
   readonly type: string
   readonly body: Uint8Array
-  /** Who sent it. */
+  /** The name of the producing service. */
   readonly source: string
   readonly timeoutMs: number
   readonly traceparent?: string | undefined
 }
 
-/** An inbox that is known once the service's server is. */
-export class OwnInbox {
+/** Calls the service's inbox handler, which becomes available when its server starts. */
+export class LocalDelivery {
   #handle: WireHandler | undefined
 
-  /** From now on there is one. */
+  /** Sets the inbox handler. */
   open(handle: WireHandler): void {
     this.#handle = handle
   }
 
-  /** The answer to one delivery, as the network would have carried it. */
-  async offer({ type, body, source, timeoutMs, traceparent }: Offer): Promise<WireResponse> {
-    assert(this.#handle !== undefined, 'an inbox is opened before anything is offered')
+  /** Delivers the events and returns the response that an HTTP delivery would have received. */
+  async deliver({ type, body, source, timeoutMs, traceparent }: EncodedEvents): Promise<WireResponse> {
+    assert(this.#handle !== undefined, 'the inbox must be opened before events are delivered')
     return this.#handle({
       method: 'POST',
       path: EVENTS_PATH,
@@ -43,7 +43,7 @@ export class OwnInbox {
   }
 }
 
-/** True if the effect is committed. */
+/** Returns true if the response confirms that the effect is committed. */
 export function isAcknowledged({ status }: WireResponse): boolean {
   return status >= 200 && status <= 299
 }

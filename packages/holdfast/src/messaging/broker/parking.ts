@@ -1,49 +1,52 @@
 /**
- * Where a consumer keeps messages that it could not use and that no emitter keeps any more: rows of its
- * own outbox, under the edge on which they came.
+ * Parks failed events in the consumer's own outbox, under the edge on which they arrived. This is
+ * needed when the producer no longer has a copy.
  *
- * So there is one place, one queue and one set of commands for what failed, whoever carried it. The
- * relay of the consumer delivers these rows to the consumer itself.
+ * Failed events therefore use the same table and the same commands, regardless of the transport.
+ * The consumer's relay delivers parked rows to the consumer itself.
  *
  * Invariants:
- *   K1. A key is blocked while a row of it is parked, unless that row is a dead letter that is skipped.
- *   K2. Parking twice is parking once.
- *   K3. At most PARKED_MAX rows of a queue are parked by it, with a key or without, beside dead letters that
- *       are skipped; beyond them the queue stands still, which the broker's own bound and the emitter's
- *       backlog pass on.
+ *   K1. A key is blocked while it has a parked row, unless that row is a skipped dead letter.
+ *   K2. Parking is idempotent.
+ *   K3. At most PARKED_MAX rows are parked per queue, with or without a key, not counting skipped
+ *       dead letters. At that limit the queue stops, and the broker's limit and the producer's
+ *       backlog apply backpressure.
  */
 import { HoldfastError } from '../../errors/index.ts'
-import type { Site } from '../../context/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
 import type { Envelope } from '../envelope/envelope.ts'
-import { type Head, sizeOf, type Partition } from '../../outbox/index.ts'
-import { judge } from '../relay/retry-policy.ts'
+import { type OutboxHeaders, buildSizeHeader, type Partition } from '../../outbox/index.ts'
+import { decideRetry } from '../relay/retry-policy.ts'
 
-/** Rows that one queue may have parked. */
+/** The maximum number of parked rows per queue. */
 const PARKED_MAX = 10_000
 
 /** The parked messages of one queue. */
 export class Parking {
-  readonly #site: Site
+  readonly #serviceContext: ServiceContext
   readonly #queue: Partition
   readonly #skips: readonly string[]
 
-  /** `skips`: the events whose dead letters block nobody, as the outbox names them. */
-  constructor(site: Site, queue: Partition, skips: readonly string[]) {
-    this.#site = site
+  /**
+   * `skips` lists the event types, such as `orders.placed`, whose dead letters do not block their
+   * key.
+   */
+  constructor(serviceContext: ServiceContext, queue: Partition, skips: readonly string[]) {
+    this.#serviceContext = serviceContext
     this.#queue = queue
     this.#skips = skips
   }
 
   /**
-   * Those of the keys that are blocked.
+   * Returns the given keys that are blocked.
    *
-   * @throws HF_OUTBOX_FULL (effect none) while too much is parked
+   * @throws HF_OUTBOX_FULL (effect none) if the queue has reached its limit of parked rows.
    */
-  async blockedAmong(keys: readonly string[]): Promise<readonly string[]> {
-    const { edge, part } = this.#queue
-    const { rows } = await this.#site.database.query<{ keys: string[]; parked: number }>(BLOCKED, [
+  async findBlockedKeys(keys: readonly string[]): Promise<readonly string[]> {
+    const { edge, partition } = this.#queue
+    const { rows } = await this.#serviceContext.database.query<{ keys: string[]; parked: number }>(SELECT_BLOCKED_KEYS, [
       edge,
-      part,
+      partition,
       [...new Set(keys)],
       this.#skips,
     ])
@@ -51,71 +54,74 @@ export class Parking {
     if (parked < PARKED_MAX) return blocked
     throw new HoldfastError('HF_OUTBOX_FULL', {
       edge,
-      detail: `${parked} events are parked here, the limit is ${PARKED_MAX}`,
-      fix: 'Decide about the dead letters of this edge: `holdfast dead list`.',
+      detail: `${parked} events are parked in this partition, the limit is ${PARKED_MAX}`,
+      fix: 'Redrive or skip the dead letters of this edge. Run `holdfast dead-letters list` to see them.',
       retryAfterMs: 10_000,
     })
   }
 
-  /** Parks a message: one that failed, or, without a failure, one whose turn has not come. */
+  /**
+   * Parks a message. Without a `failure`, the message is only waiting behind a parked message with
+   * the same key.
+   */
   async park(envelope: Envelope, failure: HoldfastError | undefined): Promise<void> {
-    const { edge, part } = this.#queue
-    const { id, key, payload, event, time, traceparent, since, stamp, version } = envelope
-    const body = JSON.stringify(payload)
-    const head: Head = {
+    const { edge, partition } = this.#queue
+    const { id, key, payload, event, time, traceparent, ageFrom, hlc, version } = envelope
+    const payloadJson = JSON.stringify(payload)
+    const headers: OutboxHeaders = {
       event,
       time,
       traceparent,
-      ...(since === undefined ? {} : { since }),
-      ...(stamp === undefined ? {} : { stamp }),
+      ...(ageFrom === undefined ? {} : { since: ageFrom }),
+      ...(hlc === undefined ? {} : { hlc }),
       ...(version === undefined ? {} : { version }),
-      ...sizeOf(body),
+      ...buildSizeHeader(payloadJson),
     }
-    const verdict = failure && judge(failure, 0, this.#site.world.random)
-    await this.#site.database.query(PARK, [
+    const decision = failure && decideRetry(failure, 0, this.#serviceContext.world.random)
+    await this.#serviceContext.database.query(PARK, [
       edge,
-      part,
+      partition,
       id,
       key,
-      body,
-      JSON.stringify(head),
-      verdict === undefined || verdict.verdict === 'away' ? 0 : verdict.attempts,
-      verdict?.error ?? null,
-      verdict?.verdict === 'again' ? verdict.delayMs : null,
+      payloadJson,
+      JSON.stringify(headers),
+      decision === undefined || decision.kind === 'unreachable' ? 0 : decision.attempts,
+      decision?.error ?? null,
+      decision?.kind === 'retry' ? decision.delayMs : null,
     ])
-    if (verdict !== undefined) this.#state(envelope, verdict)
-    this.#site.wake()
+    if (decision !== undefined) this.#reportFailure(envelope, decision)
+    this.#serviceContext.wake()
   }
 
-  #state({ id, key, event }: Envelope, verdict: ReturnType<typeof judge>): void {
-    this.#site.observe({
-      fact: 'undelivered',
-      service: this.#site.service.name,
+  #reportFailure({ id, key, event }: Envelope, decision: ReturnType<typeof decideRetry>): void {
+    this.#serviceContext.onTelemetry({
+      type: 'event.delivery_failed',
+      service: this.#serviceContext.service.name,
       edge: this.#queue.edge,
       event,
       id,
       key,
-      attempts: 'attempts' in verdict ? verdict.attempts : 0,
-      retryInMs: verdict.verdict === 'again' ? verdict.delayMs : undefined,
-      error: verdict.error,
+      attempts: 'attempts' in decision ? decision.attempts : 0,
+      retryInMs: decision.kind === 'retry' ? decision.delayMs : undefined,
+      error: decision.error,
     })
   }
 }
 
-const BLOCKED = `
+const SELECT_BLOCKED_KEYS = `
   select
     coalesce(array_agg(distinct key) filter (where key <> '' and key = any($3::text[])), '{}') as keys,
     count(*)::int as parked
   from (
     select key from hf.outbox
-    where edge = $1 and part = $2
-      and (due_at is distinct from 'infinity' or head ->> 'event' <> all($4::text[]))
+    where edge = $1 and partition = $2
+      and (due_at is distinct from 'infinity' or headers ->> 'event' <> all($4::text[]))
     limit ${PARKED_MAX}) as parked`
 
 /** If the row exists, the lock makes the commit wait for its replication (I4 in `execution/inbox.ts`). */
 const PARK = `
-  insert into hf.outbox (edge, part, id, key, body, head, attempts, error, due_at)
+  insert into hf.outbox (edge, partition, id, key, payload, headers, attempts, last_error, due_at)
   select $1, $2, $3, $4, $5::jsonb, $6::jsonb, $7, $8,
     case when $8::text is null then null when $9::float8 is null then 'infinity'
       else clock_timestamp() + $9 * interval '1 millisecond' end
-  where not exists (select 1 from hf.outbox where edge = $1 and part = $2 and id = $3 for key share)`
+  where not exists (select 1 from hf.outbox where edge = $1 and partition = $2 and id = $3 for key share)`

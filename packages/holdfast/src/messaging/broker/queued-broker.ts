@@ -1,72 +1,78 @@
 /**
- * The broker over queues: puts messages where their consumer will take them.
+ * Delivers messages through a message broker's queues.
  *
- * Intuition: a letter box of the post. Once it has the letter the sender may go home, if he trusts the
- * post; otherwise he waits, until the receiver himself has confirmed. Only then does he throw away his
- * copy, and the post may lose what it likes.
+ * With `ack: 'broker'`, a delivery is complete as soon as the broker has stored it. Otherwise it is
+ * acknowledged end to end: the relay keeps its outbox row until the consumer replies, so the broker
+ * may lose messages without harm.
  *
- * A broker may swallow a second parcel with the same id. That saves work where the broker's word
- * counts. End to end it would do harm: a broker that lost a message may still remember its id, and
- * swallow the very copy that replaces it. So there each try has an id of its own.
+ * A broker may drop a second message with the same ID. That saves work with broker acknowledgments,
+ * but is harmful end to end: a broker that lost a message may still remember its ID and drop the
+ * retry. Each end-to-end attempt therefore has its own ID.
  *
  * Invariants:
- *   E1. End to end: it resolves only on the consumer's own word that the effect is committed.
- *   E2. Where the broker's word counts, one set of messages has one parcel id, on every try.
- *   E3. What a service sends to itself never leaves the process: its own inbox is at hand.
- *   E4. The word of servers that are known to break it does not count, whatever the edge declares.
+ *   E1. An end-to-end delivery resolves only when the consumer confirms that the effect is
+ *       committed.
+ *   E2. With broker acknowledgments, a given set of events has the same broker message ID on every
+ *       attempt.
+ *   E3. Events that a service sends to itself are delivered in process.
+ *   E4. Acknowledgments from servers that are known to lose messages are not trusted, regardless of
+ *       the edge's `ack` option.
  */
 import { createHash } from 'node:crypto'
 import { assert, HoldfastError } from '../../errors/index.ts'
-import type { BrokerPromises, EventEdge } from '../../model/index.ts'
+import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import { uuid, type WireHandler, type WireResponse, withDeadline } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
-import type { Broker, Intake } from './broker.ts'
-import { readConfirmation } from './consumer-ack.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import type { Broker, BrokerReceiver } from './broker.ts'
+import { decodeConsumerAck } from './consumer-ack.ts'
 import { CLOUD_EVENT, CLOUD_EVENTS, writeEnvelope, writeEnvelopes } from '../envelope/envelope.ts'
-import { Unloading } from './consumer-loop.ts'
+import { ConsumerLoop } from './consumer-loop.ts'
 import type { Message } from '../envelope/message.ts'
-import { isAcknowledged, OwnInbox } from './local-delivery.ts'
+import { isAcknowledged, LocalDelivery } from './local-delivery.ts'
 import { partitionOf, type Partition } from '../../outbox/index.ts'
-import { failureOf } from './http-push.ts'
-import type { Parcel, Queues } from './queues.ts'
+import { responseToError } from './http-push.ts'
+import type { BrokerMessage, Queues } from './queues.ts'
 
-/** The broker of a service over these queues. */
-export function queuedBroker(site: Site, queues: Queues): Broker {
-  return new QueuedBroker(site, queues)
+/** Creates a service's broker on top of these queues. */
+export function createQueuedBroker(serviceContext: ServiceContext, queues: Queues): Broker {
+  return new QueuedBroker(serviceContext, queues)
 }
 
 class QueuedBroker implements Broker {
-  readonly promises: BrokerPromises
-  readonly intake: Intake
-  readonly #site: Site
+  readonly guarantees: BrokerGuarantees
+  readonly receiver: BrokerReceiver
+  readonly #serviceContext: ServiceContext
   readonly #queues: Queues
-  readonly #inbox = new OwnInbox()
-  /** Deliveries that wait for their consumer's word, by ticket: at most those that the relay has in the air. */
-  readonly #waiting = new Map<string, (answer: WireResponse) => void>()
+  readonly #inbox = new LocalDelivery()
+  /**
+   * The deliveries that are waiting for a reply, by correlation ID. The relay's in-flight limit
+   * bounds this map.
+   */
+  readonly #pendingReplies = new Map<string, (response: WireResponse) => void>()
   #address = ''
 
-  constructor(site: Site, queues: Queues) {
-    this.#site = site
+  constructor(serviceContext: ServiceContext, queues: Queues) {
+    this.#serviceContext = serviceContext
     this.#queues = queues
-    this.promises = queues.promises
-    const unloading = new Unloading(site, queues, this.#inbox)
-    this.intake = {
-      start: async (inbox) => this.#start(inbox, unloading),
-      stop: async () => unloading.stop(),
+    this.guarantees = queues.guarantees
+    const consumerLoop = new ConsumerLoop(serviceContext, queues, this.#inbox)
+    this.receiver = {
+      start: async (inbox) => this.#start(inbox, consumerLoop),
+      stop: async () => consumerLoop.stop(),
       close: async () => queues.close(),
     }
   }
 
   async deliver(target: string, message: Message, timeoutMs: number): Promise<void> {
-    await this.#carry(target, [message], timeoutMs)
+    await this.#send(target, [message], timeoutMs)
   }
 
   async deliverAll(target: string, messages: readonly Message[], timeoutMs: number): Promise<void> {
-    if (messages.length > 0) await this.#carry(target, messages, timeoutMs)
+    if (messages.length > 0) await this.#send(target, messages, timeoutMs)
   }
 
-  async #start(inbox: WireHandler, unloading: Unloading): Promise<void> {
-    const { service, system } = this.#site
+  async #start(inbox: WireHandler, consumerLoop: ConsumerLoop): Promise<void> {
+    const { service, system } = this.#serviceContext
     this.#inbox.open(inbox)
     await this.#queues.open(
       system.eventEdges.filter(
@@ -74,73 +80,73 @@ class QueuedBroker implements Broker {
           source !== target && (source === service.name || target === service.name),
       ),
     )
-    this.#address = this.#queues.listen((ticket, body) => {
-      const answer = readConfirmation(body)
-      if (answer !== undefined) this.#waiting.get(ticket)?.(answer)
+    this.#address = this.#queues.listen((correlationId, body) => {
+      const response = decodeConsumerAck(body)
+      if (response !== undefined) this.#pendingReplies.get(correlationId)?.(response)
     })
-    unloading.start()
+    consumerLoop.start()
   }
 
-  /** Carries the messages of each partition as one. */
-  async #carry(target: string, messages: readonly Message[], timeoutMs: number): Promise<void> {
-    const { name: source } = this.#site.service
+  /** Sends one broker message per partition. */
+  async #send(target: string, messages: readonly Message[], timeoutMs: number): Promise<void> {
+    const { name: source } = this.#serviceContext.service
     const groups = target === source ? [messages] : Map.groupBy(messages, partitionOf).values()
-    const carried = [...groups].map(async (group) => this.#carryOne(target, group, timeoutMs))
-    const failed = (await Promise.allSettled(carried)).find(({ status }) => status === 'rejected')
+    const sends = [...groups].map(async (group) => this.#sendGroup(target, group, timeoutMs))
+    const failed = (await Promise.allSettled(sends)).find(({ status }) => status === 'rejected')
     if (failed?.status === 'rejected') throw failed.reason
   }
 
-  async #carryOne(target: string, messages: readonly Message[], timeoutMs: number): Promise<void> {
+  async #sendGroup(target: string, messages: readonly Message[], timeoutMs: number): Promise<void> {
     const [first] = messages
-    assert(first !== undefined, 'a parcel holds at least one message')
-    const { name: source } = this.#site.service
-    const parcel = parcelOf(messages, source)
+    assert(first !== undefined, 'a broker message must contain at least one event')
+    const { name: source } = this.#serviceContext.service
+    const brokerMessage = buildBrokerMessage(messages, source)
     if (target === source) {
-      const answer = await this.#inbox.offer({ ...parcel, source, timeoutMs })
-      return acknowledged(first, target, answer)
+      const response = await this.#inbox.deliver({ ...brokerMessage, source, timeoutMs })
+      return throwIfUnacknowledged(first, target, response)
     }
-    const queue = { edge: first.edge, part: partitionOf(first) }
+    const queue = { edge: first.edge, partition: partitionOf(first) }
     const isTrusted =
-      this.#edge(first).acknowledged === 'broker' && this.#queues.isTrusted !== false
-    if (isTrusted) return this.#queues.put(queue, parcel, timeoutMs)
-    acknowledged(first, target, await this.#confirmed(queue, parcel, { first, target, timeoutMs }))
+      this.#findEdge(first).ack === 'broker' && this.#queues.isTrusted !== false
+    if (isTrusted) return this.#queues.put(queue, brokerMessage, timeoutMs)
+    throwIfUnacknowledged(first, target, await this.#sendAndAwaitReply(queue, brokerMessage, { first, target, timeoutMs }))
   }
 
-  /** What the consumer answered. */
-  async #confirmed(
+  /** Sends the message and returns the consumer's reply. */
+  async #sendAndAwaitReply(
     queue: Partition,
-    parcel: Parcel,
+    brokerMessage: BrokerMessage,
     { first, target, timeoutMs }: { first: Message; target: string; timeoutMs: number },
   ): Promise<WireResponse> {
-    const { random, clock, timers } = this.#site.world
-    const ticket = uuid(random, clock.wallMs())
+    const { random, clock, timers } = this.#serviceContext.world
+    const correlationId = uuid(random, clock.wallMs())
     const { promise, resolve, reject } = Promise.withResolvers<WireResponse>()
     const timed = withDeadline(timers, timeoutMs, () =>
-      unconfirmed(first, `${this.promises.name} took ${first.event}, and ${target}`, timeoutMs),
+      createAckTimeoutError(first, `${this.guarantees.name} accepted ${first.event}, but ${target}`, timeoutMs),
     )
     timed.signal.addEventListener('abort', () => reject(timed.signal.reason), { once: true })
-    this.#waiting.set(ticket, resolve)
+    this.#pendingReplies.set(correlationId, resolve)
     try {
-      const answerTo = `${this.#address}.${ticket}`
-      const put = this.#queues.put(queue, { ...parcel, id: ticket, answerTo }, timeoutMs)
-      const [answer] = await Promise.all([promise, put])
-      return answer
+      const replyTo = `${this.#address}.${correlationId}`
+      const put = this.#queues.put(queue, { ...brokerMessage, id: correlationId, replyTo }, timeoutMs)
+      const [response] = await Promise.all([promise, put])
+      return response
     } finally {
-      this.#waiting.delete(ticket)
+      this.#pendingReplies.delete(correlationId)
       timed.release()
     }
   }
 
-  #edge({ edge }: Message): EventEdge {
-    const found = this.#site.system.eventEdges.find(({ name }) => name === edge)
-    assert(found !== undefined, `the system has the edge ${edge}`)
+  #findEdge({ edge }: Message): EventEdge {
+    const found = this.#serviceContext.system.eventEdges.find(({ name }) => name === edge)
+    assert(found !== undefined, `the system must have the edge ${edge}`)
     return found
   }
 }
 
-function parcelOf(messages: readonly Message[], source: string): Parcel {
+function buildBrokerMessage(messages: readonly Message[], source: string): BrokerMessage {
   const [first] = messages
-  assert(first !== undefined, 'a parcel holds at least one message')
+  assert(first !== undefined, 'a broker message must contain at least one event')
   if (messages.length === 1)
     return { id: first.id, type: CLOUD_EVENT, body: writeEnvelope(first, source) }
   const ids = messages.map(({ id }) => id).join(' ')
@@ -151,13 +157,13 @@ function parcelOf(messages: readonly Message[], source: string): Parcel {
   }
 }
 
-function acknowledged(message: Message, target: string, answer: WireResponse): void {
-  if (!isAcknowledged(answer)) throw failureOf(message, target, answer)
+function throwIfUnacknowledged(message: Message, target: string, response: WireResponse): void {
+  if (!isAcknowledged(response)) throw responseToError(message, target, response)
 }
 
-function unconfirmed({ edge }: Message, who: string, limitMs: number): HoldfastError {
-  return new HoldfastError('HF_EVENT_UNCONFIRMED', {
+function createAckTimeoutError({ edge }: Message, subject: string, timeoutMs: number): HoldfastError {
+  return new HoldfastError('HF_EVENT_UNACKNOWLEDGED', {
     edge,
-    detail: `${who} confirmed nothing within ${limitMs} ms`,
+    detail: `${subject} did not acknowledge it within ${timeoutMs} ms`,
   })
 }

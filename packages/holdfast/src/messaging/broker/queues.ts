@@ -1,65 +1,77 @@
 /**
- * The port to a broker that keeps messages: what Holdfast needs of it, and nothing more.
+ * The minimal interface that an adapter for a message broker implements.
  *
- * One queue holds one partition of one edge. Everything above it (order, poison, confirmation, what
- * counts as done) is Holdfast's own and the same for all brokers, so that an adapter has few ways to be
- * wrong.
+ * Each queue holds one partition of one edge. Ordering, poison messages and consumer
+ * acknowledgments are handled above this interface, in the same way for all brokers, which keeps
+ * adapters small.
  *
- * Invariants every adapter keeps (test/conformance/broker):
- *   M1. `put` resolves only once the broker keeps the parcel.
- *   M2. Parcels of one queue are taken in the order in which they were kept, each after the one before it
- *       is `done`.
- *   M3. A parcel that was taken and is not `done` is taken again.
+ * Invariants of every adapter (test/conformance):
+ *   M1. `put` resolves only after the broker has stored the message.
+ *   M2. The messages of a queue are taken in the order in which they were stored, each only after
+ *       the previous one was acknowledged.
+ *   M3. A message that was taken but not acknowledged is redelivered.
  */
-import type { BrokerPromises, EventEdge } from '../../model/index.ts'
+import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import type { Partition } from '../../outbox/index.ts'
 
-/** What is put into a queue as one: one message, or several that take effect together. */
-export interface Parcel {
-  /** A second parcel with this id may be swallowed by the broker, and need not be. */
+/** One entry in a queue, containing a single event or a batch of events. */
+export interface BrokerMessage {
+  /**
+   * The deduplication ID. The broker may drop a second message with the same ID, but is not
+   * required to.
+   */
   readonly id: string
   /** The media type of `body`. */
   readonly type: string
   readonly body: Uint8Array
-  /** Where the sender waits for the consumer's answer; absent where it does not. */
-  readonly answerTo?: string
+  /** The address for the consumer's response. It is absent if the sender does not wait for one. */
+  readonly replyTo?: string
 }
 
-/** A parcel in the hands of its consumer. */
-export interface Taken extends Omit<Parcel, 'id'> {
-  /** How often it was taken before. */
-  readonly returns: number
-  /** Says that it still works on it, so that nobody else takes it. Cheap. */
-  keep(): void
-  /** Takes it out of its queue; resolves once the broker knows. */
-  done(): Promise<void>
-  /** Puts it back to where it was, to be taken again after `delayMs`. */
-  again(delayMs: number): void
-}
-
-/** Queues of a broker. */
-export interface Queues {
-  readonly promises: BrokerPromises
+/** A broker message that a consumer has taken from its queue. */
+export interface ReceivedMessage extends Omit<BrokerMessage, 'id'> {
+  /** The number of times that the message was taken before. */
+  readonly redeliveries: number
   /**
-   * False once it is known that these servers lose what they have acknowledged: then each edge is acknowledged end to
-   * end, whatever it declares.
+   * Signals that processing continues, so that the broker does not redeliver the message. It must
+   * be cheap.
+   */
+  keepAlive(): void
+  /** Removes the message from its queue, and resolves once the broker has recorded that. */
+  ack(): Promise<void>
+  /** Returns the message to its position in the queue, to be redelivered after `delayMs`. */
+  nack(delayMs: number): void
+}
+
+/** The queues of one message broker. */
+export interface Queues {
+  readonly guarantees: BrokerGuarantees
+  /**
+   * False once the servers are known to lose acknowledged messages. Every edge is then acknowledged
+   * end to end, regardless of its `ack` option.
    *
    * @defaultValue true
    */
   readonly isTrusted?: boolean
   /**
-   * Connects, and makes or verifies the queues of these edges.
+   * Connects, and creates or verifies the queues of these edges.
    *
-   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_UNFIT (effect none)
+   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED (effect none)
    */
   open(edges: readonly EventEdge[]): Promise<void>
-  /** @throws HF_BROKER_UNAVAILABLE, HF_BROKER_FULL, HF_BODY_TOO_LARGE */
-  put(queue: Partition, parcel: Parcel, timeoutMs: number): Promise<void>
-  /** The next parcel; `undefined` if none came within `waitMs` or the signal aborted. */
-  take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<Taken | undefined>
-  /** The address under which this process is answered; what comes is given to `hear` with its ticket. */
-  listen(hear: (ticket: string, body: Uint8Array) => void): string
-  /** Sends an answer to `<address>.<ticket>`. It may be lost. */
-  answer(answerTo: string, body: Uint8Array): void
+  /**
+   * Appends a message to a queue. @throws HF_BROKER_UNAVAILABLE, HF_BROKER_FULL, HF_BODY_TOO_LARGE
+   */
+  put(queue: Partition, message: BrokerMessage, timeoutMs: number): Promise<void>
+  /**
+   * Returns the next message, or `undefined` if none arrives within `waitMs` or the signal aborts.
+   */
+  take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined>
+  /**
+   * Returns this process's reply address, and calls `onReply` for each reply that arrives there.
+   */
+  listen(onReply: (correlationId: string, body: Uint8Array) => void): string
+  /** Sends a reply to `<address>.<correlationId>`. The reply may be lost. */
+  reply(replyTo: string, body: Uint8Array): void
   close(): Promise<void>
 }

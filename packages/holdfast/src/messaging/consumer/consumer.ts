@@ -1,44 +1,47 @@
 /**
- * The consumer's end of an event edge: receives one or more events of one edge, runs their handlers, and
- * acknowledges the delivery.
+ * The consumer's end of an event edge: receives one or more events of one edge, runs their
+ * handlers, and acknowledges the delivery.
  *
  * Invariants:
- *   C1. 204 is answered only once the effect is committed, now or by an earlier delivery.
- *   C2. The effect is committed once per message and edge, while the inbox row is kept.
- *   C3. `ask` holds no transaction and is skipped where the message was consumed before.
- *   C4. Each handler invocation has its own transaction. If one fails, the delivery fails, although other
- *       events in it may be committed. The sender then delivers them one at a time, and C2 drops the duplicates.
- *   C5. Whatever the handler throws rolls everything back and is answered as HF_HANDLER_FAILED, as what the
- *       database said (HF_DB_*), or as HF_NEIGHBOUR_DOWN: what a neighbour said to `ask` must not be taken
- *       for what this service says about itself.
- *   C6. It is answered when its sender waits no longer, whatever still hangs: each that hung would else take
- *       one of the service's places until there is none.
+ *   C1. The response is 204 only after the effect has been committed, by this delivery or an
+ *       earlier one.
+ *   C2. The effect is committed once per message and edge, while the inbox row is retained.
+ *   C3. `prepare` runs outside any transaction and is skipped if the message was already consumed.
+ *   C4. Each handler invocation has its own transaction. If one fails, the delivery fails, although
+ *       other events in it may be committed. The sender then delivers them one at a time, and C2
+ *       drops the duplicates.
+ *   C5. Any error from the handler rolls back its transaction and is reported as HF_HANDLER_FAILED,
+ *       a database error (HF_DB_*) or HF_DEPENDENCY_UNAVAILABLE. An error that a dependency
+ *       returned to `prepare` is never passed on as this service's own.
+ *   C6. The consumer responds at the sender's deadline even if work is still pending. Otherwise,
+ *       hung deliveries would eventually occupy all of the service's concurrency slots.
  */
-import { Deadline, hybridOf, writeStamp } from '../../time/index.ts'
-import { assert, catalogue, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { Deadline, getHybridClock, formatHlc } from '../../time/index.ts'
+import { assert, catalog, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { describeIssues, type SqlExecutor, type Subscription } from '../../model/index.ts'
 import {
   childTrace,
-  inContext,
+  runInContext,
   parseTraceparent,
   type Trace,
-  type WorkContext,
+  type OperationContext,
 } from '../../telemetry/index.ts'
-import { type Claim, onceForEvents, repliedBefore } from '../../execution/index.ts'
-import { failureBehind } from '../../db/index.ts'
+import { type Claim, executeEventHandler, findStoredResponse, copyForAttempt } from '../../execution/index.ts'
+import { findDatabaseError } from '../../db/index.ts'
 import { type IncomingRequest, type WireResponse, withDeadline } from '../../world/index.ts'
 import {
-  type Calls,
-  calls,
+  type CallFactory,
+  createServiceCallFactory,
   problemReply,
   header,
   readDeadlineMs,
-  askContext,
+  createPrepareContext,
+  publicClientId,
   EVENTS_PATH,
 } from '../../rpc/index.ts'
 import { validate } from '../../serialization/index.ts'
-import type { Site } from '../../context/index.ts'
-import { type Emission, emitter } from '../../outbox/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { type PendingEvent, createEmitter } from '../../outbox/index.ts'
 import {
   CLOUD_EVENT,
   CLOUD_EVENTS,
@@ -47,104 +50,108 @@ import {
   readEnvelope,
   readEnvelopes,
 } from '../envelope/envelope.ts'
-import { heed } from '../envelope/retention.ts'
+import { checkEventAge } from '../envelope/retention.ts'
 import { isBinaryMode } from '../envelope/binary-mode.ts'
 import { runInKeyOrder } from './key-order.ts'
-import { presentPayload } from '../envelope/upcast.ts'
+import { upcastPayload } from '../envelope/upcast.ts'
 
-/** Larger events belong into a store, with a reference in the event. */
+/** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
 
-/** Tells the sender that it delivered twice. */
+/** The response header that tells the sender that the delivery was a duplicate. */
 const DUPLICATE = 'holdfast-duplicate'
 
-/** A delivery that was accepted. */
-interface Reception {
-  readonly site: Site
+/** The state of one accepted delivery. */
+interface DeliveryContext {
+  readonly serviceContext: ServiceContext
   readonly deadline: Deadline
   readonly signal: AbortSignal
-  readonly neighbours: Calls
+  readonly dependencies: CallFactory
 }
 
-/** One message of it, on its way through its handler. */
-interface Arrival {
+/** A validated event of a delivery, ready for its handler. */
+interface ReceivedEvent {
   readonly envelope: Envelope
   readonly subscription: Subscription
-  /** The payload, as the subscriber's schema reads it. */
+  /** The payload as parsed by the subscriber's schema. */
   readonly event: unknown
-  readonly context: WorkContext
+  readonly context: OperationContext
 }
 
-/** Answers one delivery. Never rejects. */
+/** Handles one delivery and returns its response. It never rejects. */
 export async function receive(
-  site: Site,
+  serviceContext: ServiceContext,
   request: IncomingRequest,
-  neighbours: Calls = calls(site),
+  dependencies: CallFactory = createServiceCallFactory(serviceContext),
 ): Promise<WireResponse> {
-  const { clock, random } = site.world
+  const { clock, random } = serviceContext.world
   const trace = childTrace(random, parseTraceparent(request.headers[header.traceparent]))
-  let work = EVENTS_PATH
+  let operation = EVENTS_PATH
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
-    const reception = { site, deadline, signal: request.signal, neighbours }
-    const envelopes = withoutRepeats(await read(reception, request))
-    if (envelopes[0] !== undefined) work = workOf(site, envelopes[0])
+    const delivery = { serviceContext, deadline, signal: request.signal, dependencies }
+    const envelopes = deduplicate(await readRequest(delivery, request))
+    if (envelopes[0] !== undefined) operation = operationNameOf(serviceContext, envelopes[0])
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
-    const arrivals = await Promise.all(
-      envelopes.map((each) => arrivalOf(reception, each, traceOf(each))),
+    const receivedEvents = await Promise.all(
+      envelopes.map((each) => parseReceivedEvent(delivery, each, traceOf(each))),
     )
     let duplicates = 0
-    await runInKeyOrder(arrivals, async (group) => {
-      const count = await consumed(reception, group)
+    await runInKeyOrder(receivedEvents, async (group) => {
+      const count = await consumeAndReport(delivery, group)
       duplicates += count
     })
-    return acknowledgement(duplicates === arrivals.length)
+    return buildAckResponse(duplicates === receivedEvents.length)
   } catch (error) {
-    return refusal(site, error, { work, trace })
+    return buildErrorResponse(serviceContext, error, { operation, trace })
   }
 }
 
-async function arrivalOf(
-  { site, deadline }: Reception,
+async function parseReceivedEvent(
+  { serviceContext, deadline }: DeliveryContext,
   envelope: Envelope,
   trace: Trace,
-): Promise<Arrival> {
-  const subscription = subscriptionOf(site, envelope)
-  heed(site, envelope)
-  const event = await validated(envelope, subscription)
+): Promise<ReceivedEvent> {
+  const subscription = findSubscription(serviceContext, envelope)
+  checkEventAge(serviceContext, envelope)
+  const event = await validatePayload(envelope, subscription)
+  const operation = operationNameOf(serviceContext, envelope)
+  // A payload can hold a public client's bad input, so circuit breakers treat a subscription as one client.
+  // Counting per event or ordering key would not help, because a client can create any number of them.
+  const client = { id: publicClientId(operation), hasShortDeadline: false }
   return {
     envelope,
     subscription,
     event,
-    context: { trace, deadline, work: workOf(site, envelope) },
+    context: { trace, deadline, client, operation },
   }
 }
 
 /** Runs one handler invocation, reports its events to telemetry, and returns how many were duplicates. */
-async function consumed(reception: Reception, arrivals: readonly Arrival[]): Promise<number> {
-  const { site } = reception
-  const startedMs = site.world.clock.monotonicMs()
-  const fresh = await consume(reception, arrivals)
-  for (const { envelope, context } of arrivals) {
-    site.observe({
-      fact: 'consumed',
-      service: site.service.name,
+async function consumeAndReport(delivery: DeliveryContext, receivedEvents: readonly ReceivedEvent[]): Promise<number> {
+  const { serviceContext } = delivery
+  const startedMs = serviceContext.world.clock.monotonicMs()
+  const newEvents = await consume(delivery, receivedEvents)
+  for (const { envelope, context } of receivedEvents) {
+    serviceContext.onTelemetry({
+      type: 'event.consumed',
+      service: serviceContext.service.name,
       edge: envelope.edge,
       event: envelope.event,
       id: envelope.id,
-      duplicate: !fresh.has(envelope.id),
-      tookMs: site.world.clock.monotonicMs() - startedMs,
+      duplicate: !newEvents.has(envelope.id),
+      durationMs: serviceContext.world.clock.monotonicMs() - startedMs,
       traceId: context.trace.traceId,
     })
   }
-  return arrivals.filter(({ envelope }) => !fresh.has(envelope.id)).length
+  return receivedEvents.filter(({ envelope }) => !newEvents.has(envelope.id)).length
 }
 
-async function read(reception: Reception, request: IncomingRequest): Promise<readonly Envelope[]> {
+async function readRequest(delivery: DeliveryContext, request: IncomingRequest): Promise<readonly Envelope[]> {
   const body = (): Uint8Array | Promise<Uint8Array> => {
     const bytes = request.readBody(BODY_BYTES_MAX)
-    return bytes instanceof Promise ? inTime(reception, bytes, 'its events were there') : bytes
+    return bytes instanceof Promise ? awaitUntilDeadline(delivery, bytes, 'the request body was received') : bytes
   }
   if (isBinaryMode(request.headers)) return [readBinary(request.headers, await body())]
   const type = request.headers[header.contentType] ?? 'absent'
@@ -158,87 +165,93 @@ async function read(reception: Reception, request: IncomingRequest): Promise<rea
 }
 
 /** Keeps the first event with each ID, so that a batch handler never sees an event twice. */
-function withoutRepeats(envelopes: readonly Envelope[]): readonly Envelope[] {
+function deduplicate(envelopes: readonly Envelope[]): readonly Envelope[] {
   const ids = new Set<string>()
   return envelopes.filter(({ id }) => !ids.has(id) && ids.add(id))
 }
 
-/** @throws HF_EVENT_UNKNOWN (effect none) if the edge does not lead here or carries no such event. */
-function subscriptionOf(site: Site, { edge, event }: Envelope): Subscription {
-  const known = site.system.eventEdges.find(
-    ({ name, target }) => name === edge && target === site.service.name,
+/**
+ * @throws HF_EVENT_NO_SUBSCRIPTION (effect none) if the edge does not target this service or does
+ *   not carry the event.
+ */
+function findSubscription(serviceContext: ServiceContext, { edge, event }: Envelope): Subscription {
+  const known = serviceContext.system.eventEdges.find(
+    ({ name, target }) => name === edge && target === serviceContext.service.name,
   )
-  const found = site.service.subscriptions.find(
+  const found = serviceContext.service.subscriptions.find(
     (each) => `${each.event.contract}.${each.event.name}` === event,
   )
   if (known !== undefined && found?.event.contract === known.source) return found
-  throw new HoldfastError('HF_EVENT_UNKNOWN', {
-    detail: `${site.service.name} has no subscription to ${event} over ${edge}`,
+  throw new HoldfastError('HF_EVENT_NO_SUBSCRIPTION', {
+    detail: `${serviceContext.service.name} has no subscription to ${event} over ${edge}`,
   })
 }
 
-/** The ids of those that had not been consumed before. */
+/** Consumes the events and returns the IDs of those that were not duplicates. */
 async function consume(
-  reception: Reception,
-  arrivals: readonly Arrival[],
+  delivery: DeliveryContext,
+  receivedEvents: readonly ReceivedEvent[],
 ): Promise<ReadonlySet<string>> {
-  const { site, deadline } = reception
-  const [first] = arrivals
-  assert(first !== undefined, 'a delivery holds at least one message')
+  const { serviceContext, deadline } = delivery
+  const [first] = receivedEvents
+  assert(first !== undefined, 'a delivery must contain at least one message')
   const scope = `event:${first.envelope.edge}`
-  const { ask } = first.subscription.handler
+  const { prepare } = first.subscription.handler
   const claim = { scope, id: first.envelope.id }
-  if (ask !== undefined && (await repliedBefore(site, claim, deadline.remainingMs())))
+  if (prepare !== undefined && (await findStoredResponse(serviceContext, claim, deadline.remainingMs())))
     return new Set()
-  const asked = await inContext(first.context, () => askFirst(reception, first, claim))
-  if (deadline.hasPassed()) throw tooLate(first.envelope)
-  const ids = arrivals.map(({ envelope }) => envelope.id)
-  return onceForEvents(site, { scope, ids, timeoutMs: deadline.remainingMs() }, (tx, newIds) => {
-    const fresh = arrivals.filter(({ envelope }) => newIds.has(envelope.id))
-    return run(site, tx, fresh, asked)
+  const prepared = await runInContext(first.context, () => runPrepare(delivery, first, claim))
+  if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
+  const ids = receivedEvents.map(({ envelope }) => envelope.id)
+  return executeEventHandler(serviceContext, { scope, ids, timeoutMs: deadline.remainingMs() }, (tx, newIds) => {
+    const newEvents = receivedEvents.filter(({ envelope }) => newIds.has(envelope.id))
+    return runHandler(serviceContext, tx, newEvents, prepared)
   })
 }
 
 /** Calls the handler once: with the only event, or with all of them for a batch subscription. */
-async function run(
-  site: Site,
+async function runHandler(
+  serviceContext: ServiceContext,
   tx: SqlExecutor,
-  arrivals: readonly Arrival[],
-  asked: unknown,
-): Promise<readonly Emission[]> {
-  const [first] = arrivals
-  assert(first !== undefined, 'a handler runs for at least one event')
+  receivedEvents: readonly ReceivedEvent[],
+  prepared: unknown,
+): Promise<readonly PendingEvent[]> {
+  const [first] = receivedEvents
+  assert(first !== undefined, 'a handler must receive at least one event')
   const { handler, maxBatchSize } = first.subscription
-  const events = arrivals.map(({ event, envelope: { id, stamp } }) => ({
-    event,
+  const events = receivedEvents.map(({ event, envelope: { id, hlc } }) => ({
+    event: copyForAttempt(event),
     id,
-    stamp: stamp ?? writeStamp(hybridOf(site.world.clock).tick()),
+    hlc: hlc ?? formatHlc(getHybridClock(serviceContext.world.clock).tick()),
   }))
-  const received = maxBatchSize === undefined ? { ...events[0], asked } : { events }
-  return inContext(first.context, async () => {
-    const emitted = emitter(site.service.contract)
-    // The handler was declared for this event's payload, this contract and this database.
-    await handler.run({ tx: site.service.db.over(tx), emit: emitted.emit, ...received } as never)
+  const received = maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
+  return runInContext(first.context, async () => {
+    const emitted = createEmitter(serviceContext.service.contract)
+    // The cast is safe because the handler was declared for this payload, contract and database.
+    await handler.run({ tx: serviceContext.service.db.wrapExecutor(tx), emit: emitted.emit, ...received } as never)
     return emitted.collect()
   })
 }
 
-async function validated(envelope: Envelope, { event: declared }: Subscription): Promise<unknown> {
+async function validatePayload(envelope: Envelope, { event: declared }: Subscription): Promise<unknown> {
   const { event } = envelope
-  const verdict = await present(envelope, declared)
-  if (verdict.issues === undefined) return verdict.value
+  const result = await upcastAndValidate(envelope, declared)
+  if (result.issues === undefined) return result.value
   throw new HoldfastError('HF_EVENT_INVALID', {
-    detail: `${event}: ${describeIssues(verdict.issues)}`,
+    detail: `${event}: ${describeIssues(result.issues)}`,
   })
 }
 
-/** What the schema says. An upcaster that throws cannot read the event: no handler has failed. */
-async function present(
+/**
+ * Upcasts and validates the payload. If an upcaster throws, that is reported as an invalid event
+ * and not as a handler failure.
+ */
+async function upcastAndValidate(
   envelope: Envelope,
   declared: Subscription['event'],
 ): Promise<Awaited<ReturnType<typeof validate>>> {
   try {
-    return await validate(declared.payload, presentPayload(envelope, declared))
+    return await validate(declared.payload, upcastPayload(envelope, declared))
   } catch (cause) {
     if (isHoldfastError(cause)) throw cause
     const kind = cause instanceof Error ? cause.name : typeof cause
@@ -249,43 +262,49 @@ async function present(
   }
 }
 
-/** What the neighbours said, before the transaction; their failures are this handler's failure. */
-async function askFirst(
-  reception: Reception,
-  { envelope, subscription, event }: Arrival,
+/**
+ * Runs the handler's `prepare` phase before the transaction. A failure there counts as a failure of
+ * the handler.
+ */
+async function runPrepare(
+  delivery: DeliveryContext,
+  { envelope, subscription, event }: ReceivedEvent,
   claim: Claim,
 ): Promise<unknown> {
-  const { site, deadline, neighbours } = reception
-  const { ask } = subscription.handler
-  if (ask === undefined) return undefined
+  const { serviceContext, deadline, dependencies } = delivery
+  const { prepare } = subscription.handler
+  if (prepare === undefined) return undefined
   const timed = withDeadline(
-    site.world.timers,
+    serviceContext.world.timers,
     deadline.remainingMs(),
-    () => tooLate(envelope),
-    reception.signal,
+    () => createDeadlineError(envelope),
+    delivery.signal,
   )
   try {
-    // The handler was declared for this event's payload.
-    const call = neighbours.within(timed, undefined, claim)
-    const asked = ask(askContext(event, call, timed) as never)
-    return await inTime(reception, asked, `its neighbours were asked about ${envelope.event}`)
+    // The cast below is safe because the handler was declared for this event's payload.
+    const call = dependencies.bind(timed, undefined, claim)
+    const preparing = prepare(createPrepareContext({ event, id: envelope.id }, call, timed) as never)
+    return await awaitUntilDeadline(delivery, preparing, `the prepare phase for ${envelope.event} finished`)
   } catch (cause) {
-    throw isNeighbourDown(cause) ? neighbourDown(cause) : handlerFailed(cause)
+    throw isDependencyUnavailable(cause) ? createDependencyError(cause) : createHandlerError(cause)
   } finally {
     timed.release()
   }
 }
 
-/** True if a neighbour was away, too slow, or not able: that says nothing about the message. */
-function isNeighbourDown(cause: unknown): cause is HoldfastError {
+/**
+ * Returns true if a dependency was unreachable, too slow or unavailable, which does not indicate a
+ * bad message.
+ */
+function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
   if (!isHoldfastError(cause)) return false
-  const { status } = catalogue[cause.code]
-  return status === 503 || status === 504 || cause.code === 'HF_CALL_LOST'
+  const { status } = catalog[cause.code]
+  return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }
 
-function neighbourDown(cause: HoldfastError): HoldfastError {
+function createDependencyError(cause: HoldfastError): HoldfastError {
   const { retryAfterMs, message, effect } = cause
-  return new HoldfastError('HF_NEIGHBOUR_DOWN', {
+  return new HoldfastError('HF_DEPENDENCY_UNAVAILABLE', {
     detail: message,
     effect,
     cause,
@@ -293,73 +312,76 @@ function neighbourDown(cause: HoldfastError): HoldfastError {
   })
 }
 
-/** Waits for the work for as long as the sender waits. */
-async function inTime<T>(
-  { site, deadline }: Reception,
+/** Waits for `work` until the sender's deadline. */
+async function awaitUntilDeadline<T>(
+  { serviceContext, deadline }: DeliveryContext,
   work: Promise<T> | T,
-  what: string,
+  step: string,
 ): Promise<T> {
-  const { promise: late, reject } = Promise.withResolvers<never>()
-  const detail = `the sender's deadline passed before ${what}`
-  const cancel = site.world.timers.after(deadline.remainingMs(), () =>
-    reject(new HoldfastError('HF_DEADLINE_EXHAUSTED', { detail })),
+  const { promise: expired, reject } = Promise.withResolvers<never>()
+  const detail = `the sender's deadline passed before ${step}`
+  const cancel = serviceContext.world.timers.after(deadline.remainingMs(), () =>
+    reject(new HoldfastError('HF_DEADLINE_EXPIRED', { detail })),
   )
   try {
-    return await Promise.race([late, work])
+    return await Promise.race([expired, work])
   } finally {
     cancel()
   }
 }
 
-function tooLate({ edge, event }: Envelope): HoldfastError {
-  return new HoldfastError('HF_DEADLINE_EXHAUSTED', {
+function createDeadlineError({ edge, event }: Envelope): HoldfastError {
+  return new HoldfastError('HF_DEADLINE_EXPIRED', {
     edge,
-    detail: `the sender's deadline passed before ${event} could be written down`,
+    detail: `the sender's deadline passed before ${event} could be committed`,
   })
 }
 
-function handlerFailed(cause: unknown): HoldfastError {
+function createHandlerError(cause: unknown): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', {
     detail: cause instanceof Error ? cause.name : `it threw a ${typeof cause}`,
     cause,
   })
 }
 
-function acknowledgement(isDuplicate: boolean): WireResponse {
+function buildAckResponse(isDuplicate: boolean): WireResponse {
   const headers = isDuplicate ? { [DUPLICATE]: 'true' } : {}
   return { status: 204, headers, body: new Uint8Array() }
 }
 
-/** The answer to a delivery that failed; what is this service's own fault is stated, too. */
-function refusal(
-  site: Site,
+/** Builds the response to a failed delivery. Server errors are also reported to telemetry. */
+function buildErrorResponse(
+  serviceContext: ServiceContext,
   error: unknown,
-  { work, trace }: { readonly work: string; readonly trace: Trace },
+  { operation, trace }: { readonly operation: string; readonly trace: Trace },
 ): WireResponse {
-  const failure = isHoldfastError(error) ? error : (failureBehind(error) ?? handlerFailed(error))
-  if (catalogue[failure.code].status >= 500) {
-    site.observe({
-      fact: 'failed',
-      service: site.service.name,
-      work,
+  const failure = isHoldfastError(error) ? error : (findDatabaseError(error) ?? createHandlerError(error))
+  if (catalog[failure.code].status >= 500) {
+    serviceContext.onTelemetry({
+      type: 'error',
+      service: serviceContext.service.name,
+      operation,
       code: failure.code,
       error,
       traceId: trace.traceId,
     })
   }
-  const { status, headers, body } = problemReply(failure, trace.traceId, { kind: kindOf(failure) })
+  const { status, headers, body } = problemReply(failure, trace.traceId, { kind: errorKindOf(failure) })
   return { status, headers, body }
 }
 
-/** What an operator can tell one cause from another by: the class of what was thrown, or an SQLSTATE. */
-function kindOf({ code, detail, particulars }: HoldfastError): string | undefined {
-  const sqlState: unknown = Reflect.get(Object(particulars), 'sqlState')
+/**
+ * Returns the class name of the thrown error, or the SQLSTATE, so that an operator can tell causes
+ * apart.
+ */
+function errorKindOf({ code, detail, data }: HoldfastError): string | undefined {
+  const sqlState: unknown = Reflect.get(Object(data), 'sqlState')
   const kind = code === 'HF_HANDLER_FAILED' ? detail : sqlState
-  // A class has a name that somebody wrote into the code; whatever else stands there stays here.
+  // Only a plain identifier is sent. Any other text could contain private data.
   return typeof kind === 'string' && /^\w{1,64}$/.test(kind) ? kind : undefined
 }
 
-/** `inventory<orders.placed`. */
-function workOf({ service }: Site, { event }: Envelope): string {
+/** Returns the operation name for telemetry, such as `inventory<orders.placed`. */
+function operationNameOf({ service }: ServiceContext, { event }: Envelope): string {
   return `${service.name}<${event}`
 }

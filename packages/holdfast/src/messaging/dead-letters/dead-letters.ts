@@ -1,300 +1,325 @@
 /**
- * Dead letters: messages that the relay gave up, with their reason, and their way back.
+ * Lists, redrives and skips dead letters, which are messages that the relay has stopped retrying.
  *
- * They stay in the outbox, at their place in the order, and hold up the later messages of their key:
- * skipping one would let its successors act on a state that never was. Where that does no harm, the
- * subscriber says so (`dead: 'skip'`), or an operator, with a reason.
+ * A dead letter keeps its position in the outbox and blocks later messages with the same key,
+ * because those could otherwise act on a state that never existed. If skipping is safe, the
+ * subscriber can declare `onDeadLetter: 'skip'`, or an operator can skip the message and give a
+ * reason.
  *
  * Invariants:
- *   K1. A redrive changes no `seq`: what is redriven is delivered before whatever its key emitted after it.
- *   K2. What waited for a decision for longer than its consumer remembers can still be delivered, if it is
- *       certain that it had no effect: its own last failure says so, or whoever decides (`Renewal`).
- *   K3. What an operator does is written down in the same statement, with who did it and what it was
- *       done to; the payload of what was skipped is kept there.
- *   K4. A decision about many is carried out in portions, in their order. If one fails, those before it stand,
- *       and the same decision again carries out the rest.
+ *   K1. A redrive does not change `seq`, so a redriven message is delivered before later messages
+ *       with its key.
+ *   K2. A message that has outlived the consumer's inbox retention can still be delivered if it is
+ *       known to have had no effect. Either its last error proves that, or the operator confirms it
+ *       (`RenewalOptions`).
+ *   K3. The statement that applies a decision also records it, with the operator and the message.
+ *       The record of a skipped message includes its payload.
+ *   K4. A decision about many messages is applied in ordered batches. If a batch fails, the earlier
+ *       ones stay applied, and repeating the decision applies the rest.
  */
 import type { Database } from '../../db/index.ts'
-import { isNoneOf } from '../../outbox/index.ts'
+import { keyNotIn } from '../../outbox/index.ts'
 
-/** Which dead letters are meant. Without a field: all. */
-export interface DeadFilter {
-  /** `orders>inventory`. */
+/** Selects dead letters. An empty filter matches all of them. */
+export interface DeadLetterFilter {
+  /** The edge name, such as `orders>inventory`. */
   readonly edge?: string
   readonly key?: string
   readonly id?: string
-  /** What they failed with: `HF_HANDLER_FAILED`. */
+  /** The code of the last error, such as `HF_HANDLER_FAILED`. */
   readonly code?: string
 }
 
-/** A message that was given up. */
+/** A message that the relay has stopped retrying. */
 export interface DeadLetter {
   readonly edge: string
-  /** `orders.placed`. */
+  /** The event type, such as `orders.placed`. */
   readonly event: string
   readonly key: string
   readonly id: string
   readonly attempts: number
-  /** A code and a detail, without secrets. */
-  readonly error: string
-  /** Time since it was emitted, due or redriven, whichever came last, in ms, by the database's clock. */
+  /** The code and detail of the last error. It contains no secrets. */
+  readonly lastError: string
+  /**
+   * The milliseconds since the message was emitted, became due or was redriven, whichever was last,
+   * by the database clock.
+   */
   readonly ageMs: number
 }
 
-/** Dead letters that one listing gives at most. */
+/** The maximum number of dead letters in one listing. */
 const LISTED_MAX = 1_000
 
-const FILTERED = `error is not null and ($1::text is null or edge = $1) and ($2::text is null or key = $2)
-  and ($3::text is null or id = $3) and ($4::text is null or split_part(error, ':', 1) = $4)`
+const MATCHES_FILTER = `last_error is not null and ($1::text is null or edge = $1) and ($2::text is null or key = $2)
+  and ($3::text is null or id = $3) and ($4::text is null or split_part(last_error, ':', 1) = $4)`
 
-const DEAD = `due_at = 'infinity' and ${FILTERED}`
+const IS_DEAD = `due_at = 'infinity' and ${MATCHES_FILTER}`
 
-// Before that, it may be one lost answer. How often it was tried says little: a sick consumer is asked seldom.
-const FAILING = `due_at < 'infinity' and at < clock_timestamp() - interval '1 minute' and ${FILTERED}`
+// A message younger than a minute may have failed because of one lost response. The attempt count
+// is a poor signal, because an unhealthy consumer is retried rarely.
+const IS_FAILING = `due_at < 'infinity' and created_at < clock_timestamp() - interval '1 minute' and ${MATCHES_FILTER}`
 
-/** The dead letters of a service, oldest first, at most 1,000. */
-export async function listDead(
+/** Returns up to 1,000 dead letters of a service, oldest first. */
+export async function listDeadLetters(
   database: Database,
-  filter: DeadFilter = {},
+  filter: DeadLetterFilter = {},
 ): Promise<readonly DeadLetter[]> {
   const { rows } = await database.query<DeadLetter>(
-    `select edge, head ->> 'event' as event, key, id, attempts, error,
-       (extract(epoch from clock_timestamp() - at) * 1000)::float8 as "ageMs"
-     from hf.outbox where ${DEAD} order by seq limit ${LISTED_MAX}`,
-    paramsOf(filter),
+    `select edge, headers ->> 'event' as event, key, id, attempts, last_error as "lastError",
+       (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs"
+     from hf.outbox where ${IS_DEAD} order by seq limit ${LISTED_MAX}`,
+    filterParams(filter),
   )
   return rows
 }
 
-/** Events of one kind that failed with the same words, but for the numbers in them. */
+/**
+ * A group of events of one type that failed with the same error, ignoring numbers and IDs in its
+ * text.
+ */
 export interface FailureCause {
   readonly edge: string
   readonly event: string
-  /** The words, with `…` for each number, id and trace. */
+  /** The error text, with `…` in place of each number, ID and trace ID. */
   readonly cause: string
-  readonly letters: number
-  /** How many keys they have; 0 if none has one. */
+  readonly count: number
+  /** The number of distinct ordering keys, or 0 if the events have none. */
   readonly keys: number
-  /** Age of the oldest, in ms, and its id. */
+  /** The age of the oldest event, in milliseconds. */
   readonly oldestMs: number
   readonly oldestId: string
 }
 
-/** Causes that one listing gives at most. */
+/** The maximum number of causes in one listing. */
 const CAUSES_MAX = 100
 
-/** Why letters of a service are dead: the cause of most of them first, at most 100. */
-export async function deadCauses(
+/** Returns up to 100 causes of a service's dead letters, most frequent first. */
+export async function listDeadLetterCauses(
   database: Database,
-  filter: DeadFilter = {},
+  filter: DeadLetterFilter = {},
 ): Promise<readonly FailureCause[]> {
-  return causesOf(database, DEAD, filter)
+  return groupByCause(database, IS_DEAD, filter)
 }
 
 /**
- * Why events fail that are not given up, a minute after they were emitted: their consumer is unwell, or
- * fails whatever it is given. As `deadCauses`.
+ * Like `listDeadLetterCauses`, but for events that are still being retried a minute after they were
+ * emitted. Their consumer is unhealthy or is failing on every event.
  */
-export async function failingCauses(
+export async function listRetryCauses(
   database: Database,
-  filter: DeadFilter = {},
+  filter: DeadLetterFilter = {},
 ): Promise<readonly FailureCause[]> {
-  return causesOf(database, FAILING, filter)
+  return groupByCause(database, IS_FAILING, filter)
 }
 
-// What differs from letter to letter though the cause is the same.
-const CAUSE = String.raw`regexp_replace(error,
+// Masks the parts of an error that differ between messages with the same cause.
+const CAUSE = String.raw`regexp_replace(last_error,
   '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\m[0-9]+\M', '…', 'g')`
 
-async function causesOf(
+async function groupByCause(
   database: Database,
   condition: string,
-  filter: DeadFilter,
+  filter: DeadLetterFilter,
 ): Promise<readonly FailureCause[]> {
   const { rows } = await database.query<FailureCause>(
-    `select edge, head ->> 'event' as event, ${CAUSE} as cause,
-       count(*)::int as letters, count(distinct nullif(key, ''))::int as keys,
-       (extract(epoch from clock_timestamp() - min(at)) * 1000)::float8 as "oldestMs",
+    `select edge, headers ->> 'event' as event, ${CAUSE} as cause,
+       count(*)::int as count, count(distinct nullif(key, ''))::int as keys,
+       (extract(epoch from clock_timestamp() - min(created_at)) * 1000)::float8 as "oldestMs",
        (array_agg(id order by seq))[1] as "oldestId"
      from hf.outbox where ${condition}
-     group by 1, 2, 3 order by letters desc, min(seq) limit ${CAUSES_MAX}`,
-    paramsOf(filter),
+     group by 1, 2, 3 order by count desc, min(seq) limit ${CAUSES_MAX}`,
+    filterParams(filter),
   )
   return rows
 }
 
-/** A dead letter with everything that is known of it. */
-export interface DeadLetterWhole extends DeadLetter {
+/** A dead letter with its payload and metadata. */
+export interface DeadLetterDetails extends DeadLetter {
   readonly payload: unknown
   readonly emittedAt: string
   readonly traceparent: string
-  /** Later messages of its key that wait for it. */
-  readonly holdsUp: number
+  /** The number of later messages with the same key that are waiting behind it. */
+  readonly blockedCount: number
 }
 
-/** The dead letters with this id: one for each subscriber whose copy is dead. */
-export async function showDead(
+/** Returns the dead letters with this ID, one for each subscriber whose copy was dead-lettered. */
+export async function getDeadLetterDetails(
   database: Database,
   id: string,
   edge?: string,
-): Promise<readonly DeadLetterWhole[]> {
-  const { rows } = await database.query<DeadLetterWhole>(
-    `select edge, head ->> 'event' as event, key, id, attempts, error,
-       (extract(epoch from clock_timestamp() - at) * 1000)::float8 as "ageMs",
-       body as payload, head ->> 'time' as "emittedAt", head ->> 'traceparent' as traceparent,
+): Promise<readonly DeadLetterDetails[]> {
+  const { rows } = await database.query<DeadLetterDetails>(
+    `select edge, headers ->> 'event' as event, key, id, attempts, last_error as "lastError",
+       (extract(epoch from clock_timestamp() - created_at) * 1000)::float8 as "ageMs",
+       payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
        (select count(*)::int from hf.outbox later where dead.key <> '' and later.edge = dead.edge
-          and later.part = dead.part and later.key = dead.key and later.seq > dead.seq) as "holdsUp"
-     from hf.outbox dead where ${DEAD}`,
-    paramsOf(edge === undefined ? { id } : { id, edge }),
+          and later.partition = dead.partition and later.key = dead.key and later.seq > dead.seq) as "blockedCount"
+     from hf.outbox dead where ${IS_DEAD}`,
+    filterParams(edge === undefined ? { id } : { id, edge }),
   )
   return rows
 }
 
-/** Who decided about a dead letter, and why. */
+/** The operator who made a decision about a dead letter, and the reason. */
 export interface Decision {
   readonly by: string
   readonly reason: string
 }
 
-/** A decision that was carried out, as it stands on record. */
-export interface Decided extends Decision {
+/** The audit record of a decision that was applied. */
+export interface DecisionRecord extends Decision {
   readonly action: 'redrive' | 'skip'
   readonly edge: string
   readonly event: string
   readonly key: string
   readonly id: string
-  /** ISO 8601, by the database's clock. */
-  readonly at: string
+  /** The time of the decision by the database clock, in ISO 8601. */
+  readonly decidedAt: string
 }
 
-/** Decisions that one listing gives at most. */
+/** The maximum number of decisions in one listing. */
 const DECISIONS_MAX = 1_000
 
-/** What was decided about dead letters of a service, the latest first, at most 1,000. */
-export async function deadDecisions(database: Database): Promise<readonly Decided[]> {
-  // In every collation these scopes lie between the two words, which the index finds; a pattern it does not.
-  const { rows } = await database.query<Decided>(
-    `select substr(scope, 6) as edge, split_part(id, '/', 1) as id, to_json(at) #>> '{}' as at,
-       kept ->> 'action' as action, kept ->> 'by' as by, kept ->> 'reason' as reason,
-       kept ->> 'key' as key, kept ->> 'event' as event
-     from (select scope, id, at, reply::jsonb as kept from hf.inbox
+/** Returns up to 1,000 decisions about a service's dead letters, newest first. */
+export async function listDecisions(database: Database): Promise<readonly DecisionRecord[]> {
+  // The range condition holds for these scopes in every collation and can use the index, which
+  // `like` cannot.
+  const { rows } = await database.query<DecisionRecord>(
+    `select substr(scope, 6) as edge, split_part(id, '/', 1) as id, to_json(created_at) #>> '{}' as "decidedAt",
+       record_json ->> 'action' as action, record_json ->> 'by' as by, record_json ->> 'reason' as reason,
+       record_json ->> 'key' as key, record_json ->> 'event' as event
+     from (select scope, id, created_at, response::jsonb as record_json from hf.inbox
        where scope > 'dead' and scope < 'e' and scope like 'dead:%'
-       order by at desc limit ${DECISIONS_MAX}) as decided`,
+       order by created_at desc limit ${DECISIONS_MAX}) as decided`,
   )
   return rows
 }
 
-/** What lets events go that are older than their consumer remembers (`retention.ts`). */
-export interface Renewal {
+/**
+ * Controls which events may be delivered although they are older than the inbox retention
+ * (`retention.ts`).
+ */
+export interface RenewalOptions {
   /**
-   * Events whose dead letters hold up their key, as `orders>inventory orders.placed`: what waits behind
-   * one was never sent without it, and so had no effect either.
+   * The subscriptions whose dead letters block their key, such as `orders>inventory orders.placed`.
+   * A message behind such a dead letter was never sent without it, so it has had no effect either.
    */
-  readonly halting: readonly string[]
-  /** Whoever decides has made sure that none of them had its effect. */
-  readonly isSure?: boolean
+  readonly blocking: readonly string[]
+  /** True if the operator has verified that none of the messages had an effect. */
+  readonly forceExpired?: boolean
 }
 
-/** Gives dead letters a new life, with all their attempts, and counts them. */
+/** Requeues dead letters with their attempt count reset, and returns how many there were. */
 export async function redrive(
   database: Database,
-  filter: DeadFilter = {},
+  filter: DeadLetterFilter = {},
   decision: Decision = { by: 'unknown', reason: '' },
-  renewal: Renewal = { halting: [] },
+  renewal: RenewalOptions = { blocking: [] },
 ): Promise<number> {
-  return decided(database, filter, { action: 'redrive', ...decision }, renewal)
+  return applyDecision(database, filter, { action: 'redrive', ...decision }, renewal)
 }
 
-/** Takes dead letters out of the outbox for good, so that their keys go on without them. */
+/**
+ * Permanently removes dead letters from the outbox, which unblocks their keys, and returns how many
+ * there were.
+ */
 export async function skip(
   database: Database,
-  filter: DeadFilter,
+  filter: DeadLetterFilter,
   decision: Decision,
-  renewal: Renewal = { halting: [] },
+  renewal: RenewalOptions = { blocking: [] },
 ): Promise<number> {
-  return decided(database, filter, { action: 'skip', ...decision }, renewal)
+  return applyDecision(database, filter, { action: 'skip', ...decision }, renewal)
 }
 
-/** Letters that are decided about in one statement, which takes some 0.1 s for them. */
-const PORTION = 1_000
+/** The number of dead letters per statement. A full batch takes about 0.1 s. */
+const BATCH_SIZE = 1_000
 
-/** The longest statement of a decision, in ms: behind one letter a million events may wait. */
-const DECIDE_MS_MAX = 60_000
+/** The timeout of each statement. A million events may be waiting behind one dead letter. */
+const DECISION_TIMEOUT_MS = 60_000
 
-/** Dead letters of one partition, in their order. */
-interface Found {
+/** The dead letters of one partition, in order. */
+interface PartitionDeadLetters {
   readonly edge: string
-  readonly part: number
+  readonly partition: number
   readonly seqs: readonly string[]
 }
 
-/** Decides about what is found now: what dies again meanwhile is not decided about twice. */
-async function decided(
+/**
+ * Applies a decision to the dead letters that match now. A message that is dead-lettered again
+ * meanwhile is not processed twice.
+ */
+async function applyDecision(
   database: Database,
-  filter: DeadFilter,
-  { action, by, reason }: Decision & Pick<Decided, 'action'>,
-  { halting, isSure = false }: Renewal,
+  filter: DeadLetterFilter,
+  { action, by, reason }: Decision & Pick<DecisionRecord, 'action'>,
+  { blocking, forceExpired = false }: RenewalOptions,
 ): Promise<number> {
   const text = action === 'skip' ? SKIP : REDRIVE
-  const options = { timeoutMs: DECIDE_MS_MAX }
-  const { rows } = await database.query<Found>(FOUND, paramsOf(filter), options)
+  const options = { timeoutMs: DECISION_TIMEOUT_MS }
+  const { rows } = await database.query<PartitionDeadLetters>(SELECT_DEAD_LETTERS, filterParams(filter), options)
   let count = 0
-  for (const { edge, part, seqs } of rows) {
-    for (let from = 0; from < seqs.length; from += PORTION) {
-      const portion = seqs.slice(from, from + PORTION)
-      const params = [edge, part, portion, action, by, reason, halting, isSure]
-      // oxlint-disable-next-line no-await-in-loop -- in their order, and a relay may work in between.
+  for (const { edge, partition, seqs } of rows) {
+    for (let from = 0; from < seqs.length; from += BATCH_SIZE) {
+      const batch = seqs.slice(from, from + BATCH_SIZE)
+      const params = [edge, partition, batch, action, by, reason, blocking, forceExpired]
+      // oxlint-disable-next-line no-await-in-loop -- Batches are applied in order (K4).
       count += (await database.query(text, params, options)).rowCount
     }
   }
   return count
 }
 
-const FOUND = `
-  select edge, part, array_agg(seq::text order by seq) as seqs
-  from hf.outbox where ${DEAD} group by edge, part order by edge, part`
+const SELECT_DEAD_LETTERS = `
+  select edge, partition, array_agg(seq::text order by seq) as seqs
+  from hf.outbox where ${IS_DEAD} group by edge, partition order by edge, partition`
 
-// A handler that failed held the claim of its event: so nobody had it before, and now it is undone.
-const IS_NEW = `($8 or split_part(error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED'))`
+// A handler runs only while it holds the event's inbox claim. If it failed, the event had not been
+// consumed before, and its changes were rolled back.
+const HAD_NO_EFFECT = `($8 or split_part(last_error, ':', 1) in ('HF_HANDLER_FAILED', 'HF_DB_STATEMENT_FAILED'))`
 
-const SINCE = `jsonb_build_object('since',
+const AGE_FROM_NOW = `jsonb_build_object('since',
   to_char(clock_timestamp() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'))`
 
-/** Writes down what was done to the letters of a query, and what is gone for good, by the parameters that say what, who and why. */
-export function recording(
-  letters: string,
+/**
+ * Returns SQL that records a decision for each row of `source`, including the payload of skipped
+ * rows. The tuple names the parameters that hold the action, the operator and the reason.
+ */
+export function buildAuditInsert(
+  source: string,
   [action, by, reason]: readonly [string, string, string],
 ): string {
-  return `insert into hf.inbox (scope, id, state, reply)
+  return `insert into hf.inbox (scope, id, state, response)
   select 'dead:' || edge, id || '/' || nextval('hf.seq'), 'dead', jsonb_build_object(
     'action', ${action}::text, 'by', ${by}::text, 'reason', ${reason}::text, 'key', key,
-    'event', head ->> 'event', 'payload', case ${action}::text when 'skip' then body end)::text
-  from ${letters}`
+    'event', headers ->> 'event', 'payload', case ${action}::text when 'skip' then payload end)::text
+  from ${source}`
 }
 
-const MEANT = `edge = $1 and part = $2 and seq = any($3::bigint[]) and due_at = 'infinity'`
+const IS_SELECTED = `edge = $1 and partition = $2 and seq = any($3::bigint[]) and due_at = 'infinity'`
 
-// Without a join, so that no plan compares each letter with each row. All parts see the rows as they were before; what
-// stood before a dead letter of its key was delivered, so all that has no date stands behind it.
-const deciding = (change: string): string => `
+// There is no join, so that no plan compares every dead letter with every row. All CTEs see the
+// rows as they were before the statement. Earlier messages with a dead letter's key have been
+// delivered, so every remaining row of that key with a null `due_at` is behind it.
+const buildDecisionSql = (change: string): string => `
   with halted as materialized (
-    select key, ${IS_NEW} as is_new from hf.outbox
-    where ${MEANT} and key <> '' and edge || ' ' || (head ->> 'event') = any($7::text[])),
+    select key, ${HAD_NO_EFFECT} as is_new from hf.outbox
+    where ${IS_SELECTED} and key <> '' and edge || ' ' || (headers ->> 'event') = any($7::text[])),
   renewed as (
-    update hf.outbox set at = clock_timestamp(),
-      head = case when ${isNoneOf('select key from halted where is_new')} then head else head || ${SINCE} end
-    where edge = $1 and part = $2 and due_at is null and not ${isNoneOf('select key from halted')}
-      -- What is young goes as it is, and need not be written.
-      and at < clock_timestamp() - interval '1 day'),
-  changed as (${change} where ${MEANT} returning edge, id, key, head, body)
-  ${recording('changed', ['$4', '$5', '$6'])}`
+    update hf.outbox set created_at = clock_timestamp(),
+      headers = case when ${keyNotIn('select key from halted where is_new')} then headers else headers || ${AGE_FROM_NOW} end
+    where edge = $1 and partition = $2 and due_at is null and not ${keyNotIn('select key from halted')}
+      -- Recent rows are well within the retention and need no update.
+      and created_at < clock_timestamp() - interval '1 day'),
+  changed as (${change} where ${IS_SELECTED} returning edge, id, key, headers, payload)
+  ${buildAuditInsert('changed', ['$4', '$5', '$6'])}`
 
-const SKIP = deciding('delete from hf.outbox')
+const SKIP = buildDecisionSql('delete from hf.outbox')
 
-const REDRIVE = deciding(`
-  update hf.outbox set due_at = '-infinity', attempts = 0, error = null, at = clock_timestamp(),
-    head = case when ${IS_NEW} then head || ${SINCE} else head end`)
+const REDRIVE = buildDecisionSql(`
+  update hf.outbox set due_at = '-infinity', attempts = 0, last_error = null, created_at = clock_timestamp(),
+    headers = case when ${HAD_NO_EFFECT} then headers || ${AGE_FROM_NOW} else headers end`)
 
-function paramsOf({ edge, key, id, code }: DeadFilter): readonly unknown[] {
+function filterParams({ edge, key, id, code }: DeadLetterFilter): readonly unknown[] {
   return [edge ?? null, key ?? null, id ?? null, code ?? null]
 }

@@ -1,76 +1,80 @@
 /**
- * Stranded events: those that wait for a subscriber that the system does not have any more.
+ * Finds and discards orphaned events, which are addressed to a subscriber that the system no longer
+ * has.
  *
- * Intuition: a service was renamed, or subscribes no longer. What was written before bears its old name, and
- * whoever carries events knows only the subscribers of today: nobody would send these, count them or miss them.
+ * When a service is renamed or unsubscribes, existing outbox rows keep the old edge name. The relay
+ * only knows the current edges, so without this check those rows would never be sent or noticed.
  *
  * Invariants:
- *   Z1. Nothing happens to them until somebody decides: while a release goes out, processes of the one before
- *       still carry them.
- *   Z2. To look costs one step in the index for each edge, and a count of at most COUNT_MAX rows for each that
- *       is unknown.
+ *   Z1. Orphaned events are left alone until an operator decides, because processes of the previous
+ *       release still deliver them during a rolling deploy.
+ *   Z2. The check costs one index lookup per edge, plus a count of at most COUNT_MAX rows per
+ *       unknown edge.
  */
 import type { System } from '../../model/index.ts'
 import type { Database } from '../../db/index.ts'
-import { type Decision, recording } from './dead-letters.ts'
-import { byIndex } from '../../outbox/index.ts'
+import { type Decision, buildAuditInsert } from './dead-letters.ts'
+import { queryWithIndexScans } from '../../outbox/index.ts'
 
-/** What stands in an outbox for an edge that the system does not have. */
-export interface Stranded {
-  /** `orders>inventory`, as it was called. */
+/** The pending events of an edge that the system no longer has. */
+export interface OrphanedEvents {
+  /** The former edge name, such as `orders>inventory`. */
   readonly edge: string
-  /** How many, up to 1,000,000. */
+  /** The number of events, capped at 1,000,000. */
   readonly events: number
-  /** Age of the oldest, in ms. */
+  /** The age of the oldest event, in milliseconds. */
   readonly oldestMs: number
 }
 
 const COUNT_MAX = 1_000_000
 
-/** The stranded events of a service, by edge. What is younger than a minute may still be carried. */
-export async function strandedIn(
+/**
+ * Returns a service's orphaned events by edge. An edge is omitted until its oldest event is a
+ * minute old, because another release may still deliver it.
+ */
+export async function findOrphanedEvents(
   database: Database,
   { eventEdges }: Pick<System, 'eventEdges'>,
-): Promise<readonly Stranded[]> {
+): Promise<readonly OrphanedEvents[]> {
   const params = [eventEdges.map(({ name }) => name)]
-  const [found] = await byIndex(database, [{ text: STRANDED, params }])
-  // The statement decides what its rows are.
-  return (found?.rows ?? []) as readonly Stranded[]
+  const [found] = await queryWithIndexScans(database, [{ text: SELECT_ORPHANED, params }])
+  // The query determines the row type.
+  return (found?.rows ?? []) as readonly OrphanedEvents[]
 }
 
-const STRANDED = `
+const SELECT_ORPHANED = `
   with recursive found as (
     select min(edge) as edge from hf.outbox
     union all
     select (select min(edge) from hf.outbox where edge > found.edge) from found where edge is not null)
   select edge, events, "oldestMs" from found cross join lateral (
     select count(*)::int as events,
-      (extract(epoch from clock_timestamp() - min(at)) * 1000)::float8 as "oldestMs"
-    from (select at from hf.outbox where outbox.edge = found.edge limit ${COUNT_MAX}) as each) as waiting
+      (extract(epoch from clock_timestamp() - min(created_at)) * 1000)::float8 as "oldestMs"
+    from (select created_at from hf.outbox where outbox.edge = found.edge limit ${COUNT_MAX}) as each) as waiting
   where edge <> all($1::text[]) and "oldestMs" > 60000`
 
-/** Events that one statement gives up. */
-const SKIPPED_MAX = 10_000
+/** The maximum number of events that one statement discards. */
+const PURGE_BATCH_SIZE = 10_000
 
 /**
- * Discards the waiting events of one edge, except the types in `kept` (such as `orders.placed`), and counts them.
- * Each is recorded like a skipped dead letter.
+ * Discards the pending events of one edge, except the types in `retainedTypes` (such as
+ * `orders.placed`), and returns how many there were. Each is recorded like a skipped dead letter.
  */
-export async function skipStranded(
+export async function purgeOrphanedEvents(
   database: Database,
   edge: string,
   { by, reason }: Decision,
-  kept: readonly string[] = [],
+  retainedTypes: readonly string[] = [],
 ): Promise<number> {
-  const { rowCount } = await database.query(SKIP, [edge, 'skip', by, reason, kept])
-  if (rowCount < SKIPPED_MAX) return rowCount
-  return rowCount + (await skipStranded(database, edge, { by, reason }, kept))
+  const { rowCount } = await database.query(PURGE, [edge, 'skip', by, reason, retainedTypes])
+  if (rowCount < PURGE_BATCH_SIZE) return rowCount
+  return rowCount + (await purgeOrphanedEvents(database, edge, { by, reason }, retainedTypes))
 }
 
-const SKIP = `
+const PURGE = `
   with letter as (
     delete from hf.outbox where ctid = any(array(
-      select ctid from hf.outbox where edge = $1 and coalesce(head ->> 'event', '') <> all($5::text[])
-      limit ${SKIPPED_MAX}))
-    returning edge, id, key, head, body)
-  ${recording('letter', ['$2', '$3', '$4'])}`
+      select ctid from hf.outbox where edge = $1 and coalesce(headers ->> 'event', '') <> all($5::text[])
+      limit ${PURGE_BATCH_SIZE}))
+    returning edge, id, key, headers, payload)
+  ${buildAuditInsert('letter', ['$2', '$3', '$4'])}`

@@ -1,9 +1,10 @@
 /**
- * A CloudEvent in binary mode: its attributes in headers, its data as the body.
+ * Encodes and decodes CloudEvents in binary content mode, where the attributes are headers and the
+ * data is the body.
  *
- * Holdfast prefers the structured mode, in which an event is one value that can be kept and put into a
- * batch. Others prefer this one, because a body that is nothing but the data needs no second parser; a
- * subscriber asks for it by `mode: 'binary'`.
+ * Holdfast defaults to structured mode, in which an event is a single value that can be stored and
+ * batched. Some consumers prefer binary mode because they can parse the body directly. A subscriber
+ * selects it with `contentMode: 'binary'`.
  *
  * @see CloudEvents 1.0.2, HTTP protocol binding, sections 3.1.1 and 3.1.3.
  */
@@ -13,53 +14,60 @@ import { parseJson } from '../../serialization/index.ts'
 
 type Headers = Readonly<Record<string, string>>
 
-/** A CloudEvent in structured mode; all but the last two are attributes that stand for themselves. */
+/**
+ * A CloudEvent in structured mode. Every property except `datacontenttype` and `data` maps to a
+ * `ce-` header.
+ */
 export interface CloudEvent {
   readonly [attribute: string]: unknown
   readonly datacontenttype: string
   readonly data: unknown
 }
 
-/** The event as a request in binary mode: its headers and its body. */
-export function binaryOf({ datacontenttype, data, ...attributes }: CloudEvent): {
+/** Converts an event to the headers and body of a binary-mode request. */
+export function toBinaryMode({ datacontenttype, data, ...attributes }: CloudEvent): {
   readonly headers: Headers
   readonly body: Uint8Array
 } {
-  const named = Object.entries(attributes).map(([name, value]) => [`ce-${name}`, encoded(value)])
+  const attributeHeaders = Object.entries(attributes).map(([name, value]) => [`ce-${name}`, encodeHeaderValue(value)])
   return {
-    headers: { ...Object.fromEntries(named), 'content-type': datacontenttype },
+    headers: { ...Object.fromEntries(attributeHeaders), 'content-type': datacontenttype },
     body: new TextEncoder().encode(JSON.stringify(data)),
   }
 }
 
-/** Section 3.1.3.2: a space, a quote, a percent sign, and whatever is not visible ASCII. */
-const ENCODED = /[^!#$&-~]+/g
+/**
+ * Section 3.1.3.2 requires percent-encoding of spaces, double quotes, percent signs and anything
+ * but visible ASCII.
+ */
+const NEEDS_ENCODING = /[^!#$&-~]+/g
 
-function encoded(value: unknown): string {
-  return String(value).replaceAll(ENCODED, encodeURIComponent)
+function encodeHeaderValue(value: unknown): string {
+  return String(value).replaceAll(NEEDS_ENCODING, encodeURIComponent)
 }
 
-/** True if the headers hold a CloudEvent's attributes. */
+/** Returns true if the headers contain CloudEvents attributes. */
 export function isBinaryMode(headers: Headers): boolean {
   return headers['ce-specversion'] !== undefined
 }
 
 /**
- * The same event as the structured mode has it.
+ * Converts a binary-mode request to a structured event.
  *
- * @throws HF_REQUEST_MALFORMED (effect none) if the data is no JSON, or a header is badly encoded.
+ * @throws HF_REQUEST_MALFORMED (effect none) if the data is not JSON or a header is incorrectly
+ *   encoded.
  */
-export function structuredOf(
+export function fromBinaryMode(
   headers: Headers,
   body: Uint8Array,
 ): Readonly<Record<string, unknown>> {
   const type = headers['content-type']
   if (type !== undefined && !isJson(type)) {
-    throw malformed(`its data is ${type.slice(0, 80)}, not application/json`)
+    throw createMalformedError(`its data is ${type.slice(0, 80)}, not application/json`)
   }
   const attributes = Object.entries(headers)
     .filter(([name]) => name.startsWith('ce-'))
-    .map(([name, value]) => [name.slice(3), valueOf(name, value)] as const)
+    .map(([name, value]) => [name.slice(3), decodeHeaderValue(name, value)] as const)
   return {
     traceparent: headers['traceparent'],
     ...Object.fromEntries(attributes),
@@ -67,18 +75,18 @@ export function structuredOf(
   }
 }
 
-/** A header's value is percent-encoded; the version of the payload is a number. */
-function valueOf(name: string, value: string): string | number {
+/** Decodes a percent-encoded header value. The payload version is returned as a number. */
+function decodeHeaderValue(name: string, value: string): string | number {
   if (name === 'ce-holdfastversion' && /^[0-9]{1,4}$/.test(value)) return Number(value)
   try {
     return decodeURIComponent(value)
   } catch {
-    throw malformed(`the header ${name} is not percent-encoded UTF-8`)
+    throw createMalformedError(`the header ${name} is not percent-encoded UTF-8`)
   }
 }
 
-function malformed(what: string): HoldfastError {
+function createMalformedError(reason: string): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', {
-    detail: `not a CloudEvent that can be delivered: ${what}`,
+    detail: `invalid CloudEvent: ${reason}`,
   })
 }

@@ -15,7 +15,7 @@ const message: Message = {
   attempt: 3,
 }
 
-test('V1: what is written is read again, but for the attempt', () => {
+test('V1: a message round-trips, except for its attempt number', () => {
   const { attempt: _, ...rest } = message
 
   assert.deepEqual(readEnvelope(writeEnvelope(message, 'orders')), rest)
@@ -40,8 +40,8 @@ test('the bytes are a CloudEvent 1.0 in structured mode', () => {
   })
 })
 
-test('V2: every attribute that is wrong is named, and none is guessed', () => {
-  const wrong = {
+test('V2: the error names every invalid attribute', () => {
+  const invalid = {
     specversion: 1,
     id: 'x'.repeat(256),
     type: 'placed',
@@ -52,10 +52,10 @@ test('V2: every attribute that is wrong is named, and none is guessed', () => {
   }
 
   assert.throws(
-    () => readEnvelope(new TextEncoder().encode(JSON.stringify(wrong))),
+    () => readEnvelope(new TextEncoder().encode(JSON.stringify(invalid))),
     (error) =>
       isHoldfastError(error, 'HF_REQUEST_MALFORMED') &&
-      Object.keys(wrong).every((name) => error.detail.includes(`'${name}'`)),
+      Object.keys(invalid).every((name) => error.detail.includes(`'${name}'`)),
   )
 })
 
@@ -68,25 +68,25 @@ const binary = {
   'ce-time': message.time,
   'ce-subject': encodeURIComponent(message.key),
   'ce-holdfastedge': 'orders>inventory',
-  'ce-holdfaststamp': '0123456789abcdef',
+  'ce-holdfasthlc': '0123456789abcdef',
   'ce-holdfastversion': '2',
   traceparent: message.traceparent,
 }
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 
-test('an event in binary mode is the same event', () => {
+test('a binary-mode request decodes to the same event', () => {
   const { attempt: _, ...rest } = message
 
   assert.deepEqual(readBinary(binary, bytes('{"cents":500}')), {
     ...rest,
-    stamp: '0123456789abcdef',
+    hlc: '0123456789abcdef',
     version: 2,
   })
 })
 
-test('V1: what is written in binary mode is read again, and every value fits into a header', () => {
-  const { attempt: _, ...rest } = { ...message, stamp: '0123456789abcdef', version: 2 }
+test('V1: a message round-trips in binary mode, and every attribute is a valid header value', () => {
+  const { attempt: _, ...rest } = { ...message, hlc: '0123456789abcdef', version: 2 }
   const { headers, body } = writeBinary({ ...message, ...rest }, 'orders')
 
   assert.deepEqual(readBinary(headers, body), rest)
@@ -94,18 +94,18 @@ test('V1: what is written in binary mode is read again, and every value fits int
   assert.ok(Object.values(headers).every((each) => /^[!-~]+$/.test(each)))
 })
 
-test('V2: what is wrong in binary mode is named, too', () => {
-  const wrongs: [Record<string, string>, string, RegExp][] = [
+test('V2: the error names the invalid part of a binary-mode request', () => {
+  const cases: [Record<string, string>, string, RegExp][] = [
     [{ ...binary, 'ce-id': '' }, '{}', /'id'/],
     [{ ...binary, 'ce-subject': '%' }, '{}', /ce-subject/],
     [{ ...binary, 'ce-holdfastversion': 'two' }, '{}', /'holdfastversion'/],
     [{ ...binary, 'content-type': 'text/xml' }, '<order/>', /text\/xml/],
     [binary, '{"cents":', /JSON/],
   ]
-  for (const [headers, body, says] of wrongs) {
+  for (const [headers, body, expected] of cases) {
     assert.throws(
       () => readBinary(headers, bytes(body)),
-      (error) => isHoldfastError(error, 'HF_REQUEST_MALFORMED') && says.test(error.detail),
+      (error) => isHoldfastError(error, 'HF_REQUEST_MALFORMED') && expected.test(error.detail),
     )
   }
 })

@@ -1,27 +1,30 @@
 /**
- * A message: one event on its way over one edge, as it stands in the outbox and on the wire.
+ * The message type, which represents one event on one edge, both in the outbox and on the wire.
  */
 
-/** One event for one subscriber. */
+/** One event addressed to one subscriber. */
 export interface Message {
-  /** Dedupe key at the consumer: the same on every try and on every edge. */
+  /** The consumer's deduplication key. It is the same on every attempt and on every edge. */
   readonly id: string
-  /** `orders>inventory`. */
+  /** The edge name, such as `orders>inventory`. */
   readonly edge: string
-  /** `orders.placed`. */
+  /** The event type, such as `orders.placed`. */
   readonly event: string
-  /** Ordering key within the edge; '' if the event declares none. */
+  /** The ordering key within the edge, or an empty string if the event declares none. */
   readonly key: string
   readonly payload: unknown
-  /** ISO 8601 moment of the emitting service's wall clock; for people, orders nothing. */
+  /** The producer's wall-clock time, in ISO 8601. It is not used for ordering. */
   readonly time: string
-  /** ISO 8601 moment until which it certainly had no effect: from there its age counts (`retention.ts`). */
-  readonly since?: string
+  /**
+   * An ISO 8601 time before which the event is known to have had no effect. Its age counts from
+   * then (`retention.ts`).
+   */
+  readonly ageFrom?: string
   readonly traceparent: string
-  /** Hybrid stamp of the emission, as text; absent from what others emitted. */
-  readonly stamp?: string
-  /** Of the payload's shape. @defaultValue 1 */
+  /** The HLC timestamp of the emission, as text. Events from external producers have none. */
+  readonly hlc?: string
+  /** The schema version of the payload. @defaultValue 1 */
   readonly version?: number
-  /** 1 for the first try. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number
 }

@@ -1,107 +1,114 @@
 /**
- * How old a message may be: as old as the memory of its consumer, and not from the future.
+ * Enforces inbox retention: deletes expired inbox rows, and rejects messages that are too old to
+ * deduplicate or that come from the future.
  *
- * Intuition: the inbox forgets, or it would grow for ever. Once the row of a message is gone, a late
- * duplicate of it looks new. So whatever is old enough to have been forgotten is refused.
+ * Inbox rows must expire, or the table would grow forever. Once a message's row is gone, a late
+ * duplicate looks new, so any message old enough to have lost its row is rejected.
  *
- * Why that is sound: a message is emitted at E by its producer's clock, and consumed at A by the
- * consumer's, whose clocks differ by at most the drift D: A ≥ E − D. Its row is kept until A + W. A
- * message that comes after that is older than W − D by the consumer's clock, and refused.
+ * This is safe for the following reason. A message is emitted at time E by the producer's clock and
+ * consumed at time A by the consumer's. The clocks differ by at most D, so A ≥ E − D. With
+ * retention W, the row exists until A + W. A duplicate that arrives after that is older than W − D
+ * by the consumer's clock and is rejected.
  *
- * A dead letter may be older when somebody decides about it, and all that waited behind it. But until then
- * it certainly had no effect, which is all that E is needed for: so its age counts from there (`since`).
+ * A dead letter, and the messages behind it, may be older than that when an operator releases them.
+ * The argument only requires that the message had no effect before E, so their age counts from the
+ * release instead (`ageFrom`).
  *
- * The inbox is gone through by place and not by age. What is kept for a week stands among what is kept for a
- * year, in places that are used again, and so no index over time tells where the old rows are.
+ * Cleanup scans the inbox by physical block range rather than by age. Rows retained for a week are
+ * mixed with rows retained for a year, and freed space is reused, so an index on time would not
+ * locate the expired rows.
  *
  * Invariants:
- *   G1. A message whose row may have been forgotten is not executed, if it says when it was emitted.
- *   G2. The row of an event is forgotten only after INBOX_MS, that of a key only after its command's `keep`, and that of
- *       a key of `once`, and what was decided about a dead letter, after a year.
+ *   G1. A message that carries its emission time is not executed if its inbox row may have been
+ *       deleted.
+ *   G2. An event's row is retained for EVENT_RETENTION_MS, and an idempotency key for its command's
+ *       `retention`. The keys of `runOnce` and the records of dead-letter decisions are retained
+ *       for a year.
  */
-import { hybridOf, readStamp } from '../../time/index.ts'
+import { getHybridClock, parseHlc } from '../../time/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
-import { type Contract, KEPT_MS_DEFAULT } from '../../model/index.ts'
+import { type Contract, RETENTION_MS_DEFAULT } from '../../model/index.ts'
 import type { Database } from '../../db/index.ts'
-import { momentOf } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
+import { parseDateMs } from '../../world/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
 import type { Envelope } from './envelope.ts'
 
-/** How long the inbox remembers an event, in ms: longer than any outage that is not a catastrophe. */
-const INBOX_MS = 7 * 86_400_000
+/** How long the inbox retains an event. It is longer than any outage short of a disaster. */
+const EVENT_RETENTION_MS = 7 * 86_400_000
 
-/** By how much clocks may differ, in ms: more than the hybrid clock accepts. */
-const DRIFT_MS = 120_000
+/** The maximum difference between clocks. It is more than the hybrid logical clock accepts. */
+const CLOCK_SKEW_MS_MAX = 120_000
 
-/** Blocks of a stretch: 1 MB, with room for some 10,000 rows. */
-const STRETCH_BLOCKS = 128
+/** The number of blocks in one cleanup range. That is 1 MB, or about 10,000 rows. */
+const BLOCKS_PER_RANGE = 128
 
 /**
- * Takes note of when the message was emitted.
+ * Merges the message's HLC timestamp into the local clock and rejects the message if it has
+ * expired.
  *
  * @throws HF_CLOCK_SKEW, HF_EVENT_EXPIRED (effect none)
  */
-export function heed(
-  { world }: Pick<Site, 'world'>,
-  { edge, event, stamp, time, since = time }: Envelope,
+export function checkEventAge(
+  { world }: Pick<ServiceContext, 'world'>,
+  { edge, event, hlc, time, ageFrom = time }: Envelope,
 ): void {
-  const stamped = stamp === undefined ? undefined : readStamp(stamp)
-  if (stamped !== undefined) hybridOf(world.clock).receive(stamped)
-  const emittedMs = momentOf(since)
+  const timestamp = hlc === undefined ? undefined : parseHlc(hlc)
+  if (timestamp !== undefined) getHybridClock(world.clock).receive(timestamp)
+  const emittedMs = parseDateMs(ageFrom)
   if (emittedMs === undefined) return
   const ageMs = world.clock.wallMs() - emittedMs
-  if (ageMs <= INBOX_MS - DRIFT_MS) return
+  if (ageMs <= EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX) return
   throw new HoldfastError('HF_EVENT_EXPIRED', {
     edge,
     detail: `${event} is ${(ageMs / 86_400_000).toFixed(1)} days old, the limit is 7 days`,
   })
 }
 
-/** How many stretches the inbox has. */
-export async function stretches(database: Database): Promise<number> {
+/** Returns the number of block ranges in the inbox table. */
+export async function countInboxRanges(database: Database): Promise<number> {
   const { rows } = await database.query<{ blocks: number }>(
     `select (pg_relation_size('hf.inbox') / current_setting('block_size')::int)::int as blocks`,
   )
-  return Math.ceil((rows[0]?.blocks ?? 0) / STRETCH_BLOCKS)
+  return Math.ceil((rows[0]?.blocks ?? 0) / BLOCKS_PER_RANGE)
 }
 
 /**
- * Forgets what was done too long ago to come again, in one stretch of the inbox, and counts it. From
- * PostgreSQL 14 on, nothing else is read.
+ * Deletes the expired rows in one block range of the inbox and returns their number. PostgreSQL 14
+ * and later read only that range.
  */
-export async function forget(
+export async function purgeInboxRange(
   database: Database,
   contract: Contract,
-  stretch: number,
+  range: number,
 ): Promise<number> {
-  const memories = [
-    { scope: 'event', keptMs: INBOX_MS },
-    { scope: 'once', keptMs: KEPT_MS_DEFAULT },
-    { scope: 'dead', keptMs: KEPT_MS_DEFAULT },
-    ...memoriesOf(contract),
+  const retentions = [
+    { scope: 'event', retentionMs: EVENT_RETENTION_MS },
+    { scope: 'once', retentionMs: RETENTION_MS_DEFAULT },
+    { scope: 'dead', retentionMs: RETENTION_MS_DEFAULT },
+    ...listCommandRetentions(contract),
   ]
   const { rowCount } = await database.query(
     `delete from hf.inbox as done using unnest($1::text[], $2::float8[]) as kept(scope, ms)
      where done.ctid >= $3::tid and done.ctid < $4::tid
        and (done.scope = kept.scope or starts_with(done.scope, kept.scope || ':'))
-       and done.at < clock_timestamp() - kept.ms * interval '1 millisecond'`,
+       and done.created_at < clock_timestamp() - kept.ms * interval '1 millisecond'`,
     [
-      memories.map(({ scope }) => scope),
-      memories.map(({ keptMs }) => keptMs),
-      `(${stretch * STRETCH_BLOCKS},0)`,
-      `(${(stretch + 1) * STRETCH_BLOCKS},0)`,
+      retentions.map(({ scope }) => scope),
+      retentions.map(({ retentionMs }) => retentionMs),
+      `(${range * BLOCKS_PER_RANGE},0)`,
+      `(${(range + 1) * BLOCKS_PER_RANGE},0)`,
     ],
   )
   return rowCount
 }
 
-/** How long the keys of each command are kept. */
-function memoriesOf({
+/** Returns the retention of each command's idempotency keys. */
+function listCommandRetentions({
   '~contract': { name: owner, operations },
-}: Contract): readonly { readonly scope: string; readonly keptMs: number }[] {
+}: Contract): readonly { readonly scope: string; readonly retentionMs: number }[] {
   return Object.values(operations).flatMap((each) =>
     each.kind === 'command' && each.keyed
-      ? { scope: `call:${owner}.${each.name}`, keptMs: each.keptMs }
+      ? { scope: `call:${owner}.${each.name}`, retentionMs: each.retentionMs }
       : [],
   )
 }

@@ -1,46 +1,48 @@
 /**
- * The versions of an event's payload: an older one is brought up to date, a newer one must wait.
+ * Upcasts an event payload to the version that the consumer's contract declares.
  *
- * Intuition: producers and consumers are deployed one after the other, and messages wait between them.
- * What was emitted last week must still be read, and what is emitted by the version of tomorrow is no
- * fault of the message.
+ * Producers and consumers are deployed separately, and messages can wait across deploys. An older
+ * payload must still be readable. A newer payload is valid too, and has to wait until the consumer
+ * is upgraded.
  *
  * Invariants:
- *   W1. A handler sees the payload in the shape of its own contract's version, or not at all.
- *   W2. A newer version is answered as `not understood yet`, for which no message ever dies.
+ *   W1. A handler only ever receives a payload in the version that its own contract declares.
+ *   W2. A newer version is rejected with HF_EVENT_VERSION_UNSUPPORTED, which never dead-letters a
+ *       message.
  */
 import { HoldfastError } from '../../errors/index.ts'
-import type { Event, Named } from '../../model/index.ts'
+import type { Event, NamedOperation } from '../../model/index.ts'
 import type { Envelope } from './envelope.ts'
 
 /**
- * The payload in the shape of the declared version.
+ * Returns the payload converted to the declared version.
  *
- * @throws HF_EVENT_TOO_NEW, HF_EVENT_INVALID (effect none)
+ * @throws HF_EVENT_VERSION_UNSUPPORTED, HF_EVENT_INVALID (effect none)
  */
-export function presentPayload(
+export function upcastPayload(
   { edge, event, payload, version = 1 }: Envelope,
-  declared: Named<Event>,
+  declared: NamedOperation<Event>,
 ): unknown {
   if (version > declared.version) {
-    throw new HoldfastError('HF_EVENT_TOO_NEW', {
+    throw new HoldfastError('HF_EVENT_VERSION_UNSUPPORTED', {
       edge,
-      detail: `${event} has version ${version}, this service understands ${declared.version}`,
+      detail: `${event} has version ${version}, but this service supports versions up to ${declared.version}`,
     })
   }
-  // A copy, because a failed event is stored again and an upcaster or a transform may modify its argument.
-  let present: unknown = JSON.parse(JSON.stringify(payload ?? null))
+  // The payload is copied because a failed event is stored again, and an upcaster or a transform
+  // may modify its argument.
+  let current: unknown = JSON.parse(JSON.stringify(payload ?? null))
   for (let step = version; step < declared.version; step += 1) {
     const upcast = declared.upcast[step]
-    if (upcast === undefined) throw tooOld(event, step, declared.version)
-    present = upcast(present)
+    if (upcast === undefined) throw createMissingUpcasterError(event, step, declared.version)
+    current = upcast(current)
   }
-  return present
+  return current
 }
 
-function tooOld(event: string, version: number, wanted: number): HoldfastError {
+function createMissingUpcasterError(event: string, version: number, targetVersion: number): HoldfastError {
   return new HoldfastError('HF_EVENT_INVALID', {
-    detail: `${event} has version ${version}, and there is no upcaster from it towards ${wanted}`,
+    detail: `${event} has version ${version}, and there is no upcaster from that version toward version ${targetVersion}`,
     fix: `Declare \`upcast: { ${version}: (old) => … }\` in the contract, then redrive the dead letter.`,
   })
 }

@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Portion } from './batch-sizer.ts'
+import { BatchSizer } from './batch-sizer.ts'
 
-test('N1: a portion never becomes empty, and never more than a hundred', () => {
-  const portion = new Portion()
+test('N1: the batch size stays between 1 and 100', () => {
+  const sizer = new BatchSizer()
 
-  for (let times = 0; times < 20; times += 1) portion.failed()
-  const smallest = portion.size
-  for (let times = 0; times < 20; times += 1) portion.succeeded(1)
+  for (let times = 0; times < 20; times += 1) sizer.recordFailure()
+  const smallest = sizer.size
+  for (let times = 0; times < 20; times += 1) sizer.recordSuccess(1)
 
-  assert.deepEqual([smallest, portion.size], [1, 100])
+  assert.deepEqual([smallest, sizer.size], [1, 100])
 })
 
-test('N2: what took too long is sent in smaller portions, though it succeeded', () => {
-  const portion = new Portion()
+test('N2: a slow success halves the batch size, and a fast one doubles it', () => {
+  const sizer = new BatchSizer()
 
-  portion.succeeded(501)
-  const slow = portion.size
-  portion.succeeded(500)
+  sizer.recordSuccess(501)
+  const slow = sizer.size
+  sizer.recordSuccess(500)
 
-  assert.deepEqual([slow, portion.size], [50, 100])
+  assert.deepEqual([slow, sizer.size], [50, 100])
 })

@@ -1,41 +1,41 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Outage } from './consumer-backoff.ts'
+import { ConsumerBackoff } from './consumer-backoff.ts'
 
-const away = new Error('away')
+const unreachable = new Error('unreachable')
 
-function outage(): { readonly edge: Outage; readonly advance: (ms: number) => void } {
+function setUp(): { readonly backoff: ConsumerBackoff; readonly advance: (ms: number) => void } {
   let nowMs = 0
   const clock = { monotonicMs: () => nowMs, wallMs: () => 0 }
   const random = { float: () => 1, bytes: (length: number) => new Uint8Array(length) }
   const advance = (ms: number): void => {
     nowMs += ms
   }
-  return { edge: new Outage(clock, random), advance }
+  return { backoff: new ConsumerBackoff(clock, random), advance }
 }
 
-test('A1: failures that were in the air together lengthen the pause once', () => {
-  const { edge, advance } = outage()
+test('A1: concurrent failures increase the backoff only once', () => {
+  const { backoff, advance } = setUp()
 
-  for (let n = 0; n < 16; n += 1) edge.extend(away)
-  const first = edge.remainingMs()
+  for (let n = 0; n < 16; n += 1) backoff.recordFailure(unreachable)
+  const first = backoff.remainingMs()
   advance(first)
-  const isOver = !edge.isOn()
-  edge.extend(away)
+  const isOver = !backoff.isActive()
+  backoff.recordFailure(unreachable)
 
-  assert.deepEqual([first, isOver, edge.remainingMs()], [200, true, 400])
+  assert.deepEqual([first, isOver, backoff.remainingMs()], [200, true, 400])
 })
 
-test('A2: one delivery ends the outage and forgets how long it was', () => {
-  const { edge, advance } = outage()
+test('A2: one successful delivery resets the backoff', () => {
+  const { backoff, advance } = setUp()
   for (let n = 0; n < 5; n += 1) {
-    edge.extend(away)
-    advance(edge.remainingMs())
+    backoff.recordFailure(unreachable)
+    advance(backoff.remainingMs())
   }
 
-  edge.end()
-  const isOver = !edge.isOn()
-  edge.extend(away)
+  backoff.reset()
+  const isOver = !backoff.isActive()
+  backoff.recordFailure(unreachable)
 
-  assert.deepEqual([isOver, edge.remainingMs()], [true, 200])
+  assert.deepEqual([isOver, backoff.remainingMs()], [true, 200])
 })

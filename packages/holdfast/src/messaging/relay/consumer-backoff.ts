@@ -1,52 +1,53 @@
 /**
- * The outage of a consumer, as the relay sees it: how long to leave the edge alone.
+ * Exponential backoff for an edge whose consumer is unreachable.
  *
  * Invariants:
- *   A1. Failures that were in the air together count once: the pause grows with time, not with load.
- *   A2. One delivery ends it.
+ *   A1. Concurrent failures count once, so the delay grows with the length of the outage and not
+ *       with load.
+ *   A2. One successful delivery resets the backoff.
  */
 import { Deadline } from '../../time/index.ts'
 import type { Clock, Random } from '../../world/index.ts'
 import { delayMs } from './retry-policy.ts'
 
-/** Whether one edge's consumer can be reached at the moment. */
-export class Outage {
+/** The backoff state for the consumer of one edge. */
+export class ConsumerBackoff {
   readonly #clock: Clock
   readonly #random: Random
   #failures = 0
   #until: Deadline | undefined
-  #pauseMs = 0
+  #currentDelayMs = 0
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock
     this.#random = random
   }
 
-  /** True while the edge should be left alone. */
-  isOn(): boolean {
+  /** Returns true while nothing should be sent. */
+  isActive(): boolean {
     return this.remainingMs() > 0
   }
 
-  /** What is left of the pause, in ms. */
+  /** Returns the remaining delay, in milliseconds. */
   remainingMs(): number {
     return this.#until?.remainingMs() ?? 0
   }
 
-  /** How long the present pause is from its beginning to its end, in ms; 0 if there is none. */
-  get pauseMs(): number {
-    return this.isOn() ? this.#pauseMs : 0
+  /** The full length of the current delay in milliseconds, or 0 if there is none. */
+  get currentDelayMs(): number {
+    return this.isActive() ? this.#currentDelayMs : 0
   }
 
-  /** The consumer could not be reached. */
-  extend(failure: unknown): void {
-    if (this.isOn()) return
-    this.#pauseMs = delayMs(failure, this.#failures, this.#random)
-    this.#until = Deadline.in(this.#clock, this.#pauseMs)
+  /** Starts the next delay, unless one is already running. */
+  recordFailure(failure: unknown): void {
+    if (this.isActive()) return
+    this.#currentDelayMs = delayMs(failure, this.#failures, this.#random)
+    this.#until = Deadline.in(this.#clock, this.#currentDelayMs)
     this.#failures += 1
   }
 
-  /** The consumer answered. */
-  end(): void {
+  /** Resets the backoff after a successful delivery. */
+  reset(): void {
     this.#failures = 0
     this.#until = undefined
   }

@@ -1,117 +1,128 @@
 /**
- * The way out of one edge: reads what is due, sends it, and writes down what came of it.
+ * The dispatcher of one edge, which fetches the messages that are due, sends them and records the
+ * results.
  *
- * Intuition: a message costs round trips, and nearly all of them are the same for one message as for a
- * hundred. So while all is well the partitions of an edge are read and sent as one. As soon as something
- * fails they go apart, so that a message that hangs holds up a quarter of the edge and not all of it.
+ * Round trips dominate the cost of a message, and a hundred messages need about as many as one.
+ * While deliveries succeed, all partitions of an edge are therefore fetched and sent together.
+ * After a failure they are dispatched separately, so that a hung message delays only a quarter of
+ * the edge.
  *
  * Invariants:
- *   V1. What was delivered is taken out before anything else of its partition is sent.
- *   V2. After a failure, the partitions go apart for APART_MS.
- *   V3. No transaction is open while a message is in the air.
- *   V4. A kind of event that always fails keeps no other waiting, but for what stands behind it in its key.
- *   V5. After a process has died, each attempt is written down before it is made. Whoever dies of a message cannot say
- *       so, and it would be sent again for ever; like this it is a dead letter after as many deaths as others have tries.
+ *   V1. Delivered rows are deleted before the next batch of their partition is sent.
+ *   V2. After a failure, the partitions are dispatched separately for SPLIT_MS.
+ *   V3. No transaction is open while a message is in flight.
+ *   V4. An event type that always fails does not delay other types, except for later messages with
+ *       the same key.
+ *   V5. After a process crashes, each attempt is recorded before it is made. A message that crashes
+ *       the process could otherwise be retried forever. This way it is dead-lettered after the
+ *       usual number of attempts.
  */
 import { Deadline } from '../../time/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { DELIVERY_MS_MAX, type EventEdge, type System } from '../../model/index.ts'
-import type { Site } from '../../context/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
 import {
-  countOn,
-  exchange,
-  type Failure,
-  type Marks,
-  postpone,
-  type Queued,
-  remove,
+  adjustBacklog,
+  deleteAndFetch,
+  type FailureUpdate,
+  type WatermarkLookup,
+  recordFailures,
+  type OutboxRow,
+  deleteDelivered,
 } from '../../outbox/index.ts'
-import { sendBatch, type Sent, type Undelivered, type Ways } from './send-batch.ts'
+import { sendBatch, type SendResult, type Undelivered, type Senders } from './send-batch.ts'
 import type { Broker } from '../broker/broker.ts'
-import { Epidemic } from './event-type-breaker.ts'
+import { EventTypeBreaker } from './event-type-breaker.ts'
 import type { Message } from '../envelope/message.ts'
-import { Outage } from './consumer-backoff.ts'
-import { Portion } from './batch-sizer.ts'
+import { ConsumerBackoff } from './consumer-backoff.ts'
+import { BatchSizer } from './batch-sizer.ts'
 import { FailureStreaks, type RelayProblem } from './progress.ts'
-import { describe, type Fault, isAway, isUnhandled, judge, type Verdict } from './retry-policy.ts'
+import { formatFailure, type FailureSource, isUnreachable, isUnhandled, decideRetry, type RetryDecision } from './retry-policy.ts'
 import { LEASE_MS } from './partition-leases.ts'
 
 /**
- * Messages of one partition that are read at once: five portions. A reading passes over whatever the
- * server could not clear away yet, so few and large ones keep an old snapshot from slowing it down.
+ * The maximum number of messages fetched per partition, which is five full send batches. Each fetch
+ * has to skip rows that have not been vacuumed, so few large fetches limit the cost of a
+ * long-running transaction.
  */
-const BATCH_MAX = 500
+const FETCH_SIZE_MAX = 500
 
-/** For so long the partitions of an edge go apart after a failure, in ms. */
-const APART_MS = 30_000
+/** How long the partitions of an edge are dispatched separately after a failure. */
+const SPLIT_MS = 30_000
 
-/** When to go on. */
-export interface Course {
-  readonly mayGoOn: () => boolean
-  /** True while a message may be the death of whoever delivers it. */
-  readonly isWary: () => boolean
-  /** Called before each reading: what is written after it may be missed by it. */
-  readonly reading: () => void
-  /** True if something was written since then, as far as is known. */
-  readonly isNews: () => boolean
-  /** Called with how many were acknowledged. */
-  readonly delivered: (count: number) => void
-  readonly markOf: Marks
+/** The callbacks through which the relay controls and observes a dispatch. */
+export interface DispatchControl {
+  readonly shouldContinue: () => boolean
+  /** True while a message may crash the process that delivers it. */
+  readonly isRecoveringFromCrash: () => boolean
+  /** Called before each fetch. The fetch may miss rows that are written after this call. */
+  readonly beforeFetch: () => void
+  /** True if rows are known to have been written since the last fetch began. */
+  readonly hasNewRows: () => boolean
+  /** Called with the number of acknowledged messages. */
+  readonly onDelivered: (count: number) => void
+  readonly watermarkOf: WatermarkLookup
 }
 
-/** What is known of a message before it is sent, if that is the last thing that is done. */
-const DEADLY = new HoldfastError('HF_CALL_LOST', {
-  detail: 'the process that delivered it ended meanwhile',
+/**
+ * The failure that is recorded before an attempt during crash recovery. It remains if the process
+ * crashes.
+ */
+const CRASH_ERROR = new HoldfastError('HF_CONNECTION_LOST', {
+  detail: 'the process exited while delivering this message',
 })
 
-type Going = Pick<Course, 'mayGoOn' | 'isWary'>
+type SendControl = Pick<DispatchControl, 'shouldContinue' | 'isRecoveringFromCrash'>
 
-/** What carries the messages of one edge. */
-export class Delivery {
-  readonly #site: Site
+/** Dispatches the messages of one edge. */
+export class Dispatcher {
+  readonly #serviceContext: ServiceContext
   readonly #broker: Broker
   readonly #edge: EventEdge
   readonly #skips: readonly string[]
-  readonly #outage: Outage
-  readonly #epidemic: Epidemic
-  readonly #portions = new Map<number | 'all', Portion>()
-  readonly #isTogether: boolean
-  readonly #isMany: boolean
+  readonly #backoff: ConsumerBackoff
+  readonly #breaker: EventTypeBreaker
+  readonly #batchSizers = new Map<number | 'all', BatchSizer>()
+  readonly #canCombinePartitions: boolean
+  readonly #canBatch: boolean
   readonly #unreachable: FailureStreaks
   /** The event types on this edge whose subscription is abandoned (`subscription-monitor.ts`). */
   readonly #abandoned: () => readonly string[]
-  #apart: Deadline
+  #splitUntil: Deadline
 
-  constructor(site: Site, broker: Broker, edge: EventEdge, abandoned: () => readonly string[]) {
-    const { clock, random } = site.world
-    this.#site = site
+  constructor(serviceContext: ServiceContext, broker: Broker, edge: EventEdge, abandoned: () => readonly string[]) {
+    const { clock, random } = serviceContext.world
+    this.#serviceContext = serviceContext
     this.#broker = broker
     this.#edge = edge
     this.#abandoned = abandoned
     this.#unreachable = new FailureStreaks(clock)
-    // As the outbox names them.
-    this.#skips = edge.skips.map((name) => `${edge.source}.${name}`)
-    this.#outage = new Outage(clock, random)
-    this.#epidemic = new Epidemic(
+    // The outbox stores qualified event names.
+    this.#skips = edge.nonBlockingEvents.map((name) => `${edge.source}.${name}`)
+    this.#backoff = new ConsumerBackoff(clock, random)
+    this.#breaker = new EventTypeBreaker(
       { clock, random },
       edge.events.map((name) => `${edge.source}.${name}`),
     )
-    // In binary mode a request holds one event; a broker that keeps messages has a form of its own.
-    const isOneByOne = edge.mode === 'binary' && broker.intake === undefined
-    this.#isMany = broker.deliverAll !== undefined && !isOneByOne && !asksFirst(site.system, edge)
-    // A broker that keeps messages has a queue for each partition.
-    this.#isTogether = this.#isMany && broker.intake === undefined
-    this.#apart = Deadline.in(clock, 0)
+    // A binary-mode request holds only one event. A queued broker always uses its own format.
+    const isOneByOne = edge.contentMode === 'binary' && broker.receiver === undefined
+    this.#canBatch = broker.deliverAll !== undefined && !isOneByOne && !hasPreparePhase(serviceContext.system, edge)
+    // A queued broker has a separate queue for each partition.
+    this.#canCombinePartitions = this.#canBatch && broker.receiver === undefined
+    this.#splitUntil = Deadline.in(clock, 0)
   }
 
-  /** True while the consumer should be left alone. */
+  /** True while nothing should be sent to the consumer. */
   get isPaused(): boolean {
-    return this.#outage.isOn() || this.#epidemic.isEverywhere
+    return this.#backoff.isActive() || this.#breaker.isEdgePaused
   }
 
-  /** True while this process could not reach the consumer for so long that another should try. */
-  get isForOthers(): boolean {
-    return this.#outage.pauseMs > LEASE_MS
+  /**
+   * True if this process has been unable to reach the consumer for so long that another process
+   * should try.
+   */
+  get shouldYieldLeases(): boolean {
+    return this.#backoff.currentDelayMs > LEASE_MS
   }
 
   /** Reports the consumer or broker if it has been unreachable for some time. */
@@ -119,264 +130,283 @@ export class Delivery {
     return this.#unreachable.problems()
   }
 
-  /** Those of the partitions that are due, in groups that are delivered independently. */
-  groupsOf(parts: readonly number[]): readonly (readonly number[])[] {
-    return this.#isTogether && this.#apart.hasPassed() ? [parts] : parts.map((each) => [each])
+  /** Divides the partitions into groups that are dispatched independently. */
+  groupPartitions(partitions: readonly number[]): readonly (readonly number[])[] {
+    return this.#canCombinePartitions && this.#splitUntil.hasPassed() ? [partitions] : partitions.map((each) => [each])
   }
 
   /**
-   * Delivers some partitions until nothing can be delivered now. True if it ended before that, because
-   * partitions that were together must go apart.
+   * Dispatches the partitions until nothing more can be delivered now. Returns true if it stopped
+   * early because the group has to be split.
    */
-  async deliver(parts: readonly number[], course: Course): Promise<boolean> {
-    const { database } = this.#site
-    const { mayGoOn, markOf } = course
-    const mustPart = (): boolean => parts.length > 1 && !this.#apart.hasPassed()
-    const goesOn = (): boolean => mayGoOn() && !this.isPaused && !mustPart()
+  async dispatch(partitions: readonly number[], control: DispatchControl): Promise<boolean> {
+    const { database } = this.#serviceContext
+    const { shouldContinue, watermarkOf } = control
+    const mustSplit = (): boolean => partitions.length > 1 && !this.#splitUntil.hasPassed()
+    const canContinue = (): boolean => shouldContinue() && !this.isPaused && !mustSplit()
     const edge = this.#edge.name
-    let delivered: readonly Queued[] = []
-    while (goesOn()) {
-      course.reading()
-      const { resting } = this.#epidemic
+    let delivered: readonly OutboxRow[] = []
+    while (canContinue()) {
+      control.beforeFetch()
+      const { pausedTypes } = this.#breaker
       const skips = [...this.#skips, ...this.#abandoned()]
-      const { messages, isAll } = await exchange(
+      const { messages, isComplete } = await deleteAndFetch(
         database,
-        { edge, parts },
-        { limit: BATCH_MAX, skips, resting, delivered, markOf },
+        { edge, partitions },
+        { limit: FETCH_SIZE_MAX, skips, pausedTypes, delivered, watermarkOf },
       )
-      const sent = await this.#send(messages, parts, { mayGoOn: goesOn, isWary: course.isWary })
-      delivered = sent.delivered
-      course.delivered(delivered.length)
-      if (sent.undelivered.length + sent.spared.length > 0) {
-        await remove(database, edge, delivered)
+      const result = await this.#send(messages, partitions, { shouldContinue: canContinue, isRecoveringFromCrash: control.isRecoveringFromCrash })
+      delivered = result.delivered
+      control.onDelivered(delivered.length)
+      if (result.undelivered.length + result.deferred.length > 0) {
+        await deleteDelivered(database, edge, delivered)
         delivered = []
       }
-      const postponed =
-        (await this.#postpone(sent.undelivered)) + (await this.#setAside(sent.spared))
-      if (sent.delivered.length + postponed === 0) break
-      if (isAll && sent.delivered.length === messages.length && !course.isNews()) break
+      const rescheduled =
+        (await this.#recordUndelivered(result.undelivered)) + (await this.#deferRows(result.deferred))
+      if (result.delivered.length + rescheduled === 0) break
+      if (isComplete && result.delivered.length === messages.length && !control.hasNewRows()) break
     }
-    await remove(database, edge, delivered)
-    return mustPart()
+    await deleteDelivered(database, edge, delivered)
+    return mustSplit()
   }
 
-  /** Sends what was read, and states what was delivered. */
-  async #send(batch: readonly Queued[], parts: readonly number[], going: Going): Promise<Sent> {
-    const { clock } = this.#site.world
+  /** Sends the fetched rows and reports the delivered ones to telemetry. */
+  async #send(batch: readonly OutboxRow[], partitions: readonly number[], sendControl: SendControl): Promise<SendResult> {
+    const { clock } = this.#serviceContext.world
     const readAtMs = clock.monotonicMs()
-    const size = this.#portion('all').size
-    const sent =
-      parts.length > 1 && batch.length <= size
-        ? await sendBatch(batch, this.#ways('all', going))
-        : await this.#sendApart(batch, parts, going)
-    countOn(this.#site.database, this.#edge.name, -sent.delivered.length)
+    const size = this.#getBatchSizer('all').size
+    const result =
+      partitions.length > 1 && batch.length <= size
+        ? await sendBatch(batch, this.#createSenders('all', sendControl))
+        : await this.#sendPerPartition(batch, partitions, sendControl)
+    adjustBacklog(this.#serviceContext.database, this.#edge.name, -result.delivered.length)
     const sinceReadMs = clock.monotonicMs() - readAtMs
-    for (const each of sent.delivered) {
-      this.#site.observe({
-        fact: 'delivered',
-        ...this.#named(each),
+    for (const each of result.delivered) {
+      this.#serviceContext.onTelemetry({
+        type: 'event.delivered',
+        ...this.#telemetryFields(each),
         attempts: each.attempts + 1,
         lagMs: each.ageMs + sinceReadMs,
       })
     }
-    return sent
+    return result
   }
 
-  async #sendApart(
-    batch: readonly Queued[],
-    parts: readonly number[],
-    going: Going,
-  ): Promise<Sent> {
+  async #sendPerPartition(
+    batch: readonly OutboxRow[],
+    partitions: readonly number[],
+    sendControl: SendControl,
+  ): Promise<SendResult> {
     const all = await Promise.all(
-      parts.map((part) =>
+      partitions.map((partition) =>
         sendBatch(
-          batch.filter((each) => each.part === part),
-          this.#ways(part, going),
+          batch.filter((each) => each.partition === partition),
+          this.#createSenders(partition, sendControl),
         ),
       ),
     )
     return {
       delivered: all.flatMap((each) => each.delivered),
       undelivered: all.flatMap((each) => each.undelivered),
-      spared: all.flatMap((each) => each.spared),
+      deferred: all.flatMap((each) => each.deferred),
     }
   }
 
-  #ways(stream: number | 'all', { mayGoOn, isWary }: Going): Ways {
+  #createSenders(stream: number | 'all', { shouldContinue, isRecoveringFromCrash }: SendControl): Senders {
     const { target, name } = this.#edge
-    const portion = this.#portion(stream)
-    const { clock } = this.#site.world
-    const send = (messages: readonly Queued[], sending: () => Promise<void>): Promise<void> =>
-      this.#heeding(messages, isWary() ? () => this.#survive(messages, sending) : sending)
-    const one = (message: Queued): Promise<void> =>
-      send([message], () => this.#broker.deliver(target, messageOf(name, message), DELIVERY_MS_MAX))
-    const many = async (messages: readonly Queued[]): Promise<void> => {
+    const batchSizer = this.#getBatchSizer(stream)
+    const { clock } = this.#serviceContext.world
+    const send = (messages: readonly OutboxRow[], deliver: () => Promise<void>): Promise<void> =>
+      this.#sendAndTrack(messages, isRecoveringFromCrash() ? () => this.#sendWithCrashRecord(messages, deliver) : deliver)
+    const sendOne = (message: OutboxRow): Promise<void> =>
+      send([message], () => this.#broker.deliver(target, toMessage(name, message), DELIVERY_MS_MAX))
+    const sendMany = async (messages: readonly OutboxRow[]): Promise<void> => {
       const [first] = messages
-      if (first !== undefined && messages.length === 1) return one(first)
+      if (first !== undefined && messages.length === 1) return sendOne(first)
       const startedMs = clock.monotonicMs()
-      const all = messages.map((each) => messageOf(name, each))
+      const all = messages.map((each) => toMessage(name, each))
       try {
         await send(messages, async () => this.#broker.deliverAll?.(target, all, DELIVERY_MS_MAX))
-        portion.succeeded(clock.monotonicMs() - startedMs)
+        batchSizer.recordSuccess(clock.monotonicMs() - startedMs)
       } catch (error) {
-        portion.failed()
+        batchSizer.recordFailure()
         throw error
       }
     }
     return {
-      one,
-      ...(this.#isMany ? { many } : {}),
-      manyMax: () => portion.size,
-      mayGoOn,
-      isResting: ({ head }) => this.#epidemic.isResting(head.event),
+      sendOne,
+      ...(this.#canBatch ? { sendMany } : {}),
+      batchSizeMax: () => batchSizer.size,
+      shouldContinue,
+      isPaused: ({ headers }) => this.#breaker.isPaused(headers.event),
     }
   }
 
-  #portion(stream: number | 'all'): Portion {
-    const portion = this.#portions.get(stream) ?? new Portion()
-    this.#portions.set(stream, portion)
-    return portion
+  #getBatchSizer(stream: number | 'all'): BatchSizer {
+    const batchSizer = this.#batchSizers.get(stream) ?? new BatchSizer()
+    this.#batchSizers.set(stream, batchSizer)
+    return batchSizer
   }
 
-  /** Sends, and learns from it whether the consumer can be reached, and whether it can use anything. */
-  async #heeding(messages: readonly Queued[], send: () => Promise<void>): Promise<void> {
+  /**
+   * Sends the messages, and updates the consumer backoff and the event type breaker with the
+   * result.
+   */
+  async #sendAndTrack(messages: readonly OutboxRow[], send: () => Promise<void>): Promise<void> {
     try {
       await send()
-      this.#outage.end()
-      this.#unreachable.succeeded(this.#edge.name)
-      for (const event of new Set(messages.map(({ head }) => head.event)))
-        this.#epidemic.delivered(event)
+      this.#backoff.reset()
+      this.#unreachable.recordSuccess(this.#edge.name)
+      for (const event of new Set(messages.map(({ headers }) => headers.event)))
+        this.#breaker.recordSuccess(event)
     } catch (error) {
-      if (!isAway(error)) {
-        this.#apart = Deadline.in(this.#site.world.clock, APART_MS)
-        this.#blame(messages, error)
+      if (!isUnreachable(error)) {
+        this.#splitUntil = Deadline.in(this.#serviceContext.world.clock, SPLIT_MS)
+        this.#recordBreakerFailure(messages, error)
       }
-      // At once and not with the batch: the other keys in the air must not try as well.
-      if (isAway(error)) {
-        this.#outage.extend(error)
-        this.#unreachable.failed(this.#edge.name, error)
+      // The backoff starts immediately and not after the batch, so that concurrent sends for other
+      // keys stop too.
+      if (isUnreachable(error)) {
+        this.#backoff.recordFailure(error)
+        this.#unreachable.recordFailure(this.#edge.name, error)
       }
       throw error
     }
   }
 
-  /** Several that failed together say nothing about each of them. */
-  #blame([message, ...others]: readonly Queued[], error: unknown): void {
-    // What is too old dies at once and makes room: it is no reason to go slower.
+  /**
+   * Reports a failure to the event type breaker. A failed batch is ignored, because it does not
+   * identify a message.
+   */
+  #recordBreakerFailure([message, ...others]: readonly OutboxRow[], error: unknown): void {
+    // An expired message is dead-lettered immediately, so it is no reason to slow down.
     if (message === undefined || others.length > 0 || isHoldfastError(error, 'HF_EVENT_EXPIRED'))
       return
-    if (this.#faultOf(message, error) === 'of the subscription') return
-    this.#epidemic.failed({ id: message.id, event: message.head.event }, error)
+    if (this.#attributeFailure(message, error) === 'subscription') return
+    this.#breaker.recordFailure({ id: message.id, event: message.headers.event }, error)
   }
 
-  #faultOf({ head: { event } }: Queued, failure: unknown): Fault {
-    if (isUnhandled(failure) && this.#abandoned().includes(event)) return 'of the subscription'
-    return this.#epidemic.isAmong(event) ? 'of the consumer' : 'of the message'
+  #attributeFailure({ headers: { event } }: OutboxRow, failure: unknown): FailureSource {
+    if (isUnhandled(failure) && this.#abandoned().includes(event)) return 'subscription'
+    return this.#breaker.isOpen(event) ? 'consumer' : 'message'
   }
 
-  /** Writes down the failures that count for a message, states all, and counts the former. */
-  async #postpone(undelivered: readonly Undelivered[]): Promise<number> {
-    const judged = undelivered.map(({ message, failure }) => ({
+  /**
+   * Records the failures that count against a message and returns their number. All failures are
+   * reported to telemetry.
+   */
+  async #recordUndelivered(undelivered: readonly Undelivered[]): Promise<number> {
+    const decisions = undelivered.map(({ message, failure }) => ({
       message,
-      verdict: judge(
+      decision: decideRetry(
         failure,
         message.attempts,
-        this.#site.world.random,
-        this.#faultOf(message, failure),
+        this.#serviceContext.world.random,
+        this.#attributeFailure(message, failure),
       ),
     }))
-    const failures = judged.flatMap(({ message, verdict }) => failureOf(message, verdict))
-    await postpone(this.#site.database, this.#edge.name, failures)
-    for (const { message, verdict } of judged) {
-      this.#site.observe({
-        fact: 'undelivered',
-        ...this.#named(message),
-        attempts: verdict.verdict === 'away' ? message.attempts : verdict.attempts,
-        retryInMs: this.#retryInMs(verdict),
-        error: verdict.error,
+    const failures = decisions.flatMap(({ message, decision }) => toFailureUpdates(message, decision))
+    await recordFailures(this.#serviceContext.database, this.#edge.name, failures)
+    for (const { message, decision } of decisions) {
+      this.#serviceContext.onTelemetry({
+        type: 'event.delivery_failed',
+        ...this.#telemetryFields(message),
+        attempts: decision.kind === 'unreachable' ? message.attempts : decision.attempts,
+        retryInMs: this.#retryInMs(decision),
+        error: decision.error,
       })
     }
     return failures.length
   }
 
-  /** Sends what may end this process: that it did is written down before, and taken back where nothing was tried. */
-  async #survive(messages: readonly Queued[], send: () => Promise<void>): Promise<void> {
-    const { database, world } = this.#site
-    const deaths = messages.map((each) =>
-      failureOf(each, judge(DEADLY, each.attempts, world.random)),
+  /**
+   * Sends messages that may crash the process. A failure is recorded first, and is reverted if the
+   * consumer was unreachable.
+   */
+  async #sendWithCrashRecord(messages: readonly OutboxRow[], send: () => Promise<void>): Promise<void> {
+    const { database, world } = this.#serviceContext
+    const crashRecords = messages.map((each) =>
+      toFailureUpdates(each, decideRetry(CRASH_ERROR, each.attempts, world.random)),
     )
-    await postpone(database, this.#edge.name, deaths.flat())
+    await recordFailures(database, this.#edge.name, crashRecords.flat())
     try {
       await send()
-      // Now, for what else is in the air may be the end.
-      await remove(database, this.#edge.name, messages)
+      // The rows are deleted now, because another in-flight message may crash the process.
+      await deleteDelivered(database, this.#edge.name, messages)
     } catch (error) {
-      const alive = messages.map((each) => ({ ...each, error: describe(error), delayMs: 0 }))
-      if (isAway(error)) await postpone(database, this.#edge.name, alive)
+      const reverted = messages.map((each) => ({ ...each, error: formatFailure(error), delayMs: 0 }))
+      if (isUnreachable(error)) await recordFailures(database, this.#edge.name, reverted)
       throw error
     }
   }
 
-  /** Makes room for other kinds, and counts what was in their way: what failed is not read while its kind rests. */
-  async #setAside(spared: readonly Queued[]): Promise<number> {
-    const epidemic = this.#epidemic
-    if (epidemic.isEverywhere) return 0
-    const failures = spared
-      .filter(({ hasFailed, head }) => !hasFailed && epidemic.isResting(head.event))
-      .map(({ part, seq, id, attempts, head }) => {
-        const error = describe(epidemic.failureOf(head.event))
-        return { part, seq, id, attempts, error, delayMs: 0 }
+  /**
+   * Marks the rows of paused event types as failed and returns their number. Later fetches skip
+   * them while the type is paused, which makes room for other types.
+   */
+  async #deferRows(deferred: readonly OutboxRow[]): Promise<number> {
+    const breaker = this.#breaker
+    if (breaker.isEdgePaused) return 0
+    const failures = deferred
+      .filter(({ hasFailed, headers }) => !hasFailed && breaker.isPaused(headers.event))
+      .map(({ partition, seq, id, attempts, headers }) => {
+        const error = formatFailure(breaker.lastFailureOf(headers.event))
+        return { partition, seq, id, attempts, error, delayMs: 0 }
       })
-    await postpone(this.#site.database, this.#edge.name, failures)
-    epidemic.setAside(failures.length)
+    await recordFailures(this.#serviceContext.database, this.#edge.name, failures)
+    breaker.recordDeferred(failures.length)
     return failures.length
   }
 
-  #retryInMs(verdict: Verdict): number | undefined {
-    if (verdict.verdict === 'away') return this.#outage.remainingMs()
-    return verdict.verdict === 'again' ? verdict.delayMs : undefined
+  #retryInMs(decision: RetryDecision): number | undefined {
+    if (decision.kind === 'unreachable') return this.#backoff.remainingMs()
+    return decision.kind === 'retry' ? decision.delayMs : undefined
   }
 
-  #named({ id, key, head }: Queued): {
+  #telemetryFields({ id, key, headers }: OutboxRow): {
     service: string
     edge: string
     event: string
     id: string
     key: string
   } {
-    const { service } = this.#site
-    return { service: service.name, edge: this.#edge.name, event: head.event, id, key }
+    const { service } = this.#serviceContext
+    return { service: service.name, edge: this.#edge.name, event: headers.event, id, key }
   }
 }
 
-/** What is written to the row of a message; nothing if the verdict says nothing about it. */
-function failureOf({ part, seq, id }: Queued, verdict: Verdict): readonly Failure[] {
-  if (verdict.verdict === 'away') return []
-  const { error, attempts } = verdict
-  const delayMs = verdict.verdict === 'dead' ? undefined : verdict.delayMs
-  return [{ part, seq, id, error, attempts, delayMs }]
+/** Returns the update for a message's row, or none if the failure was unrelated to the message. */
+function toFailureUpdates({ partition, seq, id }: OutboxRow, decision: RetryDecision): readonly FailureUpdate[] {
+  if (decision.kind === 'unreachable') return []
+  const { error, attempts } = decision
+  const delayMs = decision.kind === 'dead' ? undefined : decision.delayMs
+  return [{ partition, seq, id, error, attempts, delayMs }]
 }
 
-/** True if a handler calls its neighbours first: many of those in a row take too long for one answer. */
-function asksFirst({ services }: System, { source, target }: EventEdge): boolean {
+/**
+ * Returns true if a handler on the edge has a prepare phase. A batch of those would take too long
+ * for one request.
+ */
+function hasPreparePhase({ services }: System, { source, target }: EventEdge): boolean {
   const subscriptions = services.find(({ name }) => name === target)?.subscriptions ?? []
   return subscriptions.some(
-    ({ event, handler }) => event.contract === source && handler.ask !== undefined,
+    ({ event, handler }) => event.contract === source && handler.prepare !== undefined,
   )
 }
 
-function messageOf(edge: string, { id, key, body, head, attempts }: Queued): Message {
+function toMessage(edge: string, { id, key, payload, headers, attempts }: OutboxRow): Message {
   return {
     id,
     edge,
-    event: head.event,
+    event: headers.event,
     key,
-    payload: body,
-    time: head.time,
-    traceparent: head.traceparent,
-    ...(head.since === undefined ? {} : { since: head.since }),
-    ...(head.stamp === undefined ? {} : { stamp: head.stamp }),
-    ...(head.version === undefined ? {} : { version: head.version }),
+    payload,
+    time: headers.time,
+    traceparent: headers.traceparent,
+    ...(headers.since === undefined ? {} : { ageFrom: headers.since }),
+    ...(headers.hlc === undefined ? {} : { hlc: headers.hlc }),
+    ...(headers.version === undefined ? {} : { version: headers.version }),
     attempt: attempts + 1,
   }
 }

@@ -1,64 +1,64 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ASIDE_MAX, Epidemic, MESSAGES_MIN } from './event-type-breaker.ts'
+import { DEFERRED_MAX, EventTypeBreaker, MESSAGES_MIN } from './event-type-breaker.ts'
 
 const PLACED = 'orders.placed'
 const NOTED = 'orders.noted'
 
 const message = (n: number, event = PLACED) => ({ id: `id-${n}`, event })
 
-/** An edge that carries two kinds, in a moment that does not pass. */
-function epidemic(): Epidemic {
+/** Creates a breaker for an edge with two event types, using a frozen clock. */
+function createBreaker(): EventTypeBreaker {
   const clock = { monotonicMs: () => 0, wallMs: () => 0 }
   const random = { float: () => 1, bytes: (length: number) => new Uint8Array(length) }
-  return new Epidemic({ clock, random }, [PLACED, NOTED])
+  return new EventTypeBreaker({ clock, random }, [PLACED, NOTED])
 }
 
-/** So many different messages of a kind fail. */
-function fail(among: Epidemic, event: string, many = MESSAGES_MIN): void {
-  for (let n = 0; n < many; n += 1) among.failed(message(n, event), new Error('no'))
+/** Records a failure for each of `count` different messages of one type. */
+function fail(breaker: EventTypeBreaker, event: string, count = MESSAGES_MIN): void {
+  for (let n = 0; n < count; n += 1) breaker.recordFailure(message(n, event), new Error('no'))
 }
 
-test('G1: one message that fails again and again is poison, five different ones are not', () => {
-  const poisoned = epidemic()
-  const sick = epidemic()
+test('G1: five different failing messages open the breaker, but repeated failures of fewer do not', () => {
+  const poisoned = createBreaker()
+  const breaker = createBreaker()
 
   for (let n = 0; n < 100; n += 1) fail(poisoned, PLACED, MESSAGES_MIN - 1)
-  fail(sick, PLACED)
+  fail(breaker, PLACED)
 
-  assert.deepEqual([poisoned.isAmong(PLACED), poisoned.resting], [false, []])
-  assert.deepEqual([sick.isAmong(PLACED), sick.resting], [true, [PLACED]])
+  assert.deepEqual([poisoned.isOpen(PLACED), poisoned.pausedTypes], [false, []])
+  assert.deepEqual([breaker.isOpen(PLACED), breaker.pausedTypes], [true, [PLACED]])
 })
 
-test('G2: one delivery ends it for its kind, and for no other', () => {
-  const sick = epidemic()
-  fail(sick, PLACED)
+test('G2: one delivery closes the breaker for its own event type only', () => {
+  const breaker = createBreaker()
+  fail(breaker, PLACED)
 
-  sick.delivered(NOTED)
-  const afterAnother = [sick.isAmong(PLACED), sick.isResting(PLACED)]
-  sick.delivered(PLACED)
+  breaker.recordSuccess(NOTED)
+  const afterAnother = [breaker.isOpen(PLACED), breaker.isPaused(PLACED)]
+  breaker.recordSuccess(PLACED)
 
   assert.deepEqual(afterAnother, [true, true])
-  assert.deepEqual([sick.isAmong(PLACED), sick.isResting(PLACED)], [false, false])
+  assert.deepEqual([breaker.isOpen(PLACED), breaker.isPaused(PLACED)], [false, false])
 })
 
-test('G4: the others go on while one kind rests, and none does while all rest', () => {
-  const sick = epidemic()
+test('G4: the edge is paused only when all of its event types are paused', () => {
+  const breaker = createBreaker()
 
-  fail(sick, PLACED)
-  const afterOne = sick.isEverywhere
-  fail(sick, NOTED)
+  fail(breaker, PLACED)
+  const afterOne = breaker.isEdgePaused
+  fail(breaker, NOTED)
 
-  assert.deepEqual([afterOne, sick.isEverywhere], [false, true])
+  assert.deepEqual([afterOne, breaker.isEdgePaused], [false, true])
 })
 
-test('G4: none goes on where behind 100,000 of one kind there was no other, until one is delivered', () => {
-  const sick = epidemic()
-  fail(sick, PLACED)
+test('G4: deferring 100,000 messages pauses the edge until a message is delivered', () => {
+  const breaker = createBreaker()
+  fail(breaker, PLACED)
 
-  sick.setAside(ASIDE_MAX)
-  const before = sick.isEverywhere
-  sick.delivered(NOTED)
+  breaker.recordDeferred(DEFERRED_MAX)
+  const before = breaker.isEdgePaused
+  breaker.recordSuccess(NOTED)
 
-  assert.deepEqual([before, sick.isEverywhere], [true, false])
+  assert.deepEqual([before, breaker.isEdgePaused], [true, false])
 })

@@ -1,108 +1,118 @@
 /**
- * An epidemic: tells a message that cannot be digested from a consumer that digests nothing of its kind.
+ * A circuit breaker per event type, which distinguishes a poison message from a handler that fails
+ * on every message.
  *
- * Intuition: one event that fails is poison. Five different ones that fail, and none that succeeds in
- * between, have one cause, and it is no event: a release with a bug, a table that is missing. Counted as
- * poison, they would all be dead two minutes after a bad release, and its repair would find an empty queue.
+ * One failing event is probably a poison message. Five different failing events with no success in
+ * between have a common cause, such as a bad release or a missing table. If they were treated as
+ * poison messages, all of them would be dead-lettered within two minutes, before a fix could be
+ * deployed.
  *
- * Kinds of events are judged apart, because each has a handler of its own. One that always fails rests, and
- * the others go on. What of it stands before them is set aside: written down as failed without being tried,
- * which makes room in the next reading and holds up its key.
+ * Event types are tracked separately because each has its own handler. A failing type is paused
+ * while the others continue. Its messages that are ahead of other types are deferred: they are
+ * marked as failed without an attempt, which excludes them from the next fetch and blocks their
+ * keys.
  *
  * Invariants:
- *   G1. Failures are an epidemic from the MESSAGES_MIN-th message on that failed since one of its kind
- *       was delivered. Another failure of the same message proves nothing.
- *   G2. One delivery of the kind ends it.
- *   G3. At most MESSAGES_MIN ids of each kind are kept.
- *   G4. A kind with an epidemic rests, longer each time. All rest when all kinds of the edge do, or when in one
- *       rest ASIDE_MAX messages were set aside and none behind them could be delivered.
+ *   G1. The breaker opens when MESSAGES_MIN different messages of a type have failed since its last
+ *       delivery. Repeated failures of one message count once.
+ *   G2. One successful delivery of the type closes it.
+ *   G3. At most MESSAGES_MIN IDs are stored per type.
+ *   G4. A type with an open breaker is paused with increasing backoff. The whole edge is paused
+ *       when all of its types are, or when DEFERRED_MAX messages were deferred in one pause without
+ *       any delivery.
  *
- * Source: common-cause failures of reliability engineering (IEC 61508-6, annex D).
+ * Source: common-cause failures in reliability engineering (IEC 61508-6, annex D).
  */
 import type { World } from '../../world/index.ts'
-import { Outage } from './consumer-backoff.ts'
+import { ConsumerBackoff } from './consumer-backoff.ts'
 
-/** Different messages that must fail: so few may die of a bad release, and so many of real poison wait. */
+/**
+ * The number of different failing messages that opens the breaker. A bad release can dead-letter
+ * fewer messages than this, and this many real poison messages pause their type.
+ */
 export const MESSAGES_MIN = 5
 
-/** Messages that are set aside in one rest: a consumer that is sick altogether costs its emitter no more. */
-export const ASIDE_MAX = 100_000
+/**
+ * The maximum number of messages deferred in one pause, which bounds the work that a broken
+ * consumer causes its producer.
+ */
+export const DEFERRED_MAX = 100_000
 
-/** What is needed of a message. */
-interface Named {
+/** The fields of a message that the breaker needs. */
+interface MessageRef {
   readonly id: string
-  /** `orders.placed`: its kind. */
+  /** The event type, such as `orders.placed`. */
   readonly event: string
 }
 
-/** Since a message of the kind was delivered. */
-interface Failing {
+/** The failures of one event type since its last successful delivery. */
+interface TypeFailures {
   readonly ids: Set<string>
-  readonly rest: Outage
+  readonly backoff: ConsumerBackoff
   readonly failure: unknown
 }
 
-/** What failed over one edge since something was delivered. */
-export class Epidemic {
+/** The circuit breakers for the event types of one edge. */
+export class EventTypeBreaker {
   readonly #world: Pick<World, 'clock' | 'random'>
-  readonly #kinds: readonly string[]
-  readonly #failing = new Map<string, Failing>()
-  #aside = 0
+  readonly #eventTypes: readonly string[]
+  readonly #failuresByType = new Map<string, TypeFailures>()
+  #deferredCount = 0
 
-  /** `kinds`: all that the edge carries. */
-  constructor(world: Pick<World, 'clock' | 'random'>, kinds: readonly string[]) {
+  /** `eventTypes` lists all event types that the edge carries. */
+  constructor(world: Pick<World, 'clock' | 'random'>, eventTypes: readonly string[]) {
     this.#world = world
-    this.#kinds = kinds
+    this.#eventTypes = eventTypes
   }
 
-  /** The consumer answered that it could not use the message. */
-  failed({ id, event }: Named, failure: unknown): void {
+  /** Records that the consumer failed to process a message. */
+  recordFailure({ id, event }: MessageRef, failure: unknown): void {
     const { clock, random } = this.#world
-    const { ids = new Set<string>(), rest = new Outage(clock, random) } =
-      this.#failing.get(event) ?? {}
-    this.#failing.set(event, { ids, rest, failure })
+    const { ids = new Set<string>(), backoff = new ConsumerBackoff(clock, random) } =
+      this.#failuresByType.get(event) ?? {}
+    this.#failuresByType.set(event, { ids, backoff, failure })
     if (ids.size < MESSAGES_MIN) ids.add(id)
-    if (!this.isAmong(event)) return
-    // A rest begins anew: what comes from now on may be of another kind.
-    if (!rest.isOn()) this.#aside = 0
-    rest.extend(failure)
+    if (!this.isOpen(event)) return
+    // A new pause begins, and the messages ahead may now be of another type.
+    if (!backoff.isActive()) this.#deferredCount = 0
+    backoff.recordFailure(failure)
   }
 
-  /** Messages of this kind have had their effect. */
-  delivered(event: string): void {
-    this.#failing.delete(event)
-    this.#aside = 0
+  /** Records that messages of this type were delivered. */
+  recordSuccess(event: string): void {
+    this.#failuresByType.delete(event)
+    this.#deferredCount = 0
   }
 
-  /** So many were set aside. */
-  setAside(count: number): void {
-    this.#aside += count
+  /** Records that `count` messages were deferred. */
+  recordDeferred(count: number): void {
+    this.#deferredCount += count
   }
 
-  /** True if messages of this kind fail whatever they say. */
-  isAmong(event: string): boolean {
-    return (this.#failing.get(event)?.ids.size ?? 0) >= MESSAGES_MIN
+  /** Returns true if messages of this type are failing regardless of their content. */
+  isOpen(event: string): boolean {
+    return (this.#failuresByType.get(event)?.ids.size ?? 0) >= MESSAGES_MIN
   }
 
-  /** True while messages of this kind are not worth a try. */
-  isResting(event: string): boolean {
-    return this.#failing.get(event)?.rest.isOn() ?? false
+  /** Returns true while messages of this type should not be attempted. */
+  isPaused(event: string): boolean {
+    return this.#failuresByType.get(event)?.backoff.isActive() ?? false
   }
 
-  /** What the last one of this kind failed with. */
-  failureOf(event: string): unknown {
-    return this.#failing.get(event)?.failure
+  /** Returns the most recent failure of this type. */
+  lastFailureOf(event: string): unknown {
+    return this.#failuresByType.get(event)?.failure
   }
 
-  /** The kinds that rest. */
-  get resting(): readonly string[] {
-    return [...this.#failing.keys()].filter((event) => this.isResting(event))
+  /** The event types that are paused. */
+  get pausedTypes(): readonly string[] {
+    return [...this.#failuresByType.keys()].filter((event) => this.isPaused(event))
   }
 
-  /** True while no message is worth a try: then the consumer needs a rest. */
-  get isEverywhere(): boolean {
-    if (this.#failing.size === 0) return false
-    if (this.#aside >= ASIDE_MAX) return this.resting.length > 0
-    return this.#kinds.every((event) => this.isResting(event))
+  /** True while no message on the edge should be attempted. */
+  get isEdgePaused(): boolean {
+    if (this.#failuresByType.size === 0) return false
+    if (this.#deferredCount >= DEFERRED_MAX) return this.pausedTypes.length > 0
+    return this.#eventTypes.every((event) => this.isPaused(event))
   }
 }

@@ -1,102 +1,112 @@
 /**
- * The upkeep of Holdfast's own tables: what is too old to matter is forgotten, a little at a time, and what
- * nobody carries any more is carried again, or, if it has no subscriber, stated.
+ * Periodic maintenance of Holdfast's own tables. It deletes expired rows in small steps, resumes
+ * delivery of leftover parked events, and reports orphaned events.
  *
  * Invariants:
- *   P1. No error ends it; the next round finds what this one left.
- *   P2. One statement at a time, each on a bounded part of a table, so that nobody waits for it.
- *   P3. A round goes on where the last one ended, and over no place twice.
+ *   P1. No error stops maintenance. The next round picks up any unfinished work.
+ *   P2. It runs one statement at a time, each on a bounded part of a table, so that it does not
+ *       delay other work.
+ *   P3. A round continues where the previous one ended and never scans a range twice.
  */
 import { HoldfastError } from '../../errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
-import { forgetQuotas } from '../../db/index.ts'
+import { purgeQuotas } from '../../db/index.ts'
 import { randomInteger, sleep } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
-import { forget, stretches } from '../envelope/retention.ts'
-import { strandedIn } from '../dead-letters/orphaned.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
+import { findOrphanedEvents } from '../dead-letters/orphaned.ts'
 
-/** Between two rounds, in ms: 10 to 20 minutes, so that many processes do not clean up in step. */
-const ROUND_MS_MIN = 600_000
+/**
+ * Rounds run every 10 to 20 minutes. The jitter keeps processes from cleaning up at the same time.
+ */
+const ROUND_INTERVAL_MS_MIN = 600_000
 
-/** Stretches of the inbox in one round, 1 GB: it must not become the main load of the database. */
-const STRETCHES_MAX = 1_000
+/**
+ * The number of inbox ranges per round (1 GB), which keeps cleanup from dominating the database's
+ * load.
+ */
+const RANGES_PER_ROUND_MAX = 1_000
 
-/** Who is told what was found. */
-export interface UpkeepOptions {
-  readonly fail: (error: unknown) => void
-  /** The service has parked events of this edge, which leads to it. It may be carried already. */
-  readonly carry: (edge: EventEdge) => void
+/** The callbacks that receive the findings of maintenance. */
+export interface MaintenanceOptions {
+  readonly onError: (error: unknown) => void
+  /**
+   * Called for an incoming edge that has parked events. The relay may already be handling that
+   * edge.
+   */
+  readonly onParkedEdge: (edge: EventEdge) => void
 }
 
-/** The upkeep of one service's database. */
-export class Upkeep {
-  readonly #site: Site
-  readonly #fail: (error: unknown) => void
-  readonly #carry: (edge: EventEdge) => void
-  readonly #end = new AbortController()
+/** Runs the maintenance of one service's database. */
+export class Maintenance {
+  readonly #serviceContext: ServiceContext
+  readonly #onError: (error: unknown) => void
+  readonly #onParkedEdge: (edge: EventEdge) => void
+  readonly #shutdown = new AbortController()
   #running: Promise<void> = Promise.resolve()
-  /** The stretch that was gone over last. */
-  #stretch: number | undefined
+  /** The inbox range that was scanned last. */
+  #lastRange: number | undefined
 
-  constructor(site: Site, { fail, carry }: UpkeepOptions) {
-    this.#site = site
-    this.#fail = fail
-    this.#carry = carry
+  constructor(serviceContext: ServiceContext, { onError, onParkedEdge }: MaintenanceOptions) {
+    this.#serviceContext = serviceContext
+    this.#onError = onError
+    this.#onParkedEdge = onParkedEdge
   }
 
-  /** Begins. Once. */
+  /** Starts maintenance. Call it only once. */
   start(): void {
     this.#running = this.#run()
   }
 
-  /** Ends after the statement that runs. */
+  /** Stops after the current statement. */
   async stop(): Promise<void> {
-    this.#end.abort()
+    this.#shutdown.abort()
     await this.#running
   }
 
   async #run(): Promise<void> {
-    const { timers, random } = this.#site.world
-    while (!this.#end.signal.aborted) {
-      // oxlint-disable-next-line no-await-in-loop -- rounds follow one another.
-      await sleep(timers, ROUND_MS_MIN * (1 + random.float()), this.#end.signal).catch(() => {})
-      if (this.#end.signal.aborted) return
-      // oxlint-disable-next-line no-await-in-loop -- rounds follow one another.
-      await this.#findLeft().catch(this.#fail)
-      // oxlint-disable-next-line no-await-in-loop -- rounds follow one another.
-      await this.#round().catch(this.#fail)
+    const { timers, random } = this.#serviceContext.world
+    while (!this.#shutdown.signal.aborted) {
+      // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
+      await sleep(timers, ROUND_INTERVAL_MS_MIN * (1 + random.float()), this.#shutdown.signal).catch(() => {})
+      if (this.#shutdown.signal.aborted) return
+      // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
+      await this.#checkLeftoverRows().catch(this.#onError)
+      // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
+      await this.#purgeExpiredRows().catch(this.#onError)
     }
   }
 
-  /** Finds what no emission put here, or none does any more. */
-  async #findLeft(): Promise<void> {
-    const { database, service, system } = this.#site
+  /** Finds outbox rows that are parked or orphaned. */
+  async #checkLeftoverRows(): Promise<void> {
+    const { database, service, system } = this.#serviceContext
     const isParked = ({ source, target }: EventEdge): boolean =>
       target === service.name && source !== target
     const parked = system.eventEdges.filter(isParked)
     const eventEdges = system.eventEdges.filter((each) => !isParked(each))
-    for (const { edge, events, oldestMs } of await strandedIn(database, { eventEdges })) {
+    for (const { edge, events, oldestMs } of await findOrphanedEvents(database, { eventEdges })) {
       const own = parked.find(({ name }) => name === edge)
       if (own !== undefined) {
-        this.#carry(own)
+        this.#onParkedEdge(own)
         continue
       }
-      const what = `${events} events, the oldest for ${Math.round(oldestMs / 1_000)} s`
-      const detail = `${what}; \`holdfast dead list\` shows the way out`
-      this.#fail(new HoldfastError('HF_EVENT_STRANDED', { edge, detail }))
+      const summary = `${events} events are pending, the oldest for ${Math.round(oldestMs / 1_000)} s`
+      const detail = `${summary}. Run \`holdfast dead-letters list\` to see how to resolve this`
+      this.#onError(new HoldfastError('HF_EVENT_ORPHANED', { edge, detail }))
     }
   }
 
-  async #round(): Promise<void> {
-    const { database, service, world } = this.#site
-    if (service.quota?.isShared === true) await forgetQuotas(database)
-    const all = await stretches(database)
-    for (let count = 0; count < Math.min(all, STRETCHES_MAX); count += 1) {
-      if (this.#end.signal.aborted) return
-      // Anywhere at first: of a large inbox, processes that live for a day would else never see the end.
-      this.#stretch = ((this.#stretch ?? randomInteger(world.random, all)) + 1) % all
-      // oxlint-disable-next-line no-await-in-loop -- one statement at a time (P2).
-      await forget(database, service.contract, this.#stretch)
+  async #purgeExpiredRows(): Promise<void> {
+    const { database, service, world } = this.#serviceContext
+    if (service.quota?.scope === 'global') await purgeQuotas(database)
+    const rangeCount = await countInboxRanges(database)
+    for (let count = 0; count < Math.min(rangeCount, RANGES_PER_ROUND_MAX); count += 1) {
+      if (this.#shutdown.signal.aborted) return
+      // The first range is random. Otherwise, short-lived processes would never reach the end of a
+      // large inbox.
+      this.#lastRange = ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
+      // oxlint-disable-next-line no-await-in-loop -- One statement runs at a time (P2).
+      await purgeInboxRange(database, service.contract, this.#lastRange)
     }
   }
 }

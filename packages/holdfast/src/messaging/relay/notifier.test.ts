@@ -1,69 +1,69 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Database } from '../../db/index.ts'
-import { Herald } from './notifier.ts'
+import { Notifier } from './notifier.ts'
 
-/** A database that counts its notices, and timers that the test runs. */
-function listened(): {
-  readonly herald: Herald
-  readonly notices: () => number
-  readonly pass: () => void
+/** Creates a notifier with manual timers and a database that counts notifications. */
+function setUp(): {
+  readonly notifier: Notifier
+  readonly notifications: () => number
+  readonly runTimers: () => void
 } {
-  let notices = 0
+  let notifications = 0
   const due: (() => void)[] = []
   const database: Database = {
     exclusive: false,
     query: async () => {
-      notices += 1
+      notifications += 1
       return { rows: [], rowCount: 0 }
     },
-    queryAll: () => Promise.reject(new Error('a notice is one statement')),
-    transaction: () => Promise.reject(new Error('a notice has no transaction')),
-    hear: () => () => {},
+    queryAll: () => Promise.reject(new Error('a notification must be a single statement')),
+    transaction: () => Promise.reject(new Error('a notification must not use a transaction')),
+    listen: () => () => {},
     close: async () => {},
   }
   const after = (_delayMs: number, run: () => void): (() => void) => {
     due.push(run)
     return () => due.splice(due.indexOf(run), 1)
   }
-  const pass = (): void => {
+  const runTimers = (): void => {
     for (const run of due.splice(0)) run()
   }
-  return { herald: new Herald(database, { after }), notices: () => notices, pass }
+  return { notifier: new Notifier(database, { after }), notifications: () => notifications, runTimers }
 }
 
-test('H1: a thousand transactions of one moment are one notice', () => {
-  const { herald, notices, pass } = listened()
-  herald.hear(() => {})
+test('H1: a thousand transactions within the debounce interval send one notification', () => {
+  const { notifier, notifications, runTimers } = setUp()
+  notifier.listen(() => {})
 
-  for (let n = 0; n < 1_000; n += 1) herald.tell()
-  assert.equal(notices(), 0)
-  pass()
-  pass()
+  for (let n = 0; n < 1_000; n += 1) notifier.notify()
+  assert.equal(notifications(), 0)
+  runTimers()
+  runTimers()
 
-  assert.equal(notices(), 1)
+  assert.equal(notifications(), 1)
 })
 
-test('H1: what comes after a notice has one of its own', () => {
-  const { herald, notices, pass } = listened()
-  herald.hear(() => {})
+test('H1: a transaction after a notification sends another one', () => {
+  const { notifier, notifications, runTimers } = setUp()
+  notifier.listen(() => {})
 
-  herald.tell()
-  pass()
-  herald.tell()
-  pass()
+  notifier.notify()
+  runTimers()
+  notifier.notify()
+  runTimers()
 
-  assert.equal(notices(), 2)
+  assert.equal(notifications(), 2)
 })
 
-test('a relay that stopped tells nobody, not even what it was about to', () => {
-  const { herald, notices, pass } = listened()
-  herald.hear(() => {})
+test('stopping cancels the pending notification and prevents new ones', () => {
+  const { notifier, notifications, runTimers } = setUp()
+  notifier.listen(() => {})
 
-  herald.tell()
-  herald.stop()
-  herald.tell()
-  pass()
+  notifier.notify()
+  notifier.stop()
+  notifier.notify()
+  runTimers()
 
-  assert.equal(notices(), 0)
+  assert.equal(notifications(), 0)
 })

@@ -1,55 +1,63 @@
 /**
- * Word to the relays of the other processes: something was written that this process may not carry.
+ * Notifies the relays of other processes about new outbox rows, using a debounced PostgreSQL
+ * NOTIFY.
  *
- * Intuition: whoever emits wakes the relay of its own process. If another process holds the lease of the
- * partition, its relay would find the row at its next look, up to a second later. So it is told; but not
- * by each transaction: a NOTIFY inside one makes the commits of the whole cluster queue (ADR 0018). One
- * statement of its own speaks for all that was committed in a moment.
+ * A commit wakes only the relay of its own process. If another process holds the partition's lease,
+ * its relay would find the row at its next poll, up to a second later. A NOTIFY inside each
+ * transaction would serialize all commits in the cluster (ADR 0018), so one separate statement
+ * covers all commits of a short interval.
  *
  * Invariants:
- *   H1. At most one notice every EVERY_MS, and none while this process holds all partitions.
- *   H2. A notice that is lost costs one poll interval, and nothing else.
+ *   H1. At most one notification is sent every DEBOUNCE_MS, and none while this process holds all
+ *       partitions.
+ *   H2. A lost notification only delays delivery by one poll interval.
  */
 import type { Database } from '../../db/index.ts'
 import type { Timers } from '../../world/index.ts'
 
-/** For so long, word is gathered, in ms: far below a poll interval, far above a commit. */
-const EVERY_MS = 20
+/**
+ * The debounce interval, which is much shorter than a poll interval and much longer than a commit.
+ */
+const DEBOUNCE_MS = 20
 
 const CHANNEL = 'hf_outbox'
 
-/** Tells, and hears, of one service's outbox. */
-export class Herald {
+/** Sends and receives the notifications for one service's outbox. */
+export class Notifier {
   readonly #database: Database
   readonly #timers: Timers
   #cancel: (() => void) | undefined
-  #deafen: (() => void) | undefined
+  #unlisten: (() => void) | undefined
 
   constructor(database: Database, timers: Timers) {
     this.#database = database
     this.#timers = timers
   }
 
-  /** Calls `heard` for each notice, also for those of this process. Until `stop`. */
-  hear(heard: () => void): void {
-    this.#deafen = this.#database.hear?.(CHANNEL, heard)
+  /**
+   * Calls `onNotification` for each notification, including this process's own, until `stop` is
+   * called.
+   */
+  listen(onNotification: () => void): void {
+    this.#unlisten = this.#database.listen?.(CHANNEL, onNotification)
   }
 
-  /** Lets the others know, soon. */
-  tell(): void {
-    if (this.#deafen === undefined) return
-    this.#cancel ??= this.#timers.after(EVERY_MS, () => {
+  /** Schedules a notification to the other processes. */
+  notify(): void {
+    if (this.#unlisten === undefined) return
+    this.#cancel ??= this.#timers.after(DEBOUNCE_MS, () => {
       this.#cancel = undefined
-      // A database that cannot take it has louder trouble, which the relay's own looks will meet.
+      // The error is ignored because the relay's own polls will encounter and report any database
+      // failure.
       this.#database.query(NOTIFY).catch(() => undefined)
     })
   }
 
-  /** Says and hears nothing more. */
+  /** Cancels a pending notification and stops listening. */
   stop(): void {
     this.#cancel?.()
-    this.#deafen?.()
-    this.#deafen = undefined
+    this.#unlisten?.()
+    this.#unlisten = undefined
   }
 }
 

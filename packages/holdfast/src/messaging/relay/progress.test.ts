@@ -10,7 +10,7 @@ function failingAt(timesMs: readonly number[], error: unknown = denied) {
   const streaks = new FailureStreaks({ monotonicMs: () => time.nowMs, wallMs: () => 0 })
   for (const atMs of timesMs) {
     time.nowMs = atMs
-    streaks.failed('leases', error)
+    streaks.recordFailure('leases', error)
   }
   return { streaks, time }
 }
@@ -24,9 +24,9 @@ test('P1: a short burst of failures, or a few isolated ones, is not reported', (
 test('P2: persistent failures are reported until that activity succeeds', () => {
   const { streaks } = failingAt([0, 2_000, 5_000])
 
-  streaks.succeeded('outbox')
+  streaks.recordSuccess('outbox')
   const reported = streaks.problems()
-  streaks.succeeded('leases')
+  streaks.recordSuccess('leases')
 
   assert.deepEqual(reported, [
     { subject: 'leases', reason: 'HF_DB_STATEMENT_FAILED: permission denied' },

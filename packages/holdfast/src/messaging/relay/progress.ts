@@ -1,24 +1,26 @@
 /**
- * Tells persistent failures of the relay from transient ones, for the health endpoint.
+ * Distinguishes persistent failures of the relay from transient ones, for the health endpoint.
  *
- * Failures are tracked per activity, because one that works (renewing leases) says nothing about one that does
- * not (deleting delivered rows).
+ * Failures are tracked per activity, because one activity (such as renewing leases) can succeed
+ * while another (such as deleting delivered rows) fails.
  *
  * Invariants:
- *   P1. An activity is reported after FAILURES_MIN consecutive failures that span at least SPAN_MS_MIN.
- *   P2. One success ends the report. So does FORGET_MS without an attempt, as when another instance took over.
+ *   P1. An activity is reported after FAILURES_MIN consecutive failures that span at least
+ *       SPAN_MS_MIN.
+ *   P2. One success ends the report. So does EXPIRY_MS without an attempt, as when another instance
+ *       has taken over.
  */
-import { catalogue, isHoldfastError } from '../../errors/index.ts'
+import { catalog, isHoldfastError } from '../../errors/index.ts'
 import type { Clock } from '../../world/index.ts'
-import { describe } from './retry-policy.ts'
+import { formatFailure } from './retry-policy.ts'
 
 const FAILURES_MIN = 3
 const SPAN_MS_MIN = 5_000
 
-/** Longer than the longest pause between two attempts. */
-const FORGET_MS = 40_000
+/** This exceeds the longest delay between two attempts. */
+const EXPIRY_MS = 40_000
 
-/** Something that keeps events from being delivered. */
+/** A problem that prevents events from being delivered. */
 export interface RelayProblem {
   /** What is affected, for example `leases` or `orders>inventory`. */
   readonly subject: string
@@ -50,7 +52,7 @@ export class FailureStreaks {
   }
 
   /** Records a failed attempt. */
-  failed(activity: string, error: unknown): void {
+  recordFailure(activity: string, error: unknown): void {
     const lastMs = this.#clock.monotonicMs()
     const before = this.#streaks.get(activity)
     const { count, firstMs } =
@@ -59,7 +61,7 @@ export class FailureStreaks {
   }
 
   /** Records a successful attempt. */
-  succeeded(activity: string): void {
+  recordSuccess(activity: string): void {
     this.#streaks.delete(activity)
   }
 
@@ -67,10 +69,10 @@ export class FailureStreaks {
   async track<T>(activities: readonly string[], work: Promise<T>): Promise<T> {
     try {
       const result = await work
-      for (const each of activities) this.succeeded(each)
+      for (const each of activities) this.recordSuccess(each)
       return result
     } catch (error) {
-      if (!isDatabaseDown(error)) for (const each of activities) this.failed(each, error)
+      if (!isDatabaseDown(error)) for (const each of activities) this.recordFailure(each, error)
       throw error
     }
   }
@@ -84,7 +86,7 @@ export class FailureStreaks {
   }
 
   #isRecent({ lastMs }: Streak): boolean {
-    return this.#clock.monotonicMs() - lastMs < FORGET_MS
+    return this.#clock.monotonicMs() - lastMs < EXPIRY_MS
   }
 }
 
@@ -95,6 +97,6 @@ function isDatabaseDown(error: unknown): boolean {
 
 /** Health is served on the public port too, and the detail of a connection error names an internal address. */
 function reasonOf(error: unknown): string {
-  if (!isHoldfastError(error) || error.code === 'HF_DB_STATEMENT_FAILED') return describe(error)
-  return `${error.code}: ${catalogue[error.code].title}`
+  if (!isHoldfastError(error) || error.code === 'HF_DB_STATEMENT_FAILED') return formatFailure(error)
+  return `${error.code}: ${catalog[error.code].title}`
 }

@@ -1,148 +1,162 @@
 /**
- * The relay of a service: carries what stands in the outbox to whoever subscribes, until nobody is owed.
+ * The outbox relay, which delivers a service's outbox rows to their subscribers.
  *
- * Intuition: a postman with a walk of his own. The lease says which letter boxes are his; he reads a
- * handful, delivers them, and only then takes them off the list. If he falls on the way, the next one
- * delivers a few letters twice, which the receiver's inbox notices; none is lost.
+ * The relay leases outbox partitions, fetches a batch of rows, delivers them, and only then deletes
+ * them. If it crashes, the next lease holder delivers some messages again and the consumer's inbox
+ * deduplicates them. No message is lost.
  *
- * Looking is the truth and being woken is a favour: a wake that is lost costs one poll interval.
+ * Polling guarantees delivery, and notifications only reduce latency. A lost notification delays a
+ * message by at most one poll interval.
  *
  * Invariants:
- *   Y1. A message leaves the outbox only after its consumer acknowledged it, or a broker whose word counts.
- *   Y2. No transaction is open while a message is in the air.
- *   Y3. A partition is sent by one relay at a time, which checks its lease before each message. What
- *       two relays could send after a pause is equal and swallowed by the inbox; order holds.
- *   Y4. Per key in order: within a batch by `send-batch.ts`, between batches by `dispatcher.ts` and `queue.ts`.
- *   Y5. One edge cannot hold up another. A partition is in one walk at a time, alone or with others of
- *       its edge (`dispatcher.ts`).
- *   Y6. No error ends the relay. Those of the database make it wait, longer each time.
- *   Y7. A relay whose own work keeps failing says so in `health` (`progress.ts`).
+ *   Y1. A message leaves the outbox only after it is acknowledged by its consumer or by a trusted
+ *       broker.
+ *   Y2. No transaction is open while a message is in flight.
+ *   Y3. One relay at a time sends a partition, and it checks its lease before each message. After a
+ *       process pause two relays may send the same messages, but the inbox deduplicates them and
+ *       order is preserved.
+ *   Y4. Messages are delivered in order per key. `send-batch.ts` ensures this within a batch, and
+ *       `dispatcher.ts` and `outbox/reader.ts` ensure it between batches.
+ *   Y5. One edge cannot block another. A partition belongs to one dispatch at a time, alone or with
+ *       other partitions of its edge (`dispatcher.ts`).
+ *   Y6. No error stops the relay. After database errors it backs off exponentially.
+ *   Y7. A relay whose own work keeps failing reports that in `health` (`progress.ts`).
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Deadline } from '../../time/index.ts'
 import { assert, isHoldfastError } from '../../errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
-import type { Site } from '../../context/index.ts'
-import { Alarm } from './wakeup.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { Wakeup } from './wakeup.ts'
 import {
-  Gauge,
-  LowWater,
+  BacklogGauge,
+  LowWatermarks,
   PARTITIONS,
-  duePartitions,
-  type Marks,
+  findDuePartitions,
+  type WatermarkLookup,
   type Partition,
-  SnapshotWatch,
+  LongTransactionMonitor,
   isProducer,
 } from '../../outbox/index.ts'
 import type { Broker } from '../broker/broker.ts'
-import { type Course, Delivery } from './dispatcher.ts'
-import { Herald } from './notifier.ts'
+import { type DispatchControl, Dispatcher } from './dispatcher.ts'
+import { Notifier } from './notifier.ts'
 import { FailureStreaks, type RelayHealth } from './progress.ts'
 import { backoffMs } from './retry-policy.ts'
 import { SubscriptionMonitor } from './subscription-monitor.ts'
-import { Tenure } from './partition-leases.ts'
-import { Upkeep } from './maintenance.ts'
+import { PartitionLeases } from './partition-leases.ts'
+import { Maintenance } from './maintenance.ts'
 
-/** Carries the messages of one service. */
+/** Delivers the outbox messages of one service. */
 export interface Relay {
-  /** Begins. Once. */
+  /** Starts the relay. Call it only once. */
   start(): void
   /**
-   * Looks soon; where it is known which edges have something new, at once and at them alone. Cheap; any number
-   * of calls before the next look count as one.
+   * Requests an early poll or, if `edges` is given, dispatches only those edges immediately. It is
+   * cheap, and calls before the next poll are coalesced.
    */
   wake(edges?: readonly string[]): void
-  /** Its persistent problems, or `undefined` if it has none. A stalled relay retries at once when it is asked. */
+  /**
+   * Returns the relay's persistent problems, or `undefined` if it has none. Calling it makes a
+   * stalled relay retry immediately.
+   */
   health(): RelayHealth | undefined
-  /** Ends: what is in the air is finished and written down, the leases are given back. */
+  /** Finishes the in-flight deliveries, records their results and releases the leases. */
   stop(): Promise<void>
 }
 
-/** Between two looks at an idle outbox: 500 ms to 1 s, so that many relays do not look in step. */
+/**
+ * An idle outbox is polled every 500 ms to 1 s. The jitter keeps relays from polling at the same
+ * time.
+ */
 const POLL_MS_MIN = 500
 
-/** While much is delivered, it looks as often as the low-water marks can rise, in ms. */
+/** The poll interval under load, which matches how often the low watermarks can advance. */
 const BUSY_POLL_MS = 250
 
-/** A relay for all outgoing event edges of a service. */
-export function relay(site: Site, broker: Broker): Relay {
-  return new EventRelay(site, broker)
+/** Creates the relay for all outgoing event edges of a service. */
+export function createRelay(serviceContext: ServiceContext, broker: Broker): Relay {
+  return new EventRelay(serviceContext, broker)
 }
 
 class EventRelay implements Relay {
-  readonly #site: Site
+  readonly #serviceContext: ServiceContext
   readonly #broker: Broker
-  readonly #deliveries: Map<string, Delivery>
-  readonly #tenure: Tenure
-  readonly #alarm = new Alarm()
-  /** Ends the pause after a failure. */
-  readonly #retry = new Alarm()
+  readonly #dispatchers: Map<string, Dispatcher>
+  readonly #leases: PartitionLeases
+  readonly #pollWakeup = new Wakeup()
+  /** Interrupts the backoff after a failure. */
+  readonly #retryWakeup = new Wakeup()
   readonly #failures: FailureStreaks
   readonly #subscriptions: SubscriptionMonitor
-  readonly #end = new AbortController()
-  readonly #walks = new Map<string, Promise<void>>()
-  readonly #upkeep: Upkeep
-  readonly #gauge: Gauge
-  readonly #watch: SnapshotWatch
-  readonly #lowWater: LowWater
-  readonly #markOf: Marks = (partition) => this.#lowWater.of(partition)
-  readonly #herald: Herald
-  /** Whoever wakes the relay does not hand down his trace and his deadline to it. */
-  readonly #asItself = AsyncLocalStorage.snapshot()
-  #next: Deadline
-  #wakes = 0
-  /** How often each edge was said to have something new. */
-  readonly #news = new Map<string, number>()
+  readonly #shutdown = new AbortController()
+  readonly #dispatches = new Map<string, Promise<void>>()
+  readonly #maintenance: Maintenance
+  readonly #backlogGauge: BacklogGauge
+  readonly #transactionMonitor: LongTransactionMonitor
+  readonly #watermarks: LowWatermarks
+  readonly #watermarkOf: WatermarkLookup = (partition) => this.#watermarks.get(partition)
+  readonly #notifier: Notifier
+  /**
+   * Runs a function in the relay's own async context, so that it does not inherit the trace and
+   * deadline of the caller of `wake`.
+   */
+  readonly #runInOwnContext = AsyncLocalStorage.snapshot()
+  #nextBusyPoll: Deadline
+  #globalWakeCount = 0
+  /** The number of wakeups for each edge. */
+  readonly #edgeWakeCounts = new Map<string, number>()
   #running: Promise<void> | undefined
-  #surveying: Promise<void> | undefined
+  #backgroundChecks: Promise<void> | undefined
   #heartbeat: Promise<void> | undefined
 
-  constructor(site: Site, broker: Broker) {
-    const { clock } = site.world
-    const edges = carriedBy(site, broker)
-    this.#site = site
+  constructor(serviceContext: ServiceContext, broker: Broker) {
+    const { clock } = serviceContext.world
+    const edges = findRelayedEdges(serviceContext, broker)
+    this.#serviceContext = serviceContext
     this.#broker = broker
-    this.#next = Deadline.in(clock, 0)
-    this.#deliveries = new Map(edges.map((each) => [each.name, this.#newDelivery(each)]))
+    this.#nextBusyPoll = Deadline.in(clock, 0)
+    this.#dispatchers = new Map(edges.map((each) => [each.name, this.#createDispatcher(each)]))
     this.#failures = new FailureStreaks(clock)
-    this.#subscriptions = new SubscriptionMonitor(site)
-    this.#tenure = new Tenure(
-      site,
+    this.#subscriptions = new SubscriptionMonitor(serviceContext)
+    this.#leases = new PartitionLeases(
+      serviceContext,
       edges.flatMap(({ name }) => partitionsOf(name)),
     )
-    this.#gauge = new Gauge({ database: site.database, clock }, edges, site.service.contract)
-    this.#watch = new SnapshotWatch(site.database, clock)
-    this.#lowWater = new LowWater(site.database, clock)
-    this.#herald = new Herald(site.database, site.world.timers)
-    this.#upkeep = new Upkeep(site, {
-      fail: (error) => this.#fail(error),
-      carry: (edge) => this.#carry(edge),
+    this.#backlogGauge = new BacklogGauge({ database: serviceContext.database, clock }, edges, serviceContext.service.contract)
+    this.#transactionMonitor = new LongTransactionMonitor(serviceContext.database, clock)
+    this.#watermarks = new LowWatermarks(serviceContext.database, clock)
+    this.#notifier = new Notifier(serviceContext.database, serviceContext.world.timers)
+    this.#maintenance = new Maintenance(serviceContext, {
+      onError: (error) => this.#reportError(error),
+      onParkedEdge: (edge) => this.#addEdge(edge),
     })
   }
 
   start(): void {
-    assert(this.#running === undefined, 'a relay is started once')
-    this.#upkeep.start()
+    assert(this.#running === undefined, 'a relay must be started only once')
+    this.#maintenance.start()
     this.#running = this.#hasWork() ? this.#run() : Promise.resolve()
   }
 
   wake(edges?: readonly string[]): void {
-    if (edges === undefined) this.#stir()
+    if (edges === undefined) this.#wakeAll()
     for (const edge of edges ?? []) {
-      this.#news.set(edge, (this.#news.get(edge) ?? 0) + 1)
-      this.#asItself(() => this.#hurry(edge))
+      this.#edgeWakeCounts.set(edge, (this.#edgeWakeCounts.get(edge) ?? 0) + 1)
+      this.#runInOwnContext(() => this.#dispatchNow(edge))
     }
-    if (!(edges ?? [...this.#deliveries.keys()]).every((edge) => this.#isOurs(edge)))
-      this.#herald.tell()
+    if (!(edges ?? [...this.#dispatchers.keys()]).every((edge) => this.#canSkipNotify(edge)))
+      this.#notifier.notify()
   }
 
   health(): RelayHealth | undefined {
     const own = this.#failures.problems()
-    // The pause can be 30 s, and the instance must not stay out of rotation that long after a repair.
-    if (own.length > 0) this.#retry.set()
+    // The backoff can last 30 s, and the instance must not stay out of rotation that long after a
+    // repair.
+    if (own.length > 0) this.#retryWakeup.signal()
     const problems = [
       ...own,
-      ...[...this.#deliveries.values()].flatMap((each) => each.problems()),
+      ...[...this.#dispatchers.values()].flatMap((each) => each.problems()),
       ...this.#subscriptions.problems(),
     ]
     if (problems.length === 0) return undefined
@@ -150,221 +164,234 @@ class EventRelay implements Relay {
   }
 
   async stop(): Promise<void> {
-    this.#end.abort()
-    this.#retry.set()
-    this.#alarm.set()
-    this.#herald.stop()
-    await this.#upkeep.stop()
+    this.#shutdown.abort()
+    this.#retryWakeup.signal()
+    this.#pollWakeup.signal()
+    this.#notifier.stop()
+    await this.#maintenance.stop()
     await this.#running
-    await Promise.all([this.#surveying, this.#heartbeat, ...this.#walks.values()])
-    await this.#tenure.release().catch((error: unknown) => this.#fail(error))
+    await Promise.all([this.#backgroundChecks, this.#heartbeat, ...this.#dispatches.values()])
+    await this.#leases.release().catch((error: unknown) => this.#reportError(error))
   }
 
   /**
-   * Carries this edge as well, from now on. Not from the start: only a broker that is gone left something there,
-   * and to look for it all the time costs every consumer leases and polls.
+   * Starts relaying an incoming edge that has parked rows. Such rows only remain after a broker was
+   * removed, so relaying these edges from the start would cost every consumer needless leases and
+   * polls.
    */
-  #carry(edge: EventEdge): void {
-    if (this.#deliveries.has(edge.name) || this.#end.signal.aborted) return
+  #addEdge(edge: EventEdge): void {
+    if (this.#dispatchers.has(edge.name) || this.#shutdown.signal.aborted) return
     const isRunning = this.#hasWork()
-    this.#deliveries.set(edge.name, this.#newDelivery(edge))
-    this.#tenure.add(partitionsOf(edge.name))
+    this.#dispatchers.set(edge.name, this.#createDispatcher(edge))
+    this.#leases.add(partitionsOf(edge.name))
     if (!isRunning) this.#running = this.#run()
   }
 
   /** A producer without edges still measures the backlogs of subscriptions that other releases declare. */
   #hasWork(): boolean {
-    return this.#deliveries.size > 0 || isProducer(this.#site)
+    return this.#dispatchers.size > 0 || isProducer(this.#serviceContext)
   }
 
-  #newDelivery(edge: EventEdge): Delivery {
+  #createDispatcher(edge: EventEdge): Dispatcher {
     const abandoned = (): readonly string[] => this.#subscriptions.abandonedOn(edge.name)
-    return new Delivery(this.#site, this.#broker, edge, abandoned)
+    return new Dispatcher(this.#serviceContext, this.#broker, edge, abandoned)
   }
 
-  #stir(): void {
-    this.#wakes += 1
-    this.#alarm.set()
+  #wakeAll(): void {
+    this.#globalWakeCount += 1
+    this.#pollWakeup.signal()
   }
 
   async #run(): Promise<void> {
-    this.#herald.hear(() => this.#stir())
-    const { timers, random } = this.#site.world
+    this.#notifier.listen(() => this.#wakeAll())
+    const { timers, random } = this.#serviceContext.world
     let failures = 0
-    while (!this.#end.signal.aborted) {
+    while (!this.#shutdown.signal.aborted) {
       try {
-        await this.#look()
+        await this.#poll()
         failures = 0
-        await this.#alarm.wait(timers, POLL_MS_MIN * (1 + random.float()))
+        await this.#pollWakeup.wait(timers, POLL_MS_MIN * (1 + random.float()))
       } catch (error) {
-        this.#doubt(error)
-        this.#fail(error)
-        // Wakes do not shorten this wait: they come from traffic, which a sick database has enough of.
+        this.#onDatabaseError(error)
+        this.#reportError(error)
+        // Wakeups do not shorten this wait. They come from traffic and would add load to a failing
+        // database.
         const delayMs = POLL_MS_MIN + backoffMs(failures, random)
         failures += 1
-        await this.#retry.wait(timers, delayMs)
+        await this.#retryWakeup.wait(timers, delayMs)
       }
     }
   }
 
-  /** Renews the leases and sets out on every walk that is due and not under way. */
-  async #look(): Promise<void> {
-    const { timeline } = this.#tenure
-    this.#next = Deadline.in(this.#site.world.clock, BUSY_POLL_MS)
-    if (this.#tenure.isRenewalDue) {
+  /** Renews the leases and starts a dispatch for every idle partition that is due. */
+  async #poll(): Promise<void> {
+    const { timeline } = this.#leases
+    this.#nextBusyPoll = Deadline.in(this.#serviceContext.world.clock, BUSY_POLL_MS)
+    if (this.#leases.isRenewalDue) {
       const isWanted = (each: Partition): boolean =>
-        this.#walks.has(walkOf(each)) || !this.#deliveryOf(each).isForOthers
-      await this.#failures.track(['leases'], this.#tenure.renew(isWanted))
+        this.#dispatches.has(partitionNameOf(each)) || !this.#dispatcherOf(each).shouldYieldLeases
+      await this.#failures.track(['leases'], this.#leases.renew(isWanted))
     }
-    // Another server has taken over, and nobody may have noticed more than that it was slow.
-    if (timeline !== this.#tenure.timeline) this.#lowWater.forget()
-    const held = this.#tenure.held()
+    // The database has failed over, possibly without any error other than a timeout.
+    if (timeline !== this.#leases.timeline) this.#watermarks.reset()
+    const held = this.#leases.held()
     try {
-      await this.#setOutOnDue(held)
+      await this.#dispatchDue(held)
     } catch (error) {
-      // Before the survey, which may have to do something about it.
-      this.#doubt(error)
+      // This runs before the background checks, which may have to advance the watermarks in
+      // response.
+      this.#onDatabaseError(error)
       throw error
     } finally {
-      // Not awaited: however long a statement takes there, the leases are renewed and the walks go on.
-      this.#surveying ??= this.#survey(held).finally(() => {
-        this.#surveying = undefined
+      // These are not awaited, so that a slow statement cannot delay lease renewal or dispatching.
+      this.#backgroundChecks ??= this.#runBackgroundChecks(held).finally(() => {
+        this.#backgroundChecks = undefined
       })
       this.#heartbeat ??= this.#subscriptions
         .refresh()
-        .catch((error: unknown) => this.#fail(error))
+        .catch((error: unknown) => this.#reportError(error))
         .finally(() => {
           this.#heartbeat = undefined
         })
     }
   }
 
-  async #setOutOnDue(held: readonly Partition[]): Promise<void> {
+  async #dispatchDue(held: readonly Partition[]): Promise<void> {
     const isIdle = (each: Partition): boolean =>
-      !this.#walks.has(walkOf(each)) && !this.#deliveryOf(each).isPaused
+      !this.#dispatches.has(partitionNameOf(each)) && !this.#dispatcherOf(each).isPaused
     const idle = held.filter(isIdle)
     if (idle.length === 0) return
     const found = await this.#failures.track(
       ['outbox'],
-      duePartitions(this.#site.database, idle, this.#markOf),
+      findDuePartitions(this.#serviceContext.database, idle, this.#watermarkOf),
     )
-    // Meanwhile somebody may have set out on them.
+    // A dispatch may have started on these partitions while the query ran.
     const due = found.filter(isIdle)
-    for (const [edge, delivery] of this.#deliveries) {
-      const parts = due.filter((each) => each.edge === edge).map(({ part }) => part)
-      if (parts.length === 0) continue
-      for (const group of delivery.groupsOf(parts)) this.#setOut(edge, group)
+    for (const [edge, dispatcher] of this.#dispatchers) {
+      const partitionNumbers = due.filter((each) => each.edge === edge).map(({ partition }) => partition)
+      if (partitionNumbers.length === 0) continue
+      for (const group of dispatcher.groupPartitions(partitionNumbers)) this.#startDispatch(edge, group)
     }
   }
 
-  /** What makes the walks safer or faster. One at a time. Never rejects. */
-  async #survey(held: readonly Partition[]): Promise<void> {
-    // Where little is delivered, there is little to rise above; but after a failover that lost commits
-    // rows may stand below the marks, and then nothing is delivered because of that.
-    if (this.#lowWater.isRiseDue || this.#lowWater.isReviewDue)
-      await this.#lowWater.rise(held).catch((error: unknown) => this.#fail(error))
-    await this.#watch.look().catch((error: unknown) => this.#fail(error))
-    // Last: where much waits, to count it takes longest.
-    await this.#gauge
-      .read(this.#site.database, this.#markOf)
-      .catch((error: unknown) => this.#fail(error))
+  /**
+   * Advances the watermarks, checks for long-running transactions and measures the backlog. Only
+   * one call runs at a time, and it never rejects.
+   */
+  async #runBackgroundChecks(held: readonly Partition[]): Promise<void> {
+    // An advance normally depends on deliveries. However, a failover that lost commits can put new
+    // rows below the watermarks, which stops deliveries, so a periodic full scan is needed too.
+    if (this.#watermarks.isAdvanceDue || this.#watermarks.isFullScanDue)
+      await this.#watermarks.advance(held).catch((error: unknown) => this.#reportError(error))
+    await this.#transactionMonitor.check().catch((error: unknown) => this.#reportError(error))
+    // This runs last because counting a large backlog takes the longest.
+    await this.#backlogGauge
+      .measure(this.#serviceContext.database, this.#watermarkOf)
+      .catch((error: unknown) => this.#reportError(error))
   }
 
-  /** Sets out on what of the edge is held and not under way: it is known that something is there. */
-  #hurry(edge: string): void {
-    const delivery = this.#deliveries.get(edge)
-    if (delivery === undefined || delivery.isPaused || this.#end.signal.aborted) return
+  /** Dispatches the idle, leased partitions of an edge that is known to have new rows. */
+  #dispatchNow(edge: string): void {
+    const dispatcher = this.#dispatchers.get(edge)
+    if (dispatcher === undefined || dispatcher.isPaused || this.#shutdown.signal.aborted) return
     const idle = partitionsOf(edge).filter(
-      (each) => !this.#walks.has(walkOf(each)) && this.#tenure.tokenOf(each) !== undefined,
+      (each) => !this.#dispatches.has(partitionNameOf(each)) && this.#leases.tokenOf(each) !== undefined,
     )
     if (idle.length === 0) return
-    for (const group of delivery.groupsOf(idle.map(({ part }) => part))) this.#setOut(edge, group)
+    for (const group of dispatcher.groupPartitions(idle.map(({ partition }) => partition))) this.#startDispatch(edge, group)
   }
 
-  /** True if no partition of the edge is anybody else's, as far as is known: in an outage, nobody may want it. */
-  #isOurs(edge: string): boolean {
-    if (this.#deliveries.get(edge)?.isForOthers === true) return true
-    return partitionsOf(edge).every((each) => this.#tenure.tokenOf(each) !== undefined)
+  /**
+   * Returns true if other relays need no notification, because this one holds all of the edge's
+   * partitions or the consumer is down.
+   */
+  #canSkipNotify(edge: string): boolean {
+    if (this.#dispatchers.get(edge)?.shouldYieldLeases === true) return true
+    return partitionsOf(edge).every((each) => this.#leases.tokenOf(each) !== undefined)
   }
 
-  #newsOf(edge: string): number {
-    return this.#wakes + (this.#news.get(edge) ?? 0)
+  #wakeCountOf(edge: string): number {
+    return this.#globalWakeCount + (this.#edgeWakeCounts.get(edge) ?? 0)
   }
 
-  /** Begins a walk, and remembers it until its end. */
-  #setOut(edge: string, parts: readonly number[]): void {
-    const partitions = parts.map((part) => ({ edge, part }))
-    const walk = this.#walk(edge, partitions)
-    for (const each of partitions) this.#walks.set(walkOf(each), walk)
+  /** Starts a dispatch and tracks it until it ends. */
+  #startDispatch(edge: string, partitionNumbers: readonly number[]): void {
+    const partitions = partitionNumbers.map((partition) => ({ edge, partition }))
+    const dispatch = this.#runDispatch(edge, partitions)
+    for (const each of partitions) this.#dispatches.set(partitionNameOf(each), dispatch)
   }
 
-  async #walk(edge: string, partitions: readonly Partition[]): Promise<void> {
-    let news = this.#newsOf(edge)
+  async #runDispatch(edge: string, partitions: readonly Partition[]): Promise<void> {
+    let wakeCount = this.#wakeCountOf(edge)
     try {
-      const delivering = this.#deliver(partitions, {
-        reading: () => {
-          news = this.#newsOf(edge)
-          if (this.#lowWater.isRiseDue && this.#next.hasPassed()) this.#alarm.set()
+      const dispatching = this.#dispatchUnderLease(partitions, {
+        beforeFetch: () => {
+          wakeCount = this.#wakeCountOf(edge)
+          if (this.#watermarks.isAdvanceDue && this.#nextBusyPoll.hasPassed()) this.#pollWakeup.signal()
         },
-        isNews: () => news !== this.#newsOf(edge),
+        hasNewRows: () => wakeCount !== this.#wakeCountOf(edge),
       })
-      const isUnfinished = await this.#failures.track(partitions.map(walkOf), delivering)
-      if (isUnfinished) this.#alarm.set()
+      const isUnfinished = await this.#failures.track(partitions.map(partitionNameOf), dispatching)
+      if (isUnfinished) this.#pollWakeup.signal()
     } catch (error) {
-      news = this.#newsOf(edge)
-      this.#doubt(error)
-      this.#fail(error)
+      wakeCount = this.#wakeCountOf(edge)
+      this.#onDatabaseError(error)
+      this.#reportError(error)
     }
-    for (const each of partitions) this.#walks.delete(walkOf(each))
-    // Whoever woke the relay since the last reading found this walk under way.
-    if (news !== this.#newsOf(edge)) this.#hurry(edge)
+    for (const each of partitions) this.#dispatches.delete(partitionNameOf(each))
+    // A wakeup since the last fetch had no effect, because this dispatch was still running.
+    if (wakeCount !== this.#wakeCountOf(edge)) this.#dispatchNow(edge)
   }
 
-  /** Delivers partitions of one edge until nothing can be delivered now. True if more may be there. */
-  async #deliver(
+  /**
+   * Dispatches partitions of one edge until nothing more can be delivered now. Returns true if more
+   * rows may be due.
+   */
+  async #dispatchUnderLease(
     partitions: readonly Partition[],
-    heard: Pick<Course, 'reading' | 'isNews'>,
+    callbacks: Pick<DispatchControl, 'beforeFetch' | 'hasNewRows'>,
   ): Promise<boolean> {
     const [first] = partitions
-    assert(first !== undefined, 'a walk has a partition')
-    const tokens = partitions.map((each) => this.#tenure.tokenOf(each))
-    return this.#deliveryOf(first).deliver(
-      partitions.map(({ part }) => part),
+    assert(first !== undefined, 'a dispatch must have at least one partition')
+    const tokens = partitions.map((each) => this.#leases.tokenOf(each))
+    return this.#dispatcherOf(first).dispatch(
+      partitions.map(({ partition }) => partition),
       {
-        mayGoOn: () =>
-          !this.#end.signal.aborted &&
+        shouldContinue: () =>
+          !this.#shutdown.signal.aborted &&
           partitions.every((each, index) => {
-            const token = this.#tenure.tokenOf(each)
+            const token = this.#leases.tokenOf(each)
             return token !== undefined && token === tokens[index]
           }),
-        ...heard,
-        isWary: () => this.#tenure.isWary,
-        delivered: (count) => this.#lowWater.delivered(count),
-        markOf: this.#markOf,
+        ...callbacks,
+        isRecoveringFromCrash: () => this.#leases.isRecoveringFromCrash,
+        onDelivered: (count) => this.#watermarks.recordDelivered(count),
+        watermarkOf: this.#watermarkOf,
       },
     )
   }
 
-  #deliveryOf({ edge }: Partition): Delivery {
-    const delivery = this.#deliveries.get(edge)
-    assert(delivery !== undefined, `the relay of ${this.#site.service.name} has ${edge}`)
-    return delivery
+  #dispatcherOf({ edge }: Partition): Dispatcher {
+    const dispatcher = this.#dispatchers.get(edge)
+    assert(dispatcher !== undefined, `the relay of ${this.#serviceContext.service.name} must have a dispatcher for ${edge}`)
+    return dispatcher
   }
 
   /**
-   * Another server may have taken over, without the last of what was there: then the marks say nothing. One
-   * that is slow is the same as before, and has to step over much: the marks have to rise.
+   * Resets the watermarks after a database error, because a failover may have lost recent commits.
+   * A timeout instead suggests that the same server is skipping many dead rows, so the watermarks
+   * should advance.
    */
-  #doubt(error: unknown): void {
-    if (isHoldfastError(error, 'HF_DB_TIMEOUT')) this.#lowWater.wantRise()
-    else this.#lowWater.forget()
+  #onDatabaseError(error: unknown): void {
+    if (isHoldfastError(error, 'HF_DB_TIMEOUT')) this.#watermarks.requestAdvance()
+    else this.#watermarks.reset()
   }
 
-  #fail(error: unknown): void {
-    this.#site.observe({
-      fact: 'failed',
-      service: this.#site.service.name,
-      work: 'relay',
+  #reportError(error: unknown): void {
+    this.#serviceContext.onTelemetry({
+      type: 'error',
+      service: this.#serviceContext.service.name,
+      operation: 'relay',
       code: isHoldfastError(error) ? error.code : undefined,
       error,
       traceId: undefined,
@@ -372,18 +399,21 @@ class EventRelay implements Relay {
   }
 }
 
-/** What the service emits; over a broker that keeps messages, also what it parks of what it hears. */
-function carriedBy({ service, system }: Site, { intake }: Broker): readonly EventEdge[] {
+/**
+ * Returns the service's outgoing edges and, with a queued broker, the incoming edges on which it
+ * may park events.
+ */
+function findRelayedEdges({ service, system }: ServiceContext, { receiver }: Broker): readonly EventEdge[] {
   return system.eventEdges.filter(
     ({ source, target }) =>
-      source === service.name || (intake !== undefined && target === service.name),
+      source === service.name || (receiver !== undefined && target === service.name),
   )
 }
 
 function partitionsOf(edge: string): Partition[] {
-  return Array.from({ length: PARTITIONS }, (_, part) => ({ edge, part }))
+  return Array.from({ length: PARTITIONS }, (_, partition) => ({ edge, partition }))
 }
 
-function walkOf({ edge, part }: Partition): string {
-  return `${edge}:${part}`
+function partitionNameOf({ edge, partition }: Partition): string {
+  return `${edge}:${partition}`
 }

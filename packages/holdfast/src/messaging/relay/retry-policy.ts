@@ -1,120 +1,128 @@
 /**
- * What to do after a delivery failed: try again later, wait for the consumer, or give the message up.
+ * The retry policy for failed deliveries, which decides whether to retry a message, wait for its
+ * consumer or dead-letter it.
  *
- * Intuition: two things go wrong in one place. A message that its consumer cannot digest will fail
- * again, and must end as a dead letter before somebody notices by the silence of its key. A consumer
- * that is away fails every message, and says nothing about any of them.
+ * A poison message will keep failing and blocking its key, so it must become a dead letter
+ * promptly. A consumer outage fails every message and must not produce dead letters. The policy
+ * therefore distinguishes three cases:
  *
- * The decision, in three steps. Not reached at all (HF_CALL_NOT_SENT; of a broker, HF_BROKER_*): that is
- * the edge's trouble. No row is touched; the edge pauses and tries again for as long as the consumer is away.
- * Answered that it cannot work now (status 503: its database, or a neighbour that it asks), or that somebody
- * else holds what the message needs (a migration that locks its table): the message waits and comes nearer to
- * its end only up to a point, so that no outage, however long, fills the dead letters. So it is while all
- * messages of its kind fail (`event-type-breaker.ts`). Everything else counts for the message, unknown outcomes too,
- * because a crash that a message causes looks like a connection that was lost, and its own slow work like a
- * database that hangs; the last ones only if the consumer and its database were well just before
- * (`http-push.ts`, H3).
+ *   1. The consumer or broker was not reached (HF_CALL_NOT_SENT, HF_BROKER_UNAVAILABLE,
+ *      HF_BROKER_FULL). The row is unchanged, and the whole edge backs off for as long as the
+ *      outage lasts.
+ *   2. The consumer is temporarily unavailable (status 503), another transaction holds a lock that
+ *      the handler needs, or all messages of the type are failing (`event-type-breaker.ts`). The
+ *      message is retried, and its attempt count is capped below the dead-letter limit.
+ *   3. Any other failure counts against the message. That includes unknown outcomes, because a
+ *      crash caused by the message looks like a lost connection, and a slow handler looks like a
+ *      hung database. The final attempts count only if the consumer and its database were healthy
+ *      just before (H3 in `http-push.ts`).
  *
  * Invariants:
- *   J1. A message dies at its `DELIVERIES_MAX`th counted failure, and not before; unless its consumer
- *       said that it is too old, which no later try can change, or its subscription is abandoned and
- *       the consumer has no handler for it. Otherwise a missing handler never ends a message: during
- *       a deploy the consumer may simply be older than the producer.
- *   J2. A delay is at least what the consumer asked for by `Retry-After`, up to RETRY_AFTER_MS_MAX,
- *       and otherwise random between 0 and a bound that doubles up to DELAY_MS_MAX (full jitter).
- *   J3. The error that is kept names a code and a detail, at most ERROR_LENGTH_MAX characters: never
- *       a stack, never the text of an exception that nobody checked for secrets.
+ *   J1. A message is dead-lettered when its counted failures reach `DELIVERIES_MAX`. It is
+ *       dead-lettered earlier only if it has expired, or if its subscription is abandoned and the
+ *       consumer has no handler for it. A missing handler alone never dead-letters a message,
+ *       because the consumer may be older than the producer during a deploy.
+ *   J2. The delay is random between 0 and a bound that doubles up to DELAY_MS_MAX (full jitter). It
+ *       is at least the consumer's `Retry-After`, up to RETRY_AFTER_MS_MAX.
+ *   J3. The stored error consists of a code and a detail, in at most ERROR_LENGTH_MAX characters.
+ *       It never includes a stack trace or the message of an arbitrary exception, which could
+ *       contain secrets.
  *
  * Source: Brooker, "Exponential Backoff and Jitter" (AWS Architecture Blog, 2015).
  */
-import { catalogue, type Code, isHoldfastError } from '../../errors/index.ts'
+import { catalog, type Code, isHoldfastError } from '../../errors/index.ts'
 import { DELIVERIES_MAX } from '../../model/index.ts'
 import type { Random } from '../../world/index.ts'
 
-/** What an outage may count for: enough for the longest delay, and four tries are left after it. */
-export const UNWELL_ATTEMPTS_MAX = 8
+/**
+ * The most attempts that an outage can use up. It is enough to reach the longest delay and leaves
+ * four more attempts.
+ */
+export const OUTAGE_ATTEMPTS_MAX = 8
 
 const DELAY_MS_BASE = 200
 const DELAY_MS_MAX = 30_000
 const RETRY_AFTER_MS_MAX = 600_000
 const ERROR_LENGTH_MAX = 300
 
-/** The next step after a failure. */
-export type Verdict =
-  | { readonly verdict: 'away'; readonly error: string }
+/** The action to take after a failed delivery. */
+export type RetryDecision =
+  | { readonly kind: 'unreachable'; readonly error: string }
   | {
-      readonly verdict: 'again'
+      readonly kind: 'retry'
       readonly error: string
-      /** Counted failures, this one included. */
+      /** The number of counted failures, including this one. */
       readonly attempts: number
       readonly delayMs: number
     }
-  | { readonly verdict: 'dead'; readonly error: string; readonly attempts: number }
+  | { readonly kind: 'dead'; readonly error: string; readonly attempts: number }
 
-/** Whose fault a failure is, as far as others of its kind can tell. */
-export type Fault = 'of the message' | 'of the consumer' | 'of the subscription'
+/** The likely cause of a failure, judging by other messages of the same type. */
+export type FailureSource = 'message' | 'consumer' | 'subscription'
 
-/** Judges the failure of a message that failed `attempts` times before. */
-export function judge(
+/** Decides how to handle the failure of a message that has already failed `attempts` times. */
+export function decideRetry(
   failure: unknown,
   attempts: number,
   random: Random,
-  fault: Fault = 'of the message',
-): Verdict {
-  const error = describe(failure)
-  if (isAway(failure)) return { verdict: 'away', error }
-  // Another try would be refused for the same reason, only later.
-  if (isHoldfastError(failure, 'HF_EVENT_EXPIRED') || fault === 'of the subscription')
-    return { verdict: 'dead', error, attempts: attempts + 1 }
+  source: FailureSource = 'message',
+): RetryDecision {
+  const error = formatFailure(failure)
+  if (isUnreachable(failure)) return { kind: 'unreachable', error }
+  // A retry would be rejected for the same reason.
+  if (isHoldfastError(failure, 'HF_EVENT_EXPIRED') || source === 'subscription')
+    return { kind: 'dead', error, attempts: attempts + 1 }
   const counted =
-    isUnwell(failure) || isHindered(failure) || isUnhandled(failure) || fault === 'of the consumer'
-      ? Math.max(attempts, Math.min(attempts + 1, UNWELL_ATTEMPTS_MAX))
+    isUnavailable(failure) || isContention(failure) || isUnhandled(failure) || source === 'consumer'
+      ? Math.max(attempts, Math.min(attempts + 1, OUTAGE_ATTEMPTS_MAX))
       : attempts + 1
-  if (counted >= DELIVERIES_MAX) return { verdict: 'dead', error, attempts: counted }
-  return { verdict: 'again', error, attempts: counted, delayMs: delayMs(failure, attempts, random) }
+  if (counted >= DELIVERIES_MAX) return { kind: 'dead', error, attempts: counted }
+  return { kind: 'retry', error, attempts: counted, delayMs: delayMs(failure, attempts, random) }
 }
 
-/** True if the consumer answered that it cannot work now. */
-export function isUnwell(failure: unknown): boolean {
-  return isHoldfastError(failure) && catalogue[failure.code].status === 503
+/** Returns true if the consumer responded that it is temporarily unavailable. */
+export function isUnavailable(failure: unknown): boolean {
+  return isHoldfastError(failure) && catalog[failure.code].status === 503
 }
 
-/** True if the consumer's release has no handler for the event. */
+/** Returns true if the consumer's release has no handler for the event. */
 export function isUnhandled(failure: unknown): boolean {
-  return isHoldfastError(failure, 'HF_EVENT_UNKNOWN')
+  return isHoldfastError(failure, 'HF_EVENT_NO_SUBSCRIPTION')
 }
 
-/** True if another transaction was in the way: it ends some day, and then the message can be used. */
-function isHindered(failure: unknown): boolean {
-  return isHoldfastError(failure) && HINDERED.has(failure.code)
+/** Returns true if the failure was caused by another transaction, which will eventually end. */
+function isContention(failure: unknown): boolean {
+  return isHoldfastError(failure) && CONTENTION_CODES.has(failure.code)
 }
 
-const HINDERED: ReadonlySet<Code> = new Set(['HF_DB_LOCK_TIMEOUT', 'HF_DB_CONFLICT', 'HF_KEY_BUSY'])
+const CONTENTION_CODES: ReadonlySet<Code> = new Set(['HF_DB_LOCK_TIMEOUT', 'HF_DB_CONFLICT', 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'])
 
-/** True if the consumer, or the broker, was not reached at all: that says nothing about the message. */
-export function isAway(failure: unknown): boolean {
-  return isHoldfastError(failure) && AWAY.has(failure.code)
+/**
+ * Returns true if the consumer or broker was not reached at all, which is unrelated to the message.
+ */
+export function isUnreachable(failure: unknown): boolean {
+  return isHoldfastError(failure) && UNREACHABLE_CODES.has(failure.code)
 }
 
-const AWAY: ReadonlySet<Code> = new Set([
+const UNREACHABLE_CODES: ReadonlySet<Code> = new Set([
   'HF_CALL_NOT_SENT',
   'HF_BROKER_UNAVAILABLE',
   'HF_BROKER_FULL',
 ])
 
-/** How long to wait after `failure`, which had `failures` like it before, in ms. */
+/** Returns the delay in milliseconds after `failure`, given the number of earlier failures. */
 export function delayMs(failure: unknown, failures: number, random: Random): number {
-  const asked = isHoldfastError(failure) ? (failure.retryAfterMs ?? 0) : 0
-  return Math.max(Math.min(asked, RETRY_AFTER_MS_MAX), backoffMs(failures, random))
+  const retryAfterMs = isHoldfastError(failure) ? (failure.retryAfterMs ?? 0) : 0
+  return Math.max(Math.min(retryAfterMs, RETRY_AFTER_MS_MAX), backoffMs(failures, random))
 }
 
-/** A random delay after `failures` earlier failures, in ms. */
+/** Returns a random delay in milliseconds, given the number of earlier failures. */
 export function backoffMs(failures: number, random: Random): number {
   return random.float() * Math.min(DELAY_MS_MAX, DELAY_MS_BASE * 2 ** failures)
 }
 
-/** What is kept of a failure. */
-export function describe(failure: unknown): string {
+/** Formats a failure for storage, without secrets (J3). */
+export function formatFailure(failure: unknown): string {
   const text = isHoldfastError(failure)
     ? `${failure.code}: ${failure.detail}`
     : `HF_EVENT_UNDELIVERED: ${failure instanceof Error ? failure.name : typeof failure}`

@@ -1,136 +1,144 @@
 /**
- * Sends one batch: what never failed together, the rest one by one; per key in order, each key up to
- * its first failure.
+ * Sends the rows of one fetch. Messages that have never failed are sent in batches, and the rest
+ * individually. Each key is sent in order, up to its first failure.
  *
- * It decides what the relay must write down afterwards and writes nothing itself: no transaction is
- * open while the network is used.
+ * This module returns the results and writes nothing to the database, so no transaction is open
+ * during network calls.
  *
- * A portion is acknowledged as a whole or not at all. One that failed is sent again one by one, at
- * once, which finds the message that failed it; from then on that message is known, and it and its
- * key are sent apart. What of the portion had its effect nonetheless is swallowed by the inbox.
+ * A batch is acknowledged as a whole or not at all. A failed batch is immediately resent one
+ * message at a time, which identifies the failing message. From then on, that message's key is sent
+ * individually. The inbox deduplicates any messages of the batch that had already taken effect.
  *
  * Invariants:
- *   D1. A message is sent only after, or together with and behind, the one before it of the same key.
- *   D2. At most KEYS_MAX requests of a partition are in the air.
- *   D3. Nothing new is sent once `mayGoOn` says no; what is in the air is waited for.
+ *   D1. A message is sent only after the previous message with its key, or behind it in the same
+ *       batch.
+ *   D2. At most CONCURRENT_KEYS_MAX requests per partition are in flight.
+ *   D3. No new request starts once `shouldContinue` returns false. In-flight requests are awaited.
  */
-import { PORTION_BYTES_MAX } from './batch-sizer.ts'
-import type { Queued } from '../../outbox/index.ts'
-import { isAway } from './retry-policy.ts'
+import { BATCH_BYTES_MAX } from './batch-sizer.ts'
+import type { OutboxRow } from '../../outbox/index.ts'
+import { isUnreachable } from './retry-policy.ts'
 
-/** Keys of one partition that are sent side by side: 16 for each edge of four partitions. */
-const KEYS_MAX = 4
+/**
+ * The number of keys per partition that are sent concurrently, which makes 16 for an edge with four
+ * partitions.
+ */
+const CONCURRENT_KEYS_MAX = 4
 
-/** A message that was not acknowledged, and why. */
+/** A message that was not acknowledged, and the reason. */
 export interface Undelivered {
-  readonly message: Queued
+  readonly message: OutboxRow
   readonly failure: unknown
 }
 
-/** What became of a batch. What was not sent is in no list, but for what was spared. */
-export interface Sent {
-  readonly delivered: readonly Queued[]
+/**
+ * The result of sending a batch. A message that was neither sent nor deferred is in none of the
+ * lists.
+ */
+export interface SendResult {
+  readonly delivered: readonly OutboxRow[]
   readonly undelivered: readonly Undelivered[]
-  /** Not sent, because nothing of its kind is worth a try now. */
-  readonly spared: readonly Queued[]
+  /** The messages that were not sent because their event type is paused. */
+  readonly deferred: readonly OutboxRow[]
 }
 
-/** `Sent`, while it is made. */
-interface Outcome {
-  readonly delivered: Queued[]
+/** A `SendResult` that is still being built. */
+interface MutableSendResult {
+  readonly delivered: OutboxRow[]
   readonly undelivered: Undelivered[]
-  readonly spared: Queued[]
+  readonly deferred: OutboxRow[]
 }
 
-/** How to send. */
-export interface Ways {
-  readonly one: (message: Queued) => Promise<void>
-  /** Sends several as one; absent where that cannot be done. */
-  readonly many?: (messages: readonly Queued[]) => Promise<void>
-  /** How many at most are several. */
-  readonly manyMax: () => number
-  readonly mayGoOn: () => boolean
-  /** True while nothing of the message's kind is worth a try. */
-  readonly isResting: (message: Queued) => boolean
+/** The functions that send messages and control sending. */
+export interface Senders {
+  readonly sendOne: (message: OutboxRow) => Promise<void>
+  /** Sends several messages in one request. It is absent if the edge does not support batches. */
+  readonly sendMany?: (messages: readonly OutboxRow[]) => Promise<void>
+  /** Returns the maximum number of messages for `sendMany`. */
+  readonly batchSizeMax: () => number
+  readonly shouldContinue: () => boolean
+  /** Returns true while the message's event type is paused. */
+  readonly isPaused: (message: OutboxRow) => boolean
 }
 
-/** Sends what may be sent. Never rejects. */
-export async function sendBatch(batch: readonly Queued[], ways: Ways): Promise<Sent> {
-  const { many } = ways
-  const sent: Outcome = { delivered: [], undelivered: [], spared: [] }
-  if (many === undefined) {
-    await sendApart(batch, ways, sent)
-    return sent
+/** Sends every message that is currently allowed to be sent. It never rejects. */
+export async function sendBatch(batch: readonly OutboxRow[], senders: Senders): Promise<SendResult> {
+  const { sendMany } = senders
+  const result: MutableSendResult = { delivered: [], undelivered: [], deferred: [] }
+  if (sendMany === undefined) {
+    await sendIndividually(batch, senders, result)
+    return result
   }
-  const { together, apart } = sort(batch, ways)
-  const failed = await sendTogether(together, { ...ways, many }, sent)
-  await sendApart([...failed, ...apart], ways, sent)
-  return sent
+  const { batchable, individual } = splitByBatchability(batch, senders)
+  const failed = await sendInBatches(batchable, { ...senders, sendMany }, result)
+  await sendIndividually([...failed, ...individual], senders, result)
+  return result
 }
 
-/** Keys of which a message has failed before, or is to be spared, are sent apart. */
-function sort(
-  batch: readonly Queued[],
-  { isResting }: Ways,
-): { readonly together: Queued[]; readonly apart: Queued[] } {
-  const suspects = new Set(batch.filter((each) => each.attempts > 0 || isResting(each)).map(lineOf))
+/** Separates the keys that have a failed or paused message, which are sent individually. */
+function splitByBatchability(
+  batch: readonly OutboxRow[],
+  { isPaused }: Senders,
+): { readonly batchable: OutboxRow[]; readonly individual: OutboxRow[] } {
+  const individualKeys = new Set(batch.filter((each) => each.attempts > 0 || isPaused(each)).map(groupKeyOf))
   return {
-    together: batch.filter((each) => !suspects.has(lineOf(each))),
-    apart: batch.filter((each) => suspects.has(lineOf(each))),
+    batchable: batch.filter((each) => !individualKeys.has(groupKeyOf(each))),
+    individual: batch.filter((each) => individualKeys.has(groupKeyOf(each))),
   }
 }
 
-/** Sends portion after portion, and gives what must be sent again one by one. */
-async function sendTogether(
-  messages: readonly Queued[],
-  { many, manyMax, mayGoOn }: Ways & Required<Pick<Ways, 'many'>>,
-  { delivered, undelivered }: Outcome,
-): Promise<readonly Queued[]> {
-  for (let from = 0; from < messages.length && mayGoOn();) {
-    const portion = take(messages, from, manyMax())
+/** Sends batches sequentially, and returns the messages that must be resent individually. */
+async function sendInBatches(
+  messages: readonly OutboxRow[],
+  { sendMany, batchSizeMax, shouldContinue }: Senders & Required<Pick<Senders, 'sendMany'>>,
+  { delivered, undelivered }: MutableSendResult,
+): Promise<readonly OutboxRow[]> {
+  for (let from = 0; from < messages.length && shouldContinue();) {
+    const batch = takeBatch(messages, from, batchSizeMax())
     try {
-      // oxlint-disable-next-line no-await-in-loop -- a portion may hold the same keys as the one before.
-      await many(portion)
+      // oxlint-disable-next-line no-await-in-loop -- Consecutive batches may share keys.
+      await sendMany(batch)
     } catch (failure) {
-      const [message] = portion
-      const isKnown = portion.length === 1 || isAway(failure)
-      if (message !== undefined && isKnown) undelivered.push({ message, failure })
-      // One by one, the failure is met again and gets its message; what lies behind waits its turn.
-      return isKnown ? [] : portion
+      const [message] = batch
+      const isCauseKnown = batch.length === 1 || isUnreachable(failure)
+      if (message !== undefined && isCauseKnown) undelivered.push({ message, failure })
+      // Resending the batch individually attributes the failure to a message. Later batches wait
+      // for the next fetch.
+      return isCauseKnown ? [] : batch
     }
-    delivered.push(...portion)
-    from += portion.length
+    delivered.push(...batch)
+    from += batch.length
   }
   return []
 }
 
-/** The next messages that fit into one portion; at least one. */
-function take(messages: readonly Queued[], from: number, manyMax: number): readonly Queued[] {
+/** Returns the next messages that fit in one batch, and always at least one. */
+function takeBatch(messages: readonly OutboxRow[], from: number, batchSizeMax: number): readonly OutboxRow[] {
   let to = from + 1
   let bytes = messages[from]?.bytes ?? 0
-  while (to < messages.length && to - from < manyMax) {
+  while (to < messages.length && to - from < batchSizeMax) {
     bytes += messages[to]?.bytes ?? 0
-    if (bytes > PORTION_BYTES_MAX) break
+    if (bytes > BATCH_BYTES_MAX) break
     to += 1
   }
   return messages.slice(from, to)
 }
 
-async function sendApart(
-  messages: readonly Queued[],
-  { one, mayGoOn, isResting }: Ways,
-  { delivered, undelivered, spared }: Outcome,
+async function sendIndividually(
+  messages: readonly OutboxRow[],
+  { sendOne, shouldContinue, isPaused }: Senders,
+  { delivered, undelivered, deferred }: MutableSendResult,
 ): Promise<void> {
-  const lines = linesOf(messages)
-  const walk = async (line: readonly Queued[]): Promise<void> => {
-    for (const message of line) {
-      if (!mayGoOn()) return
-      if (isResting(message)) {
-        spared.push(message)
+  const groups = groupByKey(messages)
+  const sendGroup = async (group: readonly OutboxRow[]): Promise<void> => {
+    for (const message of group) {
+      if (!shouldContinue()) return
+      if (isPaused(message)) {
+        deferred.push(message)
         return
       }
       try {
-        await one(message)
+        await sendOne(message)
       } catch (failure) {
         undelivered.push({ message, failure })
         return
@@ -138,31 +146,32 @@ async function sendApart(
       delivered.push(message)
     }
   }
-  const walker = async (): Promise<void> => {
-    for (let line = lines.shift(); line !== undefined; line = lines.shift()) await walk(line)
+  const worker = async (): Promise<void> => {
+    for (let group = groups.shift(); group !== undefined; group = groups.shift()) await sendGroup(group)
   }
-  await Promise.all(Array.from({ length: KEYS_MAX }, walker))
+  await Promise.all(Array.from({ length: CONCURRENT_KEYS_MAX }, worker))
 }
 
 /**
- * The messages of each key in order; one without a key is a line of its own. Those that failed least go first: after an
- * epidemic, what was never tried tells the soonest that it is over.
+ * Groups the messages by key, in order. A message without a key forms its own group. Groups with
+ * the fewest attempts go first, because an untried message is the most likely to close an open
+ * event type breaker.
  */
-function linesOf(messages: readonly Queued[]): Queued[][] {
-  const lines = new Map<string, Queued[]>()
+function groupByKey(messages: readonly OutboxRow[]): OutboxRow[][] {
+  const groups = new Map<string, OutboxRow[]>()
   for (const message of messages) {
-    const name = lineOf(message)
-    const line = lines.get(name)
-    if (line === undefined) lines.set(name, [message])
-    else line.push(message)
+    const name = groupKeyOf(message)
+    const group = groups.get(name)
+    if (group === undefined) groups.set(name, [message])
+    else group.push(message)
   }
-  return [...lines.values()].toSorted((left, right) => attemptsOf(left) - attemptsOf(right))
+  return [...groups.values()].toSorted((left, right) => attemptsOf(left) - attemptsOf(right))
 }
 
-function attemptsOf([first]: readonly Queued[]): number {
+function attemptsOf([first]: readonly OutboxRow[]): number {
   return first?.attempts ?? 0
 }
 
-function lineOf({ key, id }: Queued): string {
+function groupKeyOf({ key, id }: OutboxRow): string {
   return key === '' ? `id ${id}` : `key ${key}`
 }

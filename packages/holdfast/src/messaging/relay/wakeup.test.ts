@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Alarm } from './wakeup.ts'
+import { Wakeup } from './wakeup.ts'
 
-function timers() {
+function createTimers() {
   const pending = new Set<() => void>()
   const after = (_: number, run: () => void): (() => void) => {
     pending.add(run)
@@ -11,26 +11,26 @@ function timers() {
   return { pending, after }
 }
 
-test('M1: any number of alarms before a wait end that wait, and only that one', async () => {
-  const { pending, after } = timers()
-  const alarm = new Alarm()
-  alarm.set()
-  alarm.set()
+test('M1: any number of signals before a wait end that wait and no later one', async () => {
+  const { pending, after } = createTimers()
+  const wakeup = new Wakeup()
+  wakeup.signal()
+  wakeup.signal()
 
-  await alarm.wait({ after }, 1_000)
-  const second = alarm.wait({ after }, 1_000)
+  await wakeup.wait({ after }, 1_000)
+  const second = wakeup.wait({ after }, 1_000)
 
   assert.equal(pending.size, 1)
   for (const run of pending) run()
   await second
 })
 
-test('an alarm during a wait ends it and leaves no timer behind', async () => {
-  const { pending, after } = timers()
-  const alarm = new Alarm()
+test('a signal during a wait ends it and cancels its timer', async () => {
+  const { pending, after } = createTimers()
+  const wakeup = new Wakeup()
 
-  const wait = alarm.wait({ after }, 1_000)
-  alarm.set()
+  const wait = wakeup.wait({ after }, 1_000)
+  wakeup.signal()
   await wait
 
   assert.equal(pending.size, 0)

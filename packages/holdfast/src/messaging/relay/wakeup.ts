@@ -1,38 +1,39 @@
 /**
- * A wait that can be cut short, where any number of alarms before it count as one.
+ * A wakeup signal that interrupts a timed wait. Multiple signals before a wait are coalesced into
+ * one.
  *
  * Invariants:
- *   M1. An alarm that is set while nobody waits ends the next wait at once: none is lost.
- *   M2. One waiter at a time.
+ *   M1. A signal is never lost. If no wait is in progress, it ends the next wait immediately.
+ *   M2. There is at most one waiter at a time.
  */
 import { assert } from '../../errors/index.ts'
 import type { Timers } from '../../world/index.ts'
 
-/** A bell with a memory of one ring. */
-export class Alarm {
-  #isSet = false
-  #ring: (() => void) | undefined
+/** A wakeup signal that stores at most one pending notification. */
+export class Wakeup {
+  #isSignaled = false
+  #wakeWaiter: (() => void) | undefined
 
-  /** Ends the present wait, or the next one. */
-  set(): void {
-    this.#isSet = true
-    this.#ring?.()
+  /** Ends the current wait or, if there is none, the next one. */
+  signal(): void {
+    this.#isSignaled = true
+    this.#wakeWaiter?.()
   }
 
-  /** Waits for the alarm, at most `delayMs`. */
+  /** Waits for a signal for at most `delayMs`. */
   async wait(timers: Timers, delayMs: number): Promise<void> {
-    assert(this.#ring === undefined, 'one waiter at a time')
-    if (!this.#isSet) {
+    assert(this.#wakeWaiter === undefined, 'a Wakeup must have only one waiter at a time')
+    if (!this.#isSignaled) {
       await new Promise<void>((resolve) => {
         const cancel = timers.after(delayMs, resolve)
-        const ring = (): void => {
+        const wakeWaiter = (): void => {
           cancel()
           resolve()
         }
-        this.#ring = ring
+        this.#wakeWaiter = wakeWaiter
       })
     }
-    this.#ring = undefined
-    this.#isSet = false
+    this.#wakeWaiter = undefined
+    this.#isSignaled = false
   }
 }

@@ -1,72 +1,75 @@
 /**
- * The stages of an attempt that may end it before anything is sent: the circuit, the bulkhead, the
- * choice of an endpoint. Each gives back what it took, however the attempt ends.
+ * The client stages that can reject an attempt before it is sent: the circuit breaker, the bulkhead
+ * and endpoint selection. Each releases what it acquired, however the attempt ends.
  *
  * Invariants:
- *   L1. Every permit, slot and pick is given back once, also where a stage below throws.
- *   L2. What is stopped here is `local`: it is held against nobody, and nothing was sent.
+ *   L1. Every permit, slot and endpoint selection is released exactly once, even if an inner stage
+ *       throws.
+ *   L2. An attempt that is rejected here has the class `local`. It was not sent and does not count
+ *       against the upstream.
  */
 import { assert, isHoldfastError } from '../../errors/index.ts'
-import { type Endpoint, outcomeMeanings } from '../../policy/index.ts'
+import { type Endpoint, OUTCOME_TRAITS } from '../../policy/index.ts'
 import {
-  type Arrow,
-  classOfEnding,
-  type Ending,
-  failed,
-  failedBy,
-  type Outgoing,
-  type Step,
+  type EdgeRuntime,
+  classifyResult,
+  type CallResult,
+  createFailure,
+  failureFromError,
+  type CallContext,
+  type Interceptor,
 } from './types.ts'
 import type { Waiter } from './upstream.ts'
 
-/** A success that took more than this share of the attempt's time nearly was a timeout. */
-export const SLOW_SHARE = 0.9
+/** A success counts as slow if it took more than this fraction of the attempt's timeout. */
+export const SLOW_CALL_RATIO = 0.9
 
-/** Does not send while most calls fail. */
-export function breaker(arrow: Arrow): Step | undefined {
-  const { circuits, draw, usual } = arrow
-  if (circuits === undefined) return undefined
+/** Rejects attempts while the circuit breaker is open, and records the results of the others. */
+export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
+  const { breakers, random, latency } = runtime
+  if (breakers === undefined) return undefined
   return {
-    out: (call) => {
-      const circuit = circuits.of(call.validated)
-      call.permit = circuit.tryAcquire(call.attemptBeganMs, draw)
+    onRequest: (call) => {
+      const circuit = breakers.get(call.validated)
+      call.permit = circuit.tryAcquire(call.attemptBeganMs, random)
       if (call.permit !== undefined) return undefined
-      return opened(arrow, call, circuit.retryAfterMs(call.attemptBeganMs))
+      return circuitOpenFailure(runtime, call, circuit.retryAfterMs(call.attemptBeganMs))
     },
-    back: ({ permit, validated, attemptBeganMs, attemptUntilMs, client }, ending, nowMs) => {
+    onResponse: ({ permit, validated, attemptBeganMs, attemptUntilMs, client }, result, nowMs) => {
       if (permit === undefined) return undefined
       const verdict =
-        ending === undefined ? 'ignored' : outcomeMeanings[classOfEnding(ending)].circuit
+        result === undefined ? 'ignored' : OUTCOME_TRAITS[classifyResult(result)].circuit
       const allowedMs = attemptUntilMs - attemptBeganMs
-      const tookMs = nowMs - attemptBeganMs
-      // What is shed is a success of the circuit, too, but says nothing about how long an answer takes.
-      if (ending !== undefined && !('error' in ending)) usual.learn(tookMs, nowMs)
+      const durationMs = nowMs - attemptBeganMs
+      // A shed request also counts as a success for the breaker, but its duration is not the
+      // operation's latency.
+      if (result !== undefined && !('error' in result)) latency.record(durationMs, nowMs)
       // A public client could make every success slow by choosing a deadline just above the response time.
       const isSlow =
         verdict === 'success' &&
-        tookMs > allowedMs * SLOW_SHARE &&
+        durationMs > allowedMs * SLOW_CALL_RATIO &&
         client?.hasShortDeadline !== true
-      circuits.of(validated).record(permit, isSlow ? 'slow' : verdict, nowMs, draw)
+      breakers.get(validated).record(permit, isSlow ? 'slow' : verdict, nowMs, random)
       return undefined
     },
   }
 }
 
-function opened(arrow: Arrow, call: Outgoing, retryAfterMs: number): Ending {
+function circuitOpenFailure(runtime: EdgeRuntime, call: CallContext, retryAfterMs: number): CallResult {
   const detail =
     retryAfterMs > 0
-      ? `too many calls failed; it tries itself out in ${Math.ceil(retryAfterMs)} ms`
-      : 'it is trying itself out, and this call is one too many'
-  return failed(arrow, call, 'HF_CIRCUIT_OPEN', { detail, retryAfterMs, class: 'local' })
+      ? `too many calls failed; trial calls start in ${Math.ceil(retryAfterMs)} ms`
+      : 'the circuit is half-open and did not admit this call as a trial'
+  return createFailure(runtime, call, 'HF_CIRCUIT_OPEN', { detail, retryAfterMs, class: 'local' })
 }
 
-/** Holds a slot of the edge for as long as the transport works for the attempt. */
-export function bulkhead(arrow: Arrow): Step {
-  const { bulkhead: slots } = arrow.neighbour
-  const { clock } = arrow.caller.world
+/** Holds one of the edge's bulkhead slots for as long as the attempt is in flight. */
+export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
+  const { bulkhead: slots } = runtime.upstream
+  const { clock } = runtime.caller.world
   return {
-    out: (call) => (slots.tryEnter() ? undefined : lineUp(arrow, call)),
-    back: ({ running }, _ending, nowMs) => {
+    onRequest: (call) => (slots.tryEnter() ? undefined : enqueueOrReject(runtime, call)),
+    onResponse: ({ running }, _result, nowMs) => {
       if (running === undefined) slots.leave(nowMs)?.wake()
       else void running.then(() => slots.leave(clock.monotonicMs())?.wake())
       return undefined
@@ -74,16 +77,16 @@ export function bulkhead(arrow: Arrow): Step {
   }
 }
 
-async function lineUp(arrow: Arrow, call: Outgoing): Promise<Ending | undefined> {
-  if (await queued(arrow, call)) return undefined
-  const { inFlightMax, queueMax } = arrow.reference.policy.edge.bulkhead
-  const detail = `${inFlightMax} are under way and up to ${queueMax} wait, which is the limit`
-  return failed(arrow, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
+async function enqueueOrReject(runtime: EdgeRuntime, call: CallContext): Promise<CallResult | undefined> {
+  if (await waitForSlot(runtime, call)) return undefined
+  const { inFlightMax, queueMax } = runtime.reference.policy.edge.bulkhead
+  const detail = `the limit of ${inFlightMax} calls in flight and ${queueMax} queued was reached`
+  return createFailure(runtime, call, 'HF_BULKHEAD_FULL', { detail, class: 'local' })
 }
 
-/** Waits for a slot. False if there was none in time, or nobody waits for this attempt any more. */
-async function queued({ caller, neighbour }: Arrow, call: Outgoing): Promise<boolean> {
-  const { bulkhead: slots } = neighbour
+/** Waits for a slot. Returns false if none became free in time or the attempt was canceled. */
+async function waitForSlot({ caller, upstream }: EdgeRuntime, call: CallContext): Promise<boolean> {
+  const { bulkhead: slots } = upstream
   const { timers } = caller.world
   const { promise, resolve } = Promise.withResolvers<boolean>()
   const waiter: Waiter = { wake: () => resolve(true) }
@@ -91,95 +94,104 @@ async function queued({ caller, neighbour }: Arrow, call: Outgoing): Promise<boo
   if (call.abort?.aborted === true) return false
   const waitMs = slots.tryQueue(waiter, { nowMs, remainingMs: call.attemptUntilMs - nowMs })
   if (waitMs === undefined) return false
-  const giveUp = (): void => {
+  const stopWaiting = (): void => {
     slots.abandon(waiter)
-    // Has no effect after `wake`: then the slot is ours, and the stage above gives it back.
+    // This has no effect after `wake`. The attempt then owns the slot, and `onResponse` releases
+    // it.
     resolve(false)
   }
-  const cancel = timers.after(waitMs, giveUp)
-  const left = { handleEvent: giveUp }
-  call.abort?.addEventListener('abort', left, { once: true })
+  const cancel = timers.after(waitMs, stopWaiting)
+  const abortListener = { handleEvent: stopWaiting }
+  call.abort?.addEventListener('abort', abortListener, { once: true })
   try {
     return await promise
   } finally {
     cancel()
-    call.abort?.removeEventListener('abort', left)
+    call.abort?.removeEventListener('abort', abortListener)
   }
 }
 
-/** Chooses where the attempt goes, and remembers how it went there. */
-export function endpoint(arrow: Arrow): Step {
-  const { neighbour, caller, draw } = arrow
-  const { target } = arrow.reference
+/** Selects the endpoint for an attempt and records the result against that endpoint. */
+export function endpointStage(runtime: EdgeRuntime): Interceptor {
+  const { upstream, caller, random } = runtime
+  const { target } = runtime.reference
   return {
-    out: (call) => {
-      let found: string | readonly string[]
+    onRequest: (call) => {
+      let origins: string | readonly string[]
       try {
-        found = caller.resolve(target)
+        origins = caller.resolve(target)
       } catch (error) {
-        if (isHoldfastError(error)) return failedBy(arrow, call, error)
+        if (isHoldfastError(error)) return failureFromError(runtime, call, error)
         throw error
       }
-      if (typeof found === 'string' && !neighbour.hasChoice) {
-        call.origin = found
+      if (typeof origins === 'string' && !upstream.hasChoice) {
+        call.origin = origins
         return undefined
       }
-      neighbour.update(typeof found === 'string' ? [found] : found, draw)
-      return chosen(arrow, call)
+      upstream.update(typeof origins === 'string' ? [origins] : origins, random)
+      return selectEndpoint(runtime, call)
     },
-    back: (call, ending, nowMs) => {
-      if (call.endpoint !== undefined) judge(arrow, call, call.endpoint, ending, nowMs)
+    onResponse: (call, result, nowMs) => {
+      if (call.endpoint !== undefined) recordEndpointResult(runtime, call, call.endpoint, result, nowMs)
       return undefined
     },
   }
 }
 
-function chosen(arrow: Arrow, call: Outgoing): Ending | undefined {
-  const { neighbour, draw, reference } = arrow
-  call.tried ??= []
-  const picked = neighbour.pick(call.tried, draw, call.nowMs)
-  if (picked === undefined) {
-    const detail = `${reference.target} has no endpoint`
-    return failed(arrow, call, 'HF_CALL_NOT_SENT', { detail })
+function selectEndpoint(runtime: EdgeRuntime, call: CallContext): CallResult | undefined {
+  const { upstream, random, reference } = runtime
+  call.triedOrigins ??= []
+  const endpoint = upstream.pick(call.triedOrigins, random, call.nowMs)
+  if (endpoint === undefined) {
+    const detail = `${reference.target} has no endpoints`
+    return createFailure(runtime, call, 'HF_CALL_NOT_SENT', { detail })
   }
-  call.endpoint = picked
-  call.chosenMs = call.nowMs
-  call.origin = picked.id
-  call.tried.push(picked.id)
-  picked.begin()
+  call.endpoint = endpoint
+  call.selectedAtMs = call.nowMs
+  call.origin = endpoint.id
+  call.triedOrigins.push(endpoint.id)
+  endpoint.begin()
   return undefined
 }
 
-function judge(
-  { neighbour, caller, draw, reference }: Arrow,
-  { chosenMs }: Outgoing,
-  picked: Endpoint,
-  ending: Ending | undefined,
+function recordEndpointResult(
+  { upstream, caller, random, reference }: EdgeRuntime,
+  { selectedAtMs }: CallContext,
+  endpoint: Endpoint,
+  result: CallResult | undefined,
   nowMs: number,
 ): void {
-  assert(chosenMs !== undefined, 'an endpoint is chosen at some time')
-  const said = ending === undefined ? 'ignored' : heldAgainst(ending)
-  const isFailure = said === 'failure' || said === 'penalty'
-  const verdict = said === 'success' ? said : isFailure ? 'failure' : 'interrupted'
-  picked.end({ verdict, tookMs: nowMs - chosenMs, nowMs, retryAfterMs: awayMs(ending) })
-  if (wasUnreachable(ending)) caller.unreachable?.(reference.target)
-  if (said === 'success' || said === 'failure') neighbour.judge(picked.id, said, chosenMs, draw)
+  assert(selectedAtMs !== undefined, 'a selected endpoint must have a selection time')
+  const impact = result === undefined ? 'ignored' : classifyForEndpoint(result)
+  const isFailure = impact === 'failure' || impact === 'penalty'
+  const verdict = impact === 'success' ? impact : isFailure ? 'failure' : 'interrupted'
+  endpoint.end({ verdict, durationMs: nowMs - selectedAtMs, nowMs, retryAfterMs: endpointHoldMs(result) })
+  if (wasUnreachable(result)) caller.unreachable?.(reference.target)
+  if (impact === 'success' || impact === 'failure') upstream.recordResult(endpoint.id, impact, selectedAtMs, random)
 }
 
-/** How long the endpoint wants nobody. One that sheds a few lets the others in, and tells those few to wait. */
-function awayMs(ending: Ending | undefined): number {
-  if (ending === undefined || !('error' in ending) || ending.error.code === 'HF_OVERLOADED')
+/**
+ * Returns how long to avoid the endpoint. An overloaded endpoint sheds only some requests, so its
+ * `Retry-After` applies to the shed request and not to the endpoint.
+ */
+function endpointHoldMs(result: CallResult | undefined): number {
+  if (result === undefined || !('error' in result) || result.error.code === 'HF_OVERLOADED')
     return 0
-  return ending.error.retryAfterMs ?? 0
+  return result.error.retryAfterMs ?? 0
 }
 
-/** True if the endpoint took no connection: then perhaps it is not there any more. */
-function wasUnreachable(ending: Ending | undefined): boolean {
-  return ending !== undefined && 'error' in ending && ending.error.code === 'HF_CALL_NOT_SENT'
+/**
+ * Returns true if the endpoint did not accept the connection, in which case it may no longer exist.
+ */
+function wasUnreachable(result: CallResult | undefined): boolean {
+  return result !== undefined && 'error' in result && result.error.code === 'HF_CALL_NOT_SENT'
 }
 
-/** What an ending says about the endpoint. A key that another request holds says nothing. */
-function heldAgainst(ending: Ending): 'success' | 'failure' | 'penalty' | 'latency' | 'ignored' {
-  if ('error' in ending && ending.error.code === 'HF_KEY_BUSY') return 'ignored'
-  return outcomeMeanings[classOfEnding(ending)].endpoint
+/**
+ * Returns how a result counts for the endpoint. An idempotency key that is in use by another
+ * request is ignored.
+ */
+function classifyForEndpoint(result: CallResult): 'success' | 'failure' | 'penalty' | 'latency' | 'ignored' {
+  if ('error' in result && result.error.code === 'HF_IDEMPOTENCY_KEY_IN_PROGRESS') return 'ignored'
+  return OUTCOME_TRAITS[classifyResult(result)].endpoint
 }

@@ -1,266 +1,280 @@
 /**
- * Attempts: the one place that waits, sends again and hedges, as the scheduler decides.
+ * The retry loop: the client stage that sends attempts, waits between them, and hedges.
  *
- * The scheduler (`Attempts` of `policy`) is a pure machine: it is told what happened and answers with
- * a step. This file does what the steps say, and nothing else: it sends, sleeps, aborts and ends.
+ * `AttemptScheduler` is a pure state machine that receives events and returns decisions. This
+ * module only carries out those decisions: it sends, sleeps, aborts and completes the call.
  *
  * Invariants:
- *   A1. The call ends once; after that none of its timers and listeners is left, and what still runs
- *       of its attempts is aborted.
- *   A2. Once an attempt may have acted, the call cannot end `unsent`.
- *   A3. What is returned without another attempt is an attempt's own failure. Where asking again from
- *       above is useless, it carries the advice `never`.
- *   A4. A caller that leaves ends the call in that moment, also in the middle of a pause.
+ *   A1. A call ends exactly once. Its timers and listeners are then removed, and its remaining
+ *       attempts are aborted.
+ *   A2. Once an attempt may have had an effect, the call's outcome cannot be `failed`.
+ *   A3. A call that is not retried returns the failure of one of its attempts. If a retry by an
+ *       outer caller would be useless, the failure has the retry hint `never`.
+ *   A4. Canceling a call ends it immediately, even during backoff.
  */
-import { assert, type RetryAdvice } from '../../errors/index.ts'
+import { assert, type RetryHint } from '../../errors/index.ts'
 import {
-  attemptMs,
-  Attempts,
+  attemptTimeoutMs,
+  AttemptScheduler,
   type AttemptsPolicy,
-  outcomeMeanings,
-  type Step as Decision,
+  OUTCOME_TRAITS,
+  type AttemptStep as Decision,
 } from '../../policy/index.ts'
 import type { AbortListener } from '../../world/index.ts'
 import {
-  type Arrow,
-  classOfEnding,
-  type Door,
-  type Ending,
-  type Failed,
-  failed,
-  failedBy,
+  type EdgeRuntime,
+  classifyResult,
+  type Hooks,
+  type CallResult,
+  type CallFailure,
+  createFailure,
+  failureFromError,
   type Next,
-  type Outgoing,
-  type Step,
+  type CallContext,
+  type Interceptor,
 } from './types.ts'
 
-/** Tries until the call ended well, ended for good, or no attempt can end in time. */
-export function attempts(arrow: Arrow): Step {
-  const { neighbour, isRepeatable, hedge } = arrow
-  const { attemptsMax } = arrow.reference.policy
-  const plain = { attemptsMax, hasSameEffect: isRepeatable, budget: neighbour.budget }
-  const short = { ...plain, budget: neighbour.shortDeadlineBudget }
-  const hedged: AttemptsPolicy = hedge === undefined ? plain : { ...plain, hedge }
-  const policyOf = ({ client }: Outgoing): AttemptsPolicy => {
-    if (client?.hasShortDeadline === true) return short
-    return neighbour.hasChoice ? hedged : plain
+/**
+ * Makes attempts until the call succeeds, fails permanently, or has no time for another attempt.
+ */
+export function attemptsStage(runtime: EdgeRuntime): Interceptor {
+  const { upstream, isIdempotent, hedge } = runtime
+  const { attemptsMax } = runtime.reference.policy
+  const basePolicy = { attemptsMax, isIdempotent, budget: upstream.budget }
+  const shortDeadlinePolicy = { ...basePolicy, budget: upstream.shortDeadlineBudget }
+  const hedgedPolicy: AttemptsPolicy = hedge === undefined ? basePolicy : { ...basePolicy, hedge }
+  const selectPolicy = ({ client }: CallContext): AttemptsPolicy => {
+    if (client?.hasShortDeadline === true) return shortDeadlinePolicy
+    return upstream.hasChoice ? hedgedPolicy : basePolicy
   }
-  if (hedge === undefined) return { again: (next) => first(next, arrow, policyOf) }
+  if (hedge === undefined) return { withNext: (next) => firstAttemptHooks(next, runtime, selectPolicy) }
   const around = (next: Next): Next => {
-    return async (call) => new Trying(next, arrow, call, policyOf(call)).run()
+    return async (call) => new RetryLoop(next, runtime, call, selectPolicy(call)).run()
   }
   return { around }
 }
 
 /**
- * Nearly every call ends with its first answer, and then there is nothing to schedule. The scheduler
- * is a pure machine, so where the first attempt failed it is told afterwards when that one began.
+ * Runs the first attempt without a scheduler, because almost every call needs only one. If it
+ * fails, the scheduler is created afterward and given the attempt's start time.
  */
-function first(next: Next, arrow: Arrow, policyOf: (call: Outgoing) => AttemptsPolicy): Door {
+function firstAttemptHooks(next: Next, runtime: EdgeRuntime, selectPolicy: (call: CallContext) => AttemptsPolicy): Hooks {
   return {
-    out: (call) => {
-      call.begins(1, call.nowMs, attemptMs(policyOf(call), 1, call.untilMs - call.nowMs))
+    onRequest: (call) => {
+      call.startAttempt(1, call.nowMs, attemptTimeoutMs(selectPolicy(call), 1, call.untilMs - call.nowMs))
       return undefined
     },
-    back: (call, ending) => {
-      if (ending === undefined) return undefined
-      const policy = policyOf(call)
-      if ('error' in ending)
-        return new Trying(next, arrow, call, policy).goOn(ending, call.attemptBeganMs)
+    onResponse: (call, result) => {
+      if (result === undefined) return undefined
+      const policy = selectPolicy(call)
+      if ('error' in result)
+        return new RetryLoop(next, runtime, call, policy).resume(result, call.attemptBeganMs)
       policy.budget.deposit()
       return undefined
     },
   }
 }
 
-/** One call while it is tried. */
-class Trying implements AbortListener {
+/** Runs the attempts of one call. */
+class RetryLoop implements AbortListener {
   readonly #next: Next
-  readonly #arrow: Arrow
-  readonly #call: Outgoing
-  readonly #machine: Attempts
+  readonly #runtime: EdgeRuntime
+  readonly #call: CallContext
+  readonly #scheduler: AttemptScheduler
   readonly #isHedged: boolean
-  readonly #end = Promise.withResolvers<Ending>()
-  /** By number of the attempt; the first is at 1. */
-  readonly #endings: (Ending | undefined)[] = []
-  /** What aborts each attempt under way. Only a hedged call has two, and needs them. */
-  readonly #aborts = new Map<number, AbortController>()
+  readonly #completion = Promise.withResolvers<CallResult>()
+  /** Indexed by attempt number, starting at 1. */
+  readonly #results: (CallResult | undefined)[] = []
+  /**
+   * The controllers of the attempts in flight. Only a hedged call needs them, because it has
+   * concurrent attempts.
+   */
+  readonly #controllers = new Map<number, AbortController>()
   #inFlight = 0
   #sent = 0
   #cancelTimer: (() => void) | undefined
 
-  constructor(next: Next, arrow: Arrow, call: Outgoing, policy: AttemptsPolicy) {
+  constructor(next: Next, runtime: EdgeRuntime, call: CallContext, policy: AttemptsPolicy) {
     this.#next = next
-    this.#arrow = arrow
+    this.#runtime = runtime
     this.#call = call
     this.#isHedged = policy.hedge !== undefined
-    this.#machine = new Attempts(policy, call.untilMs)
-    // All attempts write to one list, wherever their records come from.
-    call.tried ??= []
+    this.#scheduler = new AttemptScheduler(policy, call.untilMs)
+    // Create the list now so that the contexts of all attempts share it.
+    call.triedOrigins ??= []
   }
 
-  async run(): Promise<Ending> {
-    return this.#whole(() => this.#do(this.#machine.begin(this.#nowMs())))
+  async run(): Promise<CallResult> {
+    return this.#runToCompletion(() => this.#execute(this.#scheduler.begin(this.#nowMs())))
   }
 
-  /** The same after a first attempt that failed. */
-  async goOn(ending: Failed, beganMs: number): Promise<Ending> {
-    return this.#whole(() => {
-      this.#machine.begin(beganMs)
+  /** Continues the call after its first attempt has failed. */
+  async resume(result: CallFailure, beganMs: number): Promise<CallResult> {
+    return this.#runToCompletion(() => {
+      this.#scheduler.begin(beganMs)
       this.#inFlight = 1
       this.#sent = 1
-      this.#ended(1, ending, beganMs)
+      this.#onAttemptEnd(1, result, beganMs)
     })
   }
 
-  async #whole(begin: () => void): Promise<Ending> {
+  async #runToCompletion(begin: () => void): Promise<CallResult> {
     const { abort } = this.#call
     abort?.addEventListener('abort', this, { once: true })
     begin()
     try {
-      return await this.#end.promise
+      return await this.#completion.promise
     } finally {
       abort?.removeEventListener('abort', this)
       this.#cancelTimer?.()
-      if (this.#aborts.size > 0) this.#abortAll(new Error('another attempt was faster'))
+      if (this.#controllers.size > 0) this.#abortAll(new Error('another attempt was faster'))
     }
   }
 
-  #do(step: Decision): void {
+  #execute(step: Decision): void {
     switch (step.step) {
       case 'send':
-        if (step.hedgeAfterMs !== undefined) this.#after(step.hedgeAfterMs, () => this.#hedge())
+        if (step.hedgeAfterMs !== undefined) this.#setTimer(step.hedgeAfterMs, () => this.#hedge())
         void this.#send(step.attempt, step.timeoutMs)
         return
       case 'wait':
-        this.#after(step.delayMs, () => this.#do(this.#machine.waitOver(this.#nowMs())))
+        this.#setTimer(step.delayMs, () => this.#execute(this.#scheduler.onWaitElapsed(this.#nowMs())))
         return
       case 'settle':
-        this.#settle(this.#endings[step.attempt], step.isStamped)
+        this.#settle(this.#results[step.attempt], step.suppressesRetries)
         return
       case 'nothing':
     }
   }
 
-  /** Never rejects: a bug below ends the call with it. */
+  /** Never rejects. If an inner stage throws, the call rejects with that error. */
   async #send(attempt: number, timeoutMs: number): Promise<void> {
     const beganMs = this.#nowMs()
-    const abort = this.#isHedged ? this.#signalOf(attempt) : this.#call.abort
+    const abort = this.#isHedged ? this.#createSignal(attempt) : this.#call.abort
     this.#inFlight += 1
     this.#sent += 1
     try {
-      const trial = this.#call.again({ abort }).begins(attempt, beganMs, timeoutMs)
-      this.#ended(attempt, await this.#next(trial), beganMs)
-    } catch (bug) {
-      this.#end.reject(bug)
+      const attemptContext = this.#call.fork({ abort }).startAttempt(attempt, beganMs, timeoutMs)
+      this.#onAttemptEnd(attempt, await this.#next(attemptContext), beganMs)
+    } catch (error) {
+      this.#completion.reject(error)
     }
   }
 
-  #ended(attempt: number, ending: Ending, beganMs: number): void {
+  #onAttemptEnd(attempt: number, result: CallResult, beganMs: number): void {
     const nowMs = this.#nowMs()
-    const { hedge, neighbour, draw } = this.#arrow
+    const { hedge, upstream, random } = this.#runtime
     this.#inFlight -= 1
-    this.#aborts.delete(attempt)
+    this.#controllers.delete(attempt)
     this.#cancelTimer?.()
-    const hasLeft = this.#call.abort?.aborted === true && 'error' in ending
-    const outcomeClass = hasLeft ? 'cancelled' : classOfEnding(ending)
+    const isCanceled = this.#call.abort?.aborted === true && 'error' in result
+    const outcomeClass = isCanceled ? 'cancelled' : classifyResult(result)
     if (outcomeClass === 'local') this.#sent -= 1
-    // The interrupted loser counts, too: without the slow ones the percentile would sink.
+    // Interrupted attempts are recorded too. Without the slow attempts, the percentile would be too
+    // low.
     if (hedge !== undefined && this.#call.client?.hasShortDeadline !== true) {
-      const hasActed = outcomeMeanings[outcomeClass].acted !== 'no'
-      hedge.record({ tookMs: nowMs - beganMs, nowMs }, hasActed)
+      const mayHaveActed = OUTCOME_TRAITS[outcomeClass].processed !== 'no'
+      hedge.record({ durationMs: nowMs - beganMs, nowMs }, mayHaveActed)
     }
-    this.#endings[attempt] = ending
-    const { hasChoice } = neighbour
-    const outcome = { attempt, class: outcomeClass, hasChoice, ...paceOf(ending, hasChoice) }
-    this.#do(this.#machine.ended(outcome, nowMs, draw))
+    this.#results[attempt] = result
+    const { hasChoice } = upstream
+    const outcome = { attempt, class: outcomeClass, hasChoice, ...extractRetryHints(result, hasChoice) }
+    this.#execute(this.#scheduler.onAttemptEnd(outcome, nowMs, random))
   }
 
   #hedge(): void {
     const nowMs = this.#nowMs()
-    const state = this.#arrow.circuits?.of(this.#call.validated).state(nowMs) ?? 'closed'
-    // A hedge that would wait for the end of a pause is paid for nothing.
-    if (state === 'closed' && this.#arrow.neighbour.pause.leftMs(nowMs) === 0)
-      this.#do(this.#machine.hedgeDue(nowMs))
+    const state = this.#runtime.breakers?.get(this.#call.validated).state(nowMs) ?? 'closed'
+    // A hedge that had to wait for a `Retry-After` hold would waste budget.
+    if (state === 'closed' && this.#runtime.upstream.retryAfterHold.remainingMs(nowMs) === 0)
+      this.#execute(this.#scheduler.onHedgeTimer(nowMs))
   }
 
-  /** The caller left. What is under way ends by its signal; a pause is over now. */
+  /**
+   * Handles cancellation. Attempts in flight end through their signals, and a backoff ends
+   * immediately.
+   */
   handleEvent(): void {
     if (this.#inFlight > 0) return this.#abortAll(this.#call.abort?.reason)
-    this.#machine.cancel()
+    this.#scheduler.cancel()
     this.#settle(
-      this.#endings.findLast((each) => each !== undefined),
+      this.#results.findLast((each) => each !== undefined),
       false,
     )
   }
 
-  #settle(told: Ending | undefined, isStamped: boolean): void {
-    assert(told !== undefined, 'a call settles with an attempt that ended')
-    this.#end.resolve(this.#told(told, isStamped))
+  #settle(result: CallResult | undefined, suppressesRetries: boolean): void {
+    assert(result !== undefined, 'a call must settle with the result of a completed attempt')
+    this.#completion.resolve(this.#finalResult(result, suppressesRetries))
   }
 
-  /** The ending of the whole call: what an earlier attempt may have done, no later one undoes. */
-  #told(told: Ending, isStamped: boolean): Ending {
+  /**
+   * Returns the result of the whole call. If any attempt may have had an effect, the call's effect
+   * is `unknown`.
+   */
+  #finalResult(result: CallResult, suppressesRetries: boolean): CallResult {
     const sent = this.#sent
-    if (!('error' in told)) return { ...told, attempts: sent }
-    const mayHaveActed = this.#endings.some((each) => each?.kind === 'unknown')
-    const isSaid = told.kind === 'unknown' || !mayHaveActed
-    if (isSaid && !isStamped) return { ...told, attempts: sent }
-    return failedBy(this.#arrow, { attempt: sent }, told.error, {
-      effect: mayHaveActed ? 'unknown' : told.error.effect,
-      advice: isStamped ? 'never' : told.error.advice,
-      class: told.class,
+    if (!('error' in result)) return { ...result, attempts: sent }
+    const mayHaveActed = this.#results.some((each) => each?.kind === 'unknown')
+    const isEffectAccurate = result.kind === 'unknown' || !mayHaveActed
+    if (isEffectAccurate && !suppressesRetries) return { ...result, attempts: sent }
+    return failureFromError(this.#runtime, { attempt: sent }, result.error, {
+      effect: mayHaveActed ? 'unknown' : result.error.effect,
+      retryHint: suppressesRetries ? 'never' : result.error.retryHint,
+      class: result.class,
     })
   }
 
-  #signalOf(attempt: number): AbortSignal {
+  #createSignal(attempt: number): AbortSignal {
     const { abort } = this.#call
     const controller = new AbortController()
-    // Who left before the call began is not heard of again.
+    // A signal that is already aborted does not fire its event again.
     if (abort?.aborted === true) controller.abort(abort.reason)
-    this.#aborts.set(attempt, controller)
+    this.#controllers.set(attempt, controller)
     return controller.signal
   }
 
   #abortAll(reason: unknown): void {
-    for (const each of this.#aborts.values()) each.abort(reason)
+    for (const each of this.#controllers.values()) each.abort(reason)
   }
 
-  #after(delayMs: number, run: () => void): void {
-    this.#cancelTimer = this.#arrow.caller.world.timers.after(delayMs, run)
+  #setTimer(delayMs: number, run: () => void): void {
+    this.#cancelTimer = this.#runtime.caller.world.timers.after(delayMs, run)
   }
 
   #nowMs(): number {
-    return this.#arrow.caller.world.clock.monotonicMs()
+    return this.#runtime.caller.world.clock.monotonicMs()
   }
 }
 
-/** What a failure says about when and where to try again. */
-function paceOf(
-  ending: Ending,
+/** Returns what a failure says about when and where to retry. */
+function extractRetryHints(
+  result: CallResult,
   hasChoice: boolean,
-): { readonly retryAfterMs?: number; readonly advice?: RetryAdvice } {
-  if (!('error' in ending)) return {}
-  const { retryAfterMs, advice } = ending.error
-  // `Retry-After` of one that sends elsewhere is its own: the balancer keeps it, the others are free.
-  if (advice === 'elsewhere' && hasChoice) return { advice }
+): { readonly retryAfterMs?: number; readonly retryHint?: RetryHint } {
+  if (!('error' in result)) return {}
+  const { retryAfterMs, retryHint } = result.error
+  // With the hint `elsewhere`, `Retry-After` applies only to that endpoint, and the load balancer
+  // enforces it.
+  if (retryHint === 'elsewhere' && hasChoice) return { retryHint }
   return {
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    // Where there is no elsewhere, the same endpoint is asked, and it wants to be asked later.
-    ...(advice === undefined ? {} : { advice: advice === 'elsewhere' ? 'later' : advice }),
+    // There is no other endpoint, so retry the same one later.
+    ...(retryHint === undefined ? {} : { retryHint: retryHint === 'elsewhere' ? 'later' : retryHint }),
   }
 }
 
-/** Gives the attempt its time in whole milliseconds: this is what the callee is told. */
-export function attemptDeadline(arrow: Arrow): Step {
+/** Sets the attempt's timeout in whole milliseconds, which is the value sent to the callee. */
+export function attemptDeadlineStage(runtime: EdgeRuntime): Interceptor {
   return {
-    out: (call) => {
+    onRequest: (call) => {
       const remainingMs = Math.max(0, call.attemptUntilMs - call.nowMs)
-      // Whole, so that what we wait is what we said; rounded down, so that D1 holds.
+      // The local timeout must equal the one that is sent. Rounding down never extends the deadline
+      // (D1).
       call.attemptMs = Math.floor(remainingMs)
       if (call.attemptMs >= 1) return undefined
-      return failed(arrow, call, 'HF_DEADLINE_EXHAUSTED', {
-        detail: `${remainingMs.toFixed(1)} ms were left for attempt ${call.attempt}, not 1 ms`,
+      return createFailure(runtime, call, 'HF_DEADLINE_EXPIRED', {
+        detail: `${remainingMs.toFixed(1)} ms remained for attempt ${call.attempt}, but it needs at least 1 ms`,
         class: 'local',
       })
     },

@@ -5,15 +5,16 @@
  *
  * Invariants:
  *   T1. A failure that the callee attributes to the input is never counted.
- *   T2. Any other 500 is counted once per public client, until that client has caused none for a minute. A handler
- *       that throws for one client's input looks the same as a broken one, except that a broken one fails for many.
+ *   T2. Any other 500, and a response that violates the contract, is counted once per public client, until that
+ *       client has caused none for a minute. A callee that fails for one client's input looks the same as a broken
+ *       one, except that a broken one fails for many. All events of one subscription count as one client.
  *   T3. The same holds for a timeout if the client's own deadline limited the attempt. It is not counted at all if
  *       the attempt had less than a second and less than a quarter of the edge's deadline.
  *   T4. Refused and broken connections, and timeouts under the system's own deadlines, are not reclassified.
  */
 import type { Code } from '../../errors/index.ts'
 import type { OutcomeClass } from '../../policy/index.ts'
-import type { Arrow, Failed, Outgoing, Step } from './types.ts'
+import type { EdgeRuntime, CallFailure, CallContext, Interceptor } from './types.ts'
 import { isInputFault } from '../protocol/input-fault.ts'
 
 /** How long a client's further failures are ignored after each one, in ms. */
@@ -27,42 +28,43 @@ const MEANINGFUL = { ms: 1_000, shareOfDeadline: 0.25 } as const
 
 const TIMEOUTS: ReadonlySet<Code> = new Set<Code>([
   'HF_CALL_TIMEOUT',
-  'HF_DEADLINE_EXHAUSTED',
+  'HF_DEADLINE_EXPIRED',
   'HF_DB_TIMEOUT',
   'HF_DB_LOCK_TIMEOUT',
 ])
 
 /** The classes that count against the callee, other than a 500. */
 const UNAVAILABLE: ReadonlySet<OutcomeClass> = new Set<OutcomeClass>([
-  'unsent',
+  'not-sent',
   'rejected',
   'shed',
   'ambiguous',
 ])
 
 /** Reclassifies the failures that a client caused. */
-export function attribution({ reference }: Arrow): Step {
+export function attribution({ reference }: EdgeRuntime): Interceptor {
   const meaningfulMs = Math.min(
     MEANINGFUL.ms,
     reference.policy.deadlineMs * MEANINGFUL.shareOfDeadline,
   )
   const clients = new FailingClients()
-  const classify = (call: Outgoing, ending: Failed, nowMs: number): OutcomeClass => {
+  const classify = (call: CallContext, ending: CallFailure, nowMs: number): OutcomeClass => {
     const { client } = call
-    if (ending.class !== 'failed' && !UNAVAILABLE.has(ending.class)) return ending.class
+    const mayDependOnInput = ending.class === 'failed' || ending.class === 'invalid'
+    if (!mayDependOnInput && !UNAVAILABLE.has(ending.class)) return ending.class
     if (isInputFault(ending.error)) return 'bad-input'
     if (client === undefined) return ending.class
-    if (ending.class === 'failed') {
+    if (mayDependOnInput) {
       const isCounted =
         ending.error.code === 'HF_DB_FULL' || clients.record(client.id, nowMs) === 'first'
-      return isCounted ? 'failed' : 'bad-input'
+      return isCounted ? ending.class : 'bad-input'
     }
     if (!client.hasShortDeadline || !ranOutOfTime(call, ending, nowMs)) return ending.class
     const isCounted = call.attemptMs >= meaningfulMs && clients.record(client.id, nowMs) === 'first'
-    return isCounted ? ending.class : 'hurried'
+    return isCounted ? ending.class : 'short-timeout'
   }
   return {
-    back: (call, ending, nowMs) =>
+    onResponse: (call, ending, nowMs) =>
       ending !== undefined && 'error' in ending
         ? { ...ending, class: classify(call, ending, nowMs) }
         : undefined,
@@ -70,7 +72,7 @@ export function attribution({ reference }: Arrow): Step {
 }
 
 /** A deadline also surfaces under other codes, such as a commit that was cut off. Those arrive late in the attempt. */
-function ranOutOfTime(call: Outgoing, { error }: Failed, nowMs: number): boolean {
+function ranOutOfTime(call: CallContext, { error }: CallFailure, nowMs: number): boolean {
   const allowedMs = call.attemptUntilMs - call.attemptBeganMs
   return TIMEOUTS.has(error.code) || nowMs - call.attemptBeganMs >= allowedMs / 2
 }

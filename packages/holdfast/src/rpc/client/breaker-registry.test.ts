@@ -1,54 +1,54 @@
 /**
- * Goal: what fails for one class of calls costs no other. Method: a callee of two shards, one of which is
- * dead, and a clock that the test moves.
+ * Tests that failures for one breaker key do not affect other keys, using a callee with two shards
+ * of which one is down.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge, type Outcome } from '../../model/index.ts'
 import { payments } from '../../../../../test/support/payments.ts'
-import { json, problem, scripted } from '../../../../../test/support/scripted.ts'
-import { Circuits } from './breaker-registry.ts'
+import { json, problem, startScripted } from '../../../../../test/support/scripted.ts'
+import { BreakerRegistry } from './breaker-registry.ts'
 
-const dead = problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' })
+const shardFailure = problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' })
 
 const shardOf = ({ account }: { readonly account: string }): string => account.slice(0, 2)
 
-test('R1: while one shard is dead, the calls to the other are sent, and all succeed', async () => {
+test('R1: while one shard is down, all calls to the other shard succeed', async () => {
   const sharded = edge(payments, {
     deadline: '1s',
-    ops: { balance: { retry: 1, breaker: { per: shardOf } } },
+    ops: { balance: { maxAttempts: 1, breaker: { keyBy: shardOf } } },
   })
-  const { world, call } = await scripted(async (request) => {
+  const { world, call } = await startScripted(async (request) => {
     const body = new TextDecoder().decode(await request.readBody(1_000))
-    return (body.includes('eu') ? dead : json(200, { cents: 5 }))(request)
+    return (body.includes('eu') ? shardFailure : json(200, { cents: 5 }))(request)
   })
-  const ask = async (account: string): Promise<string> => {
+  const callOnce = async (account: string): Promise<string> => {
     const outcome: Outcome<typeof sharded.balance.operation> = await world.run(
       call.outcome(sharded.balance, { account }),
     )
     return 'error' in outcome ? outcome.error.code : outcome.kind
   }
-  const ended: string[] = []
+  const codes: string[] = []
 
   for (let n = 0; n < 60; n += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load.
-    ended.push(await ask(`eu-${n}`), await ask(`us-${n}`))
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
+    codes.push(await callOnce(`eu-${n}`), await callOnce(`us-${n}`))
   }
 
-  assert.deepEqual(new Set(ended.filter((_, index) => index % 2 === 1)), new Set(['done']))
-  assert.equal(ended.filter((each) => each === 'HF_CIRCUIT_OPEN').length, 40)
+  assert.deepEqual(new Set(codes.filter((_, index) => index % 2 === 1)), new Set(['ok']))
+  assert.equal(codes.filter((each) => each === 'HF_CIRCUIT_OPEN').length, 40)
 })
 
-test('R2: of more classes than are kept, the one that was asked for longest ago begins anew', () => {
-  const timesMs = { openMs: 1_000, openMsMax: 1_000, trialMsMax: 10_000 }
-  const policy = { callsMin: 1, failureShare: 0.5, badShare: 0.8, ...timesMs }
-  const circuits = new Circuits({ ...policy, per: (input: string) => input })
-  const first = circuits.of('0')
-  const second = circuits.of('1')
+test('R2: the least recently used breaker is evicted when there are too many keys', () => {
+  const timesMs = { openMs: 1_000, openMsMax: 1_000, halfOpenMsMax: 10_000 }
+  const policy = { callsMin: 1, failureRate: 0.5, failureOrSlowRate: 0.8, ...timesMs }
+  const breakers = new BreakerRegistry({ ...policy, keyBy: (input: string) => input })
+  const first = breakers.get('0')
+  const second = breakers.get('1')
 
-  circuits.of('0')
-  for (let n = 2; n <= 256; n += 1) circuits.of(String(n))
+  breakers.get('0')
+  for (let n = 2; n <= 256; n += 1) breakers.get(String(n))
 
-  assert.equal(circuits.of('0'), first)
-  assert.notEqual(circuits.of('1'), second)
+  assert.equal(breakers.get('0'), first)
+  assert.notEqual(breakers.get('1'), second)
 })

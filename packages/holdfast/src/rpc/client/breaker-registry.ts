@@ -1,46 +1,50 @@
 /**
- * The circuits of one operation: one for all its calls, or one for each class of them that was declared.
+ * The circuit breakers of one operation: a single breaker, or one per key if the edge declares
+ * `breaker.keyBy`.
  *
- * Intuition: a service of ten shards of which one is dead fails every tenth call. One circuit for all either
- * never opens, so that the callers of that shard wait in vain, or opens for everybody. The shard is in the
- * input, and only the consumer knows where; so the edge may say it.
+ * If one of a service's ten shards is down, every tenth call fails. A single breaker either never
+ * opens, so calls to that shard keep waiting, or opens for all shards. Only the caller knows which
+ * part of the input selects the shard, so the edge declares it.
  *
  * Invariants:
- *   R1. What happens to the calls of one class moves no circuit of another.
- *   R2. At most `CLASSES_MAX` circuits: the class that was asked for longest ago makes room, and is closed
- *       when it comes again.
+ *   R1. Calls with one key do not affect the breaker of another key.
+ *   R2. There are at most `BREAKER_KEYS_MAX` breakers. The least recently used one is evicted, and
+ *       starts closed if its key is used again.
  */
 import type { BreakerPolicy } from '../../model/index.ts'
-import { Breaker } from '../../policy/index.ts'
+import { CircuitBreaker } from '../../policy/index.ts'
 
-/** Classes are shards or regions. Who takes one for each customer shall not fill the memory. */
-export const CLASSES_MAX = 256
+/**
+ * The maximum number of breakers per operation. It bounds memory if `keyBy` returns, for example, a
+ * customer ID.
+ */
+export const BREAKER_KEYS_MAX = 256
 
-/** Finds the circuit of a call. */
-export class Circuits {
+/** Finds the circuit breaker for a call. */
+export class BreakerRegistry {
   readonly #policy: BreakerPolicy
-  readonly #common: Breaker
-  /** In order of use; who was asked for last stands last. */
-  readonly #byClass = new Map<string, Breaker>()
+  readonly #shared: CircuitBreaker
+  /** Ordered from least to most recently used. */
+  readonly #byKey = new Map<string, CircuitBreaker>()
 
   constructor(policy: BreakerPolicy) {
     this.#policy = policy
-    this.#common = new Breaker(policy)
+    this.#shared = new CircuitBreaker(policy)
   }
 
-  /** The circuit for a call with this input, as its schema reads it. */
-  of(input: unknown): Breaker {
-    const { per } = this.#policy
-    // The type of `per` is that of the operation's input, which the schema has checked.
-    return per === undefined ? this.#common : this.#ofClass(per(input as never))
+  /** Returns the breaker for a call with this parsed input. */
+  get(input: unknown): CircuitBreaker {
+    const { keyBy } = this.#policy
+    // `keyBy` takes the operation's input, which the schema has validated.
+    return keyBy === undefined ? this.#shared : this.#getByKey(keyBy(input as never))
   }
 
-  #ofClass(name: string): Breaker {
-    const circuit = this.#byClass.get(name) ?? new Breaker(this.#policy)
-    this.#byClass.delete(name)
-    this.#byClass.set(name, circuit)
-    const [oldest] = this.#byClass.keys()
-    if (this.#byClass.size > CLASSES_MAX && oldest !== undefined) this.#byClass.delete(oldest)
-    return circuit
+  #getByKey(key: string): CircuitBreaker {
+    const breaker = this.#byKey.get(key) ?? new CircuitBreaker(this.#policy)
+    this.#byKey.delete(key)
+    this.#byKey.set(key, breaker)
+    const [oldest] = this.#byKey.keys()
+    if (this.#byKey.size > BREAKER_KEYS_MAX && oldest !== undefined) this.#byKey.delete(oldest)
+    return breaker
   }
 }

@@ -1,200 +1,213 @@
 /**
- * The cache of one operation: answers that are used again, and questions that are asked once for all.
+ * The client's cache stage: serves cached responses and coalesces identical concurrent calls into
+ * one request.
  *
- * The decisions are those of `AnswerCache`; this file waits, aborts and serves. A flight (one question
- * for all who wait for it) belongs to nobody: each waiter has its own deadline, and the question is
- * called off only when the last of them has left.
+ * `ResponseCache` makes the decisions, and this module does the waiting and canceling. A coalesced
+ * request does not belong to any one caller. Each waiter has its own deadline, and the request is
+ * aborted only when the last waiter has left.
  *
  * Invariants:
- *   F1. A hit touches nothing below: no budget, circuit or slot. It counts as 0 attempts.
- *   F2. A waiter that leaves costs the others nothing; after the last, the question is aborted.
- *   F3. What is kept is frozen, because it is handed to many: nobody can change another's answer.
- *   F4. Instead of a failure an old answer is served, marked as degraded, but never instead of a
- *       refusal or of the caller's own mistake. Who can have it does not wait to his last moment.
- *   F5. Two inputs that the callee can tell apart have two keys, or none and are asked each time.
+ *   F1. A hit does not use the retry budget, the circuit breaker or the bulkhead. It counts as 0
+ *       attempts.
+ *   F2. A waiter that leaves does not affect the others. When the last one leaves, the request is
+ *       aborted.
+ *   F3. Cached values are frozen, so one caller cannot change what another receives.
+ *   F4. A stale response, marked as degraded, can replace a failure, but never a business error or
+ *       a caller error. A caller that can be served a stale response gets it before its deadline.
+ *   F5. Two inputs that the callee can distinguish have different keys, or are not cached.
  *
- * The key is the input as it is sent, for the cache belongs to one operation as one service uses it, and
- * whatever `per` says that the answer depends on beyond it: the tenant whose credentials the call carries.
+ * Each cache belongs to one operation of one caller, so the key is the input as it is sent, plus
+ * the result of `varyBy`. That covers anything else that the response depends on, such as the
+ * tenant whose credentials the call carries.
  */
 import { types } from 'node:util'
 import { assert, unreachable } from '../../errors/index.ts'
 import { deepFreeze } from '../../model/index.ts'
-import { AnswerCache, type Flight } from '../../policy/index.ts'
-import { type Arrow, type Ending, failed, type Next, type Outgoing, type Step } from './types.ts'
-import { isPlainObject, canonicalJson, isToldByJson } from '../../serialization/index.ts'
-import { isMistake, withFullDeadline } from './call-stages.ts'
-import { type Degradation, staleFor } from '../protocol/degraded.ts'
+import { ResponseCache, type InFlightRequest } from '../../policy/index.ts'
+import { type EdgeRuntime, type CallResult, createFailure, type Next, type CallContext, type Interceptor } from './types.ts'
+import { isPlainObject, canonicalJson, isRepresentableAsJson } from '../../serialization/index.ts'
+import { isCallerError, withFullDeadline } from './call-stages.ts'
+import { type Degradation, staleDegradation } from '../protocol/degraded.ts'
 
 /**
- * An old answer is served when this share of the caller's time is left: at his deadline he would have no use
- * for it any more.
+ * A stale response is served when this fraction of the caller's time remains, so that the caller
+ * can still use it.
  */
-export const STALE_LEFT_SHARE = 0.2
+export const STALE_REMAINING_RATIO = 0.2
 
-/** Serves what is known, and asks once for all who ask the same. */
-export function cache(arrow: Arrow): Step | undefined {
-  const { cache: policy } = arrow.reference.policy
+/** Serves cached responses and coalesces identical calls. */
+export function cacheStage(runtime: EdgeRuntime): Interceptor | undefined {
+  const { cache: policy } = runtime.reference.policy
   if (policy === undefined) return undefined
   const around = (next: Next): Next => {
-    const answers = new Answers(next, arrow, new AnswerCache(policy))
+    const client = new CachingClient(next, runtime, new ResponseCache(policy))
     return async (call) => {
-      const ending = await answers.ask(call)
-      return ending.kind === 'done' ? { ...ending, value: withOwnDates(ending.value) } : ending
+      const result = await client.execute(call)
+      return result.kind === 'ok' ? { ...result, value: withOwnDates(result.value) } : result
     }
   }
   return { around }
 }
 
-/** A question on its way. */
-interface Flying {
-  readonly ending: Promise<Ending>
+/** A request in flight, which several callers may be waiting for. */
+interface SharedRequest {
+  readonly result: Promise<CallResult>
   readonly abort: () => void
 }
 
-class Answers {
+class CachingClient {
   readonly #next: Next
-  readonly #arrow: Arrow
-  readonly #cache: AnswerCache<unknown>
-  readonly #flying = new WeakMap<Flight, Flying>()
+  readonly #runtime: EdgeRuntime
+  readonly #cache: ResponseCache<unknown>
+  readonly #inFlight = new WeakMap<InFlightRequest, SharedRequest>()
 
-  constructor(next: Next, arrow: Arrow, kept: AnswerCache<unknown>) {
+  constructor(next: Next, runtime: EdgeRuntime, responseCache: ResponseCache<unknown>) {
     this.#next = next
-    this.#arrow = arrow
-    this.#cache = kept
+    this.#runtime = runtime
+    this.#cache = responseCache
   }
 
-  async ask(call: Outgoing): Promise<Ending> {
-    const key = this.#keyOf(call)
+  async execute(call: CallContext): Promise<CallResult> {
+    const key = this.#computeKey(call)
     if (key === undefined) return this.#next(call)
-    const decided = this.#cache.ask({ key, nowMs: call.nowMs, untilMs: call.untilMs })
-    switch (decided.decision) {
+    const lookup = this.#cache.lookup({ key, nowMs: call.nowMs, untilMs: call.untilMs })
+    switch (lookup.decision) {
       case 'serve':
-        return served(decided.value)
+        return cachedResult(lookup.value)
       case 'serve-and-refresh':
-        // Nobody waits for it. What it throws is thrown again for the next who cannot be served without it.
-        this.#takeOff(call, decided.lead).ending.catch(() => {})
-        return served(decided.value)
+        // The refresh runs in the background. If it throws, the next call that needs a response
+        // gets the same error.
+        this.#start(call, lookup.lead).result.catch(() => {})
+        return cachedResult(lookup.value)
       case 'lead':
-        return this.#orStale(
+        return this.#applyStaleIfError(
           key,
-          await this.#wait(call, decided.lead, this.#takeOff(call, decided.lead)),
+          await this.#wait(call, lookup.lead, this.#start(call, lookup.lead)),
         )
       case 'join': {
-        const flying = this.#flying.get(decided.flight)
-        assert(flying !== undefined, 'every flight was taken off here')
-        const ending = await this.#wait(call, decided.flight, flying)
-        return this.#orStale(key, { ...ending, attempts: 0 })
+        const shared = this.#inFlight.get(lookup.request)
+        assert(shared !== undefined, 'every in-flight request must have been started by this stage')
+        const result = await this.#wait(call, lookup.request, shared)
+        return this.#applyStaleIfError(key, { ...result, attempts: 0 })
       }
-      case 'alone':
-        return this.#orStale(key, await this.#next(call))
+      case 'bypass':
+        return this.#applyStaleIfError(key, await this.#next(call))
       default:
-        return unreachable(decided)
+        return unreachable(lookup)
     }
   }
 
-  /** Asked for here, in the context of the caller: a flight may belong to many. */
-  #keyOf({ input, validated }: Outgoing): string | undefined {
-    const { caller, reference } = this.#arrow
-    // One of ours gets JSON and no more. A function, or a foreign route, may get what JSON does not tell.
-    const isOurs = !caller.isForeign(reference.target)
-    const told = isOurs ? [input] : [input, validated].filter(isToldByJson)
-    if (told.length === 0) return undefined
-    const sent = canonicalJson(told[0])
-    const { per } = reference.policy.cache ?? {}
-    return per === undefined ? sent : canonicalJson([per(), sent])
+  /**
+   * Computes the key in the caller's async context, because a coalesced request can serve many
+   * callers.
+   */
+  #computeKey({ input, validated }: CallContext): string | undefined {
+    const { caller, reference } = this.#runtime
+    // A Holdfast service receives only JSON. A wrapped function or an external route may receive
+    // values that JSON cannot represent.
+    const isInternal = !caller.isExternal(reference.target)
+    const candidates = isInternal ? [input] : [input, validated].filter(isRepresentableAsJson)
+    if (candidates.length === 0) return undefined
+    const sent = canonicalJson(candidates[0])
+    const { varyBy } = reference.policy.cache ?? {}
+    return varyBy === undefined ? sent : canonicalJson([varyBy(), sent])
   }
 
-  /** Asks for all. The question has the whole deadline of the edge: whoever joins may wait so long. */
-  #takeOff(call: Outgoing, flight: Flight): Flying {
+  /**
+   * Starts the shared request. It gets the edge's full deadline, because a caller that joins later
+   * may wait that long.
+   */
+  #start(call: CallContext, request: InFlightRequest): SharedRequest {
     const controller = new AbortController()
-    const untilMs = call.nowMs + this.#arrow.reference.policy.deadlineMs
+    const untilMs = call.nowMs + this.#runtime.reference.policy.deadlineMs
     const client = withFullDeadline(call.client)
-    const question = call.again({ untilMs, abort: controller.signal, client })
-    question.nowMs = call.nowMs
-    const flying = {
-      ending: this.#fly(question, flight),
-      abort: () => controller.abort(new Error('nobody waits for the answer any more')),
+    const sharedCall = call.fork({ untilMs, abort: controller.signal, client })
+    sharedCall.nowMs = call.nowMs
+    const shared = {
+      result: this.#send(sharedCall, request),
+      abort: () => controller.abort(new Error('no caller is waiting for the response')),
     }
-    this.#flying.set(flight, flying)
-    return flying
+    this.#inFlight.set(request, shared)
+    return shared
   }
 
-  async #fly(call: Outgoing, flight: Flight): Promise<Ending> {
-    let ending: Ending | undefined
+  async #send(call: CallContext, request: InFlightRequest): Promise<CallResult> {
+    let result: CallResult | undefined
     try {
-      ending = await this.#next(call)
-      return ending.kind === 'done' ? { ...ending, value: deepFreeze(ending.value) } : ending
+      result = await this.#next(call)
+      return result.kind === 'ok' ? { ...result, value: deepFreeze(result.value) } : result
     } finally {
-      if (ending?.kind === 'done' && !ending.degraded)
-        this.#cache.filled(flight, ending.value, this.#nowMs(), this.#arrow.draw)
-      else this.#cache.failed(flight)
+      if (result?.kind === 'ok' && !result.degraded)
+        this.#cache.recordResponse(request, result.value, this.#nowMs(), this.#runtime.random)
+      else this.#cache.recordFailure(request)
     }
   }
 
-  /** Waits as long as this caller can, or as long as he should who can be given an old answer. */
-  async #wait(call: Outgoing, flight: Flight, { ending, abort }: Flying): Promise<Ending> {
-    const { timers } = this.#arrow.caller.world
-    const { promise: impatience, resolve: lose } = Promise.withResolvers<Ending>()
-    const staleAtMs = call.untilMs - STALE_LEFT_SHARE * (call.untilMs - call.nowMs)
-    const hasStale = this.#cache.staleIfError(flight.key, staleAtMs) !== undefined
+  /** Waits until the caller's deadline, or for less time if a stale response is available. */
+  async #wait(call: CallContext, request: InFlightRequest, { result, abort }: SharedRequest): Promise<CallResult> {
+    const { timers } = this.#runtime.caller.world
+    const { promise: interrupted, resolve: interrupt } = Promise.withResolvers<CallResult>()
+    const staleAtMs = call.untilMs - STALE_REMAINING_RATIO * (call.untilMs - call.nowMs)
+    const hasStale = this.#cache.staleIfError(request.key, staleAtMs) !== undefined
     let isServedStale = false
-    const late = (): void => {
+    const onTimeout = (): void => {
       isServedStale = hasStale
-      lose(this.#tooLate(call))
+      interrupt(this.#timeoutFailure(call))
     }
-    const left = { handleEvent: () => lose(this.#tooLate(call, 'cancelled')) }
-    const cancel = timers.after((hasStale ? staleAtMs : call.untilMs) - call.nowMs, late)
-    call.abort?.addEventListener('abort', left, { once: true })
+    const abortListener = { handleEvent: () => interrupt(this.#timeoutFailure(call, 'cancelled')) }
+    const cancel = timers.after((hasStale ? staleAtMs : call.untilMs) - call.nowMs, onTimeout)
+    call.abort?.addEventListener('abort', abortListener, { once: true })
     try {
-      return await Promise.race([ending, impatience])
+      return await Promise.race([result, interrupted])
     } finally {
       cancel()
-      call.abort?.removeEventListener('abort', left)
-      // Whoever takes the old answer keeps his place, so that the question goes on and brings a new one.
-      if (!isServedStale && this.#cache.leave(flight)) abort()
+      call.abort?.removeEventListener('abort', abortListener)
+      // A caller that is served a stale response stays registered, so that the request continues
+      // and refreshes the entry.
+      if (!isServedStale && this.#cache.leave(request)) abort()
     }
   }
 
-  #tooLate(call: Outgoing, left?: 'cancelled'): Ending {
-    return failed(this.#arrow, call, 'HF_CALL_TIMEOUT', {
-      detail: `the answer was not there when this caller ${left === undefined ? 'ran out of time' : 'left'}`,
-      ...(left === undefined ? {} : { class: left }),
+  #timeoutFailure(call: CallContext, reason?: 'cancelled'): CallResult {
+    return createFailure(this.#runtime, call, 'HF_CALL_TIMEOUT', {
+      detail: `no response had arrived when the call ${reason === undefined ? 'timed out' : 'was canceled'}`,
+      ...(reason === undefined ? {} : { class: reason }),
     })
   }
 
-  #orStale(key: string, ending: Ending): Ending {
-    if (!('error' in ending) || isMistake(ending)) return ending
+  #applyStaleIfError(key: string, result: CallResult): CallResult {
+    if (!('error' in result) || isCallerError(result)) return result
     const stale = this.#cache.staleIfError(key, this.#nowMs())
     return stale === undefined
-      ? ending
+      ? result
       : {
-          ...served(stale.value, staleFor(stale.ageMs)),
-          insteadOf: ending.error.code,
-          attempts: ending.attempts,
+          ...cachedResult(stale.value, staleDegradation(stale.ageMs)),
+          replacedErrorCode: result.error.code,
+          attempts: result.attempts,
         }
   }
 
   #nowMs(): number {
-    return this.#arrow.caller.world.clock.monotonicMs()
+    return this.#runtime.caller.world.clock.monotonicMs()
   }
 }
 
-function served(value: unknown, degraded?: Degradation): Extract<Ending, { kind: 'done' }> {
-  return { kind: 'done', value, degraded, attempts: 0 }
+function cachedResult(value: unknown, degraded?: Degradation): Extract<CallResult, { kind: 'ok' }> {
+  return { kind: 'ok', value, degraded, attempts: 0 }
 }
 
 /** Frozen values that are known to contain no `Date`. */
-const dateless = new WeakSet<object>()
+const dateFreeValues = new WeakSet<object>()
 
 /** Freezing does not protect a `Date`, so each caller gets its own copies (F3). */
 function withOwnDates(value: unknown): unknown {
   if (types.isDate(value)) return structuredClone(value)
-  if (!(Array.isArray(value) || isPlainObject(value)) || dateless.has(value)) return value
+  if (!(Array.isArray(value) || isPlainObject(value)) || dateFreeValues.has(value)) return value
   // Added first, so that a cycle ends here.
-  dateless.add(value)
+  dateFreeValues.add(value)
   const entries = Object.entries(value).map(([key, inner]) => [key, withOwnDates(inner)] as const)
   if (entries.every(([key, inner]) => Object.is(inner, Reflect.get(value, key)))) return value
-  dateless.delete(value)
+  dateFreeValues.delete(value)
   const copy = Array.isArray(value) ? entries.map(([, item]) => item) : Object.fromEntries(entries)
   return Object.freeze(copy)
 }

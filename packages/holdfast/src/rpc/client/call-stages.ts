@@ -1,57 +1,60 @@
 /**
- * The stages of a call that happen once, whatever number of attempts it takes.
+ * The client stages that run once per call, regardless of the number of attempts.
  */
 import type { Deadline } from '../../time/index.ts'
 import { type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import { type CallOptions, describeIssues } from '../../model/index.ts'
+import { type CallOptions, describeIssues, describeUnknownOption } from '../../model/index.ts'
 import { childTrace, currentContext, type PublicClient } from '../../telemetry/index.ts'
 import { type Abort, uuid } from '../../world/index.ts'
 import {
-  type Arrow,
-  type Ending,
-  type Failed,
-  failed,
-  failedBy,
-  Outgoing,
-  type Step,
+  type EdgeRuntime,
+  type CallResult,
+  type CallFailure,
+  createFailure,
+  failureFromError,
+  CallContext,
+  type Interceptor,
 } from './types.ts'
-import { lower, rankOf } from '../protocol/criticality.ts'
-import { chosenKey, derivedKey } from '../protocol/idempotency-key.ts'
+import { lowerCriticality, computeUserPriority } from '../protocol/criticality.ts'
+import { validateKey, deriveKey } from '../protocol/idempotency-key.ts'
 import { publicIssues } from '../../serialization/index.ts'
-import { inputPreparer, parseFallback, type PreparedInput } from './values.ts'
+import { createInputPreparer, parseFallback, type PreparedInput } from './values.ts'
 
 /**
- * What a service keeps of its caller's time when it calls somebody itself. Whatever came of that, it still
- * has to say so: a fallback that is ready when nobody waits for it any more helps nobody, and where the
- * advice not to retry comes too late, each hop above a silent callee asks again.
+ * The fraction of its remaining deadline that a service reserves when it calls another service. It
+ * needs this time to respond afterward. A fallback is useless once the deadline has passed, and if
+ * the do-not-retry hint arrives too late, every service above an unresponsive callee retries.
  */
-export const KEPT_SHARE = 0.1
+export const DEADLINE_RESERVE_RATIO = 0.1
 
-/** The least of it, in ms: a round trip between two machines. */
-export const KEPT_MS_MIN = 2
+/** The minimum reserve, in milliseconds. It covers one round trip between two machines. */
+export const DEADLINE_RESERVE_MS_MIN = 2
 
-/** Begins a call: its trace, and its deadline, the edge's or what is left of the caller's. */
-export function begin(
-  { caller, reference }: Arrow,
-  given: unknown,
+/**
+ * Creates the context of a call. Its deadline is the earlier of the edge's deadline and the
+ * inherited one.
+ */
+export function startCall(
+  { caller, reference }: EdgeRuntime,
+  input: unknown,
   options: CallOptions,
   abort: Abort | undefined,
-): Outgoing {
+): CallContext {
   const { clock, random } = caller.world
   const { deadlineMs, edge } = reference.policy
-  const around = currentContext()
+  const parent = currentContext()
   const beganMs = clock.monotonicMs()
-  const givenMs = around?.deadline === undefined ? deadlineMs : lentMs(around.deadline, beganMs)
-  return new Outgoing({
-    input: given,
+  const availableMs = parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
+  return new CallContext({
+    input,
     options,
     abort,
-    trace: childTrace(random, around?.trace),
+    trace: childTrace(random, parent?.trace),
     beganMs,
-    untilMs: beganMs + Math.min(deadlineMs, givenMs),
-    criticality: lower(edge.criticality, around?.criticality),
-    rank: options.user === undefined ? around?.rank : rankOf(options.user, clock.wallMs()),
-    client: givenMs < deadlineMs ? around?.client : withFullDeadline(around?.client),
+    untilMs: beganMs + Math.min(deadlineMs, availableMs),
+    criticality: lowerCriticality(edge.criticality, parent?.criticality),
+    userPriority: options.user === undefined ? parent?.userPriority : computeUserPriority(options.user, clock.wallMs()),
+    client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
   })
 }
 
@@ -60,28 +63,31 @@ export function withFullDeadline(client: PublicClient | undefined): PublicClient
   return client?.hasShortDeadline === true ? { ...client, hasShortDeadline: false } : client
 }
 
-/** What is left of the caller's own deadline for those whom it calls, in ms. */
-function lentMs({ atMs }: Deadline, nowMs: number): number {
-  const leftMs = atMs - nowMs
-  return leftMs - Math.max(KEPT_MS_MIN, leftMs * KEPT_SHARE)
+/**
+ * Returns the part of the caller's own deadline that is available for outgoing calls, in
+ * milliseconds.
+ */
+function inheritedTimeoutMs({ atMs }: Deadline, nowMs: number): number {
+  const remainingMs = atMs - nowMs
+  return remainingMs - Math.max(DEADLINE_RESERVE_MS_MIN, remainingMs * DEADLINE_RESERVE_RATIO)
 }
 
-/** States how the call ended, where somebody listens. */
-export function fact({ caller, name }: Arrow): Step | undefined {
-  const { observe } = caller
-  if (observe === undefined) return undefined
+/** Emits a `call.completed` event for each call, if there is a telemetry listener. */
+export function telemetryStage({ caller, name }: EdgeRuntime): Interceptor | undefined {
+  const { onTelemetry } = caller
+  if (onTelemetry === undefined) return undefined
   return {
-    back: (call, ending, nowMs) => {
-      if (ending === undefined) return undefined
-      observe({
-        fact: 'called',
+    onResponse: (call, result, nowMs) => {
+      if (result === undefined) return undefined
+      onTelemetry({
+        type: 'call.completed',
         service: caller.name,
         edge: name,
-        ended: ending.kind,
-        code: codeOf(ending),
-        degraded: ending.kind === 'done' ? ending.degraded : undefined,
-        attempts: ending.attempts,
-        tookMs: nowMs - call.beganMs,
+        outcome: result.kind,
+        code: codeOf(result),
+        degraded: result.kind === 'ok' ? result.degraded : undefined,
+        attempts: result.attempts,
+        durationMs: nowMs - call.beganMs,
         traceId: call.trace.traceId,
       })
       return undefined
@@ -89,128 +95,152 @@ export function fact({ caller, name }: Arrow): Step | undefined {
   }
 }
 
-function codeOf(ending: Ending): Code | undefined {
-  if ('error' in ending) return ending.error.code
-  return ending.kind === 'done' ? ending.insteadOf : undefined
+function codeOf(result: CallResult): Code | undefined {
+  if ('error' in result) return result.error.code
+  return result.kind === 'ok' ? result.replacedErrorCode : undefined
 }
 
-/** Refuses an edge that the service does not declare. */
-export function declared(arrow: Arrow): Step | undefined {
-  const { caller, reference, name } = arrow
+/** Rejects calls over an edge that the service does not declare. */
+export function declaredEdgeStage(runtime: EdgeRuntime): Interceptor | undefined {
+  const { caller, reference, name } = runtime
   if (caller.declares(reference)) return undefined
   const detail = `'${caller.name}' does not list the edge of ${name} in \`uses\``
-  return { out: (call) => failed(arrow, call, 'HF_CALL_UNDECLARED', { detail }) }
+  return { onRequest: (call) => createFailure(runtime, call, 'HF_CALL_UNDECLARED', { detail }) }
 }
 
+const CALL_OPTIONS: readonly string[] = ['idempotencyKey', 'signal', 'user']
+
 /** Captures the input, and rejects one that breaks the contract or cannot be serialized. */
-export function input(arrow: Arrow): Step {
-  const prepare = inputPreparer(arrow)
-  const check = (call: Outgoing, verdict: PreparedInput): Ending | undefined => {
-    if (verdict.issues !== undefined) {
-      return failed(arrow, call, 'HF_INPUT_INVALID', {
-        detail: describeIssues(verdict.issues),
-        particulars: publicIssues(verdict.issues),
-        cause: verdict.cause,
+export function inputStage(runtime: EdgeRuntime): Interceptor {
+  const prepare = createInputPreparer(runtime)
+  const check = (call: CallContext, validation: PreparedInput): CallResult | undefined => {
+    if (validation.issues !== undefined) {
+      return createFailure(runtime, call, 'HF_INPUT_INVALID', {
+        detail: describeIssues(validation.issues),
+        data: publicIssues(validation.issues),
+        cause: validation.cause,
       })
     }
-    call.input = verdict.sent
-    call.validated = verdict.parsed
+    call.input = validation.sent
+    call.validated = validation.parsed
     return undefined
   }
   return {
-    out: (call) => {
-      const verdict = prepare(call.input)
-      if (verdict instanceof Promise) return verdict.then((later) => check(call, later))
-      return check(call, verdict)
+    onRequest: (call) => {
+      const problem = describeUnknownOption(call.options, CALL_OPTIONS)
+      if (problem !== undefined)
+        return createFailure(runtime, call, 'HF_DECLARATION_INVALID', {
+          detail: problem,
+          fix: 'Correct the options of the call.',
+        })
+      const validation = prepare(call.input)
+      if (validation instanceof Promise) return validation.then((resolved) => check(call, resolved))
+      return check(call, validation)
     },
   }
 }
 
-/** Answers with the declared value where the callee did not; a refusal is an answer and stays one. */
-export function fallback(arrow: Arrow): Step | undefined {
-  const { policy } = arrow.reference
+/**
+ * Replaces a failure with the declared fallback value. Business errors and caller errors are not
+ * replaced.
+ */
+export function fallbackStage(runtime: EdgeRuntime): Interceptor | undefined {
+  const { policy } = runtime.reference
   if (policy.fallback === undefined) return undefined
   const { value } = policy.fallback
   return {
-    back: (call, ending) =>
-      ending !== undefined && 'error' in ending && !isMistake(ending)
-        ? degraded(arrow, call, ending, value)
+    onResponse: (call, result) =>
+      result !== undefined && 'error' in result && !isCallerError(result)
+        ? applyFallback(runtime, call, result, value)
         : undefined,
   }
 }
 
-/** True where the caller is wrong: a fallback or an old answer would only hide it. */
-export function isMistake(ending: Failed): boolean {
-  const { code } = ending.error
-  return code === 'HF_CALL_DENIED' || code.startsWith('HF_KEY_') || code === 'HF_INPUT_INVALID'
+/**
+ * Returns true if the caller caused the failure. A fallback or a stale response would only hide
+ * such a bug.
+ */
+export function isCallerError(result: CallFailure): boolean {
+  const { code } = result.error
+  return (
+    code === 'HF_CALL_CLIENT_ERROR' ||
+    code.startsWith('HF_IDEMPOTENCY_KEY_') ||
+    code === 'HF_INPUT_INVALID' ||
+    code === 'HF_DECLARATION_INVALID'
+  )
 }
 
-async function degraded(
-  arrow: Arrow,
-  call: Outgoing,
-  ending: Failed,
+async function applyFallback(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  result: CallFailure,
   value: unknown,
-): Promise<Ending> {
-  const verdict = await parseFallback(arrow, value)
-  if (verdict.issues === undefined) {
+): Promise<CallResult> {
+  const validation = await parseFallback(runtime, value)
+  if (validation.issues === undefined) {
     return {
-      kind: 'done',
-      value: verdict.value,
+      kind: 'ok',
+      value: validation.value,
       degraded: 'fallback',
-      insteadOf: ending.error.code,
-      attempts: ending.attempts,
+      replacedErrorCode: result.error.code,
+      attempts: result.attempts,
     }
   }
-  return failed(arrow, call, 'HF_DECLARATION_INVALID', {
-    detail: `the fallback breaks the contract: ${describeIssues(verdict.issues)}`,
-    effect: ending.error.effect,
-    cause: ending.error,
+  return createFailure(runtime, call, 'HF_DECLARATION_INVALID', {
+    detail: `the fallback value does not match the output schema: ${describeIssues(validation.issues)}`,
+    effect: result.error.effect,
+    cause: result.error,
   })
 }
 
-/** Refuses to begin what nobody can wait for. */
-export function deadline(arrow: Arrow): Step {
-  const { clock } = arrow.caller.world
+/** Rejects a call whose deadline has already expired. */
+export function deadlineStage(runtime: EdgeRuntime): Interceptor {
+  const { clock } = runtime.caller.world
   return {
-    out: (call) => {
-      // Read again: to check a large input takes time, which no attempt has any more.
+    onRequest: (call) => {
+      // Read the clock again, because validating a large input uses up part of the deadline.
       call.nowMs = clock.monotonicMs()
       const remainingMs = Math.max(0, call.untilMs - call.nowMs)
-      // A millisecond is what the wire can say; with less the callee would have to be asked for 0.
+      // The deadline header is in whole milliseconds, so anything less would be sent as 0.
       if (remainingMs >= 1) return undefined
-      return failed(arrow, call, 'HF_DEADLINE_EXHAUSTED', {
-        detail: `${remainingMs.toFixed(1)} ms were left, a call needs at least 1 ms`,
+      return createFailure(runtime, call, 'HF_DEADLINE_EXPIRED', {
+        detail: `${remainingMs.toFixed(1)} ms remained, but a call needs at least 1 ms`,
       })
     },
   }
 }
 
-/** Gives a keyed command its key: derived from the input, chosen by the caller, or fresh for the call. */
-export function key(arrow: Arrow): Step {
+/**
+ * Sets a command's idempotency key, which is derived from the input, passed by the caller, or
+ * generated.
+ */
+export function idempotencyKeyStage(runtime: EdgeRuntime): Interceptor {
   return {
-    out: (call) => {
+    onRequest: (call) => {
       try {
-        call.key = mint(arrow, call)
+        call.key = resolveIdempotencyKey(runtime, call)
         return undefined
       } catch (error) {
-        if (isHoldfastError(error)) return failedBy(arrow, call, error)
+        if (isHoldfastError(error)) return failureFromError(runtime, call, error)
         throw error
       }
     },
   }
 }
 
-function mint({ caller, reference }: Arrow, { validated, options }: Outgoing): string | undefined {
-  const rule = reference.operation.kind === 'query' ? undefined : reference.operation.key
+function resolveIdempotencyKey({ caller, reference }: EdgeRuntime, { validated, options }: CallContext): string | undefined {
+  const rule = reference.operation.kind === 'query' ? undefined : reference.operation.idempotencyKey
   if (rule === 'from-caller') {
     const { clock, random } = caller.world
-    return options.key === undefined ? uuid(random, clock.wallMs()) : chosenKey(options.key)
+    return options.idempotencyKey === undefined
+      ? uuid(random, clock.wallMs())
+      : validateKey(options.idempotencyKey)
   }
-  if (options.key !== undefined) {
-    throw new HoldfastError('HF_KEY_INVALID', {
-      detail: `a key was given, but the contract ${rule === undefined ? 'has none' : 'derives it'}`,
-      fix: "Leave the key out, or declare `key: 'from-caller'`.",
+  if (options.idempotencyKey !== undefined) {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
+      detail: `an idempotency key was passed, but the contract ${rule === undefined ? 'does not declare one' : 'derives it from the input'}`,
+      fix: "Omit the `idempotencyKey` option, or declare `idempotencyKey: 'from-caller'` in the contract.",
     })
   }
-  return rule === undefined ? undefined : derivedKey(rule, validated)
+  return rule === undefined ? undefined : deriveKey(rule, validated)
 }

@@ -1,17 +1,17 @@
 /**
- * What the error of a client means that sent one request: its status, and what its answer's headers hint at.
+ * Classifies the error of a third-party HTTP client by the status and headers of its response.
  *
- * Intuition: most clients put the answer into what they throw, each in its own place. Where no status is
- * found the request may have been executed.
+ * Most clients attach the response to the error, each under a different property. If no status is
+ * found, the request may have been executed.
  *
- * Invariant: whoever sent more than one request proves nothing by the failure of one of them. So nobody's
- * errors are read like this unless he says that he sends one.
+ * The classification is valid only for a function that sends exactly one request, because the
+ * failure of one request says nothing about the others. It is therefore opt-in.
  */
-import { readHint } from '../protocol/retry-hints.ts'
-import type { Thrown } from '../protocol/status.ts'
+import { classifyResponse } from '../protocol/retry-hints.ts'
+import type { ErrorClassification } from '../protocol/status.ts'
 
-/** Codes of Node and undici for a connection that was never made. */
-const unconnected: ReadonlySet<unknown> = new Set([
+/** The Node.js and undici error codes for a connection that was never established. */
+const CONNECT_ERROR_CODES: ReadonlySet<unknown> = new Set([
   'ECONNREFUSED',
   'ENOTFOUND',
   'EAI_AGAIN',
@@ -21,32 +21,32 @@ const unconnected: ReadonlySet<unknown> = new Set([
 ])
 
 /**
- * Reads the error of a function that sends one request and does nothing else: a `status`, `statusCode`
- * or `response.status`, as most clients put it there, with the headers beside it, or a connection that was
- * never made.
+ * Classifies the error of a function that sends one HTTP request and has no other effects. It reads
+ * `status`, `statusCode` or `response.status` and the response headers, and recognizes a failure to
+ * connect.
  *
- * Not the default: of a function that sends two requests, the first may have acted when the second was
- * refused.
+ * This is not the default, because in a function that sends two requests, the first may have had an
+ * effect even though the second was rejected.
  *
  * @example
- * const stripe = wrap(pay, { charge }, { meaningOf: ofOneRequest })
+ * const stripe = wrap(pay, { charge }, { classifyError: classifyHttpError })
  */
-export function ofOneRequest(error: unknown): Thrown {
+export function classifyHttpError(error: unknown): ErrorClassification {
   const status = [
-    field(error, 'status'),
-    field(error, 'statusCode'),
-    field(error, 'response', 'status'),
+    readPath(error, 'status'),
+    readPath(error, 'statusCode'),
+    readPath(error, 'response', 'status'),
   ]
   const found = status.find((each) => typeof each === 'number')
   if (found !== undefined) {
-    const headers = field(error, 'headers') ?? field(error, 'response', 'headers')
-    return readHint(found, headersIn(headers))
+    const headers = readPath(error, 'headers') ?? readPath(error, 'response', 'headers')
+    return classifyResponse(found, normalizeHeaders(headers))
   }
-  const isUnconnected = unconnected.has(field(error, 'code') ?? field(error, 'cause', 'code'))
-  return { means: isUnconnected ? 'unsent' : 'unknown' }
+  const isConnectError = CONNECT_ERROR_CODES.has(readPath(error, 'code') ?? readPath(error, 'cause', 'code'))
+  return { kind: isConnectError ? 'not-sent' : 'unknown' }
 }
 
-function field(value: unknown, ...path: readonly string[]): unknown {
+function readPath(value: unknown, ...path: readonly string[]): unknown {
   return path.reduce<unknown>(
     (inner, name) =>
       typeof inner === 'object' && inner !== null ? Reflect.get(inner, name) : undefined,
@@ -54,17 +54,20 @@ function field(value: unknown, ...path: readonly string[]): unknown {
   )
 }
 
-/** The texts among the headers, whether they are an object or something that gives pairs, as `Headers`. */
-function headersIn(found: unknown): Readonly<Record<string, string>> {
+/**
+ * Returns the headers that have string values, from an object or from an iterable of pairs such as
+ * `Headers`.
+ */
+function normalizeHeaders(found: unknown): Readonly<Record<string, string>> {
   if (typeof found !== 'object' || found === null) return {}
   const pairs: readonly unknown[] = isIterable(found) ? [...found] : Object.entries(found)
-  return Object.fromEntries(pairs.filter(isTexts).map(([name, text]) => [name.toLowerCase(), text]))
+  return Object.fromEntries(pairs.filter(isStringPair).map(([name, text]) => [name.toLowerCase(), text]))
 }
 
 function isIterable(found: object): found is Iterable<unknown> {
   return Symbol.iterator in found
 }
 
-function isTexts(pair: unknown): pair is readonly [string, string] {
+function isStringPair(pair: unknown): pair is readonly [string, string] {
   return Array.isArray(pair) && typeof pair[0] === 'string' && typeof pair[1] === 'string'
 }

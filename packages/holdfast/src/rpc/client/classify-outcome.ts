@@ -1,45 +1,50 @@
 /**
- * From the code and the effect of a failure to its class: the word in which scheduler, breaker and
- * balancer agree on what it means.
+ * Maps the code and effect of a failure to its outcome class, which the retry scheduler, the
+ * circuit breaker and the load balancer all act on.
  *
  * Invariants:
- *   O1. A failure with effect `unknown` is never of a class that may be repeated freely.
- *   O2. A code says whose fault it was, its effect whether the callee acted; no message is read.
+ *   O1. A failure with the effect `unknown` never has a class that is always safe to retry.
+ *   O2. The code says which side failed, and the effect says whether the callee acted. Messages are
+ *       never parsed.
  */
-import { catalogue, type Code, type Effect } from '../../errors/index.ts'
+import { catalog, type Code, type Effect } from '../../errors/index.ts'
 import type { OutcomeClass } from '../../policy/index.ts'
 
-/** Where the code says more than its status and effect do. */
-const known: Readonly<Partial<Record<Code, OutcomeClass>>> = {
-  HF_ANSWER_INVALID: 'invalid',
-  HF_CALL_DENIED: 'client',
+/** The codes whose class does not follow from their status and effect. */
+const CLASS_BY_CODE: Readonly<Partial<Record<Code, OutcomeClass>>> = {
+  HF_RESPONSE_INVALID: 'invalid',
+  HF_CALL_CLIENT_ERROR: 'client',
   HF_CALL_REDIRECTED: 'client',
-  HF_KEY_CANCELLED: 'client',
-  HF_DEADLINE_EXHAUSTED: 'shed',
+  HF_IDEMPOTENCY_KEY_CANCELLED: 'client',
+  HF_DEADLINE_EXPIRED: 'shed',
   HF_DRAINING: 'shed',
   HF_OVERLOADED: 'shed',
-  // Nobody's fault, and over soon: the callee said when. To the circuit it says nothing.
-  HF_KEY_BUSY: 'throttled',
+  // Neither side failed, and the callee said when to retry. The circuit breaker ignores these.
+  HF_IDEMPOTENCY_KEY_IN_PROGRESS: 'throttled',
   HF_QUOTA_EXCEEDED: 'throttled',
-  // The next attempt would meet the same full disk.
+  // The disk would still be full on the next attempt.
   HF_DB_FULL: 'failed',
 }
 
-/** No byte left: connecting failed, or the time passed before the network had begun. */
-const sending: ReadonlySet<Code> = new Set<Code>([
+/**
+ * With the effect `none`, these codes mean that connecting failed or the attempt timed out before
+ * sending.
+ */
+const TRANSPORT_CODES: ReadonlySet<Code> = new Set<Code>([
   'HF_CALL_NOT_SENT',
-  'HF_CALL_LOST',
+  'HF_CONNECTION_LOST',
   'HF_CALL_TIMEOUT',
 ])
 
-/** The class of a failure that an attempt ended with. */
-export function classOf(code: Code, effect: Effect): OutcomeClass {
-  if (effect === 'none' && sending.has(code)) return 'unsent'
-  const given = known[code]
-  if (given !== undefined && (effect === 'none' || given === 'invalid')) return given
-  const { status } = catalogue[code]
+/** Returns the outcome class of a failed attempt. */
+export function classifyFailure(code: Code, effect: Effect): OutcomeClass {
+  if (effect === 'none' && TRANSPORT_CODES.has(code)) return 'not-sent'
+  const mapped = CLASS_BY_CODE[code]
+  if (mapped !== undefined && (effect === 'none' || mapped === 'invalid')) return mapped
+  const { status } = catalog[code]
   if (status === 500) return 'failed'
   if (effect === 'unknown') return 'ambiguous'
-  // A conflict in the callee's database is over when the other transaction is; all else below 500 is ours.
+  // A database conflict (409) ends with the other transaction. Any other status below 500 is the
+  // caller's error.
   return status < 500 && status !== 409 ? 'client' : 'rejected'
 }

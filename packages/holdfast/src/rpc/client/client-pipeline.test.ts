@@ -1,15 +1,15 @@
 /**
- * Goal: each promise of an outgoing call is shown on the wire. Method: a scripted provider, a clock
- * that the test moves, and the requests as they crossed the network.
+ * Tests the guarantees of an outgoing call by inspecting the requests that it sends to a scripted
+ * callee, on a manual clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Deadline } from '../../time/index.ts'
-import { caller, calls } from './client.ts'
-import { outgoing } from './client-pipeline.ts'
+import { createServiceClient, createServiceCallFactory } from './client.ts'
+import { clientStages } from './client-pipeline.ts'
 import { isHoldfastError } from '../../errors/index.ts'
 import { edge, Refused } from '../../model/index.ts'
-import { inContext, newTrace } from '../../telemetry/index.ts'
+import { runInContext, newTrace } from '../../telemetry/index.ts'
 import type { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import {
   pay,
@@ -20,21 +20,21 @@ import {
 import {
   charge,
   json,
-  lost,
+  loseConnection,
   notSent,
   ORIGIN,
   problem,
-  scripted,
-  silence,
+  startScripted,
+  neverRespond,
 } from '../../../../../test/support/scripted.ts'
 
 const authorized = json(200, { authId: 'a1' })
 
-test('every stage of the list says why it stands where it stands', () => {
+test('the stages are in the expected order, and each explains its position', () => {
   assert.deepEqual(
-    outgoing.map(({ name }) => name),
+    clientStages.map(({ name }) => name),
     [
-      'fact',
+      'telemetry',
       'declared',
       'input',
       'external request',
@@ -43,7 +43,7 @@ test('every stage of the list says why it stands where it stands', () => {
       'cache',
       'key',
       'attempts',
-      'pause',
+      'retry-after',
       'breaker',
       'bulkhead',
       'endpoint',
@@ -51,25 +51,25 @@ test('every stage of the list says why it stands where it stands', () => {
       'attempt deadline',
       'headers',
       'transport',
-      'answer',
+      'response validation',
     ],
   )
-  assert.ok(outgoing.every(({ why }) => why.length > 40))
+  assert.ok(clientStages.every(({ why }) => why.length > 40))
 })
 
-test('a call is one POST with its deadline, key, caller, attempt and trace, and gives the typed answer', async () => {
-  const { world, call, facts } = await scripted(authorized)
+test('a call sends one POST with its deadline, key, caller and trace, and returns the typed output', async () => {
+  const { world, call, telemetry } = await startScripted(authorized)
 
-  const answer = await world.run(call(pay.authorize, charge))
+  const output = await world.run(call(pay.authorize, charge))
 
-  assert.deepEqual(answer, { authId: 'a1' })
+  assert.deepEqual(output, { authId: 'a1' })
   const [sent] = world.network.sent
   assert.equal(`${sent?.method} ${sent?.path}`, 'POST /payments/authorize')
   assert.deepEqual(JSON.parse(new TextDecoder().decode(sent?.body)), charge)
   assert.equal(sent?.headers['content-type'], 'application/json')
   assert.equal(sent?.headers['idempotency-key'], '"o1"')
   assert.equal(sent?.headers['holdfast-caller'], 'orders')
-  // Each costs all who write and read it, in every call. What is missing says what it would say.
+  // Every header costs time on every call, so headers with default values are omitted.
   assert.deepEqual(Object.keys(sent?.headers ?? {}), [
     'holdfast-deadline-ms',
     'holdfast-caller',
@@ -79,26 +79,26 @@ test('a call is one POST with its deadline, key, caller, attempt and trace, and 
   ])
   assert.match(sent?.headers['traceparent'] ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/)
   assert.deepEqual(
-    facts.map((each) => each.fact === 'called' && [each.edge, each.ended, each.attempts]),
-    [['orders>payments.authorize', 'done', 1]],
+    telemetry.map((each) => each.type === 'call.completed' && [each.edge, each.outcome, each.attempts]),
+    [['orders>payments.authorize', 'ok', 1]],
   )
   assert.equal(world.timersPending, 0)
 })
 
-test('an input that breaks the contract is never sent', async () => {
-  const { world, call } = await scripted(authorized)
+test('an input that does not match the contract is never sent', async () => {
+  const { world, call } = await startScripted(authorized)
 
-  // What is wrong for the compiler arrives at run time from plain JavaScript.
+  // The cast simulates a caller written in plain JavaScript.
   const wrong = { orderId: 'o1', cents: 'many' } as unknown as typeof charge
   const outcome = await world.run(call.outcome(pay.authorize, wrong))
 
-  assert.equal(outcome.kind, 'unsent')
-  assert.equal(outcome.kind === 'unsent' && outcome.error.code, 'HF_INPUT_INVALID')
+  assert.equal(outcome.kind, 'failed')
+  assert.equal(outcome.kind === 'failed' && outcome.error.code, 'HF_INPUT_INVALID')
   assert.equal(world.network.sent.length, 0)
 })
 
-test('all attempts of one call carry one key, each has a span of its own, and the later ones name the first', async () => {
-  const { world, call, facts } = await scripted(notSent, lost, json(200, { count: 1 }))
+test('all attempts share one key, each has its own span, and retries refer to the span of the first', async () => {
+  const { world, call, telemetry } = await startScripted(notSent, loseConnection, json(200, { count: 1 }))
 
   await world.run(call(pay.pay, charge))
 
@@ -111,13 +111,13 @@ test('all attempts of one call carry one key, each has a span of its own, and th
   assert.equal(new Set(spans).size, 3)
   assert.deepEqual(header('holdfast-call-id'), [undefined, spans[0], spans[0]])
   assert.deepEqual(
-    facts.map((each) => each.fact === 'called' && each.attempts),
+    telemetry.map((each) => each.type === 'call.completed' && each.attempts),
     [3],
   )
 })
 
-test('two calls without a chosen key are two intents', async () => {
-  const { world, call } = await scripted(json(200, { count: 1 }))
+test('two calls without an explicit key get different keys', async () => {
+  const { world, call } = await startScripted(json(200, { count: 1 }))
 
   await world.run(call(pay.pay, charge))
   await world.run(call(pay.pay, charge))
@@ -126,33 +126,33 @@ test('two calls without a chosen key are two intents', async () => {
   assert.notEqual(first, second)
 })
 
-test('a chosen key is sent as it is, and refused where the contract derives the key', async () => {
-  const { world, call } = await scripted(json(200, { count: 1 }))
+test('an explicit key is sent unchanged, and is rejected if the contract derives the key', async () => {
+  const { world, call } = await startScripted(json(200, { count: 1 }))
 
-  await world.run(call(pay.pay, charge, { key: 'say-"once"' }))
-  const outcome = await world.run(call.outcome(pay.authorize, charge, { key: 'mine' }))
+  await world.run(call(pay.pay, charge, { idempotencyKey: 'say-"once"' }))
+  const outcome = await world.run(call.outcome(pay.authorize, charge, { idempotencyKey: 'mine' }))
 
   assert.equal(world.network.sent[0]?.headers['idempotency-key'], String.raw`"say-\"once\""`)
-  assert.equal(outcome.kind === 'unsent' && outcome.error.code, 'HF_KEY_INVALID')
+  assert.equal(outcome.kind === 'failed' && outcome.error.code, 'HF_IDEMPOTENCY_KEY_INVALID')
   assert.equal(world.network.sent.length, 1)
 })
 
-test('the callee is told the deadline of the attempt, not that of the call', async () => {
-  const { world, call } = await scripted(silence)
+test('the callee receives the deadline of the attempt, not that of the call', async () => {
+  const { world, call } = await startScripted(neverRespond)
 
   const outcome = await world.run(call.outcome(pay.authorize, charge))
 
   assert.equal(outcome.kind, 'unknown')
-  const told = world.network.sent.map(({ headers }) => Number(headers['holdfast-deadline-ms']))
-  assert.equal(told[0], 600)
-  assert.equal(told.length, 2)
-  const [, second = 0] = told
+  const deadlines = world.network.sent.map(({ headers }) => Number(headers['holdfast-deadline-ms']))
+  assert.equal(deadlines[0], 600)
+  assert.equal(deadlines.length, 2)
+  const [, second = 0] = deadlines
   assert.ok(second > 300 && second < 400, `the second attempt got ${second} ms`)
   assert.ok(world.clock.monotonicMs() <= 1_000)
 })
 
 test('a command without a key gets the whole deadline for its one attempt', async () => {
-  const { world, call } = await scripted(json(200, { count: 1 }))
+  const { world, call } = await startScripted(json(200, { count: 1 }))
 
   await world.run(call(pay.ping, {}))
 
@@ -160,52 +160,52 @@ test('a command without a key gets the whole deadline for its one attempt', asyn
   assert.equal(world.network.sent[0]?.headers['idempotency-key'], undefined)
 })
 
-test('a call gets what its caller has left, less a tenth that the caller needs to answer', async () => {
-  const { world, call } = await scripted(json(200, { count: 1 }))
+test("a call inherits its caller's remaining time, minus a 10% reserve", async () => {
+  const { world, call } = await startScripted(json(200, { count: 1 }))
   const trace = newTrace(world.random)
-  const context = { trace, deadline: Deadline.in(world.clock, 100), work: 'orders.place' }
+  const context = { trace, deadline: Deadline.in(world.clock, 100), operation: 'orders.place' }
 
-  await world.run(inContext(context, () => call(pay.ping, {})))
+  await world.run(runInContext(context, () => call(pay.ping, {})))
 
   const { headers = {} } = world.network.sent[0] ?? {}
   assert.equal(headers['holdfast-deadline-ms'], '90')
   assert.equal(headers['traceparent']?.slice(3, 35), trace.traceId)
 })
 
-test('a call that nobody can wait for is not sent', async () => {
-  const { world, call } = await scripted(authorized)
+test('a call with no time remaining is not sent', async () => {
+  const { world, call } = await startScripted(authorized)
   const deadline = Deadline.in(world.clock, 2)
-  const context = { trace: newTrace(world.random), deadline, work: 'orders.place' }
+  const context = { trace: newTrace(world.random), deadline, operation: 'orders.place' }
 
-  const outcome = await world.run(inContext(context, () => call.outcome(pay.authorize, charge)))
+  const outcome = await world.run(runInContext(context, () => call.outcome(pay.authorize, charge)))
 
-  assert.equal(outcome.kind === 'unsent' && outcome.error.code, 'HF_DEADLINE_EXHAUSTED')
+  assert.equal(outcome.kind === 'failed' && outcome.error.code, 'HF_DEADLINE_EXPIRED')
   assert.equal(world.network.sent.length, 0)
 })
 
-test('a command without a key is never sent again after its answer was lost', async () => {
-  const { world, call } = await scripted(lost, json(200, { count: 1 }))
+test('a command without a key is not retried after its response is lost', async () => {
+  const { world, call } = await startScripted(loseConnection, json(200, { count: 1 }))
 
   const outcome = await world.run(call.outcome(pay.ping, {}))
 
-  assert.equal(outcome.kind === 'unknown' && outcome.error.code, 'HF_CALL_LOST')
+  assert.equal(outcome.kind === 'unknown' && outcome.error.code, 'HF_CONNECTION_LOST')
   assert.equal(world.network.sent.length, 1)
 })
 
-test('even with retries forced upon it, a command without a key is repeated only if it was not sent', async () => {
-  // No declaration says so: `edge` refuses it.
+test('even with retries forced on, a command without a key is retried only if it was not sent', async () => {
+  // `edge` does not allow this policy, so the test builds it by hand.
   const forced = { ...pay.ping, policy: { ...pay.ping.policy, attemptsMax: 3 } }
-  const { world, call } = await scripted(notSent, lost, json(200, { count: 1 }))
+  const { world, call } = await startScripted(notSent, loseConnection, json(200, { count: 1 }))
 
   const outcome = await world.run(call.outcome(forced, {}))
 
-  assert.equal(outcome.kind === 'unknown' && outcome.error.code, 'HF_CALL_LOST')
+  assert.equal(outcome.kind === 'unknown' && outcome.error.code, 'HF_CONNECTION_LOST')
   assert.equal(world.network.sent.length, 2)
 })
 
-test('a refusal is final: it is not tried again and reaches the caller typed', async () => {
+test('a business error is not retried and reaches the caller as a typed value', async () => {
   const refusal = problem(422, { refusal: 'declined', data: { reason: 'broke' }, effect: 'none' })
-  const { world, call } = await scripted(refusal, authorized)
+  const { world, call } = await startScripted(refusal, authorized)
 
   const outcome = await world.run(call.outcome(pay.authorize, charge))
 
@@ -218,7 +218,7 @@ test('a refusal is final: it is not tried again and reaches the caller typed', a
 
 test('`call` throws a refusal as Refused and a failure as HoldfastError with the edge in its message', async () => {
   const refusal = problem(422, { refusal: 'declined', data: { reason: 'broke' } })
-  const { world, call } = await scripted(refusal, notSent)
+  const { world, call } = await startScripted(refusal, notSent)
 
   await assert.rejects(world.run(call(pay.authorize, charge)), (error) => {
     assert.ok(error instanceof Refused)
@@ -232,8 +232,8 @@ test('`call` throws a refusal as Refused and a failure as HoldfastError with the
   })
 })
 
-test('what an early attempt may have done, a later one that was not sent cannot undo', async () => {
-  const { world, call } = await scripted(lost, notSent)
+test('the outcome stays unknown if an attempt may have had an effect and later attempts were not sent', async () => {
+  const { world, call } = await startScripted(loseConnection, notSent)
 
   const outcome = await world.run(call.outcome(pay.authorize, charge))
 
@@ -242,99 +242,99 @@ test('what an early attempt may have done, a later one that was not sent cannot 
   assert.equal(world.network.sent.length, 3)
 })
 
-test('`Retry-After` is honoured: no attempt starts before it has passed', async () => {
-  const moments: number[] = []
-  const busy = problem(409, { code: 'HF_KEY_BUSY', effect: 'none' }, { 'retry-after': '2' })
+test('no attempt starts before `Retry-After` has passed', async () => {
+  const times: number[] = []
+  const busy = problem(409, { code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS', effect: 'none' }, { 'retry-after': '2' })
   const slowEdge = edge(payments, { deadline: '10s' })
-  const { world, call } = await scripted(
-    (request) => (moments.push(world.clock.monotonicMs()), busy(request)),
-    (request) => (moments.push(world.clock.monotonicMs()), authorized(request)),
+  const { world, call } = await startScripted(
+    (request) => (times.push(world.clock.monotonicMs()), busy(request)),
+    (request) => (times.push(world.clock.monotonicMs()), authorized(request)),
   )
 
   await world.run(call(slowEdge.authorize, charge))
 
-  const [first = 0, second = 0] = moments
+  const [first = 0, second = 0] = times
   assert.ok(second - first >= 2_000, `the retry came after ${second - first} ms`)
   assert.ok(second - first <= 2_250)
 })
 
-test('a retry that cannot end in time is not waited for: the true failure is known at once', async () => {
+test('a call fails immediately with the original error if a retry could not finish in time', async () => {
   const busy = problem(503, { code: 'HF_DRAINING', effect: 'none' }, { 'retry-after': '5' })
-  const { world, call } = await scripted(busy)
+  const { world, call } = await startScripted(busy)
 
   const outcome = await world.run(call.outcome(pay.authorize, charge))
 
-  assert.equal(outcome.kind === 'unsent' && outcome.error.code, 'HF_DRAINING')
+  assert.equal(outcome.kind === 'failed' && outcome.error.code, 'HF_DRAINING')
   assert.equal(world.network.sent.length, 1)
   assert.equal(world.clock.monotonicMs(), 0)
 })
 
 for (const [name, step, code] of [
   [
-    'a mistake of the caller',
+    'a caller error',
     problem(400, { code: 'HF_INPUT_INVALID', effect: 'none' }),
     'HF_INPUT_INVALID',
   ],
   [
-    'a key of another input',
-    problem(422, { code: 'HF_KEY_REUSED', effect: 'none' }),
-    'HF_KEY_REUSED',
+    'a key reused with a different input',
+    problem(422, { code: 'HF_IDEMPOTENCY_KEY_MISMATCH', effect: 'none' }),
+    'HF_IDEMPOTENCY_KEY_MISMATCH',
   ],
   [
-    'a bug of the callee',
+    'a bug in the callee',
     problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' }),
     'HF_HANDLER_FAILED',
   ],
-  ['a 404 of a stranger', json(404, {}), 'HF_CALL_DENIED'],
+  ['a 404 without problem details', json(404, {}), 'HF_CALL_CLIENT_ERROR'],
 ] as const) {
-  test(`${name} is not tried again`, async () => {
-    const { world, call } = await scripted(step)
+  test(`${name} is not retried`, async () => {
+    const { world, call } = await startScripted(step)
 
     const outcome = await world.run(call.outcome(pay.authorize, charge))
 
-    assert.equal(outcome.kind === 'unsent' && outcome.error.code, code)
+    assert.equal(outcome.kind === 'failed' && outcome.error.code, code)
     assert.equal(world.network.sent.length, 1)
   })
 }
 
-test('a caller that goes away during the pause ends the call in that moment', async () => {
-  const { world } = await scripted(lost)
+test('canceling a call during backoff ends it immediately', async () => {
+  const { world } = await startScripted(loseConnection)
   const service = paymentsService()
   const away = new AbortController()
   const consumer = { ...service, uses: [pay] }
-  const site = siteOf(world, consumer)
-  const work = calls(site).within(away.signal).outcome(pay.authorize, charge)
+  const serviceContext = createServiceContext(world, consumer)
+  const work = createServiceCallFactory(serviceContext).bind(away.signal).outcome(pay.authorize, charge)
   await world.advance(0)
 
   away.abort(new Error('gone'))
   const outcome = await work
 
-  assert.equal(outcome.kind === 'unknown' && outcome.error.code, 'HF_CALL_LOST')
+  assert.equal(outcome.kind === 'unknown' && outcome.error.code, 'HF_CONNECTION_LOST')
   assert.equal(world.network.sent.length, 1)
   assert.equal(world.timersPending, 0)
 })
 
-test('a service cannot call over an edge that it does not declare, and no fallback hides it', async () => {
-  const { world } = await scripted(authorized)
-  const soft = edge(payments, {
+test('a call over an undeclared edge fails, even if the edge has a fallback', async () => {
+  const { world } = await startScripted(authorized)
+  const fallbackEdge = edge(payments, {
     deadline: '1s',
     ops: { authorize: { fallback: { authId: 'none' } } },
   })
 
   const outcome = await world.run(
-    caller(siteOf(world, paymentsService())).outcome(soft.authorize, charge),
+    createServiceClient(createServiceContext(world, paymentsService())).outcome(fallbackEdge.authorize, charge),
   )
 
-  assert.equal(outcome.kind === 'unsent' && outcome.error.code, 'HF_CALL_UNDECLARED')
+  assert.equal(outcome.kind === 'failed' && outcome.error.code, 'HF_CALL_UNDECLARED')
   assert.equal(world.network.sent.length, 0)
 })
 
-test('a declared fallback answers for a callee that is away, and is marked as degraded', async () => {
-  const soft = edge(payments, {
+test('a fallback replaces the failure of an unreachable callee and is marked as degraded', async () => {
+  const fallbackEdge = edge(payments, {
     deadline: '1s',
     ops: { balance: { fallback: { cents: 0 } }, authorize: { fallback: { authId: 'none' } } },
   })
-  const { world, call } = await scripted(
+  const { world, call } = await startScripted(
     notSent,
     notSent,
     notSent,
@@ -342,27 +342,39 @@ test('a declared fallback answers for a callee that is away, and is marked as de
     problem(400, { code: 'HF_INPUT_INVALID', effect: 'none' }),
   )
 
-  const away = await world.run(call.outcome(soft.balance, { account: 'a' }))
-  const refused = await world.run(call.outcome(soft.authorize, charge))
-  const wrong = await world.run(call.outcome(soft.authorize, charge))
+  const away = await world.run(call.outcome(fallbackEdge.balance, { account: 'a' }))
+  const refused = await world.run(call.outcome(fallbackEdge.authorize, charge))
+  const wrong = await world.run(call.outcome(fallbackEdge.authorize, charge))
 
-  assert.deepEqual(away, { kind: 'done', value: { cents: 0 }, degraded: true })
+  assert.deepEqual(away, { kind: 'ok', value: { cents: 0 }, degraded: true })
   assert.equal(refused.kind, 'refused')
-  assert.equal(wrong.kind, 'unsent')
+  assert.equal(wrong.kind, 'failed')
 })
 
-function siteOf(
+function createServiceContext(
   world: ManualWorld,
   service: ReturnType<typeof paymentsService>,
-): Parameters<typeof caller>[0] {
+): Parameters<typeof createServiceClient>[0] {
   return {
     service,
     system: paymentsSystem(paymentsService()),
     world,
-    // A caller needs no database: if it touched one, the test would fail.
+    // A client needs no database. The test fails if it uses one.
     database: undefined as never,
     resolve: () => ORIGIN,
-    observe: () => {},
+    onTelemetry: () => {},
     wake: () => {},
   }
 }
+
+test('a call with an unknown option is not sent', async () => {
+  const { world, call } = await startScripted(json(200, { count: 1 }))
+  const options: object = { key: 'k' }
+
+  const outcome = await world.run(call.outcome(pay.pay, charge, options))
+
+  assert.ok(outcome.kind === 'failed')
+  assert.equal(outcome.error.code, 'HF_DECLARATION_INVALID')
+  assert.match(outcome.error.message, /unknown option 'key'. Valid options: idempotencyKey/)
+  assert.equal(world.network.sent.length, 0)
+})

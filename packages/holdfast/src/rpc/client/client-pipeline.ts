@@ -1,145 +1,149 @@
 /**
- * The way of a call out of its service: one ordered list, and the reason for each place in it.
+ * The client pipeline: the ordered list of stages that every outgoing call passes through, with the
+ * reason for each stage's position.
  *
- * Promise: a call ends once, in one of four outcomes, within its deadline, and never rejects. What the
- * edge declares is done here and nowhere else, so that the list is the whole truth about an arrow.
+ * A call ends exactly once, within its deadline, with one of four outcomes, and the pipeline does
+ * not reject. Every policy that an edge declares is enforced here, so the list describes the edge's
+ * behavior completely.
  *
- * Intuition: a call passes the stages from the first to the last and comes back through them. What stands above `attempts` happens once in a
- * call, what stands below happens once in each attempt. Before all of them `begin` gives the call its
- * trace and its deadline, so that no two stages can disagree on them.
+ * A request passes through the stages from first to last, and its result returns through them in
+ * reverse. Stages above `attempts` run once per call, and stages below it run once per attempt.
+ * `startCall` sets the trace and the deadline before the first stage, so all stages see the same
+ * values.
  *
  * Invariants:
- *   C1. No stage runs after the deadline has passed, and none waits longer than what is left.
- *   C2. All attempts of one call carry the same input, the same key and the same call id.
- *   C3. `unsent` is said only if the callee certainly did not act.
+ *   C1. No stage runs after the deadline, and no stage waits longer than the remaining time.
+ *   C2. All attempts of a call have the same input, idempotency key and call ID.
+ *   C3. The outcome is `failed` only if the callee definitely did not act.
  *
- * Source: the orders of resilience4j, .NET's standard handler and Finagle agree on this skeleton.
+ * The order follows resilience4j, .NET's standard resilience handler and Finagle, which agree on
+ * it.
  */
-import { attemptNumbers, breakerNumbers, ejectionNumbers } from '../../policy/index.ts'
-import { externalRequest } from './external/request.ts'
-import { answer } from './parse-response.ts'
-import type { Arrow, Stage, Way } from './types.ts'
-import { attemptDeadline, attempts } from './attempts.ts'
+import { ATTEMPT_CONSTANTS, BREAKER_CONSTANTS, OUTLIER_DETECTION_CONSTANTS } from '../../policy/index.ts'
+import { externalRequestStage } from './external/request.ts'
+import { responseValidationStage } from './parse-response.ts'
+import type { EdgeRuntime, Stage, Pipeline } from './types.ts'
+import { attemptDeadlineStage, attemptsStage } from './attempts.ts'
 import { attribution, CLIENT_QUIET_MS, CLIENTS_MAX } from './attribution.ts'
-import { cache, STALE_LEFT_SHARE } from './cache-stage.ts'
-import { breaker, bulkhead, endpoint, SLOW_SHARE } from './attempt-stages.ts'
-import { CLASSES_MAX } from './breaker-registry.ts'
+import { cacheStage, STALE_REMAINING_RATIO } from './cache-stage.ts'
+import { breakerStage, bulkheadStage, endpointStage, SLOW_CALL_RATIO } from './attempt-stages.ts'
+import { BREAKER_KEYS_MAX } from './breaker-registry.ts'
 import {
-  deadline,
-  declared,
-  fact,
-  fallback,
-  input,
-  KEPT_MS_MIN,
-  KEPT_SHARE,
-  key,
+  deadlineStage,
+  declaredEdgeStage,
+  telemetryStage,
+  fallbackStage,
+  inputStage,
+  DEADLINE_RESERVE_MS_MIN,
+  DEADLINE_RESERVE_RATIO,
+  idempotencyKeyStage,
 } from './call-stages.ts'
-import { ANSWER_BYTES_MAX, headers, transport } from './send.ts'
-import { pause } from './retry-after-stage.ts'
-import { walkThrough } from './run-pipeline.ts'
+import { RESPONSE_BYTES_MAX, headersStage, transportStage } from './send.ts'
+import { retryAfterStage } from './retry-after-stage.ts'
+import { composePipeline } from './run-pipeline.ts'
 
-/** Outermost first. */
-export const outgoing: readonly Stage[] = [
+/** The stages of an outgoing call, outermost first. */
+export const clientStages: readonly Stage[] = [
   {
-    name: 'fact',
-    why: 'states what the caller saw, all attempts and the fallback included; lower, and the count of calls would be a count of attempts',
-    stage: fact,
+    name: 'telemetry',
+    why: 'Reports the result that the caller saw, including all attempts and the fallback. In a lower position it would count attempts instead of calls.',
+    create: telemetryStage,
   },
   {
     name: 'declared',
-    why: 'above the fallback, which would hide for ever that the map does not draw this arrow',
-    stage: declared,
+    why: 'Runs before the fallback, which would otherwise hide that the edge is undeclared and missing from the map.',
+    create: declaredEdgeStage,
   },
   {
     name: 'input',
-    why: "above the fallback, which would hide the caller's own mistake, and before anything is sent",
-    stage: input,
+    why: "Runs before anything is sent, and before the fallback, which would otherwise hide the caller's invalid input.",
+    create: inputStage,
   },
   {
     name: 'external request',
-    why: 'encodes the input for an external service once for all attempts; above the fallback, which would hide a value that cannot be encoded',
-    stage: externalRequest,
+    why: 'Encodes the input for an external service once for all attempts. Runs before the fallback, which would otherwise hide a value that cannot be encoded.',
+    create: externalRequestStage,
   },
   {
     name: 'fallback',
-    why: 'around all attempts and the deadline: inside, one lost attempt would degrade a call that a retry saves',
-    stage: fallback,
+    why: 'Wraps the deadline and all attempts. Otherwise one failed attempt would degrade a call that a retry could complete.',
+    create: fallbackStage,
   },
   {
     name: 'deadline',
-    why: 'before any work is spent on a call that nobody can wait for; above the fallback, it could not be softened',
-    fixed: { keptShare: KEPT_SHARE, keptMsMin: KEPT_MS_MIN },
-    stage: deadline,
+    why: 'Rejects an expired call before any work is spent on it. Runs inside the fallback so that the fallback also covers this failure.',
+    fixed: { reserveRatio: DEADLINE_RESERVE_RATIO, reserveMsMin: DEADLINE_RESERVE_MS_MIN },
+    create: deadlineStage,
   },
   {
     name: 'cache',
-    why: 'above everything that counts calls: a hit must not look like a success of the callee; below the fallback, whose value must not be kept',
-    fixed: { staleLeftShare: STALE_LEFT_SHARE },
-    stage: cache,
+    why: 'Runs before the stages that count calls, so that a hit is not counted as a success of the callee. Runs inside the fallback so that fallback values are not cached.',
+    fixed: { staleRemainingRatio: STALE_REMAINING_RATIO },
+    create: cacheStage,
   },
   {
     name: 'key',
-    why: 'outside the attempts: a new key for each attempt is how a card is charged twice',
-    stage: key,
+    why: 'Runs before the attempts so that they share one idempotency key. With a new key per attempt, a retry could charge a card twice.',
+    create: idempotencyKeyStage,
   },
   {
     name: 'attempts',
-    why: 'retry and hedge in one, or they would multiply; below this line everything happens once for each attempt, which has its own time, span and connection',
-    fixed: attemptNumbers,
-    stage: attempts,
+    why: 'Schedules retries and hedges together so that they do not multiply. The stages below run once per attempt, and each attempt has its own timeout, span and connection.',
+    fixed: ATTEMPT_CONSTANTS,
+    create: attemptsStage,
   },
   {
-    name: 'pause',
-    why: 'below the attempts, so that each retry and hedge obeys, too; above the breaker and the bulkhead, or who waits would hold a trial of the circuit or a slot for nothing',
-    stage: pause,
+    name: 'retry-after',
+    why: 'Runs per attempt so that retries and hedges also honor Retry-After. Runs before the breaker and the bulkhead so that a waiting call holds no half-open permit or slot.',
+    create: retryAfterStage,
   },
   {
     name: 'breaker',
-    why: 'below the attempts, or it would see one failure where three calls failed; above the bulkhead, whose refusals must not open it',
-    fixed: { slowShare: SLOW_SHARE, ...breakerNumbers, classesMax: CLASSES_MAX },
-    stage: breaker,
+    why: 'Runs per attempt so that it counts every failed attempt. Runs before the bulkhead, whose rejections must not open the circuit.',
+    fixed: { slowCallRatio: SLOW_CALL_RATIO, ...BREAKER_CONSTANTS, keysMax: BREAKER_KEYS_MAX },
+    create: breakerStage,
   },
   {
     name: 'bulkhead',
-    why: 'below the attempts, so that no pause before a retry holds a slot; above the endpoint, which is not chosen for what is not sent',
-    stage: bulkhead,
+    why: 'Runs per attempt so that no slot is held during backoff. Runs before endpoint selection so that no endpoint is selected for a rejected attempt.',
+    create: bulkheadStage,
   },
   {
     name: 'endpoint',
-    why: 'below the bulkhead, so that each attempt chooses anew, at the last moment, and not where it failed before',
-    fixed: ejectionNumbers,
-    stage: endpoint,
+    why: 'Runs after the bulkhead so that each attempt selects its endpoint as late as possible and avoids endpoints that the call has already tried.',
+    fixed: OUTLIER_DETECTION_CONSTANTS,
+    create: endpointStage,
   },
   {
     name: 'attribution',
-    why: 'below the breaker and the endpoint, which must not count a failure that one client caused with its input or its deadline',
+    why: 'Runs inside the breaker and endpoint stages, which must not count a failure that one client caused with its input or its deadline.',
     fixed: { clientQuietMs: CLIENT_QUIET_MS, clientsMax: CLIENTS_MAX },
-    stage: attribution,
+    create: attribution,
   },
   {
     name: 'attempt deadline',
-    why: 'the callee receives this one and gives up before we do; sent as the total, it would work for an attempt that we have left',
-    stage: attemptDeadline,
+    why: "Sends the attempt's deadline so that the callee stops before the caller does. With the deadline of the whole call, it would keep working on an abandoned attempt.",
+    create: attemptDeadlineStage,
   },
   {
     name: 'headers',
-    why: 'they carry the number, the span and the time of this attempt, which are known only now',
-    stage: headers,
+    why: 'Runs late because the headers contain the number, span and remaining time of this attempt.',
+    create: headersStage,
   },
   {
     name: 'transport',
-    why: 'below all policies, so that none of them is skipped in the simulation, which replaces only this',
-    fixed: { answerBytesMax: ANSWER_BYTES_MAX },
-    stage: transport,
+    why: 'Runs after all policies. The simulator replaces only the transport, so it exercises every policy.',
+    fixed: { responseBytesMax: RESPONSE_BYTES_MAX },
+    create: transportStage,
   },
   {
-    name: 'answer',
-    why: 'inside the attempts: a 200 with garbage is a failed attempt, and must never look like a success above',
-    stage: answer,
+    name: 'response validation',
+    why: 'Runs per attempt so that a 200 with an invalid body is a failed attempt and no outer stage sees it as a success.',
+    create: responseValidationStage,
   },
 ]
 
-/** The stages of one arrow, composed once: a call only runs them. */
-export function compile(arrow: Arrow): Way {
-  return walkThrough(outgoing, arrow)
+/** Composes the stages of one operation into a pipeline that is reused for every call. */
+export function compileClientPipeline(runtime: EdgeRuntime): Pipeline {
+  return composePipeline(clientStages, runtime)
 }

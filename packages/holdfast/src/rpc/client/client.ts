@@ -1,163 +1,185 @@
 /**
- * `call`: what a handler, or any program, holds to use an edge.
+ * The RPC client: creates the `call` function that handlers and standalone programs use to call
+ * over an edge.
  */
 import {
-  type AnswerOf,
+  type CallerOutput,
   type Call,
   type CallOptions,
   type EdgeOperation,
   type EdgePolicy,
   type HedgePolicy,
-  type InputTo,
+  type CallerInput,
   type Outcome,
   Refused,
 } from '../../model/index.ts'
-import type { Observe } from '../../telemetry/index.ts'
-import { Hedge, type HedgeOptions, UsualTime } from '../../policy/index.ts'
+import type { TelemetryListener } from '../../telemetry/index.ts'
+import { Hedge, type HedgeOptions, LatencyEwma } from '../../policy/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { type Abort, TimedSignal, type World } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
-import type { Arrow, Caller, Ending, Resolve, Tell, Way } from './types.ts'
-import { Circuits } from './breaker-registry.ts'
-import { begin } from './call-stages.ts'
-import { Neighbour } from './upstream.ts'
-import { compile as compileOutgoing } from './client-pipeline.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import type { EdgeRuntime, Caller, CallResult, Resolve, ResultMapper, Pipeline } from './types.ts'
+import { BreakerRegistry } from './breaker-registry.ts'
+import { startCall } from './call-stages.ts'
+import { Upstream } from './upstream.ts'
+import { compileClientPipeline as compileOutgoing } from './client-pipeline.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
-import { WorkKeys } from './derived-keys.ts'
+import { IdempotencyKeyDeriver } from './derived-keys.ts'
 
-/** Calls over the edges that the service of `site` declares in `uses`; over others HF_CALL_UNDECLARED. */
-export function caller(site: Site): Call {
-  return calls(site).within(undefined)
+/**
+ * Creates a client for the edges that the service declares in `uses`. Other edges fail with
+ * HF_CALL_UNDECLARED.
+ */
+export function createServiceClient(serviceContext: ServiceContext): Call {
+  return createServiceCallFactory(serviceContext).bind(undefined)
 }
 
 /**
- * Calls over any edge, in any program, without a service around it.
+ * Creates a client for a program that is not a Holdfast service. It can call over any edge.
  *
  * @example
- * const call = standaloneCaller({ world, resolve: () => 'http://payments:8080' })
+ * const call = createClient({ world, resolve: () => 'http://payments:8080' })
  * const receipt = await call(pay.authorize, { orderId: 'o1', cents: 500 })
  */
-export function standaloneCaller(options: {
-  /** `nodeWorld(httpNetwork())` of `holdfast/node`, or one that a test owns. */
+export function createClient(options: {
+  /**
+   * The result of `nodeWorld(httpNetwork())` from `holdfast/node`, or a world that a test controls.
+   */
   readonly world: World
-  /** The origin of a callee, or those of its instances. */
+  /** Returns the origin of a callee, or the origins of its instances. */
   readonly resolve: Resolve
-  /** Hears of a callee that could not be reached. @defaultValue nobody listens */
+  /** Called when a callee could not be reached. @defaultValue none */
   readonly unreachable?: (target: string) => void
-  /** Receives every fact as it happens. @defaultValue nobody listens */
-  readonly observe?: Observe
-  /** How the program calls itself towards the callee. @defaultValue 'anonymous' */
+  /** Receives each telemetry event as it occurs. @defaultValue none */
+  readonly onTelemetry?: TelemetryListener
+  /** The name with which the program identifies itself to callees. @defaultValue 'anonymous' */
   readonly name?: string
-  /** Callees that are not Holdfast services: they are called by the routes of their contracts. @defaultValue none */
-  readonly foreign?: readonly string[]
+  /**
+   * The names of callees that are not Holdfast services. They are called through the HTTP routes in
+   * their contracts. @defaultValue none
+   */
+  readonly external?: readonly string[]
 }): Call {
-  const { world, resolve, observe, name = ANONYMOUS, foreign = [] } = options
-  const isForeign = (target: string): boolean => foreign.includes(target)
-  const told = options.unreachable === undefined ? {} : { unreachable: options.unreachable }
-  // In the background: the deadline of the first call is as short as any. If it fails, that call says why.
-  if (foreign.length > 0) world.network.prepare?.().catch(() => {})
-  return callsOf({
+  const { world, resolve, onTelemetry, name = ANONYMOUS, external = [] } = options
+  const isExternal = (target: string): boolean => external.includes(target)
+  const hooks = options.unreachable === undefined ? {} : { unreachable: options.unreachable }
+  // Warm up the network in the background so that the first call does not spend its deadline on it.
+  // If this fails, that call reports the error.
+  if (external.length > 0) world.network.prepare?.().catch(() => {})
+  return createCallFactory({
     name,
     world,
     resolve,
-    ...told,
-    observe,
+    ...hooks,
+    onTelemetry,
     declares: () => true,
-    isForeign,
-  }).within(undefined)
+    isExternal,
+  }).bind(undefined)
 }
 
-/** Who wants to know about the calls of one piece of work. */
+/** Observes the calls that one handler run makes. */
 export interface CallListener {
   /** Runs before a command is called. */
   readonly onCommand: () => void
-  /** Runs when a call was answered with less than its callee would have said. */
-  readonly onDegraded: (how: Degradation) => void
+  /** Runs when a call returns a degraded response. */
+  readonly onDegraded: (degradation: Degradation) => void
 }
 
-/** The calls of one caller: its arrows are compiled once, whoever asks. */
-export interface Calls {
-  /** A `call` that gives up when this aborts. `work`: on whose behalf, if that may run again. */
-  within(abort: AbortSignal | TimedSignal | undefined, listener?: CallListener, work?: Claim): Call
-  /** What is taken now for calls to each callee: 0 for all once every call has ended. */
+/** Creates `call` functions for one caller. They share one compiled pipeline per operation. */
+export interface CallFactory {
+  /**
+   * Returns a `call` function that is canceled by `abort`. If the calling handler can run again,
+   * pass its claim so that idempotency keys stay the same across runs.
+   */
+  bind(abort: AbortSignal | TimedSignal | undefined, listener?: CallListener, claim?: Claim): Call
+  /**
+   * Returns the permits currently held for each edge. All counts are 0 once every call has ended.
+   */
   permits(): readonly Permits[]
 }
 
-/** Slots and picks that calls over one edge hold. */
+/**
+ * The number of bulkhead slots, `Retry-After` waits and endpoint selections held by the calls over
+ * one edge.
+ */
 export interface Permits {
   readonly target: string
   readonly taken: number
 }
 
-/** The calls of a service. */
-export function calls(site: Site): Calls {
-  const { service, system, world, resolve, unreachable, observe, credentials } = site
+/** Creates the call factory of a service. */
+export function createServiceCallFactory(serviceContext: ServiceContext): CallFactory {
+  const { service, system, world, resolve, unreachable, onTelemetry, credentials } = serviceContext
   const declared = new Set(service.uses.flatMap((edge) => Object.values<unknown>(edge)))
   const declares = (reference: EdgeOperation): boolean => declared.has(reference)
-  const isForeign = (target: string): boolean => system.foreign.some(({ name }) => name === target)
-  const told = unreachable === undefined ? {} : { unreachable }
-  return callsOf({
+  const isExternal = (target: string): boolean => system.external.some(({ name }) => name === target)
+  const hooks = unreachable === undefined ? {} : { unreachable }
+  return createCallFactory({
     name: service.name,
     world,
     resolve,
-    ...told,
-    observe,
+    ...hooks,
+    onTelemetry,
     declares,
-    isForeign,
+    isExternal,
     credentials,
   })
 }
 
-/** The calls of anybody; `compile` makes the way of each arrow, the whole list if nothing else is said. */
-export function callsOf(who: Caller, compile: (arrow: Arrow) => Way = compileOutgoing): Calls {
-  // References are frozen values of edges, so there are as many as the program declares.
-  const pipelines = new WeakMap<EdgeOperation, Pipeline>()
-  const neighbours = new Map<EdgePolicy, { readonly target: string; readonly at: Neighbour }>()
-  const neighbourOf = ({ target, policy: { edge: policy } }: EdgeOperation): Neighbour => {
-    const { at } = neighbours.get(policy) ?? { at: new Neighbour(policy, who.world.clock) }
-    neighbours.set(policy, { target, at })
-    return at
+/**
+ * Creates the call factory of any caller. `compile` builds each operation's pipeline, by default
+ * from all stages.
+ */
+export function createCallFactory(caller: Caller, compile: (runtime: EdgeRuntime) => Pipeline = compileOutgoing): CallFactory {
+  // References are frozen members of edges, so their number is bounded by what the program
+  // declares.
+  const pipelines = new WeakMap<EdgeOperation, CompiledOperation>()
+  const upstreams = new Map<EdgePolicy, { readonly target: string; readonly upstream: Upstream }>()
+  const getUpstream = ({ target, policy: { edge: policy } }: EdgeOperation): Upstream => {
+    const { upstream } = upstreams.get(policy) ?? { upstream: new Upstream(policy, caller.world.clock) }
+    upstreams.set(policy, { target, upstream })
+    return upstream
   }
-  const pipelineOf = (reference: EdgeOperation): Pipeline => {
-    const known = pipelines.get(reference)
-    if (known !== undefined) return known
-    const arrow = arrowOf(who, reference, neighbourOf(reference))
-    const pipeline = { arrow, way: compile(arrow) }
+  const getPipeline = (reference: EdgeOperation): CompiledOperation => {
+    const cached = pipelines.get(reference)
+    if (cached !== undefined) return cached
+    const runtime = createEdgeRuntime(caller, reference, getUpstream(reference))
+    const pipeline = { runtime, runPipeline: compile(runtime) }
     pipelines.set(reference, pipeline)
     return pipeline
   }
   return {
-    within: (abort, listener, work) => {
-      const keys = work === undefined ? undefined : new WorkKeys(work)
-      return callThrough(pipelineOf, abort, listener, keys)
+    bind: (abort, listener, claim) => {
+      const keys = claim === undefined ? undefined : new IdempotencyKeyDeriver(claim)
+      return createCallFunction(getPipeline, abort, listener, keys)
     },
     permits: () =>
-      [...neighbours.values()].map(({ target, at }) => ({ target, taken: at.permits() })),
+      [...upstreams.values()].map(({ target, upstream }) => ({ target, taken: upstream.permits() })),
   }
 }
 
-/** An arrow and its way, as it is kept between calls. */
-interface Pipeline {
-  readonly arrow: Arrow
-  readonly way: Way
+/** The state and the pipeline of one operation, cached between calls. */
+interface CompiledOperation {
+  readonly runtime: EdgeRuntime
+  readonly runPipeline: Pipeline
 }
 
-/** The arrow of one operation: what is made once, whoever asks. */
-export function arrowOf(who: Caller, reference: EdgeOperation, neighbour: Neighbour): Arrow {
+/** Creates the state that all calls of one operation share. */
+export function createEdgeRuntime(caller: Caller, reference: EdgeOperation, upstream: Upstream): EdgeRuntime {
   const { target, operation, policy } = reference
   const { breaker, hedge } = policy
-  const { random } = who.world
+  const { random } = caller.world
   return {
-    caller: who,
+    caller,
     reference,
-    name: `${who.name}>${target}.${operation.name}`,
-    isRepeatable: operation.kind === 'query' || operation.keyed,
-    draw: () => random.float(),
-    neighbour,
-    circuits: breaker === undefined ? undefined : new Circuits(breaker),
+    name: `${caller.name}>${target}.${operation.name}`,
+    isIdempotent: operation.kind === 'query' || operation.keyed,
+    random: () => random.float(),
+    upstream,
+    breakers: breaker === undefined ? undefined : new BreakerRegistry(breaker),
     hedge: hedge === undefined ? undefined : new Hedge(hedgeOptions(hedge)),
-    usual: new UsualTime(),
+    latency: new LatencyEwma(),
   }
 }
 
@@ -167,70 +189,71 @@ function hedgeOptions({ delayMs, ...rest }: HedgePolicy): HedgeOptions {
 
 const NO_OPTIONS: CallOptions = {}
 
-function callThrough(
-  pipelineOf: (reference: EdgeOperation) => Pipeline,
+function createCallFunction(
+  getPipeline: (reference: EdgeOperation) => CompiledOperation,
   abort: AbortSignal | TimedSignal | undefined,
   listener?: CallListener,
-  keys?: WorkKeys,
+  keys?: IdempotencyKeyDeriver,
 ): Call {
-  // None of these is `async`: the one promise of a call is that of its way.
+  // These functions are not `async`, so that the pipeline's promise is the only one that a call
+  // allocates.
   const run = <T>(
     anyReference: EdgeOperation<unknown>,
     input: unknown,
-    given: CallOptions = NO_OPTIONS,
-    tell: Tell<T>,
+    callerOptions: CallOptions = NO_OPTIONS,
+    mapResult: ResultMapper<T>,
   ): Promise<T> => {
     try {
-      // Only `edge` makes references, and only for commands and queries.
+      // Only `edge` creates references, and only for commands and queries.
       const reference = anyReference as EdgeOperation
       if (reference.operation.kind === 'command') listener?.onCommand()
-      const { arrow, way } = pipelineOf(reference)
-      const options = keys === undefined ? given : keys.complete(reference, input, given)
-      return way(begin(arrow, input, options, either(abort, options.signal)), tell)
-    } catch (bug) {
-      return Promise.reject(bug)
+      const { runtime, runPipeline } = getPipeline(reference)
+      const options = keys === undefined ? callerOptions : keys.withKey(reference, input, callerOptions)
+      return runPipeline(startCall(runtime, input, options, combineSignals(abort, options.signal)), mapResult)
+    } catch (error) {
+      return Promise.reject(error)
     }
   }
-  const heard = (ending: Ending): Ending => {
-    if (ending.kind === 'done' && ending.degraded !== undefined)
-      listener?.onDegraded(ending.degraded)
-    return ending
+  const reportDegradation = (result: CallResult): CallResult => {
+    if (result.kind === 'ok' && result.degraded !== undefined)
+      listener?.onDegraded(result.degraded)
+    return result
   }
-  const tellAnswer: Tell<unknown> = (ending, reference) => answerOf(heard(ending), reference)
-  const tellOutcome: Tell<unknown> = (ending) => outcomeOf(heard(ending))
+  const mapToOutput: ResultMapper<unknown> = (result, reference) => unwrapResult(reportDegradation(result), reference)
+  const mapToOutcome: ResultMapper<unknown> = (result) => toOutcome(reportDegradation(result))
   const call = <Op>(
     reference: EdgeOperation<Op>,
-    input: InputTo<Op>,
+    input: CallerInput<Op>,
     options?: CallOptions,
-  ): Promise<AnswerOf<Op>> =>
-    // The value passed the operation's own output schema.
-    run(reference, input, options, tellAnswer) as Promise<AnswerOf<Op>>
+  ): Promise<CallerOutput<Op>> =>
+    // The value was validated against the operation's output schema.
+    run(reference, input, options, mapToOutput) as Promise<CallerOutput<Op>>
   const outcome = <Op>(
     reference: EdgeOperation<Op>,
-    input: InputTo<Op>,
+    input: CallerInput<Op>,
     options?: CallOptions,
   ): Promise<Outcome<Op>> =>
-    // Value and refusal passed the operation's own schemas.
-    run(reference, input, options, tellOutcome) as Promise<Outcome<Op>>
+    // The value or business error was validated against the operation's schemas.
+    run(reference, input, options, mapToOutcome) as Promise<Outcome<Op>>
   return Object.assign(call, { outcome })
 }
 
-/** The value of an ending; everything else is thrown. */
-function answerOf(ending: Ending, { target, operation }: EdgeOperation): unknown {
-  if (ending.kind === 'done') return ending.value
-  if (ending.kind !== 'refused') throw ending.error
-  throw new Refused(`${target}.${operation.name}`, ending.refusal.code, ending.refusal.data)
+/** Returns the output of a successful call. Throws for a business error or a failure. */
+function unwrapResult(result: CallResult, { target, operation }: EdgeOperation): unknown {
+  if (result.kind === 'ok') return result.value
+  if (result.kind !== 'refused') throw result.error
+  throw new Refused(`${target}.${operation.name}`, result.refusal.code, result.refusal.data)
 }
 
-/** Aborts with the first of both. */
-function either(one?: AbortSignal | TimedSignal, other?: AbortSignal): Abort | undefined {
+/** Returns a signal that aborts as soon as either signal does. */
+function combineSignals(one?: AbortSignal | TimedSignal, other?: AbortSignal): Abort | undefined {
   if (one === undefined || other === undefined) return one ?? other
   return AbortSignal.any([one instanceof TimedSignal ? one.signal : one, other])
 }
 
-/** What the caller is told of an ending; what the scheduler knows beyond it stays inside. */
-function outcomeOf(ending: Ending): unknown {
-  if ('error' in ending) return { kind: ending.kind, error: ending.error }
-  if (ending.kind === 'refused') return { kind: ending.kind, refusal: ending.refusal }
-  return { kind: ending.kind, value: ending.value, degraded: ending.degraded !== undefined }
+/** Converts a result to the public `Outcome`, omitting the internal fields. */
+function toOutcome(result: CallResult): unknown {
+  if ('error' in result) return { kind: result.kind, error: result.error }
+  if (result.kind === 'refused') return { kind: result.kind, refusal: result.refusal }
+  return { kind: result.kind, value: result.value, degraded: result.degraded !== undefined }
 }

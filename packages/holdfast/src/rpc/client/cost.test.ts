@@ -1,34 +1,37 @@
 /**
- * Goal: a call that is answered at once costs what its promises need, and no more. Method: a world that
- * counts what is asked of it.
+ * Tests that a call with an immediate response does no unnecessary work, by counting clock reads
+ * and timers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, edge, query, type Schema } from '../../model/index.ts'
-import type { Fact } from '../../telemetry/index.ts'
+import type { TelemetryEvent } from '../../telemetry/index.ts'
 import type { OutgoingRequest, Timers, World } from '../../world/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
-import { standaloneCaller } from './client.ts'
+import { createClient } from './client.ts'
 
-/** A world in which each glance at the clock is counted, and time passes when somebody says so. */
+/**
+ * A world that counts clock reads and pending timers. Time advances only when the test changes
+ * `nowMs`.
+ */
 class CountingWorld implements World {
   readonly random = new ManualWorld().random
   readonly sent: OutgoingRequest[] = []
   nowMs = 0
-  readings = 0
-  timersLeft = 0
+  clockReads = 0
+  pendingTimers = 0
   readonly clock = {
     monotonicMs: (): number => {
-      this.readings += 1
+      this.clockReads += 1
       return this.nowMs
     },
-    wallMs: (): number => assert.fail('no moment of the wall is sent'),
+    wallMs: (): number => assert.fail('a call must not read the wall clock'),
   }
   readonly timers: Timers = {
-    after: () => assert.fail('a function is made for a timer'),
+    after: () => assert.fail('a call must not allocate a timer callback'),
     at: () => {
-      this.timersLeft += 1
-      return { cancel: () => void (this.timersLeft -= 1) }
+      this.pendingTimers += 1
+      return { cancel: () => void (this.pendingTimers -= 1) }
     },
   }
   readonly network = {
@@ -36,7 +39,7 @@ class CountingWorld implements World {
       this.sent.push(request)
       return { status: 204, headers: {}, body: new Uint8Array() }
     },
-    listen: () => assert.fail('nobody listens here'),
+    listen: () => assert.fail('this network does not support listen'),
   }
 }
 
@@ -48,62 +51,62 @@ function schema(check: () => void): Schema<undefined> {
   return { '~standard': { version: 1, vendor: 'test', validate } }
 }
 
-function asking(world: CountingWorld, check: () => void, observe?: (fact: Fact) => void) {
+function createCall(world: CountingWorld, check: () => void, onTelemetry?: (event: TelemetryEvent) => void) {
   const quick = contract('quick', {
-    ask: query({ input: schema(check), output: schema(() => {}) }),
+    read: query({ input: schema(check), output: schema(() => {}) }),
   })
-  const governed = edge(quick, { deadline: '1s', ops: { ask: { retry: 2, breaker: {} } } })
-  const call = standaloneCaller({
+  const quickEdge = edge(quick, { deadline: '1s', ops: { read: { maxAttempts: 2, breaker: {} } } })
+  const call = createClient({
     world,
     resolve: () => 'http://quick:1',
-    ...(observe === undefined ? {} : { observe }),
+    ...(onTelemetry === undefined ? {} : { onTelemetry }),
   })
   return async (): Promise<void> => {
-    await call(governed.ask, undefined)
+    await call(quickEdge.read, undefined)
   }
 }
 
-test('a call that is answered at once looks at the clock three times, and takes its timer back', async () => {
+test('a call with an immediate response reads the clock three times and cancels its timer', async () => {
   const world = new CountingWorld()
-  const ask = asking(world, () => {})
-  await ask()
-  world.readings = 0
+  const callOnce = createCall(world, () => {})
+  await callOnce()
+  world.clockReads = 0
 
-  await ask()
+  await callOnce()
 
-  assert.deepEqual([world.readings, world.timersLeft, world.sent.length], [3, 0, 2])
+  assert.deepEqual([world.clockReads, world.pendingTimers, world.sent.length], [3, 0, 2])
 })
 
-test('what the check of an input takes, no attempt has any more', async () => {
+test('the time spent validating the input is subtracted from the deadline', async () => {
   const world = new CountingWorld()
-  const ask = asking(world, () => {
+  const callOnce = createCall(world, () => {
     world.nowMs += 300
   })
 
-  await ask()
+  await callOnce()
 
-  // Of the 700 ms that are left, the first of three attempts has six tenths.
+  // The first attempt gets 60% of the remaining 700 ms.
   assert.equal(world.sent[0]?.headers['holdfast-deadline-ms'], '420')
 })
 
-test('who listens is told of each call, and how long it took, its check included', async () => {
+test('the telemetry event of a call reports a duration that includes input validation', async () => {
   const world = new CountingWorld()
-  const facts: Fact[] = []
+  const events: TelemetryEvent[] = []
   const check = (): void => {
     world.nowMs += 300
   }
 
-  await asking(world, check, (fact) => void facts.push(fact))()
+  await createCall(world, check, (event) => void events.push(event))()
 
   assert.deepEqual(
-    facts.map((fact) => fact.fact === 'called' && [fact.ended, fact.attempts, fact.tookMs]),
-    [['done', 1, 300]],
+    events.map((event) => event.type === 'call.completed' && [event.outcome, event.attempts, event.durationMs]),
+    [['ok', 1, 300]],
   )
 })
 
-test('a signal is made for a request when somebody asks for it, and it is over with the call', async () => {
+test('a request creates its signal once, on demand, and a completed call does not abort it', async () => {
   const world = new CountingWorld()
-  await asking(world, () => {})()
+  await createCall(world, () => {})()
   const [request] = world.sent
 
   assert.equal(request?.abort?.aborted, false)

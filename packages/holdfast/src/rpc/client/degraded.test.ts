@@ -1,36 +1,37 @@
 /**
- * Q4: an answer that was made from a degraded answer says how, all the way up.
+ * Tests that a response built from a degraded response is marked as degraded, through the whole
+ * call chain (Q4).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { audit, pay } from '../../../../../test/support/payments.ts'
-import { type Degradation, staleFor, worse } from '../protocol/degraded.ts'
-import { paid, paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { json, scripted } from '../../../../../test/support/scripted.ts'
+import { type Degradation, staleDegradation, worseDegradation } from '../protocol/degraded.ts'
+import { payRequest, paymentsShop } from '../../../../../test/support/payments-shop.ts'
+import { json, startScripted } from '../../../../../test/support/scripted.ts'
 
-test('a caller is told that the answer of its callee was degraded, and a plain one is not', async () => {
+test('an outcome is marked as degraded only if the response was', async () => {
   for (const [headers, degraded] of [
     [{ 'holdfast-degraded': 'fallback' }, 'fallback'],
     [{ 'holdfast-degraded': 'stale;age=12' }, 'stale;age=12'],
     [{ 'holdfast-degraded': 'false' }, undefined],
-    // A cache that stands before a stranger marks what it could not refresh.
+    // An HTTP cache in front of an external service marks responses that it could not refresh.
     [{ warning: '110 - "Response is Stale"', age: '7' }, 'stale;age=7'],
     [{ warning: '299 - "deprecated"', age: '7' }, undefined],
     [{}, undefined],
   ] as const) {
-    const { world, call, facts } = await scripted(json(200, { cents: 5 }, headers))
+    const { world, call, telemetry } = await startScripted(json(200, { cents: 5 }, headers))
     const outcome = await world.run(call.outcome(pay.balance, { account: 'a' }))
     const isDegraded = degraded !== undefined
-    assert.deepEqual(outcome, { kind: 'done', value: { cents: 5 }, degraded: isDegraded })
+    assert.deepEqual(outcome, { kind: 'ok', value: { cents: 5 }, degraded: isDegraded })
     assert.deepEqual(
-      facts.map((each) => each.fact === 'called' && each.degraded),
+      telemetry.map((each) => each.type === 'call.completed' && each.degraded),
       [degraded],
     )
   }
 })
 
-test('what a handler made of a degraded answer is marked once, and its replay is the stored one', async () => {
+test('a response built from a degraded response is marked as degraded, but its replay is not', async () => {
   const shop = await paymentsShop(pglite, {
     beforePay: async (call) => call(audit.check, { orderId: 'o1' }),
   })
@@ -39,21 +40,21 @@ test('what a handler made of a degraded answer is marked once, and its replay is
     json(200, { ok: true }, { 'holdfast-degraded': 'stale;age=12' }),
   )
 
-  const first = await shop.send(paid('k1'))
-  const again = await shop.send(paid('k1'))
+  const first = await shop.send(payRequest('k1'))
+  const replay = await shop.send(payRequest('k1'))
 
   assert.deepEqual(
     [first.status, first.headers['holdfast-degraded']],
     [200, 'stale;age=12'],
     first.text,
   )
-  assert.deepEqual([again.text, again.headers['holdfast-degraded']], [first.text, undefined])
+  assert.deepEqual([replay.text, replay.headers['holdfast-degraded']], [first.text, undefined])
 })
 
-const told = (...all: readonly Degradation[]): Degradation | undefined =>
-  all.reduce<Degradation | undefined>(worse, undefined)
+const worstOf = (...all: readonly Degradation[]): Degradation | undefined =>
+  all.reduce<Degradation | undefined>(worseDegradation, undefined)
 
-test('G1: of several degraded answers the worst is told', () => {
-  assert.equal(told(staleFor(7_000), staleFor(12_001), staleFor(900)), 'stale;age=13')
-  assert.equal(told(staleFor(7_000), 'fallback', staleFor(900_000)), 'fallback')
+test('G1: the worst of several degradations is reported', () => {
+  assert.equal(worstOf(staleDegradation(7_000), staleDegradation(12_001), staleDegradation(900)), 'stale;age=13')
+  assert.equal(worstOf(staleDegradation(7_000), 'fallback', staleDegradation(900_000)), 'fallback')
 })

@@ -1,46 +1,51 @@
 /**
- * The keys of commands that a piece of work calls without naming one.
+ * Derives idempotency keys for the commands that a handler calls without passing a key.
  *
- * Intuition: work that runs again after a crash sets out to do the same things. If each had a fresh key, a card
- * that was charged before the crash would be charged once more after it. So a key is made of what is the same
- * both times: which work it is, what it asks for, and how many equal ones it asked for before.
+ * A handler that runs again after a crash repeats its calls. With new random keys, a card that was
+ * charged before the crash would be charged again. Each key is therefore a hash of values that are
+ * the same in both runs: the handler's claim, the request, and the number of identical requests
+ * earlier in the run.
  *
  * Invariants:
- *   K1. Work that runs again names again the keys of all that it asks for again, in whatever order.
- *   K2. Within one run no two calls have the same key: who orders two equal things gets two.
+ *   K1. A repeated run produces the same keys for the same requests, in any order.
+ *   K2. No two calls in one run have the same key, so two identical orders remain two orders.
  *
- * Rejected: the number of the call alone, which changes where calls overtake each other.
+ * Rejected: using only the call's sequence number, which changes when concurrent calls are
+ * reordered.
  */
 import { createHash } from 'node:crypto'
 import type { CallOptions, EdgeOperation } from '../../model/index.ts'
 import type { Claim } from '../../execution/index.ts'
 import { capture, canonicalJson } from '../../serialization/index.ts'
 
-/** Names the keys of one run of a piece of work. */
-export class WorkKeys {
-  readonly #work: Claim
-  /** How often each thing was asked for; made only where something is. */
-  #times: Map<string, number> | undefined
+/** Derives the idempotency keys for one run of a handler. */
+export class IdempotencyKeyDeriver {
+  readonly #claim: Claim
+  /** The number of occurrences of each request. The map is created on first use. */
+  #counts: Map<string, number> | undefined
 
-  /** `work`: under what it happens once. */
-  constructor(work: Claim) {
-    this.#work = work
+  /** The claim identifies the request or event that the handler is processing. */
+  constructor(claim: Claim) {
+    this.#claim = claim
   }
 
-  /** The options of a call, with its key if it needs one that nobody has chosen. */
-  complete({ target, operation }: EdgeOperation, input: unknown, given: CallOptions): CallOptions {
-    const isNameless = operation.kind === 'command' && operation.key === 'from-caller'
-    if (!isNameless || given.key !== undefined) return given
+  /**
+   * Returns the call's options, with a derived idempotency key if the command needs one and the
+   * caller passed none.
+   */
+  withKey({ target, operation }: EdgeOperation, input: unknown, options: CallOptions): CallOptions {
+    const needsKey = operation.kind === 'command' && operation.idempotencyKey === 'from-caller'
+    if (!needsKey || options.idempotencyKey !== undefined) return options
     // Undeclared fields are not sent and may differ between runs, so they must not change the key.
     const sent = capture(operation.input, input, 'external input')
     // The `input` stage rejects this call.
-    if (sent.issues !== undefined) return given
-    const asked = `${target}.${operation.name} ${canonicalJson(sent.json)}`
-    this.#times ??= new Map()
-    const time = (this.#times.get(asked) ?? 0) + 1
-    this.#times.set(asked, time)
-    const { scope, id } = this.#work
-    const intent = JSON.stringify([scope, id, asked, time])
-    return { ...given, key: createHash('sha256').update(intent).digest('hex') }
+    if (sent.issues !== undefined) return options
+    const request = `${target}.${operation.name} ${canonicalJson(sent.json)}`
+    this.#counts ??= new Map()
+    const occurrence = (this.#counts.get(request) ?? 0) + 1
+    this.#counts.set(request, occurrence)
+    const { scope, id } = this.#claim
+    const hashInput = JSON.stringify([scope, id, request, occurrence])
+    return { ...options, idempotencyKey: createHash('sha256').update(hashInput).digest('hex') }
   }
 }

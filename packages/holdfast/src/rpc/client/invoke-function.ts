@@ -1,105 +1,112 @@
 /**
- * A function of the user's own in the place of the wire: the last stage of an arrow that is wrapped.
+ * The last stage of a wrapped function's pipeline, which invokes the function instead of sending a
+ * request.
  *
- * Intuition: to the policies above, an attempt is something that ends in time or is given up. Whether
- * bytes were sent or a function ran, they decide alike; only what a failure proves is different, and
- * of a function Holdfast knows nothing but what it threw.
+ * The outer stages treat the invocation like any other attempt. Only failures are interpreted
+ * differently, because the thrown error is the only evidence of what the function did.
  *
  * Invariants:
- *   W1. An attempt ends within its time, whatever the function does. One that ignores its signal keeps
- *       its slot until it ends: the bulkhead bounds what runs, not what is waited for.
- *   W2. What the function threw has effect `unknown`, unless it is a failure that says otherwise, or
- *       whoever wrapped the function says what it means.
- *   W3. What it gives is checked against the contract like any other answer.
+ *   W1. An attempt ends within its timeout, whatever the function does. A function that ignores its
+ *       signal keeps its slot until it returns, so the bulkhead limits the functions that are
+ *       actually running.
+ *   W2. A thrown error has the effect `unknown`, unless it is a `HoldfastError` with another effect
+ *       or `classifyError` classifies it.
+ *   W3. The return value is validated against the contract like any other response.
  */
 import { Deadline } from '../../time/index.ts'
 import { escapeText, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import type { Refusal } from '../../model/index.ts'
-import { inContext } from '../../telemetry/index.ts'
+import { runInContext } from '../../telemetry/index.ts'
 import { type TimedSignal, withDeadline } from '../../world/index.ts'
-import { judged, refused } from './parse-response.ts'
+import { resultFromValidation, parseRefusal } from './parse-response.ts'
 import {
-  type Arrow,
-  type Ending,
-  failed,
-  failedBy,
-  type Outgoing,
-  type Step,
-  timedOut,
+  type EdgeRuntime,
+  type CallResult,
+  createFailure,
+  failureFromError,
+  type CallContext,
+  type Interceptor,
+  createTimeoutFailure,
 } from './types.ts'
-import { meanings, type Thrown } from '../protocol/status.ts'
+import { FAILURE_BY_ERROR_CLASS, type ErrorClassification } from '../protocol/status.ts'
 import { validate } from '../../serialization/index.ts'
 
-/** What a function gets beside its input. */
-export interface Attempted {
-  /** Aborts when the attempt is given up or nobody waits any more. Hand it on. */
+/** The untyped form of `AttemptContext`, the second argument of a wrapped function. */
+export interface FunctionContext {
+  /** Aborts when the attempt times out or the call is canceled. */
   readonly signal: AbortSignal
-  /** The same for all attempts of a call; `undefined` where the contract has no key. */
+  /**
+   * The idempotency key, which is the same for all attempts, or `undefined` if the contract
+   * declares none.
+   */
   readonly key: string | undefined
-  /** 1 for the first. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number
-  /** What is left for this attempt, in whole ms. */
+  /** The time remaining for this attempt, in whole milliseconds. */
   readonly remainingMs: number
   readonly refuse: Readonly<Record<string, (data: unknown) => Refusal>>
 }
 
-/** A function, and how its errors are read. */
-export interface Performed {
-  readonly run: (input: unknown, attempted: Attempted) => unknown
-  readonly meaningOf: (error: unknown) => Thrown | undefined
+/** A function to wrap and the classifier for its errors. */
+export interface FunctionImplementation {
+  readonly run: (input: unknown, context: FunctionContext) => unknown
+  readonly classifyError: (error: unknown) => ErrorClassification | undefined
 }
 
-/** Runs the function. The last stage: it lets nothing pass. */
-export function perform(arrow: Arrow, performed: Performed): Step {
+/** Invokes the function. As the last stage, it always returns a result. */
+export function functionStage(runtime: EdgeRuntime, implementation: FunctionImplementation): Interceptor {
   return {
-    out: (call) => {
-      if (call.abort?.aborted !== true) return ended(arrow, call, performed)
-      const detail = 'the caller had left before'
-      return failed(arrow, call, 'HF_CALL_NOT_SENT', { detail, class: 'cancelled' })
+    onRequest: (call) => {
+      if (call.abort?.aborted !== true) return runAttempt(runtime, call, implementation)
+      const detail = 'the call was canceled before the function started'
+      return createFailure(runtime, call, 'HF_CALL_NOT_SENT', { detail, class: 'cancelled' })
     },
   }
 }
 
-async function ended(arrow: Arrow, call: Outgoing, performed: Performed): Promise<Ending> {
-  let late: HoldfastError | undefined
-  const { timers } = arrow.caller.world
-  const reason = (): HoldfastError => (late = tooLate(call))
+async function runAttempt(runtime: EdgeRuntime, call: CallContext, implementation: FunctionImplementation): Promise<CallResult> {
+  let timeoutError: HoldfastError | undefined
+  const { timers } = runtime.caller.world
+  const reason = (): HoldfastError => (timeoutError = createTimeoutError(call))
   const timed = withDeadline(timers, call.attemptMs, reason, call.abort)
-  const made = new Set<unknown>()
-  const work = begun(arrow, call, performed, { timed, made })
-  let isOver = false
-  const finished = work.then(over, over)
-  function over(): void {
-    isOver = true
+  const refusals = new Set<unknown>()
+  const invocation = invoke(runtime, call, implementation, { timed, refusals })
+  let isFinished = false
+  const finished = invocation.then(markFinished, markFinished)
+  function markFinished(): void {
+    isFinished = true
   }
   try {
-    const result = await unlessAborted(timed.signal, work)
-    // Only this run's own `refuse` put anything into the set.
-    if (made.has(result)) return await refusedBy(arrow, call, result as Refusal)
-    return judged(arrow, call, await validate(arrow.reference.operation.output, result))
+    const result = await unlessAborted(timed.signal, invocation)
+    // The set contains only values that this attempt's `refuse` created.
+    if (refusals.has(result)) return await parseReturnedRefusal(runtime, call, result as Refusal)
+    return resultFromValidation(runtime, call, await validate(runtime.reference.operation.output, result))
   } catch (error) {
-    if (!isOver) call.running = finished
-    return given(arrow, call, error, { late, signal: timed.signal, performed })
+    if (!isFinished) call.running = finished
+    return classifyThrown(runtime, call, error, { timeoutError, signal: timed.signal, implementation })
   } finally {
     timed.release()
   }
 }
 
-/** Runs it where whatever it calls inherits the attempt's time, trace and criticality. */
-async function begun(
-  arrow: Arrow,
-  call: Outgoing,
-  { run }: Performed,
-  { timed, made }: { readonly timed: TimedSignal; readonly made: Set<unknown> },
+/**
+ * Runs the function in a context from which nested calls inherit the attempt's deadline, trace and
+ * criticality.
+ */
+async function invoke(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  { run }: FunctionImplementation,
+  { timed, refusals }: { readonly timed: TimedSignal; readonly refusals: Set<unknown> },
 ): Promise<unknown> {
-  const { key, attempt, attemptMs: remainingMs, trace, criticality, rank, client } = call
-  const { clock } = arrow.caller.world
+  const { key, attempt, attemptMs: remainingMs, trace, criticality, userPriority, client } = call
+  const { clock } = runtime.caller.world
   const refuse = Object.fromEntries(
-    Object.keys(arrow.reference.operation.refuses).map((code) => [
+    Object.keys(runtime.reference.operation.refuses).map((code) => [
       code,
       (data: unknown): Refusal => {
         const refusal = { '~refusal': code, data }
-        made.add(refusal)
+        refusals.add(refusal)
         return refusal
       },
     ]),
@@ -109,88 +116,93 @@ async function begun(
     trace,
     deadline: Deadline.at(clock, call.attemptUntilMs),
     criticality,
-    rank,
+    userPriority,
     client,
-    work: arrow.name,
+    operation: runtime.name,
   }
-  return inContext(context, () =>
+  return runInContext(context, () =>
     run(call.validated, { signal, key, attempt, remainingMs, refuse }),
   )
 }
 
-async function unlessAborted(signal: AbortSignal, work: Promise<unknown>): Promise<unknown> {
+async function unlessAborted(signal: AbortSignal, invocation: Promise<unknown>): Promise<unknown> {
   const { promise, reject } = Promise.withResolvers<never>()
-  const left = (): void => reject(signal.reason)
-  if (signal.aborted) left()
-  signal.addEventListener('abort', left, { once: true })
+  const onAbort = (): void => reject(signal.reason)
+  if (signal.aborted) onAbort()
+  signal.addEventListener('abort', onAbort, { once: true })
   try {
-    return await Promise.race([promise, work])
+    return await Promise.race([promise, invocation])
   } finally {
-    signal.removeEventListener('abort', left)
+    signal.removeEventListener('abort', onAbort)
   }
 }
 
-async function refusedBy(
-  arrow: Arrow,
-  call: Outgoing,
+async function parseReturnedRefusal(
+  runtime: EdgeRuntime,
+  call: CallContext,
   { '~refusal': code, data }: Refusal,
-): Promise<Ending> {
-  return refused(arrow, call, code, data)
+): Promise<CallResult> {
+  return parseRefusal(runtime, call, code, data)
 }
 
-function tooLate({ attempt, attemptMs }: Outgoing): HoldfastError {
-  const detail = `attempt ${attempt} did not end within ${attemptMs} ms`
+function createTimeoutError({ attempt, attemptMs }: CallContext): HoldfastError {
+  const detail = `attempt ${attempt} did not finish within ${attemptMs} ms`
   return new HoldfastError('HF_CALL_TIMEOUT', { detail })
 }
 
-interface Circumstances {
-  readonly late: HoldfastError | undefined
+interface AttemptState {
+  readonly timeoutError: HoldfastError | undefined
   readonly signal: AbortSignal
-  readonly performed: Performed
+  readonly implementation: FunctionImplementation
 }
 
-/** What is said of a function that threw, or was given up. */
-function given(
-  arrow: Arrow,
-  call: Outgoing,
+/** Returns the failure for a function that threw, timed out or was canceled. */
+function classifyThrown(
+  runtime: EdgeRuntime,
+  call: CallContext,
   error: unknown,
-  { late, signal, performed }: Circumstances,
-): Ending {
-  const known = isHoldfastError(error) ? error : undefined
-  if (late !== undefined && signal.reason === late) {
-    const effect = error === late ? late.effect : (known?.effect ?? 'unknown')
-    return timedOut(arrow, call, { detail: late.detail, effect, cause: error })
+  { timeoutError, signal, implementation }: AttemptState,
+): CallResult {
+  const holdfastError = isHoldfastError(error) ? error : undefined
+  if (timeoutError !== undefined && signal.reason === timeoutError) {
+    const effect = error === timeoutError ? timeoutError.effect : (holdfastError?.effect ?? 'unknown')
+    return createTimeoutFailure(runtime, call, { detail: timeoutError.detail, effect, cause: error })
   }
   if (signal.aborted) {
-    const detail = 'the caller left while the function ran'
-    return failed(arrow, call, 'HF_CALL_LOST', { detail, cause: error, class: 'cancelled' })
+    const detail = 'the call was canceled while the function was running'
+    return createFailure(runtime, call, 'HF_CONNECTION_LOST', { detail, cause: error, class: 'cancelled' })
   }
-  const thrown = performed.meaningOf(error)
-  if (thrown === undefined && known !== undefined) return failedBy(arrow, call, known)
-  const { means, advice, retryAfterMs } = thrown ?? { means: 'unknown' }
-  const { code, ...meaning } = meanings[means]
-  return failed(arrow, call, code, {
-    detail: `the function threw: ${escapeText(short(error))}`,
+  const classification = implementation.classifyError(error)
+  if (classification === undefined && holdfastError !== undefined) return failureFromError(runtime, call, holdfastError)
+  const { kind, retryHint, retryAfterMs } = classification ?? { kind: 'unknown' }
+  const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[kind]
+  return createFailure(runtime, call, code, {
+    detail: `the function threw: ${escapeText(describeError(error))}`,
     cause: error,
-    advice,
+    retryHint,
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     ...meaning,
   })
 }
 
-/** Messages of strangers are cut to this many characters before they reach a log. */
+/**
+ * The messages of third-party errors are truncated to this many characters before they are logged.
+ */
 const MESSAGE_CHARS_MAX = 300
 
-/** Causes that are looked through: a chain may lead back to its beginning. */
+/** The maximum number of causes to follow, because a chain of causes can be circular. */
 const CAUSES_MAX = 5
 
-/** With the first cause of all: by itself `fetch` says no more than "fetch failed". */
-function short(error: unknown): string {
+/**
+ * Describes an error and its root cause. The message of a `fetch` error alone is only "fetch
+ * failed".
+ */
+function describeError(error: unknown): string {
   if (!(error instanceof Error)) return String(error).slice(0, MESSAGE_CHARS_MAX)
-  let first = error
-  for (let depth = 0; first.cause instanceof Error && depth < CAUSES_MAX; depth += 1)
-    first = first.cause
-  // Where a name has several addresses, the failure of all of them has a code and no message.
-  const below = first === error ? '' : `: ${first.message || String(Reflect.get(first, 'code'))}`
-  return `${error.message}${below}`.slice(0, MESSAGE_CHARS_MAX)
+  let root = error
+  for (let depth = 0; root.cause instanceof Error && depth < CAUSES_MAX; depth += 1)
+    root = root.cause
+  // If all addresses of a host fail, the `AggregateError` has a code but no message.
+  const suffix = root === error ? '' : `: ${root.message || String(Reflect.get(root, 'code'))}`
+  return `${error.message}${suffix}`.slice(0, MESSAGE_CHARS_MAX)
 }

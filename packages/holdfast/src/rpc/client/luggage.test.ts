@@ -1,50 +1,51 @@
 /**
- * What came with a trace goes on with the calls of the work: all of it to our own, vendors' marks to others.
+ * Tests which headers each kind of callee receives: `tracestate` goes to all, `baggage` only to
+ * internal services, and credentials only to external services.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Deadline } from '../../time/index.ts'
 import { edge } from '../../model/index.ts'
-import { inContext, newTrace } from '../../telemetry/index.ts'
+import { runInContext, newTrace } from '../../telemetry/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { payments } from '../../../../../test/support/payments.ts'
-import { callsOf, standaloneCaller } from './client.ts'
+import { createCallFactory, createClient } from './client.ts'
 
-for (const [who, foreign, baggage] of [
-  ['a service of ours', [], 'tenant=t1'],
-  ['a foreign service', ['payments'], undefined],
+for (const [callee, external, baggage] of [
+  ['an internal service', [], 'tenant=t1'],
+  ['an external service', ['payments'], undefined],
 ] as const) {
-  test(`the caller's words are told to ${who}: ${baggage ?? 'none'}`, async () => {
+  test(`${callee} receives tracestate and ${baggage === undefined ? 'no baggage' : 'baggage'}`, async () => {
     const world = new ManualWorld()
-    const call = standaloneCaller({ world, resolve: () => 'http://payments:80', foreign })
+    const call = createClient({ world, resolve: () => 'http://payments:80', external })
     const pay = edge(payments, { deadline: '1s' })
     const trace = newTrace(world.random, { tracestate: 'vendor=1', baggage: 'tenant=t1' })
-    const context = { trace, deadline: Deadline.in(world.clock, 500), work: 'orders.place' }
+    const context = { trace, deadline: Deadline.in(world.clock, 500), operation: 'orders.place' }
 
-    await world.run(inContext(context, () => call.outcome(pay.balance, { account: 'a' })))
+    await world.run(runInContext(context, () => call.outcome(pay.balance, { account: 'a' })))
 
     const { headers = {} } = world.network.sent[0] ?? {}
     assert.deepEqual([headers['tracestate'], headers['baggage']], ['vendor=1', baggage])
   })
 }
 
-for (const [who, isForeign, authorization] of [
-  ['a foreign service', true, 'Bearer secret'],
-  ['a service of ours, though it has the same name', false, undefined],
+for (const [callee, isExternal, authorization] of [
+  ['an external service', true, 'Bearer secret'],
+  ['an internal service with the same name', false, undefined],
 ] as const) {
-  test(`the credentials of a foreign service are told to ${who}: ${authorization !== undefined}`, async () => {
+  test(`an external service's credentials are ${authorization === undefined ? 'not sent' : 'sent'} to ${callee}`, async () => {
     const world = new ManualWorld()
-    const calls = callsOf({
+    const calls = createCallFactory({
       name: 'orders',
       world,
       resolve: () => 'http://payments:80',
       declares: () => true,
-      isForeign: () => isForeign,
+      isExternal: () => isExternal,
       credentials: new Map([['payments', { authorization: 'Bearer secret' }]]),
     })
     const pay = edge(payments, { deadline: '1s' })
 
-    await world.run(calls.within(undefined).outcome(pay.balance, { account: 'a' }))
+    await world.run(calls.bind(undefined).outcome(pay.balance, { account: 'a' }))
 
     assert.equal(world.network.sent[0]?.headers['authorization'], authorization)
   })

@@ -1,118 +1,119 @@
 /**
- * What an answer means: one of the four outcomes, or garbage, which is a failure like any other.
+ * Converts the response of a Holdfast service to one of the four outcomes. An invalid response is a
+ * failure.
  *
  * Invariants:
- *   W1. No value reaches the caller that its contract does not describe.
- *   W2. A status alone proves as much about the effect as `status.ts` says, and no more.
+ *   W1. The caller never receives a value that the contract does not describe.
+ *   W2. A status code alone implies only the effect that `protocol/status.ts` assigns to it.
  */
 import { assert, isHoldfastError } from '../../errors/index.ts'
 import { describeIssues } from '../../model/index.ts'
 import type { WireResponse } from '../../world/index.ts'
-import { externalResponse } from './external/response.ts'
-import { type Arrow, type Ending, failed, late, type Outgoing, type Step } from './types.ts'
+import { externalResponseStage } from './external/response.ts'
+import { type EdgeRuntime, type CallResult, createFailure, classifyTimeout, type CallContext, type Interceptor } from './types.ts'
 import { readDegraded } from '../protocol/degraded.ts'
-import { readHint } from '../protocol/retry-hints.ts'
+import { classifyResponse } from '../protocol/retry-hints.ts'
 import { readInputFault } from '../protocol/input-fault.ts'
-import { parseJson, type Judgement, validate } from '../../serialization/index.ts'
+import { parseJson, type ValidationResult, validate } from '../../serialization/index.ts'
 import { type Problem, readProblem } from '../protocol/problem-details.ts'
-import { meanings, wordOfStatus } from '../protocol/status.ts'
+import { FAILURE_BY_ERROR_CLASS, classifyStatus } from '../protocol/status.ts'
 import { header, isJson } from '../protocol/headers.ts'
 
-/** Reads the answer. The last stage: it lets nothing pass. */
-export function answer(arrow: Arrow): Step {
-  if (arrow.caller.isForeign(arrow.reference.target)) return externalResponse(arrow)
+/** Parses and validates the response. As the last stage, it always returns a result. */
+export function responseValidationStage(runtime: EdgeRuntime): Interceptor {
+  if (runtime.caller.isExternal(runtime.reference.target)) return externalResponseStage(runtime)
   return {
-    out: (call) => {
+    onRequest: (call) => {
       const { response } = call
-      assert(response !== undefined, 'an answer is read after it arrived')
-      if (response.status >= 200 && response.status <= 299) return done(arrow, call, response)
+      assert(response !== undefined, 'a response must arrive before it is parsed')
+      if (response.status >= 200 && response.status <= 299) return parseSuccess(runtime, call, response)
       const problem = readProblem(response)
       if (problem?.refusal !== undefined) {
-        return refused(arrow, call, problem.refusal, problem.data)
+        return parseRefusal(runtime, call, problem.refusal, problem.data)
       }
-      return failure(arrow, call, response, problem)
+      return parseFailure(runtime, call, response, problem)
     },
   }
 }
 
-function done(arrow: Arrow, call: Outgoing, response: WireResponse): Ending | Promise<Ending> {
-  const read = valueOf(response)
-  if ('fault' in read) return invalid(arrow, call, read.fault)
-  const verdict = validate(arrow.reference.operation.output, read.value)
-  if (verdict instanceof Promise) return verdict.then((later) => judged(arrow, call, later))
-  return judged(arrow, call, verdict)
+function parseSuccess(runtime: EdgeRuntime, call: CallContext, response: WireResponse): CallResult | Promise<CallResult> {
+  const parsed = parseBody(response)
+  if ('issue' in parsed) return invalidResponse(runtime, call, parsed.issue)
+  const validation = validate(runtime.reference.operation.output, parsed.value)
+  if (validation instanceof Promise) return validation.then((resolved) => resultFromValidation(runtime, call, resolved))
+  return resultFromValidation(runtime, call, validation)
 }
 
-/** The ending of a call that was answered with what the output schema says of it. */
-export function judged(arrow: Arrow, call: Outgoing, verdict: Judgement<unknown>): Ending {
-  if (verdict.issues !== undefined)
-    return invalid(arrow, call, describeIssues(verdict.issues), verdict.cause)
+/** Converts the result of validating an output to the result of the call. */
+export function resultFromValidation(runtime: EdgeRuntime, call: CallContext, validation: ValidationResult<unknown>): CallResult {
+  if (validation.issues !== undefined)
+    return invalidResponse(runtime, call, describeIssues(validation.issues), validation.cause)
   const degraded = call.response === undefined ? undefined : readDegraded(call.response.headers)
-  return { kind: 'done', value: verdict.value, degraded, attempts: call.attempt }
+  return { kind: 'ok', value: validation.value, degraded, attempts: call.attempt }
 }
 
-type Read = { readonly value: unknown } | { readonly fault: string }
+type ParsedBody = { readonly value: unknown } | { readonly issue: string }
 
-function valueOf({ headers, body }: WireResponse): Read {
+function parseBody({ headers, body }: WireResponse): ParsedBody {
   if (body.length === 0) return { value: undefined }
   const contentType = headers[header.contentType]
   if (!isJson(contentType)) {
     return {
-      fault: `the content type is '${(contentType ?? '').slice(0, 80)}', not application/json`,
+      issue: `the content type is '${(contentType ?? '').slice(0, 80)}', not application/json`,
     }
   }
   try {
     return { value: parseJson(body) }
   } catch (error) {
-    if (isHoldfastError(error)) return { fault: error.detail }
+    if (isHoldfastError(error)) return { issue: error.detail }
     throw error
   }
 }
 
-/** The ending of a call that was answered with a declared no. */
-export async function refused(
-  arrow: Arrow,
-  call: Outgoing,
+/** Validates a business error against the contract and returns the result of the call. */
+export async function parseRefusal(
+  runtime: EdgeRuntime,
+  call: CallContext,
   code: string,
   data: unknown,
-): Promise<Ending> {
-  const { refuses } = arrow.reference.operation
+): Promise<CallResult> {
+  const { refuses } = runtime.reference.operation
   const schema = Object.hasOwn(refuses, code) ? refuses[code] : undefined
   if (schema === undefined) {
-    return invalid(arrow, call, `the contract has no refusal '${code.slice(0, 80)}'`)
+    return invalidResponse(runtime, call, `the contract does not declare the business error '${code.slice(0, 80)}'`)
   }
-  const verdict = await validate(schema, data)
-  if (verdict.issues !== undefined) {
-    const detail = `refusal '${code}': ${describeIssues(verdict.issues)}`
-    return invalid(arrow, call, detail, verdict.cause)
+  const validation = await validate(schema, data)
+  if (validation.issues !== undefined) {
+    const detail = `refusal '${code}': ${describeIssues(validation.issues)}`
+    return invalidResponse(runtime, call, detail, validation.cause)
   }
-  return { kind: 'refused', refusal: { code, data: verdict.value }, attempts: call.attempt }
+  return { kind: 'refused', refusal: { code, data: validation.value }, attempts: call.attempt }
 }
 
-function invalid(arrow: Arrow, call: Outgoing, detail: string, cause?: unknown): Ending {
-  return failed(arrow, call, 'HF_ANSWER_INVALID', { detail, cause })
+function invalidResponse(runtime: EdgeRuntime, call: CallContext, detail: string, cause?: unknown): CallResult {
+  return createFailure(runtime, call, 'HF_RESPONSE_INVALID', { detail, cause })
 }
 
-function failure(
-  arrow: Arrow,
-  call: Outgoing,
+function parseFailure(
+  runtime: EdgeRuntime,
+  call: CallContext,
   { status, headers }: WireResponse,
   problem: Problem | undefined,
-): Ending {
-  const { means, advice, retryAfterMs } = readHint(status, headers)
-  const facts = {
-    advice,
-    detail: `${arrow.reference.target} answered ${status}: ${problem?.detail ?? 'no problem document'}`,
-    particulars: problem?.issues ?? readInputFault(headers),
+): CallResult {
+  const { kind, retryHint, retryAfterMs } = classifyResponse(status, headers)
+  const options = {
+    retryHint,
+    detail: `${runtime.reference.target} responded with status ${status}: ${problem?.detail ?? 'no problem document'}`,
+    data: problem?.issues ?? readInputFault(headers),
     ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   }
   if (problem?.code !== undefined) {
-    const ending = failed(arrow, call, problem.code, { ...facts, effect: problem.effect })
-    return problem.code === 'HF_DEADLINE_EXHAUSTED' ? late(arrow, call, ending) : ending
+    const result = createFailure(runtime, call, problem.code, { ...options, effect: problem.effect })
+    return problem.code === 'HF_DEADLINE_EXPIRED' ? classifyTimeout(runtime, call, result) : result
   }
-  if (wordOfStatus(status) === undefined)
-    return invalid(arrow, call, `the status ${status} is neither a success nor a failure`)
-  const { code, ...meaning } = meanings[means]
-  return failed(arrow, call, code, { ...facts, ...meaning })
+  if (classifyStatus(status) === undefined)
+    return invalidResponse(runtime, call, `the status ${status} is neither a success nor a failure`)
+  const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[kind]
+  return createFailure(runtime, call, code, { ...options, ...meaning })
 }

@@ -1,30 +1,30 @@
 /**
- * Goal: each policy that an edge declares is seen on the wire, and its permits are given back. Method:
- * providers that answer by a script, at one origin or several, and a clock that the test moves.
+ * Tests that each policy of an edge has the expected effect on the requests sent and releases its
+ * permits. The tests use scripted callees at one or more origins and a manual clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Deadline } from '../../time/index.ts'
 import type { HoldfastError } from '../../errors/index.ts'
 import { edge } from '../../model/index.ts'
-import { inContext, newTrace } from '../../telemetry/index.ts'
+import { runInContext, newTrace } from '../../telemetry/index.ts'
 import type { WireHandler } from '../../world/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { pay, payments } from '../../../../../test/support/payments.ts'
 import {
-  after,
+  respondAfter,
   charge,
-  instances,
-  instancesIn,
+  startInstances,
+  startInstancesIn,
   json,
-  lost,
+  loseConnection,
   notSent,
   problem,
-  scripted,
-  silence,
+  startScripted,
+  neverRespond,
 } from '../../../../../test/support/scripted.ts'
 
-const balanced = json(200, { cents: 5 })
+const balanceResponse = json(200, { cents: 5 })
 const authorized = json(200, { authId: 'a1' })
 const account = { account: 'a' }
 const overloaded = problem(
@@ -34,113 +34,113 @@ const overloaded = problem(
 )
 
 /** An outcome of any operation. */
-interface Ended {
+interface AnyOutcome {
   readonly kind: string
   readonly error?: HoldfastError
 }
 
-const codeOf = ({ kind, error }: Ended): string => error?.code ?? kind
+const codeOf = ({ kind, error }: AnyOutcome): string => error?.code ?? kind
 
-test('the budget bounds what an edge adds to the load of a callee that is down', async () => {
-  const { world, call } = await scripted(lost)
-  const loose = edge(payments, { deadline: '1s', ops: { balance: { breaker: false } } })
+test('the retry budget limits the extra load on a callee that is down', async () => {
+  const { world, call } = await startScripted(loseConnection)
+  const edgeWithoutBreaker = edge(payments, { deadline: '1s', ops: { balance: { breaker: false } } })
 
   for (let index = 0; index < 100; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
-    await world.run(call.outcome(loose.balance, account))
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
+    await world.run(call.outcome(edgeWithoutBreaker.balance, account))
 
-  // Ten retries are in the jar; one more drips in for each ten seconds that all this took.
-  const drips = Math.ceil(world.clock.monotonicMs() / 10_000)
+  // The budget starts with ten retries and gains one every ten seconds.
+  const refills = Math.ceil(world.clock.monotonicMs() / 10_000)
   assert.ok(world.network.sent.length >= 110)
-  assert.ok(world.network.sent.length <= 110 + drips, `${world.network.sent.length} attempts`)
+  assert.ok(world.network.sent.length <= 110 + refills, `${world.network.sent.length} attempts`)
 })
 
-test('a failure whose retries are spent tells everybody above not to try again', async () => {
-  const { world, call } = await scripted(lost)
+test('a failure that exhausted its retries has the retry hint `never`', async () => {
+  const { world, call } = await startScripted(loseConnection)
 
   const outcome = await world.run(call.outcome(pay.balance, account))
 
-  assert.equal(outcome.kind === 'unknown' && outcome.error.advice, 'never')
+  assert.equal(outcome.kind === 'unknown' && outcome.error.retryHint, 'never')
 })
 
-test('a callee that says `never` is not asked again, and the word travels on', async () => {
-  const spent = problem(
+test('a failure with the retry hint `never` is not retried, and the hint is propagated', async () => {
+  const exhausted = problem(
     502,
     { code: 'HF_CALL_FAILED', effect: 'none' },
     { 'holdfast-retry': 'never' },
   )
-  const { world, call } = await scripted(spent)
+  const { world, call } = await startScripted(exhausted)
 
   const outcome = await world.run(call.outcome(pay.balance, account))
 
-  assert.equal(outcome.kind === 'unsent' && outcome.error.advice, 'never')
+  assert.equal(outcome.kind === 'failed' && outcome.error.retryHint, 'never')
   assert.equal(world.network.sent.length, 1)
 })
 
-test('the circuit opens on its own operation only, refuses for nothing, and tries itself out', async () => {
-  const { world, call } = await scripted(
+test('a circuit opens only for its own operation, rejects without sending, and later allows a trial call', async () => {
+  const { world, call } = await startScripted(
     problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' }),
   )
-  const once = async (): Promise<Ended> => world.run(call.outcome(pay.balance, account))
+  const callOnce = async (): Promise<AnyOutcome> => world.run(call.outcome(pay.balance, account))
   for (let index = 0; index < 20; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
-    await once()
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
+    await callOnce()
 
-  const open = await once()
+  const open = await callOnce()
   const other = await world.run(call.outcome(pay.authorize, charge))
   const sentWhileOpen = world.network.sent.length
   await world.advance(1_300)
-  const trial = await once()
+  const trial = await callOnce()
 
   assert.equal(codeOf(open), 'HF_CIRCUIT_OPEN')
-  assert.equal(open.kind, 'unsent')
+  assert.equal(open.kind, 'failed')
   assert.equal(codeOf(other), 'HF_HANDLER_FAILED')
   assert.equal(sentWhileOpen, 21)
   assert.equal(codeOf(trial), 'HF_HANDLER_FAILED')
 })
 
-test('what a full bulkhead refuses never opens the circuit', async () => {
-  const { world, call } = await scripted(silence)
-  const narrow = edge(payments, {
+test('bulkhead rejections never open the circuit', async () => {
+  const { world, call } = await startScripted(neverRespond)
+  const limitedEdge = edge(payments, {
     deadline: '10s',
     concurrency: { inFlight: 1, queue: 0 },
-    ops: { balance: { retry: 1 } },
+    ops: { balance: { maxAttempts: 1 } },
   })
-  const first = call.outcome(narrow.balance, account)
+  const first = call.outcome(limitedEdge.balance, account)
   await world.advance(0)
 
-  const refused = await world.run(
-    Promise.all(Array.from({ length: 60 }, async () => call.outcome(narrow.balance, account))),
+  const rejected = await world.run(
+    Promise.all(Array.from({ length: 60 }, async () => call.outcome(limitedEdge.balance, account))),
   )
 
-  assert.deepEqual(new Set(refused.map(codeOf)), new Set(['HF_BULKHEAD_FULL']))
+  assert.deepEqual(new Set(rejected.map(codeOf)), new Set(['HF_BULKHEAD_FULL']))
   assert.equal(codeOf(await world.run(first)), 'HF_CALL_TIMEOUT')
 })
 
-test('mistakes of the caller and exceeded quotas never open the circuit', async () => {
+test('caller errors and exceeded quotas never open the circuit', async () => {
   const wrong = problem(400, { code: 'HF_INPUT_INVALID', effect: 'none' })
   const throttled = problem(429, { code: 'HF_QUOTA_EXCEEDED', effect: 'none' })
-  const { world, call } = await scripted(wrong)
-  const other = await scripted(throttled)
+  const { world, call } = await startScripted(wrong)
+  const other = await startScripted(throttled)
 
   for (let index = 0; index < 60; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.equal(codeOf(await world.run(call.outcome(pay.balance, account))), 'HF_INPUT_INVALID')
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     const last = await other.world.run(other.call.outcome(pay.balance, account))
     assert.equal(codeOf(last), 'HF_QUOTA_EXCEEDED')
   }
 })
 
-test('the bulkhead bounds what is under way, lets a few wait for a moment, and refuses the rest', async () => {
-  const { world, call } = await scripted(silence)
-  const narrow = edge(payments, {
+test('the bulkhead limits the calls in flight, queues a few briefly, and rejects the rest', async () => {
+  const { world, call } = await startScripted(neverRespond)
+  const limitedEdge = edge(payments, {
     deadline: '1s',
-    concurrency: { inFlight: 2, queue: 1, wait: '40ms' },
-    ops: { balance: { retry: 1 } },
+    concurrency: { inFlight: 2, queue: 1, queueTimeout: '40ms' },
+    ops: { balance: { maxAttempts: 1 } },
   })
 
-  const work = Promise.all([1, 2, 3, 4].map(() => call.outcome(narrow.balance, account)))
+  const work = Promise.all([1, 2, 3, 4].map(() => call.outcome(limitedEdge.balance, account)))
   await world.advance(0)
   const sentAtOnce = world.network.sent.length
   await world.advance(39)
@@ -156,34 +156,34 @@ test('the bulkhead bounds what is under way, lets a few wait for a moment, and r
   ])
   assert.deepEqual(
     outcomes.map(({ kind }) => kind),
-    ['unknown', 'unknown', 'unsent', 'unsent'],
+    ['unknown', 'unknown', 'failed', 'failed'],
   )
   assert.equal(world.timersPending, 0)
 })
 
-test('who waits in the bulkhead is sent in the moment in which a slot is free', async () => {
+test('a queued call is sent as soon as a bulkhead slot is free', async () => {
   const world: { now?: ManualWorld } = {}
-  const slow = after(() => world.now ?? assert.fail('no world'), 20, balanced)
-  const set = await scripted(slow)
+  const slow = respondAfter(() => world.now ?? assert.fail('the world is not set'), 20, balanceResponse)
+  const set = await startScripted(slow)
   world.now = set.world
-  const narrow = edge(payments, { deadline: '1s', concurrency: 1, ops: { balance: { retry: 1 } } })
+  const limitedEdge = edge(payments, { deadline: '1s', concurrency: 1, ops: { balance: { maxAttempts: 1 } } })
 
   const outcomes = await set.world.run(
-    Promise.all([1, 2].map(() => set.call.outcome(narrow.balance, account))),
+    Promise.all([1, 2].map(() => set.call.outcome(limitedEdge.balance, account))),
   )
 
-  assert.deepEqual(outcomes.map(codeOf), ['done', 'done'])
+  assert.deepEqual(outcomes.map(codeOf), ['ok', 'ok'])
   assert.equal(set.world.clock.monotonicMs(), 40)
-  const told = set.world.network.sent.map(({ headers }) => headers['holdfast-deadline-ms'])
-  assert.deepEqual(told, ['1000', '980'], 'what was waited is not promised to the callee')
+  const deadlines = set.world.network.sent.map(({ headers }) => headers['holdfast-deadline-ms'])
+  assert.deepEqual(deadlines, ['1000', '980'], 'the time in the queue is subtracted from the deadline')
   assert.equal(set.world.timersPending, 0)
 })
 
-test('a retry goes to another endpoint, at once if nothing was done at the first', async () => {
+test('a retry goes to another endpoint, immediately if the first attempt had no effect', async () => {
   for (const seed of [1, 2, 3, 4, 5, 6, 7, 8]) {
     const handlers = [overloaded, overloaded, overloaded, overloaded]
-    // oxlint-disable-next-line no-await-in-loop -- each world has its own draws.
-    const { world, call, sentTo } = await instancesIn(new ManualWorld({ seed }), handlers)
+    // oxlint-disable-next-line no-await-in-loop -- each seed needs its own world.
+    const { world, call, sentTo } = await startInstancesIn(new ManualWorld({ seed }), handlers)
 
     // oxlint-disable-next-line no-await-in-loop -- as above.
     await world.run(call.outcome(pay.balance, account))
@@ -193,76 +193,77 @@ test('a retry goes to another endpoint, at once if nothing was done at the first
   }
 })
 
-test('an instance that stops sends its callers elsewhere, and its `Retry-After` holds for it alone', async () => {
+test('a draining instance sends callers to other instances, and its `Retry-After` applies only to itself', async () => {
   const draining = problem(
     503,
     { code: 'HF_DRAINING', effect: 'none' },
     { 'retry-after': '1', 'holdfast-retry': 'elsewhere' },
   )
-  const { world, call, sentTo } = await instances(draining, balanced)
-  // The first call learns that there are two.
+  const { world, call, sentTo } = await startInstances(draining, balanceResponse)
+  // The first call discovers both endpoints.
   await world.run(call.outcome(pay.balance, account))
   const beganMs = world.clock.monotonicMs()
 
   for (let index = 0; index < 20; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(pay.balance, account)), { cents: 5 })
 
   assert.equal(world.clock.monotonicMs(), beganMs)
   assert.ok(sentTo().split('1').length - 1 <= 1, sentTo())
 })
 
-test('an endpoint that fails is left out, and the callers see nothing of it', async () => {
-  const { world, call, sentTo } = await instances(notSent, balanced, balanced)
+test('a failing endpoint is ejected without any call failing', async () => {
+  const { world, call, sentTo } = await startInstances(notSent, balanceResponse, balanceResponse)
 
   for (let index = 0; index < 200; index += 1)
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(pay.balance, account)), { cents: 5 })
 
   const toBroken = sentTo().split('1').length - 1
   assert.ok(toBroken <= 5, `${toBroken} attempts went to the broken endpoint`)
 })
 
-test('a hedge asks another endpoint when the answer is late, and the loser is called off', async () => {
-  const { world, call, sentTo } = await instances(silence, balanced)
+test('a slow attempt is hedged to another endpoint, and the slower attempt is canceled', async () => {
+  const { world, call, sentTo } = await startInstances(neverRespond, balanceResponse)
   const hedged = edge(payments, {
     deadline: '1s',
     ops: { balance: { hedge: '80ms', breaker: false } },
   })
-  // The first call learns the endpoints: a hedge needs two of them.
+  // The first call discovers the endpoints. Hedging needs two.
   await world.run(call.outcome(hedged.balance, account))
   const beganMs = world.clock.monotonicMs()
   const sentBefore = sentTo().length
 
-  // What the silent one is known for fades after 20 s; then it is asked again, and hedged.
+  // The unresponsive endpoint's latency estimate decays after 20 s, so it is selected again and
+  // hedged.
   for (let index = 0; index < 5; index += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     assert.deepEqual(await world.run(call(hedged.balance, account)), { cents: 5 })
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is the load
+    // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     await world.advance(21_000)
   }
 
   const waitedMs = world.clock.monotonicMs() - beganMs - 105_000
   const hedges = sentTo().length - sentBefore - 5
-  assert.ok(hedges >= 1, 'the silent endpoint was never asked')
+  assert.ok(hedges >= 1, 'the unresponsive endpoint was never selected')
   assert.equal(Math.round(waitedMs), 80 * hedges)
   assert.equal(world.timersPending, 0)
 })
 
-test('a thousand callers who ask the same are one question, and a hit is no call', async () => {
-  const { world, call, facts } = await scripted(balanced)
-  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache: { fresh: '10s' } } } })
+test('1,000 identical concurrent calls send one request, and a cache hit sends none', async () => {
+  const { world, call, telemetry } = await startScripted(balanceResponse)
+  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '10s' } } } })
 
-  const answers = await world.run(
-    Promise.all(Array.from({ length: 1_000 }, async () => call(kept.balance, account))),
+  const outputs = await world.run(
+    Promise.all(Array.from({ length: 1_000 }, async () => call(cachedEdge.balance, account))),
   )
-  const hit = await world.run(call(kept.balance, account))
-  await world.run(call(kept.balance, { account: 'b' }))
+  const hit = await world.run(call(cachedEdge.balance, account))
+  await world.run(call(cachedEdge.balance, { account: 'b' }))
 
-  assert.ok(answers.every(({ cents }) => cents === 5))
+  assert.ok(outputs.every(({ cents }) => cents === 5))
   assert.deepEqual(hit, { cents: 5 })
   assert.equal(world.network.sent.length, 2)
-  const attempts = facts.map((each) => (each.fact === 'called' ? each.attempts : 0))
+  const attempts = telemetry.map((each) => (each.type === 'call.completed' ? each.attempts : 0))
   assert.equal(
     attempts.reduce((sum, each) => sum + each, 0),
     2,
@@ -270,88 +271,88 @@ test('a thousand callers who ask the same are one question, and a hit is no call
   assert.equal(world.timersPending, 0)
 })
 
-test('who stops waiting costs the others nothing, and after the last one the question is called off', async () => {
-  const set: { world?: ManualWorld; isCalledOff?: boolean } = {}
+test('a waiter that times out does not affect the others, and the request is aborted after the last one leaves', async () => {
+  const set: { world?: ManualWorld; isAborted?: boolean } = {}
   const slow: WireHandler = async (request) => {
-    request.signal.addEventListener('abort', () => (set.isCalledOff = true))
+    request.signal.addEventListener('abort', () => (set.isAborted = true))
     await new Promise<void>((resolve) => set.world?.timers.after(300, resolve))
-    return balanced(request)
+    return balanceResponse(request)
   }
-  const { world, call } = await scripted(slow)
+  const { world, call } = await startScripted(slow)
   set.world = world
-  const kept = edge(payments, {
+  const cachedEdge = edge(payments, {
     deadline: '1s',
-    ops: { balance: { cache: { fresh: '10s' }, retry: 1 } },
+    ops: { balance: { cache: { maxAge: '10s' }, maxAttempts: 1 } },
   })
-  const within = async (ms: number, input: typeof account): Promise<Ended> =>
-    inContext(
-      { trace: newTrace(world.random), deadline: Deadline.in(world.clock, ms), work: 'test' },
-      () => call.outcome(kept.balance, input),
+  const within = async (ms: number, input: typeof account): Promise<AnyOutcome> =>
+    runInContext(
+      { trace: newTrace(world.random), deadline: Deadline.in(world.clock, ms), operation: 'test' },
+      () => call.outcome(cachedEdge.balance, input),
     )
 
-  const [hasty, patient] = await world.run(
+  const [shortCall, longCall] = await world.run(
     Promise.all([within(100, account), within(900, account)]),
   )
-  const wasCalledOff = set.isCalledOff
-  const alone = await world.run(within(100, { account: 'b' }))
+  const wasAborted = set.isAborted
+  const singleCall = await world.run(within(100, { account: 'b' }))
   await world.advance(0)
 
-  assert.deepEqual([codeOf(hasty), codeOf(patient)], ['HF_CALL_TIMEOUT', 'done'])
-  assert.equal(wasCalledOff, undefined)
-  assert.equal(codeOf(alone), 'HF_CALL_TIMEOUT')
-  assert.equal(set.isCalledOff, true)
+  assert.deepEqual([codeOf(shortCall), codeOf(longCall)], ['HF_CALL_TIMEOUT', 'ok'])
+  assert.equal(wasAborted, undefined)
+  assert.equal(codeOf(singleCall), 'HF_CALL_TIMEOUT')
+  assert.equal(set.isAborted, true)
   assert.equal(world.network.sent.length, 2)
 })
 
-test('a kept answer is frozen, so that no caller can change what the next one gets', async () => {
-  const { world, call } = await scripted(balanced)
-  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache: { fresh: '10s' } } } })
+test('a cached response is frozen, so one caller cannot change what the next one receives', async () => {
+  const { world, call } = await startScripted(balanceResponse)
+  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '10s' } } } })
 
-  const answer: { cents: number } = await world.run(call(kept.balance, account))
+  const output: { cents: number } = await world.run(call(cachedEdge.balance, account))
 
-  assert.throws(() => (answer.cents = 9), TypeError)
+  assert.throws(() => (output.cents = 9), TypeError)
 })
 
-test('when the callee is gone an old answer is served as degraded, but garbage never replaces it', async () => {
-  const { world, call } = await scripted(balanced, json(200, { cents: 'many' }), notSent)
-  const cache = { fresh: '1s', staleWhileRevalidate: '1ms', staleIfError: '1m' } as const
-  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache, retry: 1 } } })
-  await world.run(call(kept.balance, account))
+test('a stale response is served as degraded when the callee fails, and an invalid response never replaces it', async () => {
+  const { world, call } = await startScripted(balanceResponse, json(200, { cents: 'many' }), notSent)
+  const cache = { maxAge: '1s', staleWhileRevalidate: '1ms', staleIfError: '1m' } as const
+  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache, maxAttempts: 1 } } })
+  await world.run(call(cachedEdge.balance, account))
 
   await world.advance(2_000)
-  const garbage = await world.run(call.outcome(kept.balance, account))
-  const gone = await world.run(call.outcome(kept.balance, account))
+  const afterInvalid = await world.run(call.outcome(cachedEdge.balance, account))
+  const afterOutage = await world.run(call.outcome(cachedEdge.balance, account))
   await world.advance(62_000)
-  const tooOld = await world.run(call.outcome(kept.balance, account))
+  const tooOld = await world.run(call.outcome(cachedEdge.balance, account))
 
-  const stale = { kind: 'done', value: { cents: 5 }, degraded: true }
-  assert.deepEqual(garbage, stale)
-  assert.deepEqual(gone, stale)
+  const stale = { kind: 'ok', value: { cents: 5 }, degraded: true }
+  assert.deepEqual(afterInvalid, stale)
+  assert.deepEqual(afterOutage, stale)
   assert.equal(codeOf(tooOld), 'HF_CALL_NOT_SENT')
 })
 
-test('while it is a little stale the old answer is served at once, and one question fetches a new one', async () => {
-  const { world, call } = await scripted(balanced, json(200, { cents: 6 }))
-  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache: { fresh: '1s' } } } })
-  await world.run(call(kept.balance, account))
+test('stale-while-revalidate serves the stale response immediately and sends one refresh request', async () => {
+  const { world, call } = await startScripted(balanceResponse, json(200, { cents: 6 }))
+  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '1s' } } } })
+  await world.run(call(cachedEdge.balance, account))
   await world.advance(1_500)
 
   const [first, second] = await world.run(
-    Promise.all([call(kept.balance, account), call(kept.balance, account)]),
+    Promise.all([call(cachedEdge.balance, account), call(cachedEdge.balance, account)]),
   )
   await world.advance(0)
-  const third = await world.run(call(kept.balance, account))
+  const third = await world.run(call(cachedEdge.balance, account))
 
   assert.deepEqual([first, second, third], [{ cents: 5 }, { cents: 5 }, { cents: 6 }])
   assert.equal(world.network.sent.length, 2)
 })
 
-test('a call is critical without a word, unless its edge says less', async () => {
-  const { world, call } = await scripted(authorized)
-  const lowly = edge(payments, { deadline: '1s', criticality: 'sheddable' })
+test('the criticality header is sent only if the edge lowers the default', async () => {
+  const { world, call } = await startScripted(authorized)
+  const sheddableEdge = edge(payments, { deadline: '1s', criticality: 'sheddable' })
 
   await world.run(call(pay.authorize, charge))
-  await world.run(call(lowly.authorize, charge))
+  await world.run(call(sheddableEdge.authorize, charge))
 
   assert.deepEqual(
     world.network.sent.map(({ headers }) => headers['holdfast-criticality']),

@@ -1,65 +1,66 @@
 /**
- * The stage that waits where the callee asked to be left alone: `Retry-After` of a 429 holds the edge.
+ * The client stage that honors `Retry-After`: after a 429, it holds all calls over the edge until
+ * that time has passed.
  *
  * Invariants:
- *   W1. Only a 429 holds it: who is over a quota is over it with every call. A 503 speaks for the instance
- *       that said it, and a busy key for that key.
- *   W2. Who cannot wait has certainly not been sent, and is told when it would have been of use.
- *   W3. The time of an attempt begins when the pause is over, and ends with the call's at the latest.
+ *   W1. Only a 429 holds the edge, because an exceeded quota affects every call. A 503 applies to
+ *       one instance, and an idempotency key that is in use affects only requests with that key.
+ *   W2. A call that cannot wait is not sent, and its error says when to retry.
+ *   W3. An attempt's timeout starts when the hold ends, and never extends past the call's deadline.
  */
 import { sleep } from '../../world/index.ts'
-import { type Arrow, type Ending, failed, type Outgoing, type Step } from './types.ts'
+import { type EdgeRuntime, type CallResult, createFailure, type CallContext, type Interceptor } from './types.ts'
 
-/** Sends nothing while the callee wants to be left alone. */
-export function pause(arrow: Arrow): Step {
-  const { pause: held } = arrow.neighbour
+/** Delays or rejects attempts while the edge is throttled. */
+export function retryAfterStage(runtime: EdgeRuntime): Interceptor {
+  const { retryAfterHold: hold } = runtime.upstream
   return {
-    out: (call) => (held.leftMs(call.nowMs) === 0 ? undefined : waited(arrow, call)),
-    back: (_call, ending, nowMs) => {
-      const retryAfterMs = ending === undefined ? undefined : namedMs(ending)
-      if (retryAfterMs !== undefined) held.hold({ retryAfterMs, nowMs })
+    onRequest: (call) => (hold.remainingMs(call.nowMs) === 0 ? undefined : waitForHold(runtime, call)),
+    onResponse: (_call, result, nowMs) => {
+      const retryAfterMs = result === undefined ? undefined : edgeHoldMs(result)
+      if (retryAfterMs !== undefined) hold.hold({ retryAfterMs, nowMs })
       return undefined
     },
   }
 }
 
-/** The time that this ending names for the whole edge. */
-function namedMs(ending: Ending): number | undefined {
-  if (!('error' in ending) || ending.class !== 'throttled') return undefined
-  const { code, advice, retryAfterMs } = ending.error
-  return code === 'HF_KEY_BUSY' || advice === 'elsewhere' ? undefined : retryAfterMs
+/** Returns how long this result holds the whole edge, or `undefined` if it does not. */
+function edgeHoldMs(result: CallResult): number | undefined {
+  if (!('error' in result) || result.class !== 'throttled') return undefined
+  const { code, retryHint, retryAfterMs } = result.error
+  return code === 'HF_IDEMPOTENCY_KEY_IN_PROGRESS' || retryHint === 'elsewhere' ? undefined : retryAfterMs
 }
 
-async function waited(arrow: Arrow, call: Outgoing): Promise<Ending | undefined> {
-  const { draw, caller, neighbour } = arrow
+async function waitForHold(runtime: EdgeRuntime, call: CallContext): Promise<CallResult | undefined> {
+  const { random, caller, upstream } = runtime
   const { clock, timers } = caller.world
-  const { pause: held } = neighbour
+  const { retryAfterHold: hold } = upstream
   const plannedMs = call.attemptUntilMs - call.attemptBeganMs
   let { nowMs } = call
-  // Each round waits for a time that was named in the one before, and the deadline bounds them all.
-  while (held.leftMs(nowMs) > 0) {
-    const delayMs = held.tryWait({ nowMs, remainingMs: call.untilMs - nowMs }, draw)
-    if (delayMs === undefined) return stopped(arrow, call, nowMs)
+  // The hold can be extended during a wait. The deadline bounds the number of iterations.
+  while (hold.remainingMs(nowMs) > 0) {
+    const delayMs = hold.tryWait({ nowMs, remainingMs: call.untilMs - nowMs }, random)
+    if (delayMs === undefined) return throttledFailure(runtime, call, nowMs)
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one wait after the other.
+      // oxlint-disable-next-line no-await-in-loop -- the waits are sequential.
       await sleep(timers, delayMs, call.abort)
     } catch {
-      // Who left is no failure of anybody's: the attempts see it by the signal.
-      return stopped(arrow, call, clock.monotonicMs())
+      // The call was canceled. The retry loop sees the aborted signal and does not count a failure.
+      return throttledFailure(runtime, call, clock.monotonicMs())
     } finally {
-      held.leave()
+      hold.leave()
     }
     nowMs = clock.monotonicMs()
   }
-  call.begins(call.attempt, nowMs, Math.min(plannedMs, call.untilMs - nowMs))
+  call.startAttempt(call.attempt, nowMs, Math.min(plannedMs, call.untilMs - nowMs))
   return undefined
 }
 
-function stopped(arrow: Arrow, call: Outgoing, nowMs: number): Ending {
-  const retryAfterMs = arrow.neighbour.pause.leftMs(nowMs)
-  const leftMs = Math.max(0, call.untilMs - nowMs)
-  return failed(arrow, call, 'HF_EDGE_PAUSED', {
-    detail: `it wants no requests for ${Math.ceil(retryAfterMs)} ms more; this call has ${Math.floor(leftMs)} ms, and ${arrow.neighbour.pause.waiting()} wait`,
+function throttledFailure(runtime: EdgeRuntime, call: CallContext, nowMs: number): CallResult {
+  const retryAfterMs = runtime.upstream.retryAfterHold.remainingMs(nowMs)
+  const remainingMs = Math.max(0, call.untilMs - nowMs)
+  return createFailure(runtime, call, 'HF_EDGE_THROTTLED', {
+    detail: `the callee asked for no requests for another ${Math.ceil(retryAfterMs)} ms; this call has ${Math.floor(remainingMs)} ms left, and ${runtime.upstream.retryAfterHold.waiting()} calls are waiting`,
     retryAfterMs,
     class: 'local',
   })

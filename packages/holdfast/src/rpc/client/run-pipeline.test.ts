@@ -1,39 +1,39 @@
 /**
- * Goal: what was passed on the way out is passed on the way back. Method: doors that write down who
- * passes them, with any of them turning round, waiting or broken.
+ * Tests that every stage that lets a request through also runs in the response phase. The stages
+ * record when they run, and any of them may end the call, wait or throw.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Arrow, Back, Ending, Next, Out, Outgoing, Stage, Step } from './types.ts'
-import { asItIs, walkThrough } from './run-pipeline.ts'
+import type { EdgeRuntime, ResponseHook, CallResult, Next, RequestHook, CallContext, Stage, Interceptor } from './types.ts'
+import { identity, composePipeline } from './run-pipeline.ts'
 
-type Fate =
+type Behavior =
   | 'passes'
   | 'passes later'
-  | 'passes, and comes back later'
-  | 'passes, and breaks on the way back'
-  | 'asks'
+  | 'passes, with an async response hook'
+  | 'passes, then throws in the response hook'
+  | 'io succeeds'
   | 'wraps'
-  | 'turns'
-  | 'turns later'
-  | 'asks in vain'
-  | 'stumbles, and asks in vain'
-  | 'asks, and hears nonsense'
+  | 'ends'
+  | 'ends later'
+  | 'io rejects'
+  | 'io throws synchronously'
+  | 'io returns an invalid value'
   | 'throws'
   | 'throws later'
 
-const ending: Ending = { kind: 'done', value: 1, degraded: undefined, attempts: 1 }
+const result: CallResult = { kind: 'ok', value: 1, degraded: undefined, attempts: 1 }
 const bug = new TypeError('a bug in a stage')
 
-// The walk reads the clock of an arrow and nothing else; of a call it reads nothing.
-const arrow = { caller: { world: { clock: { monotonicMs: () => 7 } } } } as unknown as Arrow
-const call = {} as Outgoing
+// The runner uses only the clock of the `EdgeRuntime`, and reads nothing from the call.
+const runtime = { caller: { world: { clock: { monotonicMs: () => 7 } } } } as unknown as EdgeRuntime
+const call = {} as CallContext
 
-const outs: Readonly<Partial<Record<Fate, Out>>> = {
+const requestHooks: Readonly<Partial<Record<Behavior, RequestHook>>> = {
   'passes later': async () => undefined,
-  turns: () => ending,
-  'turns later': async () => ending,
+  ends: () => result,
+  'ends later': async () => result,
   throws: () => {
     throw bug
   },
@@ -42,123 +42,123 @@ const outs: Readonly<Partial<Record<Fate, Out>>> = {
   },
 }
 
-const backs: Readonly<Partial<Record<Fate, Back>>> = {
-  'passes, and comes back later': async (_call, came) => came ?? ending,
-  'passes, and breaks on the way back': () => {
+const responseHooks: Readonly<Partial<Record<Behavior, ResponseHook>>> = {
+  'passes, with an async response hook': async (_call, received) => received ?? result,
+  'passes, then throws in the response hook': () => {
     throw bug
   },
 }
 
-function stageOf(fate: Fate, place: number, seen: string[]): Stage {
-  return { name: String(place), why: '', stage: () => stepOf(fate, String(place), seen) }
+function createStage(behavior: Behavior, position: number, seen: string[]): Stage {
+  return { name: String(position), why: '', create: () => createInterceptor(behavior, String(position), seen) }
 }
 
-function stepOf(fate: Fate, name: string, seen: string[]): Step {
-  if (fate === 'wraps') return { around: wrapping(name, seen) }
-  if (fate.includes('asks')) return asking(fate, name, seen)
+function createInterceptor(behavior: Behavior, name: string, seen: string[]): Interceptor {
+  if (behavior === 'wraps') return { around: createWrapper(name, seen) }
+  if (behavior.startsWith('io ')) return createAsyncStage(behavior, name, seen)
   return {
-    out: (each) => {
+    onRequest: (each) => {
       seen.push(`out ${name}`)
-      return outs[fate]?.(each)
+      return requestHooks[behavior]?.(each)
     },
-    back: (each, came, nowMs) => {
+    onResponse: (each, received, nowMs) => {
       assert.equal(nowMs, 7)
       seen.push(`back ${name}`)
-      return backs[fate]?.(each, came, nowMs)
+      return responseHooks[behavior]?.(each, received, nowMs)
     },
   }
 }
 
-function wrapping(name: string, seen: string[]): (next: Next) => Next {
+function createWrapper(name: string, seen: string[]): (next: Next) => Next {
   return (next) => async (each) => {
     seen.push(`out ${name}`)
     return next(each).finally(() => seen.push(`back ${name}`))
   }
 }
 
-function asking(fate: Fate, name: string, seen: string[]): Step {
+function createAsyncStage(behavior: Behavior, name: string, seen: string[]): Interceptor {
   return {
-    ask: () => {
+    start: () => {
       seen.push(`out ${name}`)
-      if (fate.startsWith('stumbles')) throw new Error('not even a promise')
-      return fate === 'asks in vain' ? Promise.reject(new Error('no answer')) : Promise.resolve()
+      if (behavior === 'io throws synchronously') throw new Error('a synchronous error')
+      return behavior === 'io rejects' ? Promise.reject(new Error('no response')) : Promise.resolve()
     },
-    heard: () => {
-      if (fate === 'asks, and hears nonsense') throw new Error('nonsense')
+    onResolved: () => {
+      if (behavior === 'io returns an invalid value') throw new Error('invalid value')
       return undefined
     },
-    unheard: () => ending,
+    onRejected: () => result,
   }
 }
 
-function endsTheWay(fate: Fate): boolean {
-  return /^turns|^throws|vain$|nonsense$/.test(fate)
+function endsRequestPhase(behavior: Behavior): boolean {
+  return /^ends|^throws|^io (?!succeeds)/.test(behavior)
 }
 
-const fates = fc.array(
-  fc.constantFrom<Fate>(
+const behaviors = fc.array(
+  fc.constantFrom<Behavior>(
     'passes',
     'passes later',
-    'passes, and comes back later',
-    'passes, and breaks on the way back',
-    'asks',
+    'passes, with an async response hook',
+    'passes, then throws in the response hook',
+    'io succeeds',
     'wraps',
-    'turns',
-    'turns later',
-    'asks in vain',
-    'stumbles, and asks in vain',
-    'asks, and hears nonsense',
+    'ends',
+    'ends later',
+    'io rejects',
+    'io throws synchronously',
+    'io returns an invalid value',
     'throws',
     'throws later',
   ),
   { maxLength: 8 },
 )
 
-test('P1, P2: each door that let the call pass is passed again, in the opposite order, and no other', async () => {
+test('P1, P2: response hooks run in reverse order for exactly the stages that let the call continue', async () => {
   await fc.assert(
-    fc.asyncProperty(fates, async (before) => {
+    fc.asyncProperty(behaviors, async (before) => {
       const seen: string[] = []
-      const way = [...before, 'turns' as const]
-      const stages = way.map((fate, place) => stageOf(fate, place, seen))
+      const sequence = [...before, 'ends' as const]
+      const stages = sequence.map((behavior, position) => createStage(behavior, position, seen))
 
-      const came = await walkThrough(stages, arrow)(call, asItIs).catch((error: unknown) => error)
+      const received = await composePipeline(stages, runtime)(call, identity).catch((error: unknown) => error)
 
-      const last = way.findIndex(endsTheWay)
-      const passed = way.slice(0, last)
-      const back = passed.flatMap((fate, place) => (fate === 'asks' ? [] : [`back ${place}`]))
-      const out = Array.from({ length: last + 1 }, (_, place) => `out ${place}`)
-      const isBroken =
-        way[last]?.startsWith('throws') === true || passed.some((fate) => fate.includes('breaks'))
+      const last = sequence.findIndex(endsRequestPhase)
+      const passed = sequence.slice(0, last)
+      const back = passed.flatMap((behavior, position) => (behavior === 'io succeeds' ? [] : [`back ${position}`]))
+      const out = Array.from({ length: last + 1 }, (_, position) => `out ${position}`)
+      const shouldThrow =
+        sequence[last]?.startsWith('throws') === true || passed.some((behavior) => behavior.includes('then throws'))
       assert.deepEqual(seen, [...out, ...back.toReversed()])
-      assert.equal(came, isBroken ? bug : ending)
+      assert.equal(received, shouldThrow ? bug : result)
     }),
     { seed: 5, numRuns: 500 },
   )
 })
 
-test('P3: who comes back is told the time of the way back, and after a wait the time of its end', async () => {
+test('P3: response hooks share one clock reading, which is refreshed after a wait', async () => {
   let nowMs = 0
   const world = { clock: { monotonicMs: () => (nowMs += 1) } }
-  const told: number[] = []
-  const noting: Step = { back: (_call, _ending, atMs) => void told.push(atMs) }
-  const waiting: Step = { back: async () => ending }
-  const steps: readonly Step[] = [noting, noting, waiting, noting, { out: () => ending }]
-  const stages = steps.map((step) => ({ name: '', why: '', stage: () => step }))
+  const times: number[] = []
+  const recording: Interceptor = { onResponse: (_call, _result, atMs) => void times.push(atMs) }
+  const waiting: Interceptor = { onResponse: async () => result }
+  const interceptors: readonly Interceptor[] = [recording, recording, waiting, recording, { onRequest: () => result }]
+  const stages = interceptors.map((interceptor) => ({ name: '', why: '', create: () => interceptor }))
 
-  await walkThrough(stages, { caller: { world } } as unknown as Arrow)(call, asItIs)
+  await composePipeline(stages, { caller: { world } } as unknown as EdgeRuntime)(call, identity)
 
-  assert.equal(told.length, 3)
-  assert.equal(told[1], told[2])
-  assert.ok((told[1] ?? 0) > (told[0] ?? 0), String(told))
+  assert.equal(times.length, 3)
+  assert.equal(times[1], times[2])
+  assert.ok((times[1] ?? 0) > (times[0] ?? 0), String(times))
 })
 
-test('a stage that has nothing to do for an arrow is left out, and a way back may replace the ending', async () => {
-  const better: Ending = { kind: 'done', value: 2, degraded: 'fallback', attempts: 1 }
+test('a stage without an interceptor is skipped, and a response hook can replace the result', async () => {
+  const replacement: CallResult = { kind: 'ok', value: 2, degraded: 'fallback', attempts: 1 }
   const stages: readonly Stage[] = [
-    { name: 'none', why: '', stage: () => undefined },
-    { name: 'replaces', why: '', stage: () => ({ back: () => better }) },
-    { name: 'answers', why: '', stage: () => ({ out: () => ending }) },
+    { name: 'none', why: '', create: () => undefined },
+    { name: 'replaces', why: '', create: () => ({ onResponse: () => replacement }) },
+    { name: 'responds', why: '', create: () => ({ onRequest: () => result }) },
   ]
 
-  assert.equal(await walkThrough(stages, arrow)(call, asItIs), better)
+  assert.equal(await composePipeline(stages, runtime)(call, identity), replacement)
 })

@@ -1,175 +1,180 @@
 /**
- * From a list of stages to the one function that a call runs: out through the list, and back again.
+ * The pipeline runner: composes a list of stages into the single function that executes a call.
  *
- * Intuition: a row of doors. Each door lets the call pass or turns it round, and whoever passed a door
- * passes it again on the way back, so what was taken at a door is given back there. All doors are passed
- * in one turn, out to the one that asks the world and from its answer back to the caller, and what is
- * promised to the caller is the world's promise with the way back behind it: a call pays for one, where
- * functions that await each other would pay for one at each door, and for a frame.
+ * Each stage either lets the call continue or ends it. Every stage that let it continue runs again
+ * in the response phase, where it releases what it acquired. Hooks run synchronously in a loop, up
+ * to the I/O and again from the I/O back to the caller, so a call allocates only one promise on top
+ * of the network's. Nested `async` functions would allocate a promise and a frame per stage.
  *
  * Invariants:
- *   P1. `back` runs once for each door that let the call pass, in the opposite order, also where a
- *       stage throws.
- *   P2. No stage runs after one that turned the call round, but the ways back.
- *   P3. The clock is read once for a way back, and again after each wait.
+ *   P1. `onResponse` runs once for each stage that let the call continue, in reverse order, even if
+ *       a stage throws.
+ *   P2. After a stage has ended the call, only `onResponse` hooks run.
+ *   P3. The clock is read once at the start of the response phase, and again after each wait.
  */
 import { assert } from '../../errors/index.ts'
 import type {
-  Arrow,
-  Asking,
-  Back,
-  Door,
-  Ending,
+  EdgeRuntime,
+  AsyncStage,
+  ResponseHook,
+  Hooks,
+  CallResult,
   Next,
-  Out,
-  Outgoing,
+  RequestHook,
+  CallContext,
   Stage,
-  Step,
-  Tell,
-  Way,
+  Interceptor,
+  ResultMapper,
+  Pipeline,
 } from './types.ts'
 
-/** Composes stages for one arrow, so that the first is outermost. */
-export function walkThrough(stages: readonly Stage[], arrow: Arrow): Way {
-  return composed(
-    stages.flatMap(({ stage }) => stage(arrow) ?? []),
-    arrow,
+/** Composes the stages for one operation. The first stage is the outermost. */
+export function composePipeline(stages: readonly Stage[], runtime: EdgeRuntime): Pipeline {
+  return composeInterceptors(
+    stages.flatMap(({ create }) => create(runtime) ?? []),
+    runtime,
   )
 }
 
-/** For who wants to hear an ending as it is. */
-export function asItIs(ending: Ending): Ending {
-  return ending
+/** Returns the result unchanged, for callers of a pipeline that need no conversion. */
+export function identity(result: CallResult): CallResult {
+  return result
 }
 
-function composed(steps: readonly Step[], arrow: Arrow): Way {
-  const doors: (Door | Asking)[] = []
-  for (const [index, step] of steps.entries()) {
+function composeInterceptors(interceptors: readonly Interceptor[], runtime: EdgeRuntime): Pipeline {
+  const hooks: (Hooks | AsyncStage)[] = []
+  for (const [index, interceptor] of interceptors.entries()) {
     const rest = (): Next => {
-      const way = composed(steps.slice(index + 1), arrow)
-      return (call) => way(call, asItIs)
+      const pipeline = composeInterceptors(interceptors.slice(index + 1), runtime)
+      return (call) => pipeline(call, identity)
     }
-    // What stands around the rest is the last door before it, and what it says is the ending.
-    if ('around' in step) return throughAll([...doors, { out: step.around(rest()) }], arrow)
-    doors.push('again' in step ? step.again(rest()) : step)
+    // An `around` interceptor runs the remaining stages itself, so it is the last hook of this
+    // pipeline.
+    if ('around' in interceptor) return createPipeline([...hooks, { onRequest: interceptor.around(rest()) }], runtime)
+    hooks.push('withNext' in interceptor ? interceptor.withNext(rest()) : interceptor)
   }
-  return throughAll(doors, arrow)
+  return createPipeline(hooks, runtime)
 }
 
-function throughAll(doors: readonly (Door | Asking)[], arrow: Arrow): Way {
-  const row = new Row(doors, arrow)
-  return (call, tell) => {
+function createPipeline(hooks: readonly (Hooks | AsyncStage)[], runtime: EdgeRuntime): Pipeline {
+  const runner = new ClientPipeline(hooks, runtime)
+  return (call, mapResult) => {
     try {
-      const told = row.out(call, 0, tell)
-      return told instanceof Promise ? told : Promise.resolve(told)
-    } catch (bug) {
-      return Promise.reject(bug)
+      const result = runner.run(call, 0, mapResult)
+      return result instanceof Promise ? result : Promise.resolve(result)
+    } catch (thrown) {
+      return Promise.reject(thrown)
     }
   }
 }
 
-/** The doors of one arrow. `place` is the number of the door at which the call stands. */
-class Row {
-  readonly #outs: readonly (Out | undefined)[]
-  readonly #askings: readonly (Asking | undefined)[]
-  readonly #backs: readonly (Back | undefined)[]
-  readonly #arrow: Arrow
+/**
+ * Runs the hooks of one operation. In its methods, `position` is the index of the current stage.
+ */
+class ClientPipeline {
+  readonly #requestHooks: readonly (RequestHook | undefined)[]
+  readonly #asyncStages: readonly (AsyncStage | undefined)[]
+  readonly #responseHooks: readonly (ResponseHook | undefined)[]
+  readonly #runtime: EdgeRuntime
 
-  constructor(doors: readonly (Door | Asking)[], arrow: Arrow) {
-    this.#outs = doors.map((door) => ('ask' in door ? undefined : door.out))
-    this.#askings = doors.map((door) => ('ask' in door ? door : undefined))
-    this.#backs = doors.map((door) => ('ask' in door ? undefined : door.back))
-    this.#arrow = arrow
+  constructor(hooks: readonly (Hooks | AsyncStage)[], runtime: EdgeRuntime) {
+    this.#requestHooks = hooks.map((hook) => ('start' in hook ? undefined : hook.onRequest))
+    this.#asyncStages = hooks.map((hook) => ('start' in hook ? hook : undefined))
+    this.#responseHooks = hooks.map((hook) => ('start' in hook ? undefined : hook.onResponse))
+    this.#runtime = runtime
   }
 
-  /** Out, from a door on, and all the way back. Throws where a stage did, as its promise would reject. */
-  out<T>(call: Outgoing, from: number, tell: Tell<T>): T | Promise<T> {
-    let place = from
-    let said: ReturnType<Out>
+  /**
+   * Runs the request phase from stage `from`, then the whole response phase. Throws or rejects if a
+   * stage does.
+   */
+  run<T>(call: CallContext, from: number, mapResult: ResultMapper<T>): T | Promise<T> {
+    let position = from
+    let returned: ReturnType<RequestHook>
     try {
-      for (; said === undefined; place += 1) {
-        assert(place < this.#outs.length, 'the last stage of a call ends it')
-        const asked = this.#askings[place]
-        if (asked !== undefined) return this.#ask(asked, call, place, tell)
-        said = this.#outs[place]?.(call)
+      for (; returned === undefined; position += 1) {
+        assert(position < this.#requestHooks.length, 'the last stage of a pipeline must return a result')
+        const stage = this.#asyncStages[position]
+        if (stage !== undefined) return this.#runAsyncStage(stage, call, position, mapResult)
+        returned = this.#requestHooks[position]?.(call)
       }
-    } catch (bug) {
-      return this.#broken(call, place, bug)
+    } catch (thrown) {
+      return this.#unwind(call, position, thrown)
     }
-    return this.#turn(call, place - 1, said, tell)
+    return this.#advance(call, position - 1, returned, mapResult)
   }
 
-  #ask<T>(asked: Asking, call: Outgoing, place: number, tell: Tell<T>): Promise<T> {
-    return begun(asked, call).then(
-      (answer) => this.#turn(call, place, heard(asked, call, answer), tell),
-      (error: unknown) => this.#turn(call, place, asked.unheard(call, error), tell),
+  #runAsyncStage<T>(stage: AsyncStage, call: CallContext, position: number, mapResult: ResultMapper<T>): Promise<T> {
+    return startAsyncStage(stage, call).then(
+      (value) => this.#advance(call, position, handleResolved(stage, call, value), mapResult),
+      (error: unknown) => this.#advance(call, position, stage.onRejected(call, error), mapResult),
     )
   }
 
-  /** What follows from what a door said. */
-  #turn<T>(call: Outgoing, place: number, said: ReturnType<Out>, tell: Tell<T>): T | Promise<T> {
-    if (!(said instanceof Promise))
-      return said === undefined
-        ? this.out(call, place + 1, tell)
-        : this.#back(call, place, said, tell)
-    return said.then(
-      (later) => {
+  /** Continues according to what a hook returned. */
+  #advance<T>(call: CallContext, position: number, returned: ReturnType<RequestHook>, mapResult: ResultMapper<T>): T | Promise<T> {
+    if (!(returned instanceof Promise))
+      return returned === undefined
+        ? this.run(call, position + 1, mapResult)
+        : this.#runResponseHooks(call, position, returned, mapResult)
+    return returned.then(
+      (resolved) => {
         call.nowMs = this.#nowMs()
-        return this.#turn(call, place, later, tell)
+        return this.#advance(call, position, resolved, mapResult)
       },
-      (bug: unknown) => this.#broken(call, place, bug),
+      (thrown: unknown) => this.#unwind(call, position, thrown),
     )
   }
 
-  /** Back, through the doors before this place. */
-  #back<T>(call: Outgoing, from: number, first: Ending, tell: Tell<T>): T | Promise<T> {
+  /** Runs the response hooks of the stages before `from`, in reverse order. */
+  #runResponseHooks<T>(call: CallContext, from: number, first: CallResult, mapResult: ResultMapper<T>): T | Promise<T> {
     const nowMs = this.#nowMs()
-    let ending = first
-    let place = from
+    let result = first
+    let position = from
     try {
-      while (place > 0) {
-        place -= 1
-        const said = this.#backs[place]?.(call, ending, nowMs)
-        if (said instanceof Promise) return this.#turn(call, place, said, tell)
-        if (said !== undefined) ending = said
+      while (position > 0) {
+        position -= 1
+        const returned = this.#responseHooks[position]?.(call, result, nowMs)
+        if (returned instanceof Promise) return this.#advance(call, position, returned, mapResult)
+        if (returned !== undefined) result = returned
       }
-    } catch (bug) {
-      return this.#broken(call, place, bug)
+    } catch (thrown) {
+      return this.#unwind(call, position, thrown)
     }
-    return tell(ending, this.#arrow.reference)
+    return mapResult(result, this.#runtime.reference)
   }
 
-  /** Gives back what was taken at the doors before this place. */
-  #broken(call: Outgoing, place: number, bug: unknown): never {
+  /** Lets the stages before `position` release their resources, then rethrows the error. */
+  #unwind(call: CallContext, position: number, thrown: unknown): never {
     const nowMs = this.#nowMs()
-    for (const back of this.#backs.slice(0, place).toReversed())
+    for (const onResponse of this.#responseHooks.slice(0, position).toReversed())
       try {
-        void back?.(call, undefined, nowMs)
+        void onResponse?.(call, undefined, nowMs)
       } catch {
-        // Of two bugs the first is told: it may be why there is a second.
+        // Report the first error, which may have caused this one.
       }
-    throw bug
+    throw thrown
   }
 
   #nowMs(): number {
-    return this.#arrow.caller.world.clock.monotonicMs()
+    return this.#runtime.caller.world.clock.monotonicMs()
   }
 }
 
-/** What throws before it has promised anything is not heard, either. */
-function begun(asked: Asking, call: Outgoing): Promise<unknown> {
+/** Starts the I/O of a stage and converts a synchronous exception to a rejection. */
+function startAsyncStage(stage: AsyncStage, call: CallContext): Promise<unknown> {
   try {
-    return asked.ask(call)
+    return stage.start(call)
   } catch (error) {
     return Promise.reject(error)
   }
 }
 
-function heard(asked: Asking, call: Outgoing, answer: unknown): ReturnType<Out> {
+function handleResolved(stage: AsyncStage, call: CallContext, value: unknown): ReturnType<RequestHook> {
   try {
-    // Whatever the door asked for is what it hears.
-    return asked.heard(call, answer as never)
+    // The value comes from the same stage's `start`, so it has the type that `onResolved` expects.
+    return stage.onResolved(call, value as never)
   } catch (error) {
-    return asked.unheard(call, error)
+    return stage.onRejected(call, error)
   }
 }

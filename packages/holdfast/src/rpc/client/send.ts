@@ -1,17 +1,17 @@
 /**
- * One attempt on the wire: what is sent, and what it means if nothing comes back.
+ * The client stages that build the request of an attempt, send it, and classify network failures.
  *
  * Invariants:
- *   X1. After the attempt, no timer of it is left.
- *   X2. A timeout is `unsent` only if the network says that nothing was sent.
+ *   X1. An attempt leaves no timer behind.
+ *   X2. A timeout has the outcome `failed` only if the network reports that nothing was sent.
  */
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import { childTraceparent, formatTraceparent, type Luggage } from '../../telemetry/index.ts'
+import { childTraceparent, formatTraceparent, type TraceBaggage } from '../../telemetry/index.ts'
 import {
   ACCEPT_ENCODING,
   type OutgoingRequest,
   type Random,
-  type Reason,
+  type TimeoutReason,
   TimedSignal,
   timerAt,
   type Transport,
@@ -19,22 +19,26 @@ import {
   type WireResponse,
 } from '../../world/index.ts'
 import { sendFollowingRedirects } from './external/redirect.ts'
-import { addresses } from './request-target.ts'
+import { createRequestEncoder } from './request-target.ts'
 import {
-  type Arrow,
-  type Ending,
-  failed,
-  failedBy,
-  type Outgoing,
-  type Step,
-  timedOut,
+  type AbortableRequest,
+  type EdgeRuntime,
+  type CallResult,
+  createFailure,
+  failureFromError,
+  type CallContext,
+  type Interceptor,
+  createTimeoutFailure,
 } from './types.ts'
 import { writeCriticality } from '../protocol/criticality.ts'
 import { writeKey } from '../protocol/idempotency-key.ts'
 import { writePublicClient } from '../protocol/public-client.ts'
 
-/** Longer answers are not read to the end: an event loop that parses one serves nobody meanwhile. */
-export const ANSWER_BYTES_MAX = 8_388_608
+/**
+ * The maximum size of a response body. Parsing a larger one would block the event loop for too
+ * long.
+ */
+export const RESPONSE_BYTES_MAX = 8_388_608
 
 /** Sent to every external service. Some default to XML, and some reject requests without a user agent. */
 const EXTERNAL_HEADERS = {
@@ -43,38 +47,41 @@ const EXTERNAL_HEADERS = {
   'user-agent': 'holdfast',
 }
 
-/** Writes the request. */
-export function headers(arrow: Arrow): Step {
-  const { name, world, isForeign, credentials } = arrow.caller
-  const { target, policy } = arrow.reference
-  const addressOf = addresses(arrow)
-  // Who is not ours has agreed to nothing: he is asked over HTTP, and never for a session.
-  const isOurs = !isForeign(target)
-  const carrier = isOurs ? policy.edge.transport : 'http'
-  const own = isOurs ? undefined : credentials?.get(target)
+/** Builds the request and its headers. */
+export function headersStage(runtime: EdgeRuntime): Interceptor {
+  const { name, world, isExternal, credentials } = runtime.caller
+  const { target, policy } = runtime.reference
+  const encode = createRequestEncoder(runtime)
+  // External services do not support the multiplexed transport, so they are always called over
+  // HTTP.
+  const isInternal = !isExternal(target)
+  const edgeTransport = isInternal ? policy.edge.transport : 'http'
+  const authHeaders = isInternal ? undefined : credentials?.get(target)
   return {
-    out: (call) => {
-      const { method, path, body: text } = call.address ?? addressOf(call.input)
-      // What goes without saying is not said: each header is written, sent and read for every call. The names
-      // of `header` are written out, because computed ones are added one by one, which costs more.
+    onRequest: (call) => {
+      const { method, path, body: text } = call.encoded ?? encode(call.input)
+      // Headers with default values are omitted, because each one costs time on every call. The
+      // names are literals instead of `header` constants, because computed keys make the object
+      // slower to create.
       const fields: Record<string, string> = {
         'holdfast-deadline-ms': String(call.attemptMs),
         'holdfast-caller': name,
       }
-      const claim = writeCriticality(call.criticality, call.rank)
-      if (claim !== undefined) fields['holdfast-criticality'] = claim
-      if (call.trace.luggage !== undefined) load(fields, call.trace.luggage, isOurs)
+      const criticality = writeCriticality(call.criticality, call.userPriority)
+      if (criticality !== undefined) fields['holdfast-criticality'] = criticality
+      if (call.trace.traceBaggage !== undefined) addBaggageHeaders(fields, call.trace.traceBaggage, isInternal)
       if (text !== undefined) fields['content-type'] = 'application/json'
-      // What is new in each call goes last: what stands before is read once by the other end of a session.
-      identify(fields, call, world.random)
-      if (call.client !== undefined && isOurs)
+      // Headers that change with every call go last, so that a mux connection's peer parses the
+      // common prefix only once.
+      addTraceHeaders(fields, call, world.random)
+      if (call.client !== undefined && isInternal)
         fields['holdfast-client'] = writePublicClient(call.client)
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
-      const request = { method, path, headers: fields, body, transport: carrier }
-      call.request = new Posted(
+      const request = { method, path, headers: fields, body, transport: edgeTransport }
+      call.request = new OutboundRequest(
         call,
-        isOurs ? request : { ...request, ...externalHeaders(fields, own) },
+        isInternal ? request : { ...request, ...externalHeaders(fields, authHeaders) },
       )
       return undefined
     },
@@ -95,8 +102,11 @@ function externalHeaders(
   }
 }
 
-/** A first attempt is known by the span of its call. Those after it have their own, and name the call's. */
-function identify(fields: Record<string, string>, call: Outgoing, random: Random): void {
+/**
+ * Adds the trace headers. The first attempt uses the call's span. Later attempts have their own
+ * span and send the call ID.
+ */
+function addTraceHeaders(fields: Record<string, string>, call: CallContext, random: Random): void {
   const { attempt, trace } = call
   fields['traceparent'] = attempt === 1 ? formatTraceparent(trace) : childTraceparent(random, trace)
   if (attempt === 1) return
@@ -104,69 +114,74 @@ function identify(fields: Record<string, string>, call: Outgoing, random: Random
   fields['holdfast-call-id'] = trace.spanId
 }
 
-/** The words of a caller are for our own services: who is not ours may not be meant to know of a tenant. */
-function load(
+/**
+ * Adds `tracestate` and `baggage`. Baggage is not sent to external services, because it may
+ * identify a tenant.
+ */
+function addBaggageHeaders(
   fields: Record<string, string>,
-  { tracestate, baggage }: Luggage,
-  isOurs: boolean,
+  { tracestate, baggage }: TraceBaggage,
+  isInternal: boolean,
 ): void {
   if (tracestate !== undefined) fields['tracestate'] = tracestate
-  if (baggage !== undefined && isOurs) fields['baggage'] = baggage
+  if (baggage !== undefined && isInternal) fields['baggage'] = baggage
 }
 
-/** Sends the request and waits for the answer, as long as this attempt may take. */
-export function transport(arrow: Arrow): Step {
-  const { world } = arrow.caller
-  const isExternal = arrow.caller.isForeign(arrow.reference.target)
+/** Sends the request and waits for the response until the attempt times out. */
+export function transportStage(runtime: EdgeRuntime): Interceptor {
+  const { world } = runtime.caller
+  const isExternal = runtime.caller.isExternal(runtime.reference.target)
   return {
-    ask: (call) => {
+    start: (call) => {
       const request = requestOf(call)
-      request.abort.bound(timerAt(world, call.nowMs + call.attemptMs, request.abort))
+      request.abort.attachTimer(timerAt(world, call.nowMs + call.attemptMs, request.abort))
       return isExternal
-        ? sendFollowingRedirects(arrow, call)
+        ? sendFollowingRedirects(runtime, call)
         : world.network.send(call.origin, request)
     },
-    heard: (call, response: WireResponse) => {
+    onResolved: (call, response: WireResponse) => {
       requestOf(call).abort.release()
       call.response = response
       return undefined
     },
-    unheard: (call, error) => {
+    onRejected: (call, error) => {
       const { abort } = requestOf(call)
-      const ending = unanswered(arrow, call, error, abort)
+      const result = classifyNetworkError(runtime, call, error, abort)
       abort.release()
-      return ending
+      return result
     },
   }
 }
 
-function requestOf({ request }: Outgoing): Posted {
-  assert(request !== undefined, 'a request is written before it is sent')
+function requestOf({ request }: CallContext): AbortableRequest {
+  assert(request !== undefined, 'a request must be built before it is sent')
   return request
 }
 
-/** A request on its way, and what ends it early. A signal is made only if the network asks for one. */
-export class Posted implements OutgoingRequest, Reason {
+/**
+ * An outgoing request and its timeout. The `AbortSignal` is created only if the network uses it.
+ */
+class OutboundRequest implements AbortableRequest, TimeoutReason {
   readonly method: string
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly withheldHeaders: OutgoingRequest['withheldHeaders']
   readonly body: Uint8Array | undefined
-  readonly answerBytesMax: number = ANSWER_BYTES_MAX
+  readonly responseBytesMax: number = RESPONSE_BYTES_MAX
   readonly transport: Transport
-  readonly #call: Outgoing
+  readonly #call: CallContext
   readonly #abort: TimedSignal
 
   constructor(
-    call: Outgoing,
-    written: Omit<OutgoingRequest, 'abort' | 'signal' | 'answerBytesMax'>,
+    call: CallContext,
+    init: Omit<OutgoingRequest, 'abort' | 'signal' | 'responseBytesMax'>,
   ) {
-    this.method = written.method
-    this.path = written.path
-    this.headers = written.headers
-    this.withheldHeaders = written.withheldHeaders
-    this.body = written.body
-    this.transport = written.transport ?? 'http'
+    this.method = init.method
+    this.path = init.path
+    this.headers = init.headers
+    this.withheldHeaders = init.withheldHeaders
+    this.body = init.body
+    this.transport = init.transport ?? 'http'
     this.#call = call
     this.#abort = new TimedSignal(this, call.abort)
   }
@@ -179,29 +194,32 @@ export class Posted implements OutgoingRequest, Reason {
     return this.#abort
   }
 
-  /** Made only when it is needed: an error costs more than the rest of the attempt on this side. */
+  /**
+   * Creates the timeout error on demand, because an error costs more CPU than the rest of the
+   * attempt.
+   */
   reason(): HoldfastError {
-    return new HoldfastError('HF_CALL_TIMEOUT', { detail: tooLate(this.#call) })
+    return new HoldfastError('HF_CALL_TIMEOUT', { detail: describeTimeout(this.#call) })
   }
 }
 
-function tooLate({ attempt, attemptMs }: Outgoing): string {
-  return `no answer to attempt ${attempt} within ${attemptMs} ms`
+function describeTimeout({ attempt, attemptMs }: CallContext): string {
+  return `no response to attempt ${attempt} within ${attemptMs} ms`
 }
 
-function unanswered(arrow: Arrow, call: Outgoing, error: unknown, abort: TimedSignal): Ending {
-  const known = isHoldfastError(error) ? error : undefined
+function classifyNetworkError(runtime: EdgeRuntime, call: CallContext, error: unknown, abort: TimedSignal): CallResult {
+  const holdfastError = isHoldfastError(error) ? error : undefined
   // After a redirect, the network's error describes only the last request.
-  const effect = call.redirects?.mayHaveActed === true ? 'unknown' : (known?.effect ?? 'unknown')
-  if (abort.isLate) {
-    return timedOut(arrow, call, { detail: tooLate(call), effect, cause: error })
+  const effect = call.redirects?.mayHaveActed === true ? 'unknown' : (holdfastError?.effect ?? 'unknown')
+  if (abort.isTimedOut) {
+    return createTimeoutFailure(runtime, call, { detail: describeTimeout(call), effect, cause: error })
   }
-  // Whoever aborts an attempt does not want it: that is nobody's fault, and no reason to try again.
-  const more = abort.aborted ? ({ class: 'cancelled' } as const) : {}
-  if (known?.effect === effect) return failedBy(arrow, call, known, more)
-  return failed(arrow, call, 'HF_CALL_LOST', {
+  // An aborted attempt is not a failure of the upstream and must not be retried.
+  const overrides = abort.aborted ? ({ class: 'cancelled' } as const) : {}
+  if (holdfastError?.effect === effect) return failureFromError(runtime, call, holdfastError, overrides)
+  return createFailure(runtime, call, 'HF_CONNECTION_LOST', {
     detail: 'the network failed',
     cause: error,
-    ...more,
+    ...overrides,
   })
 }

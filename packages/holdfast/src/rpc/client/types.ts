@@ -1,90 +1,129 @@
 /**
- * The words of the outgoing pipeline: an arrow, one call over it, and how the call ended.
+ * Types shared by the stages of the client pipeline: the state of an edge, the context of a call,
+ * and its result.
  */
-import { type Code, type Facts, HoldfastError } from '../../errors/index.ts'
+import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../errors/index.ts'
 import type { CallOptions, Criticality, EdgeOperation } from '../../model/index.ts'
-import type { Observe, PublicClient, Trace } from '../../telemetry/index.ts'
+import type { TelemetryListener, PublicClient, Trace } from '../../telemetry/index.ts'
 import type {
   BreakerPermit,
-  Draw,
+  RandomSource,
   Endpoint,
   Hedge,
   OutcomeClass,
-  UsualTime,
+  LatencyEwma,
 } from '../../policy/index.ts'
-import type { Abort, WireResponse, World } from '../../world/index.ts'
-import type { Redirects } from './external/redirect.ts'
-import type { Address } from './request-target.ts'
-import type { Circuits } from './breaker-registry.ts'
-import type { Posted } from './send.ts'
-import type { Neighbour } from './upstream.ts'
-import { classOf } from './classify-outcome.ts'
+import type { Abort, OutgoingRequest, TimedSignal, WireResponse, World } from '../../world/index.ts'
+import type { BreakerRegistry } from './breaker-registry.ts'
+import type { Upstream } from './upstream.ts'
+import { classifyFailure } from './classify-outcome.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import type { Credentials } from '../../context/index.ts'
 
-/** Where a callee is: the origin (`http://host:port`) of its one instance, or of each. */
+/**
+ * Returns the origin (`http://host:port`) of a callee's only instance, or the origins of all its
+ * instances.
+ */
 export type Resolve = (target: string) => string | readonly string[]
 
-/** Who calls: a service, or any program that uses an edge on its own. */
+/** The calling side of an edge: a service, or a standalone program. */
 export interface Caller {
   readonly name: string
   readonly world: World
-  /** @throws HF_CALL_NOT_SENT if the callee is unknown. */
+  /** Finds the endpoints of a callee. Throws HF_CALL_NOT_SENT if the callee is unknown. */
   readonly resolve: Resolve
-  /** Hears of a callee that could not be reached. */
+  /** Called when a callee could not be reached. */
   readonly unreachable?: (target: string) => void
-  /** @defaultValue nobody listens, and no fact is made */
-  readonly observe?: Observe | undefined
-  /** True if the caller may use this operation of this edge. */
+  /** Receives telemetry events. Without a listener, no events are created. */
+  readonly onTelemetry?: TelemetryListener | undefined
+  /** Returns true if the caller may use this operation of this edge. */
   readonly declares: (reference: EdgeOperation) => boolean
-  /** True if the callee is not ours, so that only its own routes reach it. */
-  readonly isForeign: (target: string) => boolean
+  /**
+   * Returns true if the callee is an external service, which is called through its own HTTP routes.
+   */
+  readonly isExternal: (target: string) => boolean
   /** True if the operations are functions in this process, so that values are not serialized. */
   readonly isInProcess?: boolean
-  /** Headers by which foreign services know who calls, by name. @defaultValue none */
+  /** The authentication headers for each external service, by service name. @defaultValue none */
   readonly credentials?: Credentials | undefined
 }
 
-/** One operation over one edge, as one caller uses it: made once, and kept between calls. */
-export interface Arrow {
+/**
+ * The state of one operation of one edge for one caller. It is created once and reused for every
+ * call.
+ */
+export interface EdgeRuntime {
   readonly caller: Caller
   readonly reference: EdgeOperation
-  /** `orders>payments.authorize`. */
+  /** The name used in errors and telemetry, such as `orders>payments.authorize`. */
   readonly name: string
-  /** True if the contract makes a second attempt harmless: a query, or a command with a key. */
-  readonly isRepeatable: boolean
-  readonly draw: Draw
-  /** What all operations of the edge share: budget, bulkhead, endpoints. */
-  readonly neighbour: Neighbour
-  readonly circuits: Circuits | undefined
+  /**
+   * True if the contract makes retries safe, as for a query or a command with an idempotency key.
+   */
+  readonly isIdempotent: boolean
+  readonly random: RandomSource
+  /**
+   * The state that all operations of the edge share: the retry budget, the bulkhead and the
+   * endpoints.
+   */
+  readonly upstream: Upstream
+  readonly breakers: BreakerRegistry | undefined
   readonly hedge: Hedge | undefined
-  /** How long the operation takes when it is answered. */
-  readonly usual: UsualTime
+  /**
+   * The moving average of the operation's latency, over the attempts that returned an output or a
+   * business error.
+   */
+  readonly latency: LatencyEwma
 }
 
-/** What is known of a call when it begins, and the same for all its attempts. */
-export interface Begun {
+/** The values that are fixed when a call starts and are shared by all its attempts. */
+export interface CallInit {
   readonly input: unknown
   readonly options: CallOptions
-  /** Aborts when nobody waits for this any more: the caller's own caller left, or another attempt won. */
+  /**
+   * Aborts when the result is no longer needed, because the caller canceled or another attempt won.
+   */
   readonly abort: Abort | undefined
-  /** The call's own span: its id is the call's, and the spans of its attempts stand below it. */
+  /**
+   * The call's span. Its ID is the call ID, and it is the parent of the spans of later attempts.
+   */
   readonly trace: Trace
   readonly beganMs: number
-  /** The moment after which nobody waits for the call. */
+  /** The deadline of the call, on the monotonic clock. */
   readonly untilMs: number
   readonly criticality: Criticality
-  /** Among the calls of that criticality, if somebody said for whom it is. */
-  readonly rank: number | undefined
+  /** The priority among calls of the same criticality, if the call is made for a known user. */
+  readonly userPriority: number | undefined
   /** The public client that the call is made for. `hasShortDeadline` is true only if its deadline limits this call. */
   readonly client: PublicClient | undefined
 }
 
+/** A request with the signal that aborts it when its attempt times out. */
+export interface AbortableRequest extends OutgoingRequest {
+  readonly abort: TimedSignal
+}
+
+/** The method, path and body of a request. */
+export interface EncodedRequest {
+  readonly method: string
+  readonly path: string
+  /** The JSON body, or `undefined` if the whole input is in the path. */
+  readonly body: string | undefined
+}
+
+/** What the redirects of one attempt mean for its result. */
+export interface Redirects {
+  /** True if a command received a 301, 302 or 303 (R3). */
+  readonly mayHaveActed: boolean
+  /** Why the last response, a redirect, was not followed. */
+  readonly notFollowed?: string
+}
+
 /**
- * One call on its way: one record, made once, with a place for whatever a stage finds out or must give
- * back. An attempt after the first has one of its own.
+ * The mutable state of one call, in which stages store their results and the resources that they
+ * must release. Each attempt after the first gets its own context.
  */
-export class Outgoing implements Begun {
+export class CallContext implements CallInit {
   /** The caller's value, until the `input` stage replaces it with a copy of what is sent. */
   input: unknown
   readonly options: CallOptions
@@ -93,54 +132,65 @@ export class Outgoing implements Begun {
   readonly beganMs: number
   readonly untilMs: number
   readonly criticality: Criticality
-  readonly rank: number | undefined
+  readonly userPriority: number | undefined
   readonly client: PublicClient | undefined
-  /** When the clock was last read for this call: on its way out nobody reads it again without a wait. */
+  /**
+   * The most recent clock reading for this call. Stages reuse it, and read the clock again after a
+   * wait.
+   */
   nowMs: number
-  /** The origins that this call was sent to, if there was a choice. One list for all attempts of a call. */
-  tried: string[] | undefined
-  /** The input as the schema reads it; the key is derived from this. */
+  /**
+   * The origins that this call has been sent to, if there were several to choose from. All attempts
+   * share the list.
+   */
+  triedOrigins: string[] | undefined
+  /** The input as parsed by the schema. The idempotency key is derived from it. */
   validated: unknown
   key: string | undefined
   /** The encoded request, if the callee is an external service. */
-  address: Address | undefined
-  /** 1 for the first; 0 before any. */
+  encoded: EncodedRequest | undefined
+  /** The attempt number, starting at 1. It is 0 before the first attempt. */
   attempt = 0
   attemptBeganMs: number
-  /** When this attempt is given up; what is left of it is what the callee is told. */
+  /** The deadline of this attempt. The time remaining until then is sent to the callee. */
   attemptUntilMs: number
   attemptMs = 0
-  /** What the circuit gave, to be given back. */
+  /** The circuit breaker's permit, which must be returned. */
   permit: BreakerPermit | undefined
-  /** Where this attempt goes, if there was a choice. */
+  /** The endpoint of this attempt, if the load balancer selected one. */
   endpoint: Endpoint | undefined
-  /** When it was chosen: on the way back `nowMs` is later. Where there is no choice it costs nothing. */
-  chosenMs: number | undefined
+  /**
+   * The time at which the load balancer selected `endpoint`, from which its latency is measured.
+   */
+  selectedAtMs: number | undefined
   origin = ''
-  request: Posted | undefined
+  request: AbortableRequest | undefined
   response: WireResponse | undefined
   /** Set if an external service redirected this attempt. */
   redirects: Redirects | undefined
-  /** Work on this side that goes on after the attempt was given up. It keeps its slot, and never rejects. */
+  /**
+   * Local work that continues after the attempt was abandoned. It keeps its bulkhead slot and never
+   * rejects.
+   */
   running: Promise<void> | undefined
 
-  constructor(begun: Begun) {
-    this.input = begun.input
-    this.options = begun.options
-    this.abort = begun.abort
-    this.trace = begun.trace
-    this.beganMs = begun.beganMs
-    this.untilMs = begun.untilMs
-    this.criticality = begun.criticality
-    this.rank = begun.rank
-    this.client = begun.client
-    this.nowMs = begun.beganMs
-    this.attemptBeganMs = begun.beganMs
-    this.attemptUntilMs = begun.untilMs
+  constructor(init: CallInit) {
+    this.input = init.input
+    this.options = init.options
+    this.abort = init.abort
+    this.trace = init.trace
+    this.beganMs = init.beganMs
+    this.untilMs = init.untilMs
+    this.criticality = init.criticality
+    this.userPriority = init.userPriority
+    this.client = init.client
+    this.nowMs = init.beganMs
+    this.attemptBeganMs = init.beganMs
+    this.attemptUntilMs = init.untilMs
   }
 
-  /** Begins an attempt: with `nowMs` on the clock it has so many ms. */
-  begins(attempt: number, nowMs: number, ms: number): this {
+  /** Starts an attempt at `nowMs` with a timeout of `ms` milliseconds. */
+  startAttempt(attempt: number, nowMs: number, ms: number): this {
     this.attempt = attempt
     this.nowMs = nowMs
     this.attemptBeganMs = nowMs
@@ -148,40 +198,45 @@ export class Outgoing implements Begun {
     return this
   }
 
-  #begun(): Begun {
-    const { input, options, abort, trace, beganMs, untilMs, criticality, rank, client } = this
-    return { input, options, abort, trace, beganMs, untilMs, criticality, rank, client }
+  #toInit(): CallInit {
+    const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } = this
+    return { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client }
   }
 
-  /** The same call over again, as far as its input and its key: nothing was taken for it yet. */
-  again(own: Partial<Begun>): Outgoing {
-    const call = new Outgoing({ ...this.#begun(), ...own })
+  /**
+   * Returns a new context with the same input and idempotency key. The copy holds no permits or
+   * slots.
+   */
+  fork(overrides: Partial<CallInit>): CallContext {
+    const call = new CallContext({ ...this.#toInit(), ...overrides })
     call.validated = this.validated
     call.key = this.key
-    call.address = this.address
-    call.tried = this.tried
+    call.encoded = this.encoded
+    call.triedOrigins = this.triedOrigins
     return call
   }
 }
 
-/** The end of a call or an attempt without an answer. */
-export interface Failed {
-  readonly kind: 'unsent' | 'unknown'
+/** The result of a call or attempt that returned neither an output nor a business error. */
+export interface CallFailure {
+  readonly kind: 'failed' | 'unknown'
   readonly error: HoldfastError
   readonly attempts: number
-  /** What the failure means to those who decide about the next attempt. */
+  /**
+   * The classification that the retry scheduler, the circuit breaker and the load balancer act on.
+   */
   readonly class: OutcomeClass
 }
 
-/** How a call ended, before its types are known again. */
-export type Ending =
+/** The untyped result of a call or attempt. */
+export type CallResult =
   | {
-      readonly kind: 'done'
+      readonly kind: 'ok'
       readonly value: unknown
-      /** How it is less than the callee would have said. */
+      /** How the value is degraded, if it is stale or comes from a fallback. */
       readonly degraded: Degradation | undefined
-      /** What the callee failed with, if this was said in its place. */
-      readonly insteadOf?: Code
+      /** The code of the failure that this value replaces, if any. */
+      readonly replacedErrorCode?: Code
       readonly attempts: number
     }
   | {
@@ -189,121 +244,143 @@ export type Ending =
       readonly refusal: { readonly code: string; readonly data: unknown }
       readonly attempts: number
     }
-  | Failed
+  | CallFailure
 
-/** The whole way. How it ended is told by the same function, which spares a promise. */
-export type Way = <T>(call: Outgoing, tell: Tell<T>) => Promise<T>
+/** Runs a call through all stages. It also applies `mapResult`, which saves a promise per call. */
+export type Pipeline = <T>(call: CallContext, mapResult: ResultMapper<T>) => Promise<T>
 
-/** What is said of an ending. What it throws, the way rejects with. */
-export type Tell<T> = (ending: Ending, reference: EdgeOperation) => T
+/** Converts a result to the value that the caller receives. If it throws, the pipeline rejects. */
+export type ResultMapper<T> = (result: CallResult, reference: EdgeOperation) => T
 
-/** The rest of the way. */
-export type Next = (call: Outgoing) => Promise<Ending>
-
-/** On the way out: `undefined` lets the call pass, an ending turns it round here. */
-export type Out = (call: Outgoing) => Ending | undefined | Promise<Ending | undefined>
+/** Runs the remaining stages of the pipeline. */
+export type Next = (call: CallContext) => Promise<CallResult>
 
 /**
- * On the way back, for each call that `out` let pass: what was taken is given back. An ending replaces
- * the one that came from below, which is `undefined` where a bug was thrown there. `nowMs` is when the
- * way back began, or its last wait was over.
+ * Runs before the inner stages. It returns `undefined` to continue, or a result to end the call at
+ * this stage.
  */
-export type Back = (
-  call: Outgoing,
-  ending: Ending | undefined,
+export type RequestHook = (call: CallContext) => CallResult | undefined | Promise<CallResult | undefined>
+
+/**
+ * Runs after the inner stages for every call that `onRequest` let through, and releases what that
+ * hook acquired. A returned result replaces that of the inner stages, which is `undefined` if one
+ * of them threw. `nowMs` is the time at which the response phase started or its most recent wait
+ * ended.
+ */
+export type ResponseHook = (
+  call: CallContext,
+  result: CallResult | undefined,
   nowMs: number,
-) => Ending | undefined | Promise<Ending>
+) => CallResult | undefined | Promise<CallResult>
 
-/** A door: passed on the way out, and again on the way back. */
-export interface Door {
-  readonly out?: Out
-  readonly back?: Back
+/** An interceptor with one hook for the request phase and one for the response phase. */
+export interface Hooks {
+  readonly onRequest?: RequestHook
+  readonly onResponse?: ResponseHook
 }
 
-/** What asks the world. The walk waits for it: a stage that waited would make a promise of its own. */
-export interface Asking {
-  readonly ask: (call: Outgoing) => Promise<unknown>
-  /** As `out`, with what was answered. */
-  readonly heard: (call: Outgoing, answer: never) => Ending | undefined | Promise<Ending>
-  /** The ending where nothing was answered, or `heard` threw. */
-  readonly unheard: (call: Outgoing, error: unknown) => Ending
+/**
+ * An interceptor that performs I/O. The pipeline awaits the I/O directly, which saves a promise per
+ * call.
+ */
+export interface AsyncStage {
+  readonly start: (call: CallContext) => Promise<unknown>
+  /**
+   * Receives the value that `start` resolved with. The return value has the same meaning as for
+   * `onRequest`.
+   */
+  readonly onResolved: (call: CallContext, value: never) => CallResult | undefined | Promise<CallResult>
+  /** Returns the result of the call if `start` failed or `onResolved` threw. */
+  readonly onRejected: (call: CallContext, error: unknown) => CallResult
 }
 
-/** What a stage does with each call over one arrow. */
-export type Step =
-  | Door
-  /** For what may ask the rest of the way once more when the call comes back. */
-  | { readonly again: (next: Next) => Door }
-  /** For what asks the rest of the way more than once at a time, or not in this call. */
+/** The instance of a stage for one operation of one edge. */
+export type Interceptor =
+  | Hooks
+  /** For a stage that may run the inner stages again during the response phase. */
+  | { readonly withNext: (next: Next) => Hooks }
+  /** For a stage that runs the inner stages concurrently, or independently of the current call. */
   | { readonly around: (next: Next) => Next }
-  | Asking
+  | AsyncStage
 
-/** One place in the list. `why` says what breaks if it stood elsewhere. */
+/**
+ * The definition of a pipeline stage. `why` explains what would break if it had a different
+ * position.
+ */
 export interface Stage {
   readonly name: string
   readonly why: string
-  /** Its numbers that no edge can change, for whoever wants to know why a call ended as it did. */
+  /** The stage's constants, which an edge cannot configure. `holdfast explain` lists them. */
   readonly fixed?: Readonly<Record<string, number>>
-  /** `undefined` where this arrow has no use for the stage. */
-  readonly stage: (arrow: Arrow) => Step | undefined
+  /** Creates the interceptor, or returns `undefined` if the operation does not need this stage. */
+  readonly create: (runtime: EdgeRuntime) => Interceptor | undefined
 }
 
-/** What `failed` may be told beyond the facts of the error. */
-interface FailedFacts extends Facts {
-  /** @defaultValue what the code and the effect say */
+/** The options of the error, plus the classification of the failure. */
+interface FailureOptions extends HoldfastErrorOptions {
+  /** @defaultValue derived from the code and the effect */
   readonly class?: OutcomeClass
 }
 
-/** The ending of a call that failed: its effect decides between `unsent` and `unknown`. */
-export function failed(
-  arrow: Arrow,
-  call: Pick<Outgoing, 'attempt'>,
+/**
+ * Creates the result of a failed call. The error's effect determines whether it is `failed` or
+ * `unknown`.
+ */
+export function createFailure(
+  runtime: EdgeRuntime,
+  call: Pick<CallContext, 'attempt'>,
   code: Code,
-  { class: given, ...facts }: FailedFacts,
-): Failed {
-  const error = new HoldfastError(code, { ...facts, edge: arrow.name })
+  { class: outcomeClass, ...options }: FailureOptions,
+): CallFailure {
+  const error = new HoldfastError(code, { ...options, edge: runtime.name })
   return {
-    kind: error.effect === 'none' ? 'unsent' : 'unknown',
+    kind: error.effect === 'none' ? 'failed' : 'unknown',
     error,
     attempts: call.attempt,
-    class: given ?? classOf(error.code, error.effect),
+    class: outcomeClass ?? classifyFailure(error.code, error.effect),
   }
 }
 
-/** The same for an error that was thrown: its code and effect stay, the edge is added. */
-export function failedBy(
-  arrow: Arrow,
-  call: Pick<Outgoing, 'attempt'>,
+/**
+ * Creates a failure from a thrown error. It keeps the error's code and effect and adds the name of
+ * the edge.
+ */
+export function failureFromError(
+  runtime: EdgeRuntime,
+  call: Pick<CallContext, 'attempt'>,
   error: HoldfastError,
-  more: Partial<FailedFacts> = {},
-): Failed {
-  const { code, detail, effect, fix, retryAfterMs, advice, particulars, response } = error
-  return failed(arrow, call, code, {
+  overrides: Partial<FailureOptions> = {},
+): CallFailure {
+  const { code, detail, effect, fix, retryAfterMs, retryHint, data, response } = error
+  return createFailure(runtime, call, code, {
     detail,
     effect,
     fix,
-    advice,
-    particulars,
+    retryHint,
+    data,
     response,
     cause: error,
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    ...more,
+    ...overrides,
   })
 }
 
-/** The ending of an attempt whose time is over. */
-export function timedOut(arrow: Arrow, call: Outgoing, facts: Facts): Failed {
-  return late(arrow, call, failed(arrow, call, 'HF_CALL_TIMEOUT', facts))
+/** Creates the result of an attempt that timed out. */
+export function createTimeoutFailure(runtime: EdgeRuntime, call: CallContext, options: HoldfastErrorOptions): CallFailure {
+  return classifyTimeout(runtime, call, createFailure(runtime, call, 'HF_CALL_TIMEOUT', options))
 }
 
-/** The ending of an attempt for lack of time, whoever says so. One that had too little speaks against nobody. */
-export function late(arrow: Arrow, call: Outgoing, ending: Failed): Failed {
-  const isHurried =
-    ending.class === 'ambiguous' && arrow.usual.isMoreThan(call.attemptMs, call.attemptUntilMs)
-  return isHurried ? { ...ending, class: 'hurried' } : ending
+/**
+ * Reclassifies a timeout, detected by either side, as `short-timeout` if the attempt had less time
+ * than the operation usually takes. Such a timeout does not count against the upstream.
+ */
+export function classifyTimeout(runtime: EdgeRuntime, call: CallContext, result: CallFailure): CallFailure {
+  const isShortTimeout =
+    result.class === 'ambiguous' && runtime.latency.exceeds(call.attemptMs, call.attemptUntilMs)
+  return isShortTimeout ? { ...result, class: 'short-timeout' } : result
 }
 
-/** The class of any ending. */
-export function classOfEnding(ending: Ending): OutcomeClass {
-  return ending.kind === 'done' || ending.kind === 'refused' ? ending.kind : ending.class
+/** Returns the outcome class of any result. */
+export function classifyResult(result: CallResult): OutcomeClass {
+  return result.kind === 'ok' || result.kind === 'refused' ? result.kind : result.class
 }

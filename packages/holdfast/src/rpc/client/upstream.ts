@@ -1,103 +1,105 @@
 /**
- * What one process knows of a callee over one edge, from call to call: how many retries it can
- * afford, how many calls are under way, until when it wants none, and which endpoint is how fast.
+ * The state that a process keeps for the callee of one edge: the retry budget, the bulkhead, the
+ * `Retry-After` hold, and the latency and health of each endpoint.
  *
- * Intuition: these belong to the edge and not to the operation. A callee that is down is down for all
- * its operations, and a budget for each of them would be as many budgets as there are operations.
+ * This state belongs to the edge and not to an operation. An outage affects all of a callee's
+ * operations, and a retry budget for each operation would multiply the retries.
  *
  * Invariants:
- *   N1. After all calls have ended no permit is taken: `inFlight` and `waiting` are 0, and so is each
- *       `pending`.
- *   N2. The endpoints are those that `resolve` named last, or some of them (`subsetting.ts`); a known one keeps its
- *       past.
+ *   N1. Once all calls have ended, no permit is held: `inFlight`, `waiting` and every `pending` are
+ *       0.
+ *   N2. The endpoints are those that `resolve` last returned, or a subset of them
+ *       (`subsetting.ts`). An endpoint that stays in the set keeps its statistics.
  */
 import type { EdgePolicy } from '../../model/index.ts'
 import {
-  Balancer,
+  LoadBalancer,
   Bulkhead,
-  type Draw,
-  Ejection,
+  type RandomSource,
+  OutlierDetector,
   type Endpoint,
-  Pause,
+  RetryAfterHold,
   RetryBudget,
-  subsetOf,
+  selectSubset,
 } from '../../policy/index.ts'
 import type { Clock } from '../../world/index.ts'
 
-/** Who waits in a bulkhead: woken when it has a slot. */
+/** An attempt in the bulkhead's queue. `wake` is called when it gets a slot. */
 export interface Waiter {
   wake(): void
 }
 
-/** The callee at the other end of an edge, as this process sees it. */
-export class Neighbour {
+/** The callee of an edge, as seen by this process. */
+export class Upstream {
   readonly budget: RetryBudget
   /** Pays for retries of calls that a public client's deadline limits, so that those cannot drain `budget`. */
   readonly shortDeadlineBudget: RetryBudget
   readonly bulkhead: Bulkhead<Waiter>
-  readonly pause: Pause
-  readonly #balancer: Balancer
-  readonly #ejection: Ejection
+  readonly retryAfterHold: RetryAfterHold
+  readonly #balancer: LoadBalancer
+  readonly #outlierDetector: OutlierDetector
   readonly #clock: Clock
   readonly #endpointsMax: number
-  /** Of all origins, those of this process; by a number of its own, drawn when there are too many. */
+  /**
+   * The subset of origins that this process uses. If there are too many, a random seed selects it.
+   */
   #origins: readonly string[] = []
-  #named: readonly string[] = []
+  #resolved: readonly string[] = []
   #seed: number | undefined
 
   constructor(policy: EdgePolicy, clock: Clock) {
     const { endpointsMax, decayMs, penaltyMs, slowStartMs, ...rest } = policy.endpoints
-    const { failuresInARowMax, ejectedShareMax, ...ejection } = rest
+    const { failuresInARowMax, ejectedRatioMax, ...ejection } = rest
     this.#endpointsMax = endpointsMax
     this.#clock = clock
     this.budget = new RetryBudget(policy.budget, clock.monotonicMs())
     this.shortDeadlineBudget = new RetryBudget(policy.budget, clock.monotonicMs())
     this.bulkhead = new Bulkhead(policy.bulkhead)
-    this.pause = new Pause(policy.pause)
-    this.#balancer = new Balancer({ decayMs, penaltyMs, slowStartMs })
-    this.#ejection = new Ejection({
+    this.retryAfterHold = new RetryAfterHold(policy.retryAfter)
+    this.#balancer = new LoadBalancer({ decayMs, penaltyMs, slowStartMs })
+    this.#outlierDetector = new OutlierDetector({
       ...ejection,
       consecutiveMax: failuresInARowMax,
-      shareMax: ejectedShareMax,
+      ejectedRatioMax,
     })
   }
 
-  /** True if there is another endpoint to turn to. */
+  /** True if there is more than one endpoint. */
   get hasChoice(): boolean {
     return this.#origins.length > 1
   }
 
-  /** The endpoints that exist now. Of a large fleet this process takes some. */
-  update(named: readonly string[], draw: Draw): void {
-    if (named === this.#named) return
-    this.#named = named
-    if (named.length > this.#endpointsMax) this.#seed ??= Math.floor(draw() * 2 ** 32)
+  /** Sets the current endpoints. If there are more than `endpointsMax`, it uses a subset. */
+  update(resolved: readonly string[], random: RandomSource): void {
+    if (resolved === this.#resolved) return
+    this.#resolved = resolved
+    if (resolved.length > this.#endpointsMax) this.#seed ??= Math.floor(random() * 2 ** 32)
     const subset = { endpointsMax: this.#endpointsMax, seed: this.#seed ?? 0 }
-    const origins = subsetOf(named, subset)
+    const origins = selectSubset(resolved, subset)
     if (origins.join(' ') === this.#origins.join(' ')) return
     this.#origins = origins
     this.#balancer.update(origins, this.#clock.monotonicMs())
-    this.#ejection.update(origins)
+    this.#outlierDetector.update(origins)
   }
 
-  /** An endpoint for an attempt, if possible one that the call has not tried. */
-  pick(tried: readonly string[], draw: Draw, nowMs: number): Endpoint | undefined {
-    const isEligible = ({ id }: Endpoint): boolean => this.#ejection.isEligible(id, nowMs)
+  /** Selects an endpoint for an attempt, preferring one that the call has not tried. */
+  pick(triedOrigins: readonly string[], random: RandomSource, nowMs: number): Endpoint | undefined {
+    const isEligible = ({ id }: Endpoint): boolean => this.#outlierDetector.isEligible(id, nowMs)
     const isNew = (endpoint: Endpoint): boolean =>
-      !tried.includes(endpoint.id) && isEligible(endpoint)
-    const isAnyNew = tried.length > 0 && this.#balancer.endpoints().some(isNew)
-    return this.#balancer.pick(nowMs, draw, isAnyNew ? isNew : isEligible)
+      !triedOrigins.includes(endpoint.id) && isEligible(endpoint)
+    const isAnyNew = triedOrigins.length > 0 && this.#balancer.endpoints().some(isNew)
+    return this.#balancer.pick(nowMs, random, isAnyNew ? isNew : isEligible)
   }
 
-  /** An attempt ended well, or by the endpoint's fault. */
-  judge(id: string, verdict: 'success' | 'failure', beganMs: number, draw: Draw): void {
-    this.#ejection.record({ id, verdict, beganMs, nowMs: this.#clock.monotonicMs() }, draw)
+  /** Records a success, or a failure caused by the endpoint, for outlier detection. */
+  recordResult(id: string, verdict: 'success' | 'failure', beganMs: number, random: RandomSource): void {
+    this.#outlierDetector.record({ id, verdict, beganMs, nowMs: this.#clock.monotonicMs() }, random)
   }
 
-  /** Permits that are taken now: the ledger of N1. */
+  /** Returns the number of permits currently held (N1). */
   permits(): number {
     const pending = this.#balancer.endpoints().map((endpoint) => endpoint.pending())
-    const own = this.bulkhead.inFlight() + this.pause.waiting()
-    return pending.reduce((sum, each) => sum + each, own)
+    const localPermits = this.bulkhead.inFlight() + this.retryAfterHold.waiting()
+    return pending.reduce((sum, each) => sum + each, localPermits)
   }
 }

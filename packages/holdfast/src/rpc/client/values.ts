@@ -8,10 +8,10 @@ import {
   type Rejection,
   serialize,
   andThen,
-  type Judgement,
+  type ValidationResult,
   validate,
 } from '../../serialization/index.ts'
-import type { Arrow } from './types.ts'
+import type { EdgeRuntime } from './types.ts'
 
 /** An input that passed its schema, or the reason why it did not. */
 export type PreparedInput =
@@ -25,18 +25,18 @@ export type PreparedInput =
   | Rejection
 
 /** Returns the function that captures and validates the inputs of one operation. */
-export function inputPreparer(
-  arrow: Arrow,
+export function createInputPreparer(
+  runtime: EdgeRuntime,
 ): (input: unknown) => PreparedInput | Promise<PreparedInput> {
-  const { caller, reference } = arrow
+  const { caller, reference } = runtime
   const schema = reference.operation.input
   if (caller.isInProcess === true) {
     return (input) =>
-      andThen(validate(schema, input), (verdict) =>
-        verdict.issues === undefined ? { sent: input, parsed: verdict.value } : verdict,
+      andThen(validate(schema, input), (validation) =>
+        validation.issues === undefined ? { sent: input, parsed: validation.value } : validation,
       )
   }
-  if (caller.isForeign(reference.target)) {
+  if (caller.isExternal(reference.target)) {
     // An external service does not apply the schema, so it receives the parsed result.
     return (input) =>
       andThen(serialize(schema, input, 'external input'), (result): PreparedInput => {
@@ -48,7 +48,7 @@ export function inputPreparer(
   return (input) =>
     andThen(serialize(schema, input, 'input'), (result) =>
       result.issues === undefined
-        ? requireStableKey(arrow, { sent: jsonOf(result), parsed: result.parsed }, result.text)
+        ? requireStableKey(runtime, { sent: jsonOf(result), parsed: result.parsed }, result.text)
         : result,
     )
 }
@@ -58,16 +58,16 @@ export function inputPreparer(
  * each retry would have its own key and repeat the effect.
  */
 function requireStableKey(
-  { reference: { operation } }: Arrow,
+  { reference: { operation } }: EdgeRuntime,
   input: { readonly sent: unknown; readonly parsed: unknown },
   text: string | undefined,
 ): PreparedInput | Promise<PreparedInput> {
-  const rule = operation.kind === 'command' ? operation.key : undefined
+  const rule = operation.kind === 'command' ? operation.idempotencyKey : undefined
   if (typeof rule !== 'function' || isDeepStrictEqual(input.sent, input.parsed)) return input
-  return andThen(validate(operation.input, jsonOf({ text })), (again) => {
-    if (again.issues !== undefined) return again
+  return andThen(validate(operation.input, jsonOf({ text })), (reparsed) => {
+    if (reparsed.issues !== undefined) return reparsed
     // The rule was declared for this schema's output, which both values are.
-    if (Object.is(rule(input.parsed as never), rule(again.value as never))) return input
+    if (Object.is(rule(input.parsed as never), rule(reparsed.value as never))) return input
     const message =
       'the idempotency key depends on a value that the schema generates, so each retry would have its own. Pass that field explicitly'
     return { issues: [{ message }] }
@@ -76,9 +76,9 @@ function requireStableKey(
 
 /** Parses a fallback exactly as if the callee's handler had returned it. */
 export async function parseFallback(
-  { caller, reference }: Arrow,
+  { caller, reference }: EdgeRuntime,
   value: unknown,
-): Promise<Judgement<unknown>> {
+): Promise<ValidationResult<unknown>> {
   const schema = reference.operation.output
   if (caller.isInProcess === true) return validate(schema, value)
   const result = await serialize(schema, value, 'output')

@@ -1,6 +1,6 @@
 /**
- * Goal: a function of the user's own has every policy of an edge around it, and none is bent for it.
- * Method: functions that end by a script, ignore their signal or throw, on a clock that the test moves.
+ * Tests that every policy of an edge applies unchanged to a wrapped function. The functions follow
+ * a script, ignore their signal or throw, and run on a manual clock.
  */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
@@ -8,20 +8,20 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { command, contract, edge, query, Refused, unchecked } from '../../model/index.ts'
-import type { WithDeadline } from '../../model/edge.ts'
-import { currentContext, type Fact } from '../../telemetry/index.ts'
+import type { EdgeOptions } from '../../model/edge.ts'
+import { currentContext, type TelemetryEvent } from '../../telemetry/index.ts'
 import { z } from 'zod'
 import { ManualWorld, settle } from '../../../../../test/support/manual-world.ts'
-import { outgoing } from './client-pipeline.ts'
-import type { Thrown } from '../protocol/status.ts'
-import { stagesAround, wrapped } from './wrap.ts'
+import { clientStages } from './client-pipeline.ts'
+import type { ErrorClassification } from '../protocol/status.ts'
+import { buildFunctionStages, wrapFunctions } from './wrap.ts'
 
 const stripe = contract('stripe', {
   charge: command({
     input: z.object({ orderId: z.string(), cents: z.int() }),
     output: z.object({ id: z.string() }),
     refuses: { declined: z.object({ reason: z.string() }) },
-    key: ({ orderId }) => orderId,
+    idempotencyKey: ({ orderId }) => orderId,
   }),
   note: command({ input: unchecked<string>() }),
   rate: query({ input: unchecked<string>(), output: z.number() }),
@@ -30,12 +30,15 @@ const stripe = contract('stripe', {
 const order = { orderId: 'o1', cents: 500 }
 const throttled = new HoldfastError('HF_QUOTA_EXCEEDED', { detail: 'slowly', retryAfterMs: 300 })
 
-/** The edge with other options than its deadline. */
-function over(options: Partial<WithDeadline<typeof stripe>> = {}) {
+/** Creates an edge with a one-second deadline and the given options. */
+function createEdge(options: Partial<EdgeOptions<typeof stripe>> = {}) {
   return edge(stripe, { deadline: '1s', ...options })
 }
 
-/** Each step is one attempt; the last one answers all that follow. A step that is an error is thrown. */
+/**
+ * Each step is the result of one attempt, and the last step repeats. A step that is an error is
+ * thrown.
+ */
 function script<T>(...steps: readonly (T | Error)[]): { next: () => T; count: () => number } {
   let count = 0
   const next = (): T => {
@@ -47,27 +50,27 @@ function script<T>(...steps: readonly (T | Error)[]): { next: () => T; count: ()
   return { next, count: () => count }
 }
 
-test('F1: the stages around a function are those of a call, in their order, but for the wire', () => {
-  const around = stagesAround({ run: () => 1, meaningOf: () => undefined })
+test('F1: a wrapped function has the stages of a remote call in the same order, except the network stages', () => {
+  const stages = buildFunctionStages({ run: () => 1, classifyError: () => undefined })
 
-  const shared = around.slice(0, -1)
+  const shared = stages.slice(0, -1)
   assert.deepEqual(
     shared,
-    outgoing.filter((stage) => shared.includes(stage)),
+    clientStages.filter((stage) => shared.includes(stage)),
   )
   assert.deepEqual(
-    outgoing.filter((stage) => !shared.includes(stage)).map(({ name }) => name),
-    ['external request', 'endpoint', 'headers', 'transport', 'answer'],
+    clientStages.filter((stage) => !shared.includes(stage)).map(({ name }) => name),
+    ['external request', 'endpoint', 'headers', 'transport', 'response validation'],
   )
-  assert.equal(around.at(-1)?.name, 'function')
+  assert.equal(stages.at(-1)?.name, 'function')
 })
 
-test('a function gets its input as the schema reads it, one key for all attempts, and its time', async () => {
+test('a function receives its parsed input, the same key for all attempts, and its remaining time', async () => {
   const world = new ManualWorld()
   const seen: unknown[] = []
   const { next } = script<{ id: string }>(new Error('reset'), { id: 'ch1' })
-  const { charge } = wrapped(
-    over(),
+  const { charge } = wrapFunctions(
+    createEdge(),
     {
       charge: (input, { key, attempt, remainingMs, signal }) => {
         seen.push([input, key, attempt, remainingMs <= 1_000, signal.aborted])
@@ -84,11 +87,11 @@ test('a function gets its input as the schema reads it, one key for all attempts
   ])
 })
 
-test('what a function throws may have happened: it is repeated under a key, and never without', async () => {
+test('a thrown error has an unknown effect, so it is retried only with an idempotency key', async () => {
   const world = new ManualWorld()
   const keyed = script<{ id: string }>(new Error('reset'))
   const plain = script<void>(new Error('reset'))
-  const both = wrapped(over(), { charge: keyed.next, note: plain.next }, { world })
+  const both = wrapFunctions(createEdge(), { charge: keyed.next, note: plain.next }, { world })
 
   const first = await world.run(both.charge.outcome(order))
   const second = await world.run(both.note.outcome('hello'))
@@ -98,73 +101,73 @@ test('what a function throws may have happened: it is repeated under a key, and 
   assert.ok('error' in second && /the function threw: reset/.test(second.error.message))
 })
 
-test('a failure that says that nothing happened is believed, and its Retry-After kept', async () => {
+test('a thrown HoldfastError keeps its effect and its Retry-After', async () => {
   const world = new ManualWorld()
   const { next, count } = script<void>(throttled, undefined)
-  const { note } = wrapped(over({ ops: {} }), { note: next }, { world })
+  const { note } = wrapFunctions(createEdge({ ops: {} }), { note: next }, { world })
 
   const outcome = await world.run(note.outcome('hello'))
 
-  assert.equal(outcome.kind, 'unsent')
+  assert.equal(outcome.kind, 'failed')
   assert.ok('error' in outcome && outcome.error.retryAfterMs === 300)
-  assert.equal(count(), 1, 'a command without a key has one attempt, whatever happened')
+  assert.equal(count(), 1, 'a command without an idempotency key has only one attempt')
 })
 
-test('a function that was throttled is left alone until its time is over, by all calls of the edge', async () => {
+test('after a function is throttled, all calls over the edge wait for its Retry-After', async () => {
   const world = new ManualWorld()
   const { next, count } = script<void>(throttled, undefined)
-  const { note } = wrapped(over({ ops: {} }), { note: next }, { world })
+  const { note } = wrapFunctions(createEdge({ ops: {} }), { note: next }, { world })
   await world.run(note.outcome('hello'))
 
   const later = note.outcome('hello')
   await world.advance(299)
   const countEarly = count()
 
-  assert.equal((await world.run(later)).kind, 'done')
+  assert.equal((await world.run(later)).kind, 'ok')
   assert.deepEqual([countEarly, count()], [1, 2])
 })
 
-test('who wraps a function may say what its errors mean', async () => {
-  const words: readonly [Thrown, kind: string, attempts: number][] = [
-    [{ means: 'unsent' }, 'unsent', 3],
-    [{ means: 'busy' }, 'unsent', 3],
-    [{ means: 'throttled', retryAfterMs: 10 }, 'unsent', 3],
-    [{ means: 'denied' }, 'unsent', 1],
-    [{ means: 'unknown' }, 'unknown', 2],
+test('`classifyError` determines the outcome and the retries of a thrown error', async () => {
+  const cases: readonly [ErrorClassification, kind: string, attempts: number][] = [
+    [{ kind: 'not-sent' }, 'failed', 3],
+    [{ kind: 'busy' }, 'failed', 3],
+    [{ kind: 'throttled', retryAfterMs: 10 }, 'failed', 3],
+    [{ kind: 'denied' }, 'failed', 1],
+    [{ kind: 'unknown' }, 'unknown', 2],
   ]
-  for (const [thrown, kind, attempts] of words) {
+  for (const [thrown, kind, attempts] of cases) {
     const world = new ManualWorld()
     const { next, count } = script<{ id: string }>(new Error('no'))
-    const { charge } = wrapped(
-      over({ deadline: '9s' }),
+    const { charge } = wrapFunctions(
+      createEdge({ deadline: '9s' }),
       { charge: next },
       {
         world,
-        meaningOf: () => thrown,
+        classifyError: () => thrown,
       },
     )
     const outcome = await world.run(charge.outcome(order))
-    assert.deepEqual([outcome.kind, count()], [kind, attempts], thrown.means)
+    assert.deepEqual([outcome.kind, count()], [kind, attempts], thrown.kind)
   }
 })
 
-test('W1: a function that ignores its signal is left at the deadline, and keeps its slot until it ends', async () => {
+test('W1: a function that ignores its signal times out at the deadline and keeps its slot until it returns', async () => {
   const world = new ManualWorld()
   let running = 0
-  let most = 0
-  const deaf = async (): Promise<number> => {
+  let peak = 0
+  const ignoreSignal = async (): Promise<number> => {
     running += 1
-    most = Math.max(most, running)
+    peak = Math.max(peak, running)
     await new Promise<void>((resolve) => world.timers.after(5_000, resolve))
     running -= 1
     return 1
   }
-  const narrow = over({
+  const limitedEdge = createEdge({
     deadline: '100ms',
     concurrency: { inFlight: 2, queue: 0 },
-    ops: { rate: { retry: 1, breaker: false } },
+    ops: { rate: { maxAttempts: 1, breaker: false } },
   })
-  const { rate } = wrapped(narrow, { rate: deaf }, { world })
+  const { rate } = wrapFunctions(limitedEdge, { rate: ignoreSignal }, { world })
 
   const first = await world.run(Promise.all([1, 2, 3].map(async () => rate.outcome('eur'))))
   const atMs = world.clock.monotonicMs()
@@ -178,104 +181,104 @@ test('W1: a function that ignores its signal is left at the deadline, and keeps 
   assert.deepEqual(codes, ['HF_CALL_TIMEOUT', 'HF_CALL_TIMEOUT', 'HF_BULKHEAD_FULL'])
   assert.equal(atMs, 100)
   assert.ok('error' in second && second.error.code === 'HF_BULKHEAD_FULL')
-  assert.deepEqual([most, running], [2, 1], 'once they had ended, there was room again')
+  assert.deepEqual([peak, running], [2, 1], 'the slots are released once the functions return')
   await world.run(third)
   await world.advance(9_000)
 })
 
-test('who leaves is heard at once, by the function too', async () => {
+test("canceling a call ends it immediately and aborts the function's signal", async () => {
   const world = new ManualWorld()
-  const leaving = new AbortController()
-  let heard: unknown
-  const { rate } = wrapped(
-    over(),
+  const controller = new AbortController()
+  let abortReason: unknown
+  const { rate } = wrapFunctions(
+    createEdge(),
     {
       rate: (_, { signal }) => {
-        signal.addEventListener('abort', () => (heard = signal.reason))
+        signal.addEventListener('abort', () => (abortReason = signal.reason))
         return new Promise<number>(() => {})
       },
     },
     { world },
   )
 
-  const call = rate.outcome('eur', { signal: leaving.signal })
+  const call = rate.outcome('eur', { signal: controller.signal })
   await settle()
-  leaving.abort('the reader closed the page')
+  controller.abort('the reader closed the page')
   const outcome = await world.run(call)
 
   assert.equal(outcome.kind, 'unknown')
-  assert.equal(heard, 'the reader closed the page')
+  assert.equal(abortReason, 'the reader closed the page')
   assert.equal(world.clock.monotonicMs(), 0)
-  assert.equal(getEventListeners(leaving.signal, 'abort').length, 0)
+  assert.equal(getEventListeners(controller.signal, 'abort').length, 0)
 })
 
-test('W3: what a function gives is checked, and its declared no is a refusal', async () => {
+test('W3: the return value is validated, and a declared business error is a refusal', async () => {
   const world = new ManualWorld()
-  const give = script<unknown>({ id: 7 }, { id: 'ch1' })
-  const answers = wrapped(
-    over({ ops: { charge: { retry: 1 } } }),
+  const outputs = script<unknown>({ id: 7 }, { id: 'ch1' })
+  const client = wrapFunctions(
+    createEdge({ ops: { charge: { maxAttempts: 1 } } }),
     {
       charge: (_input, { refuse }) => {
-        const given = give.next()
-        // A function without types may give anything: that is what this test is about.
-        return give.count() > 2
+        const output = outputs.next()
+        // The cast simulates an untyped function, which can return anything.
+        return outputs.count() > 2
           ? refuse.declined({ reason: 'no money' })
-          : (given as { id: string })
+          : (output as { id: string })
       },
     },
     { world },
   )
 
-  const wrong = await world.run(answers.charge.outcome(order))
-  const right = await world.run(answers.charge.outcome(order))
-  const declined = await world.run(answers.charge.outcome(order))
+  const wrong = await world.run(client.charge.outcome(order))
+  const right = await world.run(client.charge.outcome(order))
+  const declined = await world.run(client.charge.outcome(order))
 
-  assert.ok('error' in wrong && wrong.error.code === 'HF_ANSWER_INVALID')
-  assert.equal(right.kind, 'done')
+  assert.ok('error' in wrong && wrong.error.code === 'HF_RESPONSE_INVALID')
+  assert.equal(right.kind, 'ok')
   assert.deepEqual(declined, {
     kind: 'refused',
     refusal: { code: 'declined', data: { reason: 'no money' } },
   })
-  await assert.rejects(world.run(answers.charge(order)), Refused)
+  await assert.rejects(world.run(client.charge(order)), Refused)
 })
 
-test('breaker, cache and fallback stand around a function as around a service', async () => {
+test('the breaker, the cache and the fallback apply to a function as they do to a service', async () => {
   const world = new ManualWorld()
-  const facts: Fact[] = []
+  const events: TelemetryEvent[] = []
   const broken = script<number>(7, new Error('down'))
-  const careful = over({
-    ops: { rate: { retry: 1, breaker: { calls: 3 }, cache: { fresh: '1s' }, fallback: 1 } },
+  const resilientEdge = createEdge({
+    ops: { rate: { maxAttempts: 1, breaker: { minCalls: 3 }, cache: { maxAge: '1s' }, fallback: 1 } },
   })
-  const { rate } = wrapped(
-    careful,
+  const { rate } = wrapFunctions(
+    resilientEdge,
     { rate: broken.next },
-    { world, observe: (fact) => facts.push(fact) },
+    { world, onTelemetry: (event) => events.push(event) },
   )
 
   assert.deepEqual([await world.run(rate('eur')), await world.run(rate('eur'))], [7, 7])
-  assert.equal(broken.count(), 1, 'the second was not asked for')
+  assert.equal(broken.count(), 1, 'the second call is served from the cache')
   for (const currency of ['usd', 'gbp', 'chf', 'sek', 'nok'])
     assert.deepEqual(await world.run(rate.outcome(currency)), {
-      kind: 'done',
+      kind: 'ok',
       value: 1,
       degraded: true,
     })
   assert.equal(broken.count(), 3, 'after three results, two of them failures, the circuit is open')
-  assert.equal(facts.filter(({ fact }) => fact === 'called').length, 7)
+  assert.equal(events.filter(({ type }) => type === 'call.completed').length, 7)
 })
 
-test('what a function calls inherits the time of its attempt', async () => {
+test("a nested call inherits the deadline of the function's attempt", async () => {
   const world = new ManualWorld()
   let inherited: number | undefined
-  const inner = wrapped(
-    over({ deadline: '60s' }),
+  const inner = wrapFunctions(
+    createEdge({ deadline: '60s' }),
     {
       rate: (_, { remainingMs }) => (inherited = remainingMs),
     },
     { world },
   )
-  const outer = wrapped(
-    over({ deadline: '400ms', ops: { rate: { retry: 1 } } }),
+  const outer = wrapFunctions(
+    createEdge({ deadline: '400ms', ops: { rate: { maxAttempts: 1 } } }),
     {
       rate: async (currency) => {
         assert.ok(currentContext()?.deadline !== undefined)
@@ -290,73 +293,73 @@ test('what a function calls inherits the time of its attempt', async () => {
   assert.ok(inherited !== undefined && inherited <= 400, `${inherited} ms`)
 })
 
-test('F3: what cannot be enforced around a function is refused by name', () => {
+test('F3: wrapping throws for a hedged or unknown operation', () => {
   const world = new ManualWorld()
-  const hedged = over({ ops: { rate: { hedge: true } } })
+  const hedged = createEdge({ ops: { rate: { hedge: true } } })
 
-  assert.throws(() => wrapped(hedged, { rate: () => 1 }, { world }), /no second endpoint/)
-  const stray: object = { pay: () => 1 }
-  assert.throws(() => wrapped(over(), stray, { world }), /no operation 'pay'/)
+  assert.throws(() => wrapFunctions(hedged, { rate: () => 1 }, { world }), /no second endpoint/)
+  const unknownFunctions: object = { pay: () => 1 }
+  assert.throws(() => wrapFunctions(createEdge(), unknownFunctions, { world }), /no operation 'pay'/)
 })
 
-test('after any calls no slot, timer or listener is left, and no more ran at once than the edge says', async () => {
-  const fate = fc.record({
-    how: fc.constantFrom('done', 'throws', 'unsent', 'deaf', 'garbage'),
-    tookMs: fc.integer({ min: 0, max: 300 }),
+test('calls leave no slots, timers or listeners behind and never exceed the concurrency limit', async () => {
+  const behavior = fc.record({
+    how: fc.constantFrom('ok', 'throws', 'not-sent', 'ignores-signal', 'invalid'),
+    durationMs: fc.integer({ min: 0, max: 300 }),
   })
   const plan = fc.record({
-    fates: fc.array(fate, { minLength: 1, maxLength: 10 }),
+    behaviors: fc.array(behavior, { minLength: 1, maxLength: 10 }),
     calls: fc.array(
       fc.record({
         atMs: fc.integer({ min: 0, max: 200 }),
-        leavesMs: fc.integer({ min: 1, max: 500 }),
+        abortAfterMs: fc.integer({ min: 1, max: 500 }),
       }),
       { minLength: 1, maxLength: 12 },
     ),
   })
-  const narrow = over({
+  const limitedEdge = createEdge({
     deadline: '250ms',
-    concurrency: { inFlight: 3, queue: 2, wait: '30ms' },
-    ops: { rate: { retry: 3 } },
+    concurrency: { inFlight: 3, queue: 2, queueTimeout: '30ms' },
+    ops: { rate: { maxAttempts: 3 } },
   })
   await fc.assert(
-    fc.asyncProperty(plan, async ({ fates, calls }) => {
+    fc.asyncProperty(plan, async ({ behaviors: behaviors, calls }) => {
       const world = new ManualWorld()
-      const state = { begun: 0, running: 0, most: 0 }
+      const state = { started: 0, running: 0, peak: 0 }
       const sleep = async (ms: number): Promise<void> =>
         new Promise((resolve) => void world.timers.after(ms, resolve))
       const run = async (
         _: string,
         { signal }: { readonly signal: AbortSignal },
       ): Promise<number> => {
-        const { how, tookMs } = fates[state.begun % fates.length] ?? assert.fail('a fate')
-        state.begun += 1
+        const { how, durationMs } = behaviors[state.started % behaviors.length] ?? assert.fail('expected a scripted behavior')
+        state.started += 1
         state.running += 1
-        state.most = Math.max(state.most, state.running)
-        await sleep(how === 'deaf' ? 700 : tookMs).finally(() => (state.running -= 1))
+        state.peak = Math.max(state.peak, state.running)
+        await sleep(how === 'ignores-signal' ? 700 : durationMs).finally(() => (state.running -= 1))
         if (how === 'throws' || signal.aborted) throw new Error('threw')
-        if (how === 'unsent') throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'refused' })
-        // A function without types may give anything.
-        return how === 'garbage' ? ('seven' as unknown as number) : 7
+        if (how === 'not-sent') throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'refused' })
+        // The cast simulates an untyped function, which can return anything.
+        return how === 'invalid' ? ('seven' as unknown as number) : 7
       }
-      const { rate } = wrapped(narrow, { rate: run }, { world })
+      const { rate } = wrapFunctions(limitedEdge, { rate: run }, { world })
       const signals: AbortSignal[] = []
-      const one = async ({ atMs, leavesMs }: (typeof calls)[number]): Promise<void> => {
+      const runCall = async ({ atMs, abortAfterMs: abortAfterMs }: (typeof calls)[number]): Promise<void> => {
         await sleep(atMs)
-        const leaving = new AbortController()
-        signals.push(leaving.signal)
-        const cancel = world.timers.after(leavesMs, () => leaving.abort(new Error('left')))
+        const controller = new AbortController()
+        signals.push(controller.signal)
+        const cancel = world.timers.after(abortAfterMs, () => controller.abort(new Error('left')))
         const beganMs = world.clock.monotonicMs()
-        const outcome = await rate.outcome('eur', { signal: leaving.signal })
+        const outcome = await rate.outcome('eur', { signal: controller.signal })
         cancel()
         assert.ok(world.clock.monotonicMs() - beganMs <= 250)
         if ('error' in outcome) assert.ok(isHoldfastError(outcome.error))
-        else assert.deepEqual(outcome, { kind: 'done', value: 7, degraded: false })
+        else assert.deepEqual(outcome, { kind: 'ok', value: 7, degraded: false })
       }
-      await world.run(Promise.all(calls.map(one)))
+      await world.run(Promise.all(calls.map(runCall)))
       await world.advance(2_000)
 
-      assert.ok(state.most <= 3, `${state.most} ran at once`)
+      assert.ok(state.peak <= 3, `${state.peak} ran at once`)
       assert.equal(state.running, 0)
       assert.equal(world.timersPending, 0)
       const listeners = signals.map((each) => getEventListeners(each, 'abort').length)
@@ -364,28 +367,28 @@ test('after any calls no slot, timer or listener is left, and no more ran at onc
         listeners,
         listeners.map(() => 0),
       )
-      const room = await world.run(
+      const probes = await world.run(
         Promise.allSettled([1, 2, 3].map(async () => rate.outcome('eur'))),
       )
-      const full = room.filter(
+      const full = probes.filter(
         (each) =>
           each.status === 'fulfilled' &&
           'error' in each.value &&
           each.value.error.code === 'HF_BULKHEAD_FULL',
       )
-      assert.equal(full.length, 0, 'every slot was given back')
+      assert.equal(full.length, 0, 'every slot is released')
     }),
     { numRuns: 150 },
   )
 })
 
-test('a function does not run for a caller that had left before', async () => {
+test('a function does not run for a call that is already canceled', async () => {
   const world = new ManualWorld()
   const { next, count } = script<void>(undefined)
-  const { note } = wrapped(over(), { charge: () => ({ id: 'ch1' }), note: next }, { world })
+  const { note } = wrapFunctions(createEdge(), { charge: () => ({ id: 'ch1' }), note: next }, { world })
 
   const outcome = await world.run(note.outcome('o1', { signal: AbortSignal.abort() }))
 
   assert.equal(count(), 0)
-  assert.equal(outcome.kind, 'unsent')
+  assert.equal(outcome.kind, 'failed')
 })

@@ -1,24 +1,26 @@
 /**
- * An edge around functions of your own: the policies of an arrow, in any program, without a server.
+ * Applies the policies of an edge to your own functions, in any program and without a server.
  *
- * Promise: a call of a wrapped function passes the same list as a call to a service, in the same order,
- * up to the endpoint. The function stands where the wire would: it may ask a driver, an SDK or `fetch`.
+ * A call to a wrapped function passes through the same stages as a call to a service, in the same
+ * order. The function replaces the network stages, and can use a driver, an SDK or `fetch`.
  *
  * Invariants:
- *   F1. No stage is added, moved or rewritten: `outgoing`, less what only the wire needs.
- *   F2. All functions of one edge share its budget and its bulkhead, as its operations do.
- *   F3. What cannot be enforced around a function is refused: it has no second endpoint to hedge to.
+ *   F1. The stages before the function are `clientStages` without the network stages. None is
+ *       added, moved or changed.
+ *   F2. All functions of one edge share its retry budget and bulkhead, as its operations do.
+ *   F3. A policy that cannot be enforced for a function throws. Hedging, for example, needs a
+ *       second endpoint.
  */
 import { assert, HoldfastError } from '../../errors/index.ts'
 import type {
-  AnswerIn,
-  AnswerOf,
+  HandlerOutput,
+  CallerOutput,
   Callable,
   CallOptions,
   Contract,
   Edge,
   EdgeOperation,
-  InputIn,
+  HandlerInput,
   InputOf,
   Outcome,
   Refuse,
@@ -26,36 +28,45 @@ import type {
   ResultOf,
   Schema,
 } from '../../model/index.ts'
-import type { Observe } from '../../telemetry/index.ts'
+import type { TelemetryListener } from '../../telemetry/index.ts'
 import type { Network, World } from '../../world/index.ts'
 import type { Caller, Stage } from './types.ts'
 import { ANONYMOUS } from '../protocol/headers.ts'
-import { callsOf } from './client.ts'
-import { outgoing } from './client-pipeline.ts'
-import { perform, type Performed } from './invoke-function.ts'
-import type { Thrown } from '../protocol/status.ts'
-import { walkThrough } from './run-pipeline.ts'
+import { createCallFactory } from './client.ts'
+import { clientStages } from './client-pipeline.ts'
+import { functionStage, type FunctionImplementation } from './invoke-function.ts'
+import type { ErrorClassification } from '../protocol/status.ts'
+import { composePipeline } from './run-pipeline.ts'
 
-/** What a wrapped function gets beside its input. */
+/** The second argument of a wrapped function. */
 export interface AttemptContext<Op> {
-  /** Aborts when the attempt is given up or nobody waits any more. Hand it on. */
+  /**
+   * Aborts when the attempt times out or the call is canceled. Pass it to any I/O that the function
+   * starts.
+   */
   readonly signal: AbortSignal
-  /** The same for all attempts of a call: hand it on to whoever understands such keys. */
+  /**
+   * The idempotency key, which is the same for all attempts of a call. Pass it to APIs that accept
+   * one.
+   */
   readonly key: Op extends { readonly keyed: true } ? string : undefined
-  /** 1 for the first. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number
-  /** What is left for this attempt, in whole ms. */
+  /** The time remaining for this attempt, in whole milliseconds. */
   readonly remainingMs: number
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
 }
 
-/** A function that does what an operation says. */
+/** A function that implements an operation. */
 export type FunctionFor<Op> = (
-  input: InputIn<Op>,
+  input: HandlerInput<Op>,
   context: AttemptContext<Op>,
-) => Promise<ResultOf<Op, AnswerIn<Op>>> | ResultOf<Op, AnswerIn<Op>>
+) => Promise<ResultOf<Op, HandlerOutput<Op>>> | ResultOf<Op, HandlerOutput<Op>>
 
-/** Functions for the operations of a contract; those that are absent are not wrapped. */
+/**
+ * The functions that implement a contract's operations. Operations without a function are not
+ * wrapped.
+ */
 export type FunctionsOf<C extends Contract> = {
   readonly [K in keyof Callable<C>]?: FunctionFor<Callable<C>[K]>
 }
@@ -63,126 +74,132 @@ export type FunctionsOf<C extends Contract> = {
 /** The input of a function. It is not serialized, so it need not be JSON. */
 type ArgumentOf<Op> = Op extends { readonly input: infer I extends Schema } ? InputOf<I> : never
 
-/** A function with its policies around it. */
+/** A function with the edge's policies applied. */
 export interface WrappedFunction<Op> {
-  /** @throws HoldfastError where it failed, Refused where it was refused. */
-  (input: ArgumentOf<Op>, options?: CallOptions): Promise<AnswerOf<Op>>
-  /** The same, with the four outcomes as a value. */
+  /**
+   * Calls the function. Throws `HoldfastError` for a failure and `Refused` for a business error.
+   */
+  (input: ArgumentOf<Op>, options?: CallOptions): Promise<CallerOutput<Op>>
+  /** Calls the function and returns one of the four outcomes instead of throwing. */
   outcome(input: ArgumentOf<Op>, options?: CallOptions): Promise<Outcome<Op>>
 }
 
-/** The functions by the names of their operations. */
+/** The wrapped functions, by operation name. */
 export type Wrapped<C extends Contract, Names> = {
   readonly [K in keyof Callable<C> as K extends Names ? K : never]: WrappedFunction<Callable<C>[K]>
 }
 
-/** How functions are wrapped. */
+/** The options for wrapping functions. */
 export interface WrapOptions {
-  /** For tests that own the time. @defaultValue that of Node */
+  /**
+   * The clock, timers and random source, which a test can replace. @defaultValue those of Node.js
+   */
   readonly world: Pick<World, 'clock' | 'timers' | 'random'>
-  /** Receives every fact as it happens. @defaultValue nobody listens */
-  readonly observe?: Observe
-  /** How the program calls itself in facts and errors. @defaultValue 'anonymous' */
+  /** Receives each telemetry event as it occurs. @defaultValue none */
+  readonly onTelemetry?: TelemetryListener
+  /** The name of the program in telemetry events and errors. @defaultValue 'anonymous' */
   readonly name?: string
   /**
-   * What an error means that a function threw; `undefined` leaves it to the rule of the default.
+   * Classifies an error that a function threw. Return `undefined` to use the default.
    *
-   * @defaultValue it may have happened, unless it is a HoldfastError that says otherwise
+   * @defaultValue the effect is `unknown`, unless the error is a `HoldfastError` with another
+   *   effect
    */
-  readonly meaningOf?: (error: unknown) => Thrown | undefined
+  readonly classifyError?: (error: unknown) => ErrorClassification | undefined
 }
 
-/** What only the wire needs: the function brings its own way to the callee. */
-const OF_THE_WIRE: readonly string[] = [
+/** The stages that are omitted because the function does its own I/O. */
+const NETWORK_STAGES: readonly string[] = [
   'external request',
   'endpoint',
   'headers',
   'transport',
-  'answer',
+  'response validation',
 ]
 
-/** The stages of a call of a function. */
-export function stagesAround(performed: Performed): readonly Stage[] {
+/** Returns the stages for calls to a wrapped function. */
+export function buildFunctionStages(implementation: FunctionImplementation): readonly Stage[] {
   return [
-    ...outgoing.filter(({ name }) => !OF_THE_WIRE.includes(name)),
+    ...clientStages.filter(({ name }) => !NETWORK_STAGES.includes(name)),
     {
       name: 'function',
-      why: 'in the place of the wire, so that none of the policies above is skipped',
-      stage: (arrow) => perform(arrow, performed),
+      why: 'Replaces the network stages, so that all the policies above still apply.',
+      create: (runtime) => functionStage(runtime, implementation),
     },
   ]
 }
 
 /**
- * Puts the policies of an edge around functions of your own.
+ * Applies the policies of an edge to your own functions.
  *
- * @throws HF_DECLARATION_INVALID if a function belongs to no operation, or its operation hedges.
+ * @throws HF_DECLARATION_INVALID if a function matches no operation, or its operation is hedged.
  * @example
- * const stripe = wrapped(pay, { charge: (order, { key, signal }) => ask(order, key, signal) }, { world })
+ * const stripe = wrapFunctions(pay, { charge: (order, { key, signal }) => post(order, key, signal) }, { world })
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })
  */
-export function wrapped<C extends Contract, F extends FunctionsOf<C>>(
+export function wrapFunctions<C extends Contract, F extends FunctionsOf<C>>(
   edge: Edge<C>,
   functions: F,
-  { world, observe, name = ANONYMOUS, meaningOf }: WrapOptions,
+  { world, onTelemetry, name = ANONYMOUS, classifyError }: WrapOptions,
 ): Wrapped<C, keyof F> {
   const byName: Readonly<Record<string, unknown>> = functions
-  const calls = callsOf(callerOf(name, world, observe), (arrow) => {
-    const { name: operation } = arrow.reference.operation
-    // It takes what this operation's schema gives; the types of this signature say so.
-    const run = byName[operation] as Performed['run']
-    return walkThrough(stagesAround({ run, meaningOf: meaningOf ?? silent }), arrow)
+  const calls = createCallFactory(createInProcessCaller(name, world, onTelemetry), (runtime) => {
+    const { name: operation } = runtime.reference.operation
+    // The signature guarantees that the function accepts the output of this operation's input
+    // schema.
+    const run = byName[operation] as FunctionImplementation['run']
+    return composePipeline(buildFunctionStages({ run, classifyError: classifyError ?? useDefaultClassification }), runtime)
   })
-  const call = calls.within(undefined)
-  const one = (operation: string): object => {
-    const reference = referenceIn(edge, operation)
-    const plain = async (input: never, options?: CallOptions): Promise<unknown> =>
+  const call = calls.bind(undefined)
+  const wrapOperation = (operation: string): object => {
+    const reference = findOperation(edge, operation)
+    const invoke = async (input: never, options?: CallOptions): Promise<unknown> =>
       call(reference, input, options)
     const outcome = async (input: never, options?: CallOptions): Promise<unknown> =>
       call.outcome(reference, input, options)
-    return Object.assign(plain, { outcome })
+    return Object.assign(invoke, { outcome })
   }
-  const all = Object.keys(functions).map((operation) => [operation, one(operation)] as const)
-  // Object.fromEntries forgets which function has which name; the line above kept it.
-  return Object.freeze(Object.fromEntries(all)) as Wrapped<C, keyof F>
+  const entries = Object.keys(functions).map((operation) => [operation, wrapOperation(operation)] as const)
+  // `Object.fromEntries` loses the types of the keys, but each function is stored under its
+  // operation's name.
+  return Object.freeze(Object.fromEntries(entries)) as Wrapped<C, keyof F>
 }
 
-function callerOf(name: string, world: WrapOptions['world'], observe: Observe | undefined): Caller {
+function createInProcessCaller(name: string, world: WrapOptions['world'], onTelemetry: TelemetryListener | undefined): Caller {
   return {
     name,
     world: { ...world, network },
-    resolve: notOnTheWire,
-    observe,
+    resolve: failOnNetworkUse,
+    onTelemetry,
     declares: () => true,
-    isForeign: () => true,
+    isExternal: () => true,
     isInProcess: true,
   }
 }
 
-const network: Network = { send: notOnTheWire, listen: notOnTheWire }
+const network: Network = { send: failOnNetworkUse, listen: failOnNetworkUse }
 
-function notOnTheWire(): never {
-  assert(false, 'F1: no stage of a wrapped function asks for an endpoint or the network')
+function failOnNetworkUse(): never {
+  assert(false, 'F1: the stages of a wrapped function must not resolve endpoints or use the network')
 }
 
-function referenceIn(edge: Edge, operation: string): EdgeOperation {
+function findOperation(edge: Edge, operation: string): EdgeOperation {
   const { target } = edge['~edge']
   const references: Readonly<Record<string, unknown>> = edge
   const found = operation === '~edge' ? undefined : references[operation]
-  // Beside its own description an edge holds one reference for each callable operation.
+  // Apart from its `~edge` metadata, an edge holds one reference per callable operation.
   const reference = found as EdgeOperation | undefined
-  if (reference === undefined) refuse(target, `the contract has no operation '${operation}'`)
-  if (reference.policy.hedge !== undefined)
-    refuse(target, `'${operation}' hedges, and a function has no second endpoint to ask`)
+  if (reference === undefined) throwInvalidDeclaration(target, `the contract has no operation '${operation}'`)
+  if (reference.policy.hedge !== undefined) throwInvalidDeclaration(target, `'${operation}' is hedged, but a function has no second endpoint. Remove its \`hedge\` option`)
   return reference
 }
 
-function refuse(target: string, detail: string): never {
+function throwInvalidDeclaration(target: string, detail: string): never {
   throw new HoldfastError('HF_DECLARATION_INVALID', {
-    detail: `functions of '${target}': ${detail}`,
+    detail: `cannot wrap the functions of '${target}': ${detail}`,
   })
 }
 
-function silent(): undefined {
+function useDefaultClassification(): undefined {
   return undefined
 }

@@ -1,26 +1,27 @@
 /**
- * Goal: what matters more is refused later, and what belongs together is refused together. Method: claims as
- * they are read and written, a service that asks another on behalf of its caller, and an hour that passes.
+ * Tests that more critical requests are shed later and that related requests are shed together. The
+ * tests cover header parsing, propagation through a service, and the hourly rotation of user
+ * priorities.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { audit, pay } from '../../../../../test/support/payments.ts'
 import { paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { charge, json, scripted } from '../../../../../test/support/scripted.ts'
-import { levelIn, lower, readCriticality, readRank } from './criticality.ts'
+import { charge, json, startScripted } from '../../../../../test/support/scripted.ts'
+import { admissionLevel, lowerCriticality, readCriticality, readUserPriority } from './criticality.ts'
 
-test('R1, R2: a claim can only be lowered, is bounded, and is one for the whole trace', () => {
-  assert.equal(lower('critical', 'sheddable'), 'sheddable')
-  assert.equal(lower('critical-plus', 'critical'), 'critical')
-  assert.equal(lower(undefined, 'critical-plus'), 'critical-plus')
-  assert.equal(lower(undefined, undefined), 'critical')
+test('R1, R2: criticality can only be lowered, is validated, and gives one level per trace', () => {
+  assert.equal(lowerCriticality('critical', 'sheddable'), 'sheddable')
+  assert.equal(lowerCriticality('critical-plus', 'critical'), 'critical')
+  assert.equal(lowerCriticality(undefined, 'critical-plus'), 'critical-plus')
+  assert.equal(lowerCriticality(undefined, undefined), 'critical')
   assert.equal(readCriticality('root'), 'critical')
   assert.equal(readCriticality('sheddable;u=37'), 'sheddable')
-  assert.equal(levelIn('critical', undefined, 'ab12'), levelIn('critical', undefined, 'ab99'))
-  assert.ok(levelIn('sheddable-plus', 127, 'ffff') < levelIn('critical', undefined, '0000'))
+  assert.equal(admissionLevel('critical', undefined, 'ab12'), admissionLevel('critical', undefined, 'ab99'))
+  assert.ok(admissionLevel('sheddable-plus', 127, 'ffff') < admissionLevel('critical', undefined, '0000'))
 })
 
-test('work inherits the criticality and the rank of its request, and its calls say so', async () => {
+test('outgoing calls inherit the criticality and user priority of the request', async () => {
   const shop = await paymentsShop(undefined, {
     beforePay: async (call) => call.outcome(audit.check, { orderId: 'o1' }),
   })
@@ -34,25 +35,25 @@ test('work inherits the criticality and the rank of its request, and its calls s
   assert.equal(shop.network.sent[0]?.headers['holdfast-criticality'], 'sheddable;u=37')
 })
 
-test('R2: all calls for one user have one rank for an hour, wherever they begin, and the name stays here', async () => {
-  const { world, call } = await scripted(json(200, { authId: 'a1' }))
-  const claimed = async (user: string): Promise<string | undefined> => {
+test('R2: all calls for one user share a priority for an hour, and the user name is not sent', async () => {
+  const { world, call } = await startScripted(json(200, { authId: 'a1' }))
+  const sentHeader = async (user: string): Promise<string | undefined> => {
     await world.run(call(pay.authorize, charge, { user }))
     return world.network.sent.at(-1)?.headers['holdfast-criticality']
   }
 
-  const [first, again, other] = [await claimed('ann'), await claimed('ann'), await claimed('bob')]
+  const [first, again, other] = [await sentHeader('ann'), await sentHeader('ann'), await sentHeader('bob')]
   await world.advance(3_600_000)
-  const later = await claimed('ann')
+  const later = await sentHeader('ann')
 
   assert.match(first ?? '', /^critical;u=\d{1,3}$/)
   assert.equal(again, first)
   assert.notEqual(other, first)
   assert.notEqual(later, first)
   assert.equal(
-    levelIn('critical', readRank(first), 'ab'),
-    levelIn('critical', readRank(again), 'cd'),
+    admissionLevel('critical', readUserPriority(first), 'ab'),
+    admissionLevel('critical', readUserPriority(again), 'cd'),
   )
-  for (const nonsense of [undefined, 'critical', 'critical;u=128', 'critical;u=-1', 'critical;v=1'])
-    assert.equal(readRank(nonsense), undefined)
+  for (const invalid of [undefined, 'critical', 'critical;u=128', 'critical;u=-1', 'critical;v=1'])
+    assert.equal(readUserPriority(invalid), undefined)
 })

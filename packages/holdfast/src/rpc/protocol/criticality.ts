@@ -1,31 +1,37 @@
 /**
- * Criticality: how much it matters that a call is served, from the first caller to the last callee.
+ * The `holdfast-criticality` header, which propagates the importance of a request from the first
+ * caller to the last callee.
  *
- * Intuition: under overload a service refuses the least important first. If each hop chose anew, a
- * background job would become critical two hops down; so the word travels with the work, and an edge
- * or a header may lower it and never raise it.
+ * An overloaded service sheds the least critical requests first. If each service chose the
+ * criticality of its own calls, a background job would become critical two calls later. The value
+ * is therefore inherited, and an edge or header can lower it but never raise it.
  *
  * Invariants:
- *   R1. The criticality of a call is never above that of the work that made it.
- *   R2. All calls of one trace have one level, so that they live or die together: of a task with four
- *       calls, each admitted with chance one half, one in sixteen would be done. Where somebody said for
- *       whom they are, all calls for one user have one level, for an hour.
+ *   R1. The criticality of a call is never higher than that of the work that made it.
+ *   R2. All calls of one trace have the same priority level, so they are admitted or shed together.
+ *       If each of a task's four calls were admitted independently with probability 1/2, only one
+ *       task in 16 would complete. If the caller names a user, all calls for that user have the
+ *       same level for an hour.
  *
- * Source: Google SRE, chapter 21; the levels within a class from DAGOR (Zhou et al., SoCC 2018).
+ * Based on Google SRE, chapter 21. The levels within a class come from DAGOR (Zhou et al., SoCC
+ * 2018).
  */
 import type { Criticality } from '../../model/index.ts'
-import { criticalities, hash32, levelOf } from '../../policy/index.ts'
+import { criticalities, hash32, priorityLevel } from '../../policy/index.ts'
 
-/** What work claims that nobody classified. */
+/** The criticality of work that does not specify one. */
 const DEFAULT: Criticality = 'critical'
 
-/** The lower of two claims; `undefined` claims nothing. */
-export function lower(one: Criticality | undefined, other: Criticality | undefined): Criticality {
+/** Returns the lower of two criticalities. `undefined` imposes no limit. */
+export function lowerCriticality(one: Criticality | undefined, other: Criticality | undefined): Criticality {
   if (one === undefined || other === undefined) return one ?? other ?? DEFAULT
   return criticalities.indexOf(one) < criticalities.indexOf(other) ? one : other
 }
 
-/** The claim in a header, whatever stands behind it. What is not one of the four words claims nothing. */
+/**
+ * Parses the criticality in a header and ignores its parameters. An unknown value gives the
+ * default.
+ */
 export function readCriticality(text: string | undefined): Criticality {
   if (text === undefined) return DEFAULT
   const known = criticalities.find((each) => each === text)
@@ -33,35 +39,44 @@ export function readCriticality(text: string | undefined): Criticality {
   return readCriticality(text.split(';', 1)[0])
 }
 
-/** A rank within a class: the same for a user, for an hour. Then it is another's turn to be refused first. */
-export function rankOf(user: string, wallMs: number): number {
-  return hash32(user, Math.floor(wallMs / HOUR_MS)) % RANKS
+/**
+ * Returns a user's priority within a class. It changes every hour, so that the same users are not
+ * always shed first.
+ */
+export function computeUserPriority(user: string, wallMs: number): number {
+  return hash32(user, Math.floor(wallMs / HOUR_MS)) % USER_PRIORITIES
 }
 
 const HOUR_MS = 3_600_000
-const RANKS = 128
+const USER_PRIORITIES = 128
 
-/** The rank in a header, as `;u=37` behind the word; `undefined` where nobody named one. */
-export function readRank(text: string | undefined): number | undefined {
+/**
+ * Parses the user priority from the `;u=37` parameter. Returns `undefined` if it is absent or
+ * invalid.
+ */
+export function readUserPriority(text: string | undefined): number | undefined {
   if (text?.includes(';') !== true) return undefined
-  const rank = Number(/;\s*u=(\d{1,3})\s*(?:;|$)/.exec(text)?.[1] ?? RANKS)
-  return rank < RANKS ? rank : undefined
+  const userPriority = Number(/;\s*u=(\d{1,3})\s*(?:;|$)/.exec(text)?.[1] ?? USER_PRIORITIES)
+  return userPriority < USER_PRIORITIES ? userPriority : undefined
 }
 
-/** The header, or `undefined` where it goes without saying. */
+/** Formats the header, or returns `undefined` if it would only state the default. */
 export function writeCriticality(
   criticality: Criticality,
-  rank: number | undefined,
+  userPriority: number | undefined,
 ): string | undefined {
-  if (rank !== undefined) return `${criticality};u=${rank}`
+  if (userPriority !== undefined) return `${criticality};u=${userPriority}`
   return criticality === DEFAULT ? undefined : criticality
 }
 
-/** The level at the door: the class, and within it the rank of the user, or else one that the whole trace shares. */
-export function levelIn(
+/**
+ * Returns the admission level. Within a class, it depends on the user priority, or on the trace ID
+ * if there is none.
+ */
+export function admissionLevel(
   criticality: Criticality,
-  rank: number | undefined,
+  userPriority: number | undefined,
   traceId: string,
 ): number {
-  return levelOf(criticality, rank ?? Number.parseInt(traceId.slice(0, 2), 16))
+  return priorityLevel(criticality, userPriority ?? Number.parseInt(traceId.slice(0, 2), 16))
 }

@@ -1,25 +1,30 @@
 /**
- * How an answer says that it is less than its callee would have said: a declared fallback, or what was known
- * some time ago.
+ * The `holdfast-degraded` header, which marks a response as a declared fallback or as stale cached
+ * data.
  *
  * Invariants:
- *   G1. Of several the worst is told: an old answer was true once, a fallback never was.
- *   G2. What is neither of the two words says nothing.
+ *   G1. If several degradations apply, the worst is reported. A fallback is worse than stale data,
+ *       which was correct at one time.
+ *   G2. Any other header value is ignored.
  *
- * Source: `Age` of RFC 9111, in whole seconds, and code 110 of `Warning`, with which caches mark what is stale.
+ * Based on the `Age` header of RFC 9111, in whole seconds, and on `Warning` code 110, which caches
+ * use to mark stale responses.
  */
 import { header } from './headers.ts'
 
-/** What the answer is made of; how old in whole seconds. */
+/** How a response is degraded. The age is in whole seconds. */
 export type Degradation = 'fallback' | `stale;age=${number}`
 
-/** For an answer of this age. Rounded up: it is never older than it says. */
-export function staleFor(ageMs: number): Degradation {
+/**
+ * Returns the value for a stale response. The age is rounded up, so the data is never older than
+ * reported.
+ */
+export function staleDegradation(ageMs: number): Degradation {
   return `stale;age=${Math.ceil(ageMs / 1_000)}`
 }
 
-/** The worse of two. */
-export function worse(one: Degradation | undefined, other: Degradation): Degradation {
+/** Returns the worse of two degradations. */
+export function worseDegradation(one: Degradation | undefined, other: Degradation): Degradation {
   if (one === undefined || other === 'fallback') return other
   return one === 'fallback' || ageOf(one) >= ageOf(other) ? one : other
 }
@@ -30,7 +35,10 @@ function ageOf(text: string | undefined): number {
   return Number(STALE.exec(text ?? '')?.[1] ?? Number.NaN)
 }
 
-/** What an answer says of itself, in our words or in those of a cache that stands before a stranger. */
+/**
+ * Reads the degradation from Holdfast's header, or from the headers of an HTTP cache in front of an
+ * external service.
+ */
 export function readDegraded(
   headers: Readonly<Record<string, string | undefined>>,
 ): Degradation | undefined {
@@ -40,9 +48,9 @@ export function readDegraded(
   if (text === 'fallback') return text
   const ageS = ageOf(text)
   if (ageS >= 0) return `stale;age=${ageS}`
-  return warning?.startsWith('110 ') === true ? agedBy(headers['age']) : undefined
+  return warning?.startsWith('110 ') === true ? staleFromAgeHeader(headers['age']) : undefined
 }
 
-function agedBy(age: string | undefined): Degradation {
+function staleFromAgeHeader(age: string | undefined): Degradation {
   return `stale;age=${/^\d{1,9}$/.test(age ?? '') ? Number(age) : 0}`
 }

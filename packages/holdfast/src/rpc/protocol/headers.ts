@@ -1,15 +1,15 @@
 /**
- * The words of the wire: header names, and the numbers that they carry.
+ * The HTTP header names of the protocol, and parsers for their values.
  *
  * Invariants:
- *   H1. A deadline travels as the whole milliseconds that are left, never as a moment.
- *   H2. What a stranger wrote is bounded or refused before anybody computes with it.
+ *   H1. A deadline is sent as the remaining time in whole milliseconds, never as a timestamp.
+ *   H2. Untrusted values are clamped or rejected before they are used.
  */
-import { escapeText, HoldfastError, type RetryAdvice } from '../../errors/index.ts'
+import { escapeText, HoldfastError, type RetryHint } from '../../errors/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../model/index.ts'
-import { momentOfHttp } from '../../world/index.ts'
+import { parseHttpDateMs } from '../../world/index.ts'
 
-/** Header names of Holdfast and of the standards that it follows, lower case. */
+/** The lowercase names of Holdfast's headers and of the standard headers that it uses. */
 export const header = {
   attempt: 'holdfast-attempt',
   callId: 'holdfast-call-id',
@@ -34,7 +34,7 @@ export const header = {
 type Headers = Readonly<Record<string, string | undefined>>
 
 const GRPC_TIMEOUT = /^(\d{1,8})([HMSmun])$/
-/** Its units, in ms. */
+/** The units of `grpc-timeout`, in milliseconds. */
 const grpcUnits: Readonly<Record<string, number>> = {
   H: 3_600_000,
   M: 60_000,
@@ -44,8 +44,8 @@ const grpcUnits: Readonly<Record<string, number>> = {
   n: 1e-6,
 }
 
-/** What others say instead: clients of gRPC and of Connect, proxies of Envoy. Their nonsense is no word. */
-function foreignDeadlineMs(headers: Headers): number | undefined {
+/** Reads the timeout headers of gRPC, Connect and Envoy. Invalid values are ignored. */
+function readExternalDeadlineMs(headers: Headers): number | undefined {
   const [, count = '', unit = ''] = GRPC_TIMEOUT.exec(headers['grpc-timeout'] ?? '') ?? []
   const plain = headers['connect-timeout-ms'] ?? headers['x-envoy-expected-rq-timeout-ms'] ?? ''
   const ms = /^\d{1,10}$/.test(plain) ? Number(plain) : Number(count) * (grpcUnits[unit] ?? 0)
@@ -53,37 +53,40 @@ function foreignDeadlineMs(headers: Headers): number | undefined {
 }
 
 /**
- * The deadline that a caller sent, in ms, or `defaultMs` if it sent none.
+ * Returns the caller's deadline in milliseconds, or `defaultMs` if the request has none.
  *
- * @throws HF_REQUEST_MALFORMED (effect none) unless it is a positive whole number.
+ * @throws HF_REQUEST_MALFORMED (effect none) if the value is not a positive whole number.
  */
 export function readDeadlineMs(headers: Headers, defaultMs: number = DEADLINE_MS_DEFAULT): number {
   const text = headers[header.deadline]
-  if (text === undefined) return foreignDeadlineMs(headers) ?? defaultMs
+  if (text === undefined) return readExternalDeadlineMs(headers) ?? defaultMs
   const ms = /^\d{1,15}$/.test(text) ? Number(text) : 0
   if (ms > 0) return Math.min(ms, DEADLINE_MS_MAX)
   throw new HoldfastError('HF_REQUEST_MALFORMED', {
     detail: `${header.deadline} is '${escapeText(text.slice(0, 40))}', not a positive whole number of milliseconds`,
-    fix: 'Say how many milliseconds the caller still waits, or leave the header out.',
+    fix: 'Send the number of milliseconds that the caller will wait, or omit the header.',
   })
 }
 
-/** How those are called who do not say who they are. */
+/** The name of a caller that does not identify itself. */
 export const ANONYMOUS = 'anonymous'
 
-/** Who says that he calls, or `ANONYMOUS`. */
+/** Returns the caller name from the header, or `ANONYMOUS` if it is absent or invalid. */
 export function readCaller(text: string | undefined): string {
   return text !== undefined && /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/.test(text) ? text : ANONYMOUS
 }
 
-/** The longest pause that a caller is told of, in ms; who asks for a year is told to wait a day. */
+/**
+ * The longest `Retry-After` delay that is accepted, in milliseconds. Longer delays are clamped to
+ * this value of one day.
+ */
 export const RETRY_AFTER_MS_MAX = 86_400_000
 
 /**
- * `Retry-After` in ms, or `undefined` where it is absent or nonsense.
+ * Parses `Retry-After` into milliseconds. Returns `undefined` if it is absent or invalid.
  *
- * It may be a date, too (RFC 9110, 10.2.3). That is compared with the `date` of the same answer: both come
- * from one clock, so that it does not matter what ours says.
+ * The value may also be a date (RFC 9110, 10.2.3), which is compared with the `Date` header of the
+ * same response. Both come from the server's clock, so clock skew does not matter.
  */
 export function readRetryAfterMs(
   text: string | undefined,
@@ -91,22 +94,25 @@ export function readRetryAfterMs(
 ): number | undefined {
   if (text === undefined) return undefined
   if (/^\d{1,9}$/.test(text)) return Math.min(Number(text) * 1_000, RETRY_AFTER_MS_MAX)
-  const [untilMs, nowMs] = [momentOfHttp(text), momentOfHttp(date ?? '')]
+  const [untilMs, nowMs] = [parseHttpDateMs(text), parseHttpDateMs(date ?? '')]
   if (untilMs === undefined || nowMs === undefined) return undefined
   return Math.min(Math.max(0, untilMs - nowMs), RETRY_AFTER_MS_MAX)
 }
 
-/** The advice of a callee about another attempt; what is not one of the three words is none. */
-export function readAdvice(text: string | undefined): RetryAdvice | undefined {
+/** Parses the callee's retry hint. Returns `undefined` for an unknown value. */
+export function readRetryHint(text: string | undefined): RetryHint | undefined {
   return text === 'never' || text === 'elsewhere' || text === 'later' ? text : undefined
 }
 
-/** `Retry-After` counts whole seconds; rounding up never invites anybody early. */
+/** Formats `Retry-After` in whole seconds. It rounds up, so that clients never retry too early. */
 export function writeRetryAfter(ms: number): string {
   return String(Math.ceil(ms / 1_000))
 }
 
-/** True for `application/json` and `application/problem+json`, with whatever parameters. */
+/**
+ * Returns true for `application/json` and types such as `application/problem+json`, with any
+ * parameters.
+ */
 export function isJson(contentType: string | undefined): boolean {
   return /^application\/(?:[a-z0-9.-]+\+)?json *(?:;|$)/i.test(contentType ?? '')
 }

@@ -1,72 +1,84 @@
 /**
- * Idempotency keys: where they come from, and how they travel.
+ * Derives, validates, parses and formats idempotency keys.
  *
- * Intuition: the key names an intent. All attempts of one call carry the same, so it is made before
- * the first attempt; both sides derive it from the input where the contract says how.
+ * A key identifies one intended effect. All attempts of a call carry the same key, so it is created
+ * before the first attempt. If the contract declares a key function, both sides derive the key from
+ * the input.
  *
  * Invariants:
- *   K1. A key has 1 to 255 characters and none that controls: it can stand in a row and in a log.
- *   K2. A key that the caller chose is visible ASCII, so that every HTTP stack carries it unchanged.
+ *   K1. A key has 1 to 255 characters and no control characters, so it is safe in a table row and
+ *       in a log.
+ *   K2. A key that the caller chose is visible ASCII, so every HTTP stack transmits it unchanged.
  *
- * Source: IETF draft-ietf-httpapi-idempotency-key-header: a structured-field string, quotes included.
+ * Follows IETF draft-ietf-httpapi-idempotency-key-header, in which the value is a quoted
+ * structured-field string.
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../errors/index.ts'
 
 const CHARS_MAX = 255
 const VISIBLE = /^[\x21-\x7e]{1,255}$/
-/** Visible, and without the quote and the backslash. */
+/** Matches visible ASCII without quotes or backslashes. */
 const PLAIN = /^[\x21\x23-\x5b\x5d-\x7e]{1,255}$/
 
 /**
- * The key that the contract derives from a validated input.
+ * Derives the key from a validated input, using the contract's key function.
  *
- * @throws HF_KEY_INVALID (effect none) if the rule gave something that cannot be a key.
+ * @throws HF_IDEMPOTENCY_KEY_INVALID (effect none) if the function returns an invalid key.
  */
-export function derivedKey(rule: (input: never) => string, input: unknown): string {
-  // The rule was declared for this schema's output, which the input is; what it returns is checked.
+export function deriveKey(rule: (input: never) => string, input: unknown): string {
+  // The function was declared for the output of this input's schema. Its result is checked below.
   const key: unknown = rule(input as never)
   if (typeof key === 'string' && isKey(key)) return key
   const found = typeof key === 'string' ? `${key.length} characters` : `a ${typeof key}`
-  throw new HoldfastError('HF_KEY_INVALID', {
-    detail: `the key rule of the contract gave ${found} for this input, not 1 to ${CHARS_MAX}`,
-    fix: 'Let the schema bound the fields from which the key is made.',
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
+    detail: `the contract's idempotencyKey function returned ${found} for this input, but a key needs 1 to ${CHARS_MAX} characters and no control characters`,
+    fix: 'In the input schema, limit the length and characters of the fields that the key is derived from.',
   })
 }
 
 function isKey(key: string): boolean {
-  // oxlint-disable-next-line no-control-regex -- controls are what is refused: PostgreSQL has no NUL.
+  // oxlint-disable-next-line no-control-regex -- this rejects control characters. PostgreSQL cannot store NUL.
   return key !== '' && key.length <= CHARS_MAX && key.isWellFormed() && !/[\0-\x1f\x7f]/.test(key)
 }
 
-/** @throws HF_KEY_INVALID (effect none) unless the key that a caller chose is 1 to 255 visible ASCII. */
-export function chosenKey(key: string): string {
+/**
+ * Validates a key that the caller chose, and returns it.
+ *
+ * @throws HF_IDEMPOTENCY_KEY_INVALID (effect none) unless the key has 1 to 255 visible ASCII
+ *   characters.
+ */
+export function validateKey(key: string): string {
   if (VISIBLE.test(key)) return key
-  throw new HoldfastError('HF_KEY_INVALID', {
-    detail: `the key has ${key.length} characters; it needs 1 to ${CHARS_MAX}, all visible ASCII`,
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
+    detail: `the idempotency key has ${key.length} characters, but it must have 1 to ${CHARS_MAX}, all visible ASCII`,
   })
 }
 
 /**
- * The key in an `Idempotency-Key` header: a quoted string, or bare as Stripe writes it.
+ * Parses an `Idempotency-Key` header. The value can be a quoted string, or unquoted as in Stripe's
+ * API.
  *
- * @throws HF_KEY_MISSING or HF_KEY_INVALID (effect none).
+ * @throws HF_IDEMPOTENCY_KEY_MISSING or HF_IDEMPOTENCY_KEY_INVALID (effect none).
  */
 export function readKey(text: string | undefined): string {
   if (text === undefined || text === '') {
-    throw new HoldfastError('HF_KEY_MISSING', { detail: 'the request has no Idempotency-Key' })
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISSING', { detail: 'the request has no Idempotency-Key header' })
   }
-  if (!text.startsWith('"')) return chosenKey(text)
+  if (!text.startsWith('"')) return validateKey(text)
   const [, quoted] = /^"((?:[\x21\x23-\x5b\x5d-\x7e]|\\["\\])*)"$/.exec(text) ?? []
-  if (quoted !== undefined) return chosenKey(quoted.replaceAll(/\\(["\\])/g, '$1'))
-  throw new HoldfastError('HF_KEY_INVALID', {
-    detail: 'the Idempotency-Key begins with a quote, but is no quoted string of visible ASCII',
+  if (quoted !== undefined) return validateKey(quoted.replaceAll(/\\(["\\])/g, '$1'))
+  throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
+    detail: 'the Idempotency-Key header starts with a quote but is not a valid quoted string of visible ASCII',
   })
 }
 
-/** The header for a key. A derived key that no header can hold is sent as its SHA-256. */
+/**
+ * Formats the header for a key. A derived key that is not valid in a header is sent as its SHA-256
+ * hash.
+ */
 export function writeKey(key: string): string {
-  // Nearly every key: to look for what must be escaped costs ten times as much as to see that nothing is.
+  // This fast path covers almost every key, and is ten times cheaper than escaping.
   if (PLAIN.test(key)) return `"${key}"`
   const sent = VISIBLE.test(key) ? key : createHash('sha256').update(key).digest('hex')
   return `"${sent.replaceAll(/["\\]/g, String.raw`\$&`)}"`

@@ -20,9 +20,15 @@ const CODES: ReadonlySet<Code> = new Set<Code>([
   'HF_INPUT_INVALID',
   'HF_REQUEST_MALFORMED',
   'HF_BODY_TOO_LARGE',
-  'HF_KEY_INVALID',
-  'HF_KEY_REUSED',
-  'HF_KEY_CANCELLED',
+  'HF_IDEMPOTENCY_KEY_INVALID',
+  'HF_IDEMPOTENCY_KEY_MISMATCH',
+  'HF_IDEMPOTENCY_KEY_CANCELLED',
+])
+
+const UNEXPECTED_RESPONSES: ReadonlySet<Code> = new Set<Code>([
+  'HF_RESPONSE_INVALID',
+  'HF_CALL_CLIENT_ERROR',
+  'HF_CALL_REDIRECTED',
 ])
 
 /** A chain of causes can be cyclic. */
@@ -30,22 +36,39 @@ const CAUSES_MAX = 12
 
 /** True if the error or one of its causes is a rejection of the input, by a database or by a callee. */
 export function isInputFault(thrown: unknown): boolean {
+  return hasCause(thrown, rejectsInput)
+}
+
+/**
+ * True if a service marks its response to this failure. That includes an unexpected response from one of its
+ * dependencies: the input may have caused it, and the service's own edge has already counted it where appropriate.
+ */
+export function isMarkedAsInputFault(thrown: unknown): boolean {
+  return hasCause(
+    thrown,
+    (error) => rejectsInput(error) || (isHoldfastError(error) && UNEXPECTED_RESPONSES.has(error.code)),
+  )
+}
+
+function hasCause(thrown: unknown, matches: (error: Error) => boolean): boolean {
   let error = thrown
   for (let depth = 0; depth < CAUSES_MAX && error instanceof Error; depth += 1) {
-    if (rejectsInput(error)) return true
+    if (matches(error)) return true
     error = error.cause
   }
   return false
 }
 
 function rejectsInput(error: Error): boolean {
-  if (isHoldfastError(error)) return CODES.has(error.code) || error.particulars === MARK
+  if (isHoldfastError(error)) return CODES.has(error.code) || error.data === MARK
   if (error instanceof Refused) return true
   const code: unknown = Reflect.get(error, 'code')
   return typeof code === 'string' && SQL_STATE.test(code)
 }
 
-/** Returns the `particulars` that mark an error as an input fault, if the response says that it is one. */
+/**
+ * Returns the `data` that marks an error as an input fault, if the response says that it is one.
+ */
 export function readInputFault(headers: Readonly<Record<string, string>>): object | undefined {
   return headers[header.fault] === INPUT_FAULT ? MARK : undefined
 }

@@ -1,27 +1,31 @@
 /**
- * Refusals that are written before they are needed: what refuses a flood must cost less than the flood.
+ * Rejection responses that are serialized in advance, so that shedding load is cheap.
  *
- * Intuition: under overload most answers are the same few documents. An error, its stack and its JSON for
- * each of them cost more than all hops above, and say nothing that the first one did not say.
+ * Under overload, most responses are the same few documents. Creating an error, a stack trace and
+ * JSON for each one would cost more than all earlier stages together, and would add no information.
  *
  * Invariants:
- *   F1. A refusal is the bytes of the problem document that the same failure would have: one writer.
- *   F2. Nothing of one request stands in it: what differs is in the headers, which each answer has of its
- *       own. The trace is in `traceparent`.
+ *   F1. A prebuilt rejection has the same bytes as the problem document for the same error, because
+ *       one function writes both.
+ *   F2. The body contains nothing that is specific to a request. Each response has its own headers
+ *       for such values, and the trace ID is in `traceparent`.
  */
-import { type Code, type Facts, HoldfastError } from '../../errors/index.ts'
+import { type Code, type HoldfastErrorOptions, HoldfastError } from '../../errors/index.ts'
 import { problemReply, type Reply } from './problem-details.ts'
 import { header, writeRetryAfter } from './headers.ts'
 
-/** Gives the refusal to one caller, who may come back after so many ms if anybody knows. */
-export type Refusal = (retryAfterMs?: number) => Reply
+/**
+ * Returns the rejection for one request, with a `Retry-After` header if a delay in milliseconds is
+ * given.
+ */
+export type PrebuiltRejection = (retryAfterMs?: number) => Reply
 
-/** Writes a refusal once. */
-export function refusalOf(code: Code, facts: Facts): Refusal {
-  const { status, headers, body } = problemReply(new HoldfastError(code, facts))
+/** Serializes a rejection once, for use in many responses. */
+export function prebuildRejection(code: Code, options: HoldfastErrorOptions): PrebuiltRejection {
+  const { status, headers, body } = problemReply(new HoldfastError(code, options))
   return (retryAfterMs) => {
-    const own = { ...headers }
-    if (retryAfterMs !== undefined) own[header.retryAfter] = writeRetryAfter(retryAfterMs)
-    return { status, headers: own, body, code, isReplayed: false }
+    const ownHeaders = { ...headers }
+    if (retryAfterMs !== undefined) ownHeaders[header.retryAfter] = writeRetryAfter(retryAfterMs)
+    return { status, headers: ownHeaders, body, code, isReplayed: false }
   }
 }

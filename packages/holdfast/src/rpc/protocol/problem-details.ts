@@ -1,15 +1,16 @@
 /**
- * Problem documents: how a failure and a refusal look on the wire, written and read.
+ * Writes and parses the problem details documents that represent failures and business errors on
+ * the wire.
  *
  * Invariants:
- *   P1. No stack, no SQL, no parameter and no message of an unknown exception is on the wire; whoever
- *       has the trace id finds them in the service's own log.
- *   P2. A failure carries `code` and `effect`; a refusal carries `refusal` and `data`, and no code.
- *   P3. Strangers hear nothing of what neighbours answered: no name, no address.
+ *   P1. A response never contains a stack trace, SQL, a statement parameter or the message of an
+ *       unknown exception. Operators find these in the service's log by trace ID.
+ *   P2. A failure has `code` and `effect`. A business error has `refusal` and `data`, and no code.
+ *   P3. Public clients receive no details of a dependency's response, such as its name or address.
  *
  * @see RFC 9457
  */
-import { catalogue, type Code, type Effect, escapeText, HoldfastError } from '../../errors/index.ts'
+import { catalog, type Code, type Effect, escapeText, HoldfastError } from '../../errors/index.ts'
 import type { WireResponse } from '../../world/index.ts'
 import { parseJson } from '../../serialization/index.ts'
 import { header, isJson, writeRetryAfter } from './headers.ts'
@@ -17,19 +18,29 @@ import { header, isJson, writeRetryAfter } from './headers.ts'
 /** The media type of a problem document. */
 const PROBLEM = 'application/problem+json'
 
-/** The status of a declared business no: understood, well formed, and refused. */
+/**
+ * The HTTP status of a declared business error: the request was well formed, but the handler
+ * refused it.
+ */
 export const REFUSED_STATUS = 422
 
-/** An answer on its way out, with what the facts say about it. Its headers are its own. */
+/**
+ * An outgoing response, with extra fields for telemetry. Its headers are not shared, so stages can
+ * modify them.
+ */
 export interface Reply extends WireResponse {
   readonly headers: Record<string, string>
   readonly code: string | undefined
   readonly isReplayed: boolean
 }
 
-/** The bytes of a reply as they are sent, for the first time and each time after. */
-export function reply(status: number, text: string, isReplayed: boolean): Reply {
-  // The name of `header.contentType` written out: a computed one costs more than the rest of the reply.
+/**
+ * Creates a response from a serialized body. The bytes are the same for the original and for every
+ * replay.
+ */
+export function createReply(status: number, text: string, isReplayed: boolean): Reply {
+  // A literal instead of `header.contentType`, because a computed key costs more than the rest of
+  // this function.
   const headers: Record<string, string> = {
     'content-type': status >= 400 ? PROBLEM : 'application/json',
   }
@@ -37,13 +48,13 @@ export function reply(status: number, text: string, isReplayed: boolean): Reply 
   return { status, headers, body: Buffer.from(text, 'utf8'), code: undefined, isReplayed }
 }
 
-/** What a caller is told to wait where nobody knows better: long enough not to hammer, in ms. */
-const PAUSE_MS_DEFAULT = 1_000
+/** The `Retry-After` delay for a 503 response whose error specifies none, in milliseconds. */
+const RETRY_AFTER_MS_DEFAULT = 1_000
 
 /**
- * The answer that tells a caller about a failure; without a trace, one that many requests share. `kind`
- * says in a word what an internal one was, where the caller is of the same system; `effect` what is known
- * of the whole request.
+ * Creates the response that reports a failure. Without a trace ID, the response can be shared by
+ * many requests. `kind` is a short description of an internal error, for callers in the same
+ * system. `effect` is what is known about the whole request.
  */
 export function problemReply(
   error: HoldfastError,
@@ -55,40 +66,46 @@ export function problemReply(
   }: {
     readonly kind?: string | undefined
     readonly effect?: Effect
-    /** True if the detail is not for this caller, whatever the code. */
+    /** True if the detail must be hidden from this caller, whatever the code. */
     readonly isSecret?: boolean
   } = {},
 ): Reply {
-  const { code, fix, advice } = error
-  const { status, title } = catalogue[code]
+  const { code, fix, retryHint } = error
+  const { status, title } = catalog[code]
   const document = {
     type: `urn:holdfast:error:${code}`,
     title,
     status,
     detail:
       isSecret || isInternal(code)
-        ? `${kind === undefined ? '' : `${kind}; `}the log of the service has the details at trace ${traceId}`
+        ? `${kind === undefined ? '' : `${kind}; `}see the service log for details, under trace ${traceId}`
         : error.detail,
     code,
     effect,
     fix,
     traceId,
-    ...(code === 'HF_INPUT_INVALID' ? { issues: error.particulars } : {}),
+    ...(code === 'HF_INPUT_INVALID' ? { issues: error.data } : {}),
   }
-  const answer = reply(status, JSON.stringify(document), false)
-  const pauseMs = error.retryAfterMs ?? (status === 503 ? PAUSE_MS_DEFAULT : undefined)
-  if (pauseMs !== undefined) answer.headers[header.retryAfter] = writeRetryAfter(pauseMs)
-  if (advice !== undefined) answer.headers[header.retry] = advice
-  return { ...answer, code }
+  const response = createReply(status, JSON.stringify(document), false)
+  const retryAfterMs = error.retryAfterMs ?? (status === 503 ? RETRY_AFTER_MS_DEFAULT : undefined)
+  if (retryAfterMs !== undefined) response.headers[header.retryAfter] = writeRetryAfter(retryAfterMs)
+  if (retryHint !== undefined) response.headers[header.retry] = retryHint
+  return { ...response, code }
 }
 
-/** True where the detail was written for the service's operators: bugs, and whatever a database said. */
+/**
+ * Returns true if the detail of an error is intended only for operators. This applies to bugs and
+ * database errors.
+ */
 export function isInternal(code: Code): boolean {
-  return catalogue[code].status === 500 || code.startsWith('HF_DB_')
+  return catalog[code].status === 500 || code.startsWith('HF_DB_')
 }
 
-/** The body of a refusal. It is stored as the answer, so it names nothing that belongs to one request. */
-export function refusalText(operation: string, refusal: string, data: unknown): string {
+/**
+ * Serializes a business error. The body is stored for replays, so it contains nothing that is
+ * specific to one request.
+ */
+export function serializeRefusal(operation: string, refusal: string, data: unknown): string {
   return JSON.stringify({
     type: `urn:holdfast:refusal:${operation}:${refusal}`,
     title: `${operation} refused: ${refusal}`,
@@ -99,9 +116,9 @@ export function refusalText(operation: string, refusal: string, data: unknown): 
   })
 }
 
-/** What a caller understands of an answer that is not a success. */
+/** The parsed fields of an error response. */
 export interface Problem {
-  /** A code of this catalogue, if the callee is a Holdfast service that knows it. */
+  /** The error code, if the response has one that is in this version's catalog. */
   readonly code: Code | undefined
   readonly effect: Effect
   readonly refusal: string | undefined
@@ -111,13 +128,15 @@ export interface Problem {
   readonly issues: unknown
 }
 
-/** Details of strangers are cut to this many characters before they reach a message or a log. */
+/**
+ * Untrusted text is truncated to this many characters before it reaches an error message or a log.
+ */
 const DETAIL_CHARS_MAX = 300
 
-/** Reads a problem document; `undefined` if the answer is none. */
+/** Parses a problem document. Returns `undefined` if the response is not one. */
 export function readProblem({ headers, body }: WireResponse): Problem | undefined {
   if (!isJson(headers[header.contentType])) return undefined
-  const document = fieldsOf(body)
+  const document = parseFields(body)
   if (document === undefined) return undefined
   const { code, effect, refusal, detail, title, fix } = document
   return {
@@ -125,30 +144,31 @@ export function readProblem({ headers, body }: WireResponse): Problem | undefine
     effect: effect === 'none' ? 'none' : 'unknown',
     refusal: typeof refusal === 'string' ? refusal : undefined,
     data: document['data'],
-    detail: sentence(detail) ?? sentence(title) ?? 'no detail',
-    fix: sentence(fix),
+    detail: sanitizeText(detail) ?? sanitizeText(title) ?? 'no detail',
+    fix: sanitizeText(fix),
     issues: document['issues'],
   }
 }
 
-function sentence(value: unknown): string | undefined {
+function sanitizeText(value: unknown): string | undefined {
   return typeof value === 'string'
     ? escapeText(value.slice(0, DETAIL_CHARS_MAX)).slice(0, DETAIL_CHARS_MAX)
     : undefined
 }
 
-function fieldsOf(body: Uint8Array): Readonly<Record<string, unknown>> | undefined {
+function parseFields(body: Uint8Array): Readonly<Record<string, unknown>> | undefined {
   try {
     const document = parseJson(body)
     return typeof document === 'object' && document !== null
       ? Object.fromEntries(Object.entries(document))
       : undefined
   } catch {
-    // Not JSON is an ordinary answer of a proxy: the status alone then says what happened.
+    // Proxies often respond with something other than JSON. The status alone then determines the
+    // outcome.
     return undefined
   }
 }
 
 function isCode(text: string): text is Code {
-  return Object.hasOwn(catalogue, text)
+  return Object.hasOwn(catalog, text)
 }

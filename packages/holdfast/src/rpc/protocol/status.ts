@@ -1,47 +1,61 @@
 /**
- * What the status of an answer proves about the callee.
+ * Classifies HTTP status codes by what they prove about the effect of a request.
  *
- * Invariant: a status alone proves that nothing happened only for 429 and 503, which say "not now", and for
- * the 4xx that say "not like this"; 408 and 409 may follow an attempt that still runs.
+ * Invariant: a status proves that nothing happened only if it is 503 or a 4xx other than 408 and
+ * 409. Those two may be sent while an earlier attempt is still running.
  */
-import type { Code, RetryAdvice } from '../../errors/index.ts'
+import type { Code, RetryHint } from '../../errors/index.ts'
 import type { OutcomeClass } from '../../policy/index.ts'
 
-/** A failure as the scheduler, the circuit and the caller understand it. */
-export interface Meaning {
+/**
+ * The error code and outcome class that the attempt scheduler, the circuit breaker and the caller
+ * see for a failure.
+ */
+export interface FailureKind {
   readonly code: Code
-  /** @defaultValue what the code says */
+  /**
+   * Overrides the outcome class.
+   *
+   * @defaultValue the class that the code implies
+   */
   readonly class?: OutcomeClass
 }
 
 /**
- * What an error means that your own function threw. `unsent`, `busy` and `throttled`: nothing happened,
- * and it may be tried again. `denied`: nothing happened, and asking again would not help. `unknown`: it
- * may have happened. `conflict`: the same, said by a callee that works.
+ * The class of an error that a wrapped function threw.
+ *
+ * - `not-sent`, `busy` and `throttled`: the attempt had no effect and can be retried.
+ * - `denied`: the attempt had no effect, and a retry would not help.
+ * - `unknown`: the attempt may have had an effect.
+ * - `conflict`: the attempt may have had an effect, but the callee is healthy.
  */
-export type ThrownWord = 'unsent' | 'busy' | 'throttled' | 'denied' | 'conflict' | 'unknown'
+export type ErrorClass = 'not-sent' | 'busy' | 'throttled' | 'denied' | 'conflict' | 'unknown'
 
-/** What an error says about the attempt that threw it. */
-export interface Thrown {
-  readonly means: ThrownWord
-  /** No attempt begins before this time has passed, in ms. */
+/** Describes the attempt that threw an error. */
+export interface ErrorClassification {
+  readonly kind: ErrorClass
+  /** The minimum delay before the next attempt, in milliseconds. */
   readonly retryAfterMs?: number | undefined
-  /** Whether and where another attempt is of use. @defaultValue nobody said */
-  readonly advice?: RetryAdvice | undefined
+  /**
+   * Whether and where a retry is useful.
+   *
+   * @defaultValue no hint
+   */
+  readonly retryHint?: RetryHint | undefined
 }
 
-/** What each word means to the call edge. */
-export const meanings: Readonly<Record<ThrownWord, Meaning>> = {
-  unsent: { code: 'HF_CALL_NOT_SENT' },
+/** Maps each error class to the failure that a call reports. */
+export const FAILURE_BY_ERROR_CLASS: Readonly<Record<ErrorClass, FailureKind>> = {
+  'not-sent': { code: 'HF_CALL_NOT_SENT' },
   busy: { code: 'HF_CALL_REJECTED' },
   throttled: { code: 'HF_CALL_REJECTED', class: 'throttled' },
-  denied: { code: 'HF_CALL_DENIED' },
+  denied: { code: 'HF_CALL_CLIENT_ERROR' },
   conflict: { code: 'HF_CALL_FAILED', class: 'conflict' },
   unknown: { code: 'HF_CALL_FAILED' },
 }
 
-/** The word for a status; `undefined` for one that is no failure. */
-export function wordOfStatus(status: number): ThrownWord | undefined {
+/** Returns the error class of a status, or `undefined` if the status is not an error. */
+export function classifyStatus(status: number): ErrorClass | undefined {
   if (status === 429) return 'throttled'
   if (status === 503) return 'busy'
   if (status === 409) return 'conflict'

@@ -1,9 +1,9 @@
 /**
- * What a caller sent, as one value: the body, the fields of the query string, those of the path.
+ * Reads the input of a request by combining its body or query string with its path parameters.
  *
  * Invariants:
- *   B1. At most 1 MiB is read, and nothing is parsed that does not say that it is JSON.
- *   B2. What stands in the path wins: it is what routed the request.
+ *   B1. At most 1 MiB is read, and a body is parsed only if its content type is JSON.
+ *   B2. Path parameters override other fields, because they determined how the request was routed.
  */
 import { escapeText, HoldfastError } from '../../errors/index.ts'
 import type { IncomingRequest } from '../../world/index.ts'
@@ -11,42 +11,43 @@ import { checkShape, parseJson } from '../../serialization/index.ts'
 import { NO_PARAMS, type Params } from './router.ts'
 import { header, isJson } from '../protocol/headers.ts'
 
-/** Larger inputs belong into a store, with a reference in the input. */
+/** The maximum size of a request body. Store larger data elsewhere and pass a reference to it. */
 export const BODY_BYTES_MAX = 1_048_576
 
 /**
- * The input of an operation, before its schema has seen it: now if the body lies at hand, or later.
+ * Returns the unvalidated input of an operation. The result is a promise only if the body has not
+ * fully arrived.
  *
  * @throws HF_BODY_TOO_LARGE, HF_REQUEST_MALFORMED (effect none).
  */
 export function readInput(request: IncomingRequest, params: Params): unknown {
-  if (request.method === 'GET') return shaped(queryFields(request.path), params)
+  if (request.method === 'GET') return mergeAndCheck(parseQuery(request.path), params)
   const { headers } = request
   const encoding = headers['content-encoding'] ?? 'identity'
   if (encoding !== 'identity')
-    throw malformed(`the content encoding '${short(encoding)}' is not read`)
+    throw malformedError(`the content encoding '${excerpt(encoding)}' is not supported`)
   const bytes = request.readBody(BODY_BYTES_MAX)
   const contentType = headers[header.contentType]
-  if (bytes instanceof Promise) return bytes.then((later) => sentIn(later, contentType, params))
-  return sentIn(bytes, contentType, params)
+  if (bytes instanceof Promise) return bytes.then((received) => parseBody(received, contentType, params))
+  return parseBody(bytes, contentType, params)
 }
 
-function sentIn(bytes: Uint8Array, contentType: string | undefined, params: Params): unknown {
+function parseBody(bytes: Uint8Array, contentType: string | undefined, params: Params): unknown {
   if (bytes.length > 0 && !isJson(contentType))
-    throw malformed(`the content type is '${short(contentType ?? '')}', not application/json`)
-  const sent = bytes.length === 0 ? undefined : parseJson(bytes)
-  // What was read as JSON was checked there.
-  return params === NO_PARAMS ? sent : shaped(sent, params)
+    throw malformedError(`the content type is '${excerpt(contentType ?? '')}', not application/json`)
+  const parsed = bytes.length === 0 ? undefined : parseJson(bytes)
+  // `parseJson` has already checked the shape of the body.
+  return params === NO_PARAMS ? parsed : mergeAndCheck(parsed, params)
 }
 
-function shaped(sent: unknown, params: Params): unknown {
-  const input = merged(sent, params)
+function mergeAndCheck(parsed: unknown, params: Params): unknown {
+  const input = mergeParams(parsed, params)
   checkShape(input)
   return input
 }
 
-/** The query string as strings; a field that is repeated is a list of them. */
-function queryFields(path: string): Readonly<Record<string, string | string[]>> {
+/** Parses the query string. Values are strings, and a repeated field becomes an array. */
+function parseQuery(path: string): Readonly<Record<string, string | string[]>> {
   const fields = new URLSearchParams(path.includes('?') ? path.slice(path.indexOf('?')) : '')
   return Object.fromEntries(
     [...Map.groupBy(fields, ([name]) => name)].map(([name, all]) => {
@@ -56,26 +57,26 @@ function queryFields(path: string): Readonly<Record<string, string | string[]>> 
   )
 }
 
-function merged(sent: unknown, params: Params): unknown {
-  if (sent !== undefined && (typeof sent !== 'object' || sent === null || Array.isArray(sent))) {
-    throw malformed('the path has fields of the input, so the body must be a JSON object')
+function mergeParams(parsed: unknown, params: Params): unknown {
+  if (parsed !== undefined && (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))) {
+    throw malformedError('the route has path parameters, so the body must be a JSON object')
   }
-  const decoded = Object.entries(params).map(([name, text]) => [name, decodedSegment(text)])
-  return { ...sent, ...Object.fromEntries(decoded) }
+  const decoded = Object.entries(params).map(([name, text]) => [name, decodeSegment(text)])
+  return { ...parsed, ...Object.fromEntries(decoded) }
 }
 
-function decodedSegment(text: string): string {
+function decodeSegment(text: string): string {
   try {
     return decodeURIComponent(text)
   } catch (cause) {
-    throw malformed(`'${short(text)}' in the path is not percent-encoded UTF-8`, cause)
+    throw malformedError(`'${excerpt(text)}' in the path is not percent-encoded UTF-8`, cause)
   }
 }
 
-function short(text: string): string {
+function excerpt(text: string): string {
   return escapeText(text.slice(0, 80))
 }
 
-function malformed(detail: string, cause?: unknown): HoldfastError {
+function malformedError(detail: string, cause?: unknown): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', { detail, cause })
 }

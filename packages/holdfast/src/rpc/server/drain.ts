@@ -1,71 +1,74 @@
 /**
- * The gate of a service: open until it drains, and then shut until the last one has left.
+ * Tracks a service's in-flight requests for graceful shutdown.
  *
  * Invariants:
- *   G1. Nothing begins after `drain` was called.
- *   G2. `drain` resolves when what had begun has ended, at the latest when the longest deadline that
- *       was accepted has passed: past it nobody waits for an answer.
+ *   G1. No request starts after `drain` is called.
+ *   G2. `drain` resolves when all in-flight requests have ended, or at the latest when the longest
+ *       accepted deadline has passed. After that, no caller is waiting for a response.
  */
 import { Deadline } from '../../time/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import type { World } from '../../world/index.ts'
 
-/** Counts who is inside. */
-export class Gate {
+/** Counts in-flight requests, and rejects new ones once draining has started. */
+export class DrainState {
   readonly #world: World
-  #isOpen = true
-  #inside = 0
-  #longest: Deadline
-  #empty: (() => void) | undefined
+  #isAccepting = true
+  #inFlight = 0
+  #latestDeadline: Deadline
+  #onIdle: (() => void) | undefined
 
   constructor(world: World) {
     this.#world = world
-    this.#longest = Deadline.in(world.clock, 0)
+    this.#latestDeadline = Deadline.in(world.clock, 0)
   }
 
-  /** How many are inside. */
-  get inside(): number {
-    return this.#inside
+  /** The number of in-flight requests. */
+  get inFlight(): number {
+    return this.#inFlight
   }
 
   /**
-   * Lets one in, who leaves once.
+   * Registers a request. Call `leave` exactly once when it ends.
    *
-   * @throws HF_DRAINING (effect none) once the gate is shut.
+   * @throws HF_DRAINING (effect none) after `drain` was called.
    */
   enter(): void {
-    if (!this.#isOpen) {
+    if (!this.#isAccepting) {
       throw new HoldfastError('HF_DRAINING', {
-        detail: `it takes no new work and waits for ${this.#inside} requests to end`,
+        detail: `the service is shutting down and is waiting for ${this.#inFlight} requests to finish`,
         retryAfterMs: 1_000,
-        advice: 'elsewhere',
+        retryHint: 'elsewhere',
       })
     }
-    this.#inside += 1
+    this.#inFlight += 1
   }
 
-  /** Lets one out who was let in. */
+  /** Records that a request has ended. */
   leave(): void {
-    this.#inside -= 1
-    if (this.#inside === 0) this.#empty?.()
+    this.#inFlight -= 1
+    if (this.#inFlight === 0) this.#onIdle?.()
   }
 
-  /** Notes a deadline that somebody inside was promised. */
-  promise(deadline: Deadline): void {
-    if (deadline.atMs > this.#longest.atMs) this.#longest = deadline
+  /** Records the deadline of an in-flight request, so that `drain` waits long enough. */
+  recordDeadline(deadline: Deadline): void {
+    if (deadline.atMs > this.#latestDeadline.atMs) this.#latestDeadline = deadline
   }
 
-  /** Shuts the gate and waits until nobody is inside, or nobody waits for them any more. */
+  /**
+   * Stops accepting requests, and waits until all in-flight requests have ended or passed their
+   * deadlines.
+   */
   async drain(): Promise<void> {
-    this.#isOpen = false
-    if (this.#inside === 0) return
+    this.#isAccepting = false
+    if (this.#inFlight === 0) return
     await new Promise<void>((resolve) => {
-      const cancel = this.#world.timers.after(this.#longest.remainingMs(), resolve)
-      const empty = (): void => {
+      const cancel = this.#world.timers.after(this.#latestDeadline.remainingMs(), resolve)
+      const onIdle = (): void => {
         cancel()
         resolve()
       }
-      this.#empty = empty
+      this.#onIdle = onIdle
     })
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Goal: what is executed has its effect once, or none, and its answer is always the same. Method: the
- * real handlers and their SQL, through `server.handle`, on both engines.
+ * Tests that a request takes effect at most once and always gets the same response. The tests run
+ * real handlers and SQL through `server.handle` on both database engines.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,12 +8,12 @@ import { z } from 'zod'
 import { command, contract, service, sql, system } from '../../model/index.ts'
 import { engines, pglite, postgres } from '../../../../../test/support/databases.ts'
 import { audit } from '../../../../../test/support/payments.ts'
-import { authorize, charge, paid, paymentsShop } from '../../../../../test/support/payments-shop.ts'
+import { authorize, charge, payRequest, paymentsShop } from '../../../../../test/support/payments-shop.ts'
 import { json } from '../../../../../test/support/scripted.ts'
-import { served, type Served } from '../../../../../test/support/served.ts'
+import { createTestServer, type TestServer } from '../../../../../test/support/served.ts'
 
 for (const engine of engines) {
-  test(`${engine.name}: a repeated command has one effect, and its replay is the same to the byte`, async () => {
+  test(`${engine.name}: a repeated command takes effect once, and the replayed response is byte-identical`, async () => {
     const shop = await paymentsShop(engine)
 
     const first = await shop.send(authorize)
@@ -23,17 +23,17 @@ for (const engine of engines) {
     assert.deepEqual([second.status, second.text], [first.status, first.text])
     assert.equal(first.headers['idempotency-replayed'], undefined)
     assert.equal(second.headers['idempotency-replayed'], 'true')
-    assert.equal(await shop.number('select count(*) from charge'), 1)
-    const replays = shop.facts.map((each) => each.fact === 'served' && each.replayed)
+    assert.equal(await shop.queryNumber('select count(*) from charge'), 1)
+    const replays = shop.telemetry.map((each) => each.type === 'request.completed' && each.replayed)
     assert.deepEqual(replays, [false, true])
   })
 
-  test(`${engine.name}: a refusal undoes what was written, and is itself kept and replayed`, async () => {
+  test(`${engine.name}: a business error rolls back the handler's writes, and is stored and replayed`, async () => {
     const shop = await paymentsShop(engine)
-    const greedy = { path: '/payments/authorize', body: { orderId: 'o1', cents: 100_001 } }
+    const overLimit = { path: '/payments/authorize', body: { orderId: 'o1', cents: 100_001 } }
 
-    const first = await shop.send(greedy)
-    const second = await shop.send(greedy)
+    const first = await shop.send(overLimit)
+    const second = await shop.send(overLimit)
 
     assert.equal(first.status, 422)
     assert.equal(first.headers['content-type'], 'application/problem+json')
@@ -42,19 +42,19 @@ for (const engine of engines) {
       ['declined', { reason: 'over the limit' }, 'none'],
     )
     assert.deepEqual([second.status, second.text], [422, first.text])
-    assert.equal(await shop.number('select count(*) from charge'), 0)
-    assert.equal(await shop.number('select count(*) from hf.inbox'), 1)
+    assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
+    assert.equal(await shop.queryNumber('select count(*) from hf.inbox'), 1)
   })
 
-  test(`${engine.name}: a handler that throws leaves nothing behind, and the same key may try again`, async () => {
+  test(`${engine.name}: a handler that throws is rolled back, and the same key can be retried`, async () => {
     let isBroken = true
-    const authorized = async (): Promise<void> => {
+    const afterAuthorize = async (): Promise<void> => {
       if (isBroken) throw new Error('secret: select * from cards')
     }
-    const shop = await paymentsShop(engine, { authorized })
+    const shop = await paymentsShop(engine, { afterAuthorize })
 
     const first = await shop.send(authorize)
-    const left = await shop.number('select count(*) from hf.inbox')
+    const inboxRows = await shop.queryNumber('select count(*) from hf.inbox')
     isBroken = false
     const second = await shop.send(authorize)
 
@@ -63,146 +63,146 @@ for (const engine of engines) {
       [500, 'HF_HANDLER_FAILED', 'none'],
     )
     assert.doesNotMatch(first.text, /secret|select|\.ts/)
-    assert.equal(left, 0)
+    assert.equal(inboxRows, 0)
     assert.deepEqual([second.status, second.headers['idempotency-replayed']], [201, undefined])
-    assert.equal(await shop.number('select count(*) from charge'), 1)
-    const failed = shop.facts.find((each) => each.fact === 'failed')
+    assert.equal(await shop.queryNumber('select count(*) from charge'), 1)
+    const failed = shop.telemetry.find((each) => each.type === 'error')
     assert.match(
-      String(failed?.fact === 'failed' && failed.error instanceof Error && failed.error.cause),
+      String(failed?.type === 'error' && failed.error instanceof Error && failed.error.cause),
       /secret/,
     )
     assert.equal(failed?.traceId, first.json['traceId'])
   })
 
-  test(`${engine.name}: a statement that fails shows the caller no SQL and no parameter`, async () => {
+  test(`${engine.name}: a failed statement does not expose SQL or parameters to the caller`, async () => {
     const shop = await paymentsShop(engine)
 
-    const answer = await shop.send({
+    const response = await shop.send({
       path: '/payments/authorize',
       body: { orderId: 'mine', cents: 7654321 },
     })
 
-    assert.deepEqual([answer.status, answer.json['code']], [500, 'HF_DB_STATEMENT_FAILED'])
-    assert.doesNotMatch(answer.text, /charge|cents|7654321|insert|mine/)
+    assert.deepEqual([response.status, response.json['code']], [500, 'HF_DB_STATEMENT_FAILED'])
+    assert.doesNotMatch(response.text, /charge|cents|7654321|insert|mine/)
   })
 
-  test(`${engine.name}: a query cannot write, and answers by its own route`, async () => {
+  test(`${engine.name}: a query is served on its declared route`, async () => {
     const shop = await paymentsShop(engine)
     await shop.send(authorize)
 
-    const answer = await shop.send({ method: 'GET', path: '/accounts/o1' })
+    const response = await shop.send({ method: 'GET', path: '/accounts/o1' })
 
-    assert.deepEqual([answer.status, answer.json], [200, { cents: 500 }])
+    assert.deepEqual([response.status, response.json], [200, { cents: 500 }])
   })
 }
 
-test('what runs when somebody waits for it is waited for, though it is no promise', async () => {
+test('a thenable that a handler returns is awaited, even though it is not a promise', async () => {
   const shop = await paymentsShop(pglite, {
-    // oxlint-disable-next-line unicorn/no-thenable -- as the queries of some builders are.
-    balance: () => ({ then: (give: (value: unknown) => void) => give({ cents: 7 }) }),
+    // oxlint-disable-next-line unicorn/no-thenable -- some query builders return thenables.
+    balance: () => ({ then: (resolve: (value: unknown) => void) => resolve({ cents: 7 }) }),
   })
 
-  const answer = await shop.send({ method: 'GET', path: '/accounts/o1' })
+  const response = await shop.send({ method: 'GET', path: '/accounts/o1' })
 
-  assert.deepEqual([answer.status, answer.json], [200, { cents: 7 }])
+  assert.deepEqual([response.status, response.json], [200, { cents: 7 }])
 })
 
 if (engines.includes(postgres)) {
-  test('postgres: of fifty concurrent duplicates one is executed, and 49 get the same bytes', async () => {
+  test('postgres: of 50 concurrent duplicates, one is executed and 49 get the same bytes', async () => {
     const shop = await paymentsShop(postgres)
 
-    const answers = await Promise.all(Array.from({ length: 50 }, () => shop.send(authorize)))
+    const responses = await Promise.all(Array.from({ length: 50 }, () => shop.send(authorize)))
 
-    assert.deepEqual(new Set(answers.map(({ status }) => status)), new Set([201]))
-    assert.equal(new Set(answers.map(({ text }) => text)).size, 1)
+    assert.deepEqual(new Set(responses.map(({ status }) => status)), new Set([201]))
+    assert.equal(new Set(responses.map(({ text }) => text)).size, 1)
     assert.equal(
-      answers.filter(({ headers }) => headers['idempotency-replayed'] === 'true').length,
+      responses.filter(({ headers }) => headers['idempotency-replayed'] === 'true').length,
       49,
     )
-    assert.equal(await shop.number('select count(*) from charge'), 1)
+    assert.equal(await shop.queryNumber('select count(*) from charge'), 1)
   })
 
-  test('postgres: a duplicate that comes while the first works waits for it, and gets its bytes', async () => {
+  test('postgres: a duplicate that arrives while the original is running waits and gets the same bytes', async () => {
     const { promise: isWritten, resolve: written } = Promise.withResolvers<void>()
     const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
     let runs = 0
-    const authorized = async (): Promise<void> => {
+    const afterAuthorize = async (): Promise<void> => {
       runs += 1
       written()
       await mayEnd
     }
-    const shop = await paymentsShop(postgres, { authorized })
+    const shop = await paymentsShop(postgres, { afterAuthorize })
     const waiting = `select count(*) from pg_stat_activity
     where datname = current_database() and wait_event_type = 'Lock'`
 
     const first = shop.send(authorize)
     await isWritten
     const second = shop.send(authorize)
-    // oxlint-disable-next-line no-await-in-loop -- until the second stands at the row of the first.
-    while ((await shop.number(waiting)) === 0) continue
+    // oxlint-disable-next-line no-await-in-loop -- polls until the duplicate is blocked on the row lock.
+    while ((await shop.queryNumber(waiting)) === 0) continue
     end()
-    const answers = await Promise.all([first, second])
+    const responses = await Promise.all([first, second])
 
     assert.deepEqual(
-      answers.map(({ status, text, headers }) => [status, text, headers['idempotency-replayed']]),
+      responses.map(({ status, text, headers }) => [status, text, headers['idempotency-replayed']]),
       [
-        [201, answers[0].text, undefined],
-        [201, answers[0].text, 'true'],
+        [201, responses[0].text, undefined],
+        [201, responses[0].text, 'true'],
       ],
     )
     assert.equal(runs, 1)
   })
 
-  test('postgres: a duplicate that waits for the first executes when the first is rolled back', async () => {
+  test('postgres: a waiting duplicate is executed if the original is rolled back', async () => {
     let runs = 0
-    const authorized = async (): Promise<void> => {
+    const afterAuthorize = async (): Promise<void> => {
       runs += 1
-      if (runs === 1) throw new Error('the first one breaks')
+      if (runs === 1) throw new Error('the first run fails')
     }
-    const shop = await paymentsShop(postgres, { authorized })
+    const shop = await paymentsShop(postgres, { afterAuthorize })
 
-    const answers = await Promise.all(Array.from({ length: 5 }, () => shop.send(authorize)))
+    const responses = await Promise.all(Array.from({ length: 5 }, () => shop.send(authorize)))
 
     assert.deepEqual(
-      answers.map(({ status }) => status).toSorted((left, right) => left - right),
+      responses.map(({ status }) => status).toSorted((inboxRows, right) => inboxRows - right),
       [201, 201, 201, 201, 500],
     )
-    assert.equal(await shop.number('select count(*) from charge'), 1)
+    assert.equal(await shop.queryNumber('select count(*) from charge'), 1)
   })
 
-  test('postgres: a duplicate that cannot wait any longer is told that the key is busy', async () => {
+  test('postgres: a duplicate that times out while waiting is informed that the key is in progress', async () => {
     const { promise: isWritten, resolve: written } = Promise.withResolvers<void>()
     const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
-    const authorized = async (): Promise<void> => {
+    const afterAuthorize = async (): Promise<void> => {
       written()
       await mayEnd
     }
-    const shop = await paymentsShop(postgres, { authorized })
+    const shop = await paymentsShop(postgres, { afterAuthorize })
     const first = shop.send(authorize)
     await isWritten
 
     const second = await shop.send({ ...authorize, headers: { 'holdfast-deadline-ms': '300' } })
     end()
 
-    assert.deepEqual([second.status, second.json['code']], [409, 'HF_KEY_BUSY'])
+    assert.deepEqual([second.status, second.json['code']], [409, 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'])
     assert.match(second.headers['retry-after'] ?? '', /^[12]$/)
     assert.equal((await first).status, 201)
   })
 }
 
-test('a command without a key runs each time', async () => {
+test('a command without an idempotency key runs every time', async () => {
   const shop = await paymentsShop()
   const ping = { path: '/payments/ping', body: {} }
 
   assert.deepEqual((await shop.send(ping)).json, { count: 1 })
   assert.deepEqual((await shop.send(ping)).json, { count: 2 })
-  assert.equal(await shop.number('select count(*) from hf.inbox'), 0)
+  assert.equal(await shop.queryNumber('select count(*) from hf.inbox'), 0)
 })
 
-test('the key of one caller is not the key of another', async () => {
+test('idempotency keys are scoped to the caller', async () => {
   const shop = await paymentsShop()
-  const send = (caller: string): ReturnType<Served['send']> =>
-    shop.send(paid('"k1"', { 'holdfast-caller': caller }))
+  const send = (caller: string): ReturnType<TestServer['send']> =>
+    shop.send(payRequest('"k1"', { 'holdfast-caller': caller }))
 
   assert.deepEqual((await send('orders')).json, { count: 1 })
   assert.deepEqual((await send('web')).json, { count: 2 })
@@ -211,13 +211,13 @@ test('the key of one caller is not the key of another', async () => {
 
 test('a quoted key and a bare key are the same key', async () => {
   const shop = await paymentsShop()
-  const send = (key: string): ReturnType<Served['send']> => shop.send(paid(key))
+  const send = (key: string): ReturnType<TestServer['send']> => shop.send(payRequest(key))
 
   assert.equal((await send('"k1"')).headers['idempotency-replayed'], undefined)
   assert.equal((await send('k1')).headers['idempotency-replayed'], 'true')
 })
 
-test('a key that was used with another input is refused by name, and nothing is answered silently', async () => {
+test('reusing a key with a different input is rejected with HF_IDEMPOTENCY_KEY_MISMATCH', async () => {
   const shop = await paymentsShop()
   await shop.send(authorize)
 
@@ -225,12 +225,12 @@ test('a key that was used with another input is refused by name, and nothing is 
 
   assert.deepEqual(
     [other.status, other.json['code'], other.json['effect']],
-    [422, 'HF_KEY_REUSED', 'none'],
+    [422, 'HF_IDEMPOTENCY_KEY_MISMATCH', 'none'],
   )
-  assert.equal(await shop.number('select sum(cents) from charge'), 500)
+  assert.equal(await shop.queryNumber('select sum(cents) from charge'), 500)
 })
 
-test('the same input with its fields in another order is the same input', async () => {
+test('the order of fields does not affect the input fingerprint', async () => {
   const shop = await paymentsShop()
   await shop.send(authorize)
 
@@ -242,15 +242,15 @@ test('the same input with its fields in another order is the same input', async 
 test('a deploy that adds a field with a default does not charge a card again', async () => {
   const { database } = await paymentsShop()
   let defaults = 0
-  const version = (added: Readonly<Record<string, z.ZodType>>): Served => {
+  const version = (added: Readonly<Record<string, z.ZodType>>): TestServer => {
     const input = z.object({ cents: z.number(), ...added })
     const cards = contract('cards', {
-      charge: command({ input, output: z.number(), key: 'from-caller' }),
+      charge: command({ input, output: z.number(), idempotencyKey: 'from-caller' }),
     })
     const provider = service(cards, sql({ migrations: new URL('file:///nowhere/') }), {
-      handle: { charge: () => (defaults += 1) },
+      handlers: { charge: () => (defaults += 1) },
     })
-    return served(database, {
+    return createTestServer(database, {
       service: provider,
       system: system('shop', { services: [provider] }),
     })
@@ -267,36 +267,36 @@ test('a deploy that adds a field with a default does not charge a card again', a
   assert.deepEqual([after.text, after.headers['idempotency-replayed']], ['1', 'true'])
 })
 
-test('an answer that breaks the contract is not sent, and its effect is rolled back', async () => {
+test('a response that violates the contract is not sent, and the transaction is rolled back', async () => {
   const shop = await paymentsShop(pglite, { pong: () => ({ count: 'many' }) })
 
-  const answer = await shop.send({ path: '/payments/ping', body: {} })
+  const response = await shop.send({ path: '/payments/ping', body: {} })
 
-  assert.deepEqual([answer.status, answer.json['code']], [500, 'HF_HANDLER_FAILED'])
-  assert.equal(await shop.number('select count(*) from ping'), 0)
+  assert.deepEqual([response.status, response.json['code']], [500, 'HF_HANDLER_FAILED'])
+  assert.equal(await shop.queryNumber('select count(*) from ping'), 0)
 })
 
-test('what only looks like a refusal is an answer, and what the schema does not name is not sent', async () => {
+test('output that only resembles a business error is a normal response, and undeclared fields are removed', async () => {
   const shop = await paymentsShop(pglite, {
     pong: () => ({ '~refusal': 'declined', data: {}, count: 4, password: 'x' }),
   })
 
-  const answer = await shop.send({ path: '/payments/ping', body: {} })
+  const response = await shop.send({ path: '/payments/ping', body: {} })
 
-  assert.deepEqual([answer.status, answer.json], [200, { count: 4 }])
+  assert.deepEqual([response.status, response.json], [200, { count: 4 }])
 })
 
-test('`ask` is skipped where the key was answered before', async () => {
-  let asked = 0
-  const shop = await paymentsShop(pglite, { beforePay: async () => (asked += 1) })
+test('the prepare phase is skipped if the key already has a stored response', async () => {
+  let prepareRuns = 0
+  const shop = await paymentsShop(pglite, { beforePay: async () => (prepareRuns += 1) })
 
-  await shop.send(paid('k1'))
-  await shop.send(paid('k1'))
+  await shop.send(payRequest('k1'))
+  await shop.send(payRequest('k1'))
 
-  assert.equal(asked, 1)
+  assert.equal(prepareRuns, 1)
 })
 
-test('what a neighbour says about itself is not said in the name of this service', async () => {
+test("a dependency's HF_INPUT_INVALID is reported as this service's HF_HANDLER_FAILED", async () => {
   let isCommand = false
   const shop = await paymentsShop(pglite, {
     beforePay: async (call) => {
@@ -312,46 +312,46 @@ test('what a neighbour says about itself is not said in the name of this service
     ),
   }))
 
-  const asked = await shop.send(paid('k1'))
+  const afterQuery = await shop.send(payRequest('k1'))
   isCommand = true
-  const commanded = await shop.send(paid('k2'))
+  const afterCommand = await shop.send(payRequest('k2'))
 
   assert.deepEqual(
-    [asked.status, asked.json['code'], asked.json['effect']],
+    [afterQuery.status, afterQuery.json['code'], afterQuery.json['effect']],
     [500, 'HF_HANDLER_FAILED', 'none'],
   )
   assert.deepEqual(
-    [commanded.json['code'], commanded.json['effect']],
+    [afterCommand.json['code'], afterCommand.json['effect']],
     ['HF_HANDLER_FAILED', 'unknown'],
   )
-  assert.equal(await shop.number('select count(*) from charge'), 0)
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
 })
 
-test('Q2: a transaction that fails after a neighbour acted is not said to have had no effect', async () => {
+test("Q2: a transaction that fails after a dependency's command ran reports the effect as unknown", async () => {
   const shop = await paymentsShop(pglite, {
     beforePay: async (call) => call(audit.note, { orderId: 'o1' }),
   })
   await shop.network.listen({ host: 'audits', port: 1 }, json(200, null))
-  const tooMuch = { ...paid('k1'), body: { orderId: 'o1', cents: 1_000_000 } }
+  const tooMuch = { ...payRequest('k1'), body: { orderId: 'o1', cents: 1_000_000 } }
 
-  const answer = await shop.send(tooMuch)
+  const response = await shop.send(tooMuch)
 
   assert.deepEqual(
-    [answer.json['code'], answer.json['effect']],
+    [response.json['code'], response.json['effect']],
     ['HF_DB_STATEMENT_FAILED', 'unknown'],
   )
   assert.equal(shop.network.sent.length, 1)
 })
 
-test('a neighbour that is away makes this call unsent, to be tried again', async () => {
+test('an unreachable dependency makes the call fail with no effect, so that it can be retried', async () => {
   const shop = await paymentsShop(pglite, {
     beforePay: (call) => call(audit.check, { orderId: 'o1' }),
   })
 
-  const answer = await shop.send(paid('k1'))
+  const response = await shop.send(payRequest('k1'))
 
   assert.deepEqual(
-    [answer.status, answer.json['code'], answer.json['effect']],
+    [response.status, response.json['code'], response.json['effect']],
     [503, 'HF_CALL_NOT_SENT', 'none'],
   )
 })

@@ -1,265 +1,284 @@
 /**
- * Executing what was admitted: ask the neighbours, then one transaction, then the answer's bytes.
+ * Executes an admitted request: runs the prepare phase, then the handler in one transaction, and
+ * builds the response.
  *
  * Invariants:
- *   E1. `ask` holds no transaction, and is skipped where the key was answered before.
- *   E2. The answer is serialised once, inside the transaction: what is sent, stored and replayed are
- *       the same bytes.
- *   E3. An answer or refusal that breaks the contract rolls the effect back.
+ *   E1. The prepare phase holds no transaction, and is skipped if the idempotency key already has a
+ *       stored response.
+ *   E2. The response is serialized once, inside the transaction, so the same bytes are sent, stored
+ *       and replayed.
+ *   E3. An output or business error that violates the contract rolls the transaction back.
  */
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import type { Handler, SqlExecutor } from '../../model/index.ts'
 import {
   type Claim,
-  type Answer,
-  type Effect,
-  once,
-  repliedBefore,
-  fingerprint,
-} from '../../execution/index.ts'
-import { failureBehind, type Transaction } from '../../db/index.ts'
-import { emitter, UnstorableEvent } from '../../outbox/index.ts'
-import type { Site } from '../../context/index.ts'
-import { type Answering, bodyFor, Refuser } from './serialize-response.ts'
-import { ask } from './prepare-phase.ts'
-import { askedIn, type Entrance, type Incoming, type Step } from './types.ts'
-import type { Pressure } from './load-monitor.ts'
-import { type Reply, reply } from '../protocol/problem-details.ts'
+  type CommandResponse,
+  type HandlerResult,
+  executeCommand,
+  findStoredResponse,
+  fingerprint, copyForAttempt } from '../../execution/index.ts'
+import { findDatabaseError, type Transaction } from '../../db/index.ts'
+import { createEmitter, UnstorableEventError } from '../../outbox/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
+import { runPreparePhase } from './prepare-phase.ts'
+import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
+import type { LoadMonitor } from './load-monitor.ts'
+import { type Reply, createReply } from '../protocol/problem-details.ts'
 import { header } from '../protocol/headers.ts'
 
-/** Executes the request. The last hop: it answers. */
-export function execution(entrance: Entrance): Step {
-  const { handlers } = entrance.site.service
+/** The last stage, which executes the request and always produces a response. */
+export function execution(server: ServerContext): Interceptor {
+  const { handlers } = server.serviceContext.service
   return {
-    pass: (incoming) => {
-      const asked = askedIn(incoming)
-      const handler = handlers[asked.name]
-      assert(handler !== undefined, `S2: ${asked.contract}.${asked.name} has a handler`)
-      const perform = asked.kind === 'query' ? query : command
-      return perform(entrance, incoming, handler)
+    onRequest: (incoming) => {
+      const operation = operationOf(incoming)
+      const handler = handlers[operation.name]
+      assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
+      const perform = operation.kind === 'query' ? handleQuery : handleCommand
+      return perform(server, incoming, handler)
     },
   }
 }
 
-function isPublic({ route }: Incoming): boolean {
+function isPublic({ route }: RequestContext): boolean {
   return route.kind === 'operation' && route.isPublic
 }
 
-function replyTo(incoming: Incoming, { status, reply: text, isReplayed }: Answer): Reply {
+function toReply(incoming: RequestContext, { status, body: text, isReplayed }: CommandResponse): Reply {
   const { degraded } = incoming
-  const answered = reply(status, bodyFor(text, isPublic(incoming)), isReplayed)
-  // What is replayed was made before, whatever was heard in vain this time.
-  if (degraded !== undefined && !isReplayed) answered.headers[header.degraded] = degraded
-  return answered
+  const response = createReply(status, bodyFor(text, isPublic(incoming)), isReplayed)
+  // A replayed response was produced earlier, so any degradation during this attempt does not apply
+  // to it.
+  if (degraded !== undefined && !isReplayed) response.headers[header.degraded] = degraded
+  return response
 }
 
-/** Lets a request wait for its turn, and refuses it where that took too long. */
-export function turn({ site, pressure }: Entrance): Step {
-  const { clock } = site.world
-  const waited = async (incoming: Incoming, granted: Promise<void>): Promise<undefined> => {
+/** Makes a request wait for the handler scheduler, and rejects it if the wait was too long. */
+export function scheduling({ serviceContext, loadMonitor }: ServerContext): Interceptor {
+  const { clock } = serviceContext.world
+  const waitForSlot = async (incoming: RequestContext, granted: Promise<void>): Promise<undefined> => {
     const sinceMs = clock.monotonicMs()
-    const { stay } = incoming
-    if (stay !== undefined) pressure.waits(stay)
+    const { admitted } = incoming
+    if (admitted !== undefined) loadMonitor.startWait(admitted)
     await granted
     const nowMs = clock.monotonicMs()
     const waitedMs = nowMs - sinceMs
-    if (stay !== undefined) pressure.waited(stay, 'queue', waitedMs)
-    refuseLate(incoming, pressure, { nowMs, waitedMs, awaited: 'its turn' })
+    if (admitted !== undefined) loadMonitor.endWait(admitted, 'queue', waitedMs)
+    rejectIfLate(incoming, loadMonitor, { nowMs, waitedMs, resource: 'the handler scheduler' })
   }
   return {
-    pass: (incoming) => {
-      const granted = pressure.turns.take(incoming.stay ?? incoming)
-      return granted === undefined ? undefined : waited(incoming, granted)
+    onRequest: (incoming) => {
+      const granted = loadMonitor.scheduler.acquire(incoming.admitted ?? incoming)
+      return granted === undefined ? undefined : waitForSlot(incoming, granted)
     },
   }
 }
 
-/** Any handler, seen from the framework: its contexts were checked where it was declared. */
-type Runs = Handler<never, never, unknown>
+/** A handler of any operation. Its context types were checked where it was declared. */
+type AnyHandler = Handler<never, never, unknown>
 
-async function command(entrance: Entrance, incoming: Incoming, handler: Runs): Promise<Reply> {
-  const { site } = entrance
-  const claim = claimOf(incoming)
-  if (claim !== undefined && handler.ask !== undefined) {
-    const before = await repliedBefore(site, claim, incoming.deadline.remainingMs())
-    if (before !== undefined) return replyTo(incoming, before)
+async function handleCommand(server: ServerContext, incoming: RequestContext, handler: AnyHandler): Promise<Reply> {
+  const { serviceContext } = server
+  const claim = buildClaim(incoming)
+  if (claim !== undefined && handler.prepare !== undefined) {
+    const stored = await findStoredResponse(serviceContext, claim, incoming.deadline.remainingMs())
+    if (stored !== undefined) return toReply(incoming, stored)
   }
-  const found =
-    handler.ask === undefined
+  const prepared =
+    handler.prepare === undefined
       ? undefined
-      : await answersOfNeighbours(entrance, incoming, handler, claim)
-  const { begun, timeoutMs } = waitsForSession(entrance, incoming)
-  const answer = await once(site, { claim, timeoutMs }, async (tx) => {
-    begun()
-    return effectOf(site, incoming, handler, { tx, found })
+      : await runTimedPrepare(server, incoming, handler, claim)
+  const { onBegin, timeoutMs } = trackConnectionWait(server, incoming)
+  const response = await executeCommand(serviceContext, { claim, timeoutMs }, async (tx) => {
+    onBegin()
+    return runCommandHandler(serviceContext, incoming, handler, { tx, prepared })
   })
-  return replyTo(incoming, answer)
-}
-
-/** What its neighbours say. How long they took is no work that is still to be done. */
-async function answersOfNeighbours(
-  entrance: Entrance,
-  incoming: Incoming,
-  handler: Runs,
-  claim?: Claim,
-): Promise<unknown> {
-  const { clock } = entrance.site.world
-  const sinceMs = clock.monotonicMs()
-  const found = await ask(entrance, incoming, handler, claim)
-  if (incoming.stay !== undefined) incoming.stay.askedMs = clock.monotonicMs() - sinceMs
-  return found
+  return toReply(incoming, response)
 }
 
 /**
- * The claim under which the effect happens once; `undefined` if the command has no key.
- *
- * A key that the caller chose belongs to that caller, or one could read another's answer by guessing
- * it. A key that the contract derives from the input belongs to the thing it names, whoever asks.
+ * Runs the prepare phase and records its duration, which is subtracted from the estimate of the
+ * remaining work.
  */
-function claimOf(incoming: Incoming): Claim | undefined {
-  const { key, caller, sent, input } = incoming
-  if (key === undefined) return undefined
-  const operation = askedIn(incoming)
-  // Not per address: a client that retries from another network must get the stored response.
-  const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
-  const owner = operation.kind === 'command' && operation.key === 'from-caller' ? `:${name}` : ''
-  const scope = `call:${operation.contract}.${operation.name}${owner}`
-  return { scope, id: key, fingerprint: fingerprint(sent, input) }
+async function runTimedPrepare(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  claim?: Claim,
+): Promise<unknown> {
+  const { clock } = server.serviceContext.world
+  const sinceMs = clock.monotonicMs()
+  const prepared = await runPreparePhase(server, incoming, handler, claim)
+  if (incoming.admitted !== undefined) incoming.admitted.prepareMs = clock.monotonicMs() - sinceMs
+  return prepared
 }
 
-/** One run of a command's handler, in its transaction. */
-async function effectOf(
-  { service }: Site,
-  incoming: Incoming,
-  handler: Runs,
-  { tx, found }: { readonly tx: SqlExecutor; readonly found: unknown },
-): Promise<Effect> {
+/**
+ * Returns the inbox claim that deduplicates the command, or `undefined` if the command has no
+ * idempotency key.
+ *
+ * A key that the caller chose is scoped to that caller. Otherwise a caller could read another
+ * caller's response by guessing the key. A key that the contract derives from the input identifies
+ * an entity, so it is shared by all callers.
+ */
+function buildClaim(incoming: RequestContext): Claim | undefined {
+  const { key, caller, rawInput, input } = incoming
+  if (key === undefined) return undefined
+  const operation = operationOf(incoming)
+  // Not per address: a client that retries from another network must get the stored response.
+  const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
+  const owner = operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''
+  const scope = `call:${operation.contract}.${operation.name}${owner}`
+  return { scope, id: key, fingerprint: fingerprint(rawInput, input) }
+}
+
+/** Runs a command handler once, inside its transaction. */
+async function runCommandHandler(
+  { service }: ServiceContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  { tx, prepared }: { readonly tx: SqlExecutor; readonly prepared: unknown },
+): Promise<HandlerResult> {
   const { input, key } = incoming
-  const emitted = emitter(service.contract)
-  const refuser = new Refuser(askedIn(incoming), isPublic(incoming))
-  const { refuse } = refuser
-  const context = { tx: service.db.over(tx), input, emit: emitted.emit, refuse, key, asked: found }
+  const emitted = createEmitter(service.contract)
+  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
+  const { refuse } = encoder
+  const context = { tx: service.db.wrapExecutor(tx), input: copyForAttempt(input), emit: emitted.emit, refuse, idempotencyKey: key, prepared: copyForAttempt(prepared) }
   try {
     // The handler was declared for this operation, this contract and this database.
     const result = await handler.run(context as never)
-    const emissions = await emitted.collect()
-    return { ...(await refuser.answer(result)), emissions }
+    const events = await emitted.collect()
+    return { ...(await encoder.encode(result)), events }
   } catch (cause) {
-    throw rollingBack(cause)
+    throw toRollbackError(cause)
   }
 }
 
-async function query(entrance: Entrance, incoming: Incoming, handler: Runs): Promise<Reply> {
-  const { database, service } = entrance.site
-  const found =
-    handler.ask === undefined ? undefined : await answersOfNeighbours(entrance, incoming, handler)
+async function handleQuery(server: ServerContext, incoming: RequestContext, handler: AnyHandler): Promise<Reply> {
+  const { database, service } = server.serviceContext
+  const prepared =
+    handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
   const { isolation = 'read committed' } = service.db
-  const { begun, timeoutMs } = waitsForSession(entrance, incoming)
+  const { onBegin, timeoutMs } = trackConnectionWait(server, incoming)
   const bounds = { timeoutMs, readOnly: true, isolation }
-  const answering = await database.transaction(bounds, (tx) => {
-    begun()
-    return answerOf(service, incoming, handler, { tx, found })
+  const encoded = await database.transaction(bounds, (tx) => {
+    onBegin()
+    return runQueryHandler(service, incoming, handler, { tx, prepared })
   })
-  return replyTo(incoming, { ...answering, isReplayed: false })
+  return toReply(incoming, { ...encoded, isReplayed: false })
 }
 
-/** One run of a query's handler, in its transaction. Answers at once where the handler does. */
-async function answerOf(
-  { db }: Site['service'],
-  incoming: Incoming,
-  handler: Runs,
-  { tx, found }: { readonly tx: Transaction; readonly found: unknown },
-): Promise<Answering> {
-  const refuser = new Refuser(askedIn(incoming), isPublic(incoming))
-  const { refuse } = refuser
-  const context = { db: db.over(tx), input: incoming.input, refuse, asked: found }
+/** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
+async function runQueryHandler(
+  { db }: ServiceContext['service'],
+  incoming: RequestContext,
+  handler: AnyHandler,
+  { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
+): Promise<EncodedResult> {
+  const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
+  const { refuse } = encoder
+  const context = { tx: db.wrapExecutor(tx), input: copyForAttempt(incoming.input), refuse, prepared: copyForAttempt(prepared) }
   try {
     // The handler was declared for this operation and this database.
     const result = handler.run(context as never)
-    const answering = refuser.answer(isThenable(result) ? await result : result)
-    return answering instanceof Promise ? await answering : answering
+    const encoded = encoder.encode(isThenable(result) ? await result : result)
+    return encoded instanceof Promise ? await encoded : encoded
   } catch (cause) {
-    throw rollingBack(cause)
+    throw toRollbackError(cause)
   }
 }
 
-/** What `await` would wait for: a promise, or a query of a library that runs when somebody waits for it. */
+/**
+ * Returns true for anything that `await` would wait for, including the lazy queries of some SQL
+ * libraries.
+ */
 function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && 'then' in value
 }
 
-/** A transaction that is to begin. */
-interface Waiting {
-  /** What is left for it. */
+/** A transaction that is waiting for a database connection. */
+interface PendingTransaction {
+  /** The time remaining for the transaction, in milliseconds. */
   readonly timeoutMs: number
-  /** Call it when the transaction begins. @throws HF_DEADLINE_EXHAUSTED (effect none) */
-  readonly begun: () => void
+  /**
+   * Call this when the transaction begins.
+   *
+   * @throws HF_DEADLINE_EXPIRED (effect none) if too little time remains.
+   */
+  readonly onBegin: () => void
 }
 
 /**
- * Tells the admission how long a transaction waited before its handler ran. Who waited too long to be
- * answered in time is refused then: its work would make the next one late, too.
+ * Measures how long a transaction waits for a connection, and reports that to the admission
+ * controller. A request that can no longer finish in time is then rejected, because running it
+ * would also delay the next request.
  *
- * @throws HF_DEADLINE_EXHAUSTED (effect none) if nothing is left.
+ * @throws HF_DEADLINE_EXPIRED (effect none) if the deadline has already passed.
  */
-function waitsForSession({ site, pressure }: Entrance, incoming: Incoming): Waiting {
-  const { clock } = site.world
-  const { stay } = incoming
+function trackConnectionWait({ serviceContext, loadMonitor }: ServerContext, incoming: RequestContext): PendingTransaction {
+  const { clock } = serviceContext.world
+  const { admitted } = incoming
   const sinceMs = clock.monotonicMs()
   const timeoutMs = incoming.deadline.atMs - sinceMs
   if (timeoutMs <= 0) {
-    throw new HoldfastError('HF_DEADLINE_EXHAUSTED', {
+    throw new HoldfastError('HF_DEADLINE_EXPIRED', {
       detail: 'the deadline passed before the transaction could begin',
     })
   }
   let hasBegun = false
-  if (stay !== undefined) pressure.waits(stay)
-  const begun = (): void => {
+  if (admitted !== undefined) loadMonitor.startWait(admitted)
+  const onBegin = (): void => {
     const nowMs = clock.monotonicMs()
     const waitedMs = nowMs - sinceMs
-    // A transaction that is repeated begins more than once, but the request has waited once.
+    // A retried transaction begins more than once, but only the first wait is recorded.
     const isFirst = !hasBegun
     hasBegun = true
-    if (stay !== undefined && isFirst) pressure.waited(stay, 'database', waitedMs)
-    refuseLate(incoming, pressure, { nowMs, waitedMs, awaited: 'a session of the database' })
-    if (stay !== undefined && isFirst) pressure.begins(stay, nowMs)
+    if (admitted !== undefined && isFirst) loadMonitor.endWait(admitted, 'database', waitedMs)
+    rejectIfLate(incoming, loadMonitor, { nowMs, waitedMs, resource: 'a database connection' })
+    if (admitted !== undefined && isFirst) loadMonitor.startHandler(admitted, nowMs)
   }
-  return { timeoutMs, begun }
+  return { timeoutMs, onBegin }
 }
 
-interface Waited {
+interface CompletedWait {
   readonly nowMs: number
   readonly waitedMs: number
-  /** For what. */
-  readonly awaited: string
+  /** What the request waited for, for the error message. */
+  readonly resource: string
 }
 
-/** Refuses a request that has waited for so long that its answer would come too late, or made room. */
-function refuseLate(
-  incoming: Incoming,
-  pressure: Pressure,
-  { nowMs, waitedMs, awaited }: Waited,
+/**
+ * Rejects a request that was evicted, or that waited so long that its response would miss the
+ * deadline.
+ */
+function rejectIfLate(
+  incoming: RequestContext,
+  loadMonitor: LoadMonitor,
+  { nowMs, waitedMs, resource }: CompletedWait,
 ): void {
-  const { stay, deadline } = incoming
-  const neededMs = stay === undefined ? 0 : pressure.restMs(stay, nowMs)
-  const leftMs = deadline.atMs - nowMs
-  if (leftMs > 0 && leftMs >= neededMs && stay?.isDisplaced !== true) return
-  throw new HoldfastError('HF_DEADLINE_EXHAUSTED', {
-    detail: `after it had waited ${Math.round(waitedMs)} ms for ${awaited}, ${Math.max(0, Math.floor(leftMs))} ms were left, and it needs ${Math.ceil(neededMs)} ms`,
-    advice: 'never',
+  const { admitted, deadline } = incoming
+  const neededMs = admitted === undefined ? 0 : loadMonitor.remainingWorkMs(admitted, nowMs)
+  const remainingMs = deadline.atMs - nowMs
+  if (remainingMs > 0 && remainingMs >= neededMs && admitted?.isEvicted !== true) return
+  throw new HoldfastError('HF_DEADLINE_EXPIRED', {
+    detail: `after waiting ${Math.round(waitedMs)} ms for ${resource}, the request had ${Math.max(0, Math.floor(remainingMs))} ms left but needs ${Math.ceil(neededMs)} ms`,
+    retryHint: 'never',
   })
 }
 
 /**
- * What rolls a transaction back. What the database says passes unchanged, because it says what may be
- * tried again; all else that comes out of a handler is the handler's failure, whatever code it carries.
+ * Returns the error with which to roll back a transaction. Database errors pass through unchanged,
+ * because they determine whether a retry is possible. Any other error from a handler becomes
+ * HF_HANDLER_FAILED, whatever its code.
  */
-function rollingBack(cause: unknown): HoldfastError {
-  if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEvent) return cause
+function toRollbackError(cause: unknown): HoldfastError {
+  if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEventError) return cause
   const isBadEvent = isHoldfastError(cause, 'HF_EVENT_INVALID')
   const failure = {
     detail: isBadEvent ? `${cause.code}: ${cause.detail}` : 'the handler threw',
     cause,
   }
-  return failureBehind(cause) ?? new HoldfastError('HF_HANDLER_FAILED', failure)
+  return findDatabaseError(cause) ?? new HoldfastError('HF_HANDLER_FAILED', failure)
 }

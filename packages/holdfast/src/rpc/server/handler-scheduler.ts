@@ -1,122 +1,137 @@
 /**
- * Turns: how many handlers begin before the process listens to the network again.
+ * The handler scheduler limits how many handlers start in one event loop tick before the process
+ * returns to network I/O.
  *
- * Intuition: a clerk who works off a pile without looking up. In Node a chunk of a socket can hold sixty
- * requests, and their handlers would run one behind the other before the next byte is read, the next
- * timer runs or the first answer leaves: at 10 ms each, everybody would be late. So only as many begin
- * as fit into a few milliseconds, by what one took lately; the others wait for the next turn of the
- * event loop, in a line whose length can be seen and whose end can be refused in time.
+ * One socket chunk can contain 60 requests. Node.js would run all their handlers before it reads
+ * another byte, runs a timer or sends the first response, and at 10 ms each they would all be late.
+ * The scheduler therefore starts only as many handlers as fit into a few milliseconds, based on
+ * their recent duration. The others wait for a later tick in an explicit queue, so the load monitor
+ * can measure the backlog and reject requests in time.
  *
  * Invariants:
- *   T1. In one turn at least one begins, and no more than fitted into `TURN_MS` lately.
- *   T2. They begin in the order in which they came. Who was dropped takes up no turn.
- *   T3. Between two turns the loop goes round: what was answered leaves, and what arrived is received, as
- *       long as something arrives and for `TURN_MS` at most.
- *   T4. Without work nothing is scheduled. A world whose handlers take no time has no turns.
+ *   T1. Each slice starts at least one handler, and no more than recently fit into `SLICE_MS`.
+ *   T2. Handlers start in order of arrival. A dropped request uses no slot.
+ *   T3. Between two slices, the scheduler yields to the event loop so that responses are sent and
+ *       requests are received. It keeps yielding while requests arrive, for at most `SLICE_MS`.
+ *   T4. Nothing is scheduled while there is no work. In a world whose handlers take no time,
+ *       handlers never wait.
  *
- * Rejected: to look at the clock before each handler (all of a chunk pass that point before the first of
- * them computes); a thread for the handlers (what they share could not be shared).
+ * Rejected alternatives: checking the clock before each handler (all requests in a chunk pass that
+ * check before the first one runs), and running handlers in a worker thread (they could not share
+ * state).
  */
 import type { World } from '../../world/index.ts'
 
-/** A turn of the event loop should take no longer, in ms: what arrives waits for it. */
-export const TURN_MS = 5
+/**
+ * The target duration of the handlers in one tick, in milliseconds. New requests wait for this
+ * long.
+ */
+export const SLICE_MS = 5
 
-/** In a round that took less, in ms, nothing arrived. */
-const QUIET_MS = 0.05
+/** If a tick takes less than this many milliseconds, no request arrived during it. */
+const IDLE_TICK_MS = 0.05
 
 /**
- * Weights of one turn in what is known of how long a handler takes. A turn holds other work, too
- * (refusals, answers, a pause for garbage), so that the shorter ones say more.
+ * The weights of a sample in the moving average of the handler duration. A tick also includes other
+ * work, such as rejections, responses and garbage collection, so shorter samples are more reliable.
  */
 const WEIGHT_UP = 0.1
 const WEIGHT_DOWN = 0.5
 
-/** Gives handlers their turn. */
-export class Turns {
+/** Decides when each handler starts. */
+export class HandlerScheduler {
   readonly #world: Pick<World, 'clock' | 'timers'>
-  /** In order. As many at most as are inside the process. */
+  /** The waiting requests, in order of arrival. The limit on in-flight requests bounds its size. */
   readonly #waiting = new Map<object, () => void>()
-  /** When the first handler of this turn began; `undefined` between two turns. */
-  #beganMs: number | undefined
-  /** How many have begun in this turn; 0 once nobody waits for the next one. */
-  #begun = 0
-  /** What one handler takes of a turn, as it was lately, in ms; 0 while nobody knows. */
-  #eachMs = 0
+  /** When the first handler of the current slice started, or `undefined` between slices. */
+  #sliceStartedMs: number | undefined
+  /**
+   * The number of handlers started in the current slice. It is reset when no request is waiting for
+   * the next slice.
+   */
+  #startedInSlice = 0
+  /**
+   * The moving average of the time that one handler takes, in milliseconds. It is 0 until the first
+   * sample.
+   */
+  #handlerMs = 0
 
   constructor(world: Pick<World, 'clock' | 'timers'>) {
     this.#world = world
   }
 
-  /** How long they will compute who wait for their turn, in ms. */
-  get lineMs(): number {
-    return this.#waiting.size * this.#eachMs
+  /** The estimated time to run all waiting handlers, in milliseconds. */
+  get backlogMs(): number {
+    return this.#waiting.size * this.#handlerMs
   }
 
-  /** `undefined` if a handler may begin now; else resolves when it is the turn of `who`. */
-  take(who: object): Promise<void> | undefined {
-    const { nextTurn } = this.#world.timers
-    if (nextTurn === undefined) return undefined
-    if (this.#waiting.size === 0 && this.#hasRoom()) {
-      this.#begin(nextTurn)
+  /**
+   * Returns `undefined` if the handler can start now, and otherwise a promise that resolves when it
+   * can.
+   */
+  acquire(request: object): Promise<void> | undefined {
+    const { nextIteration } = this.#world.timers
+    if (nextIteration === undefined) return undefined
+    if (this.#waiting.size === 0 && this.#hasCapacity()) {
+      this.#startHandler(nextIteration)
       return undefined
     }
-    return new Promise((resolve) => this.#waiting.set(who, resolve))
+    return new Promise((resolve) => this.#waiting.set(request, resolve))
   }
 
-  /** `who` has no use for a turn any more, and waits for none. */
-  drop(who: object): void {
-    const resolve = this.#waiting.get(who)
-    this.#waiting.delete(who)
+  /** Removes a request from the queue and resolves its promise, without using a slot. */
+  drop(request: object): void {
+    const resolve = this.#waiting.get(request)
+    this.#waiting.delete(request)
     resolve?.()
   }
 
-  #hasRoom(): boolean {
-    if (this.#begun === 0) return true
-    // Between two turns nobody begins, though all who waited may have been dropped.
-    return this.#beganMs !== undefined && (this.#begun + 1) * this.#eachMs <= TURN_MS
+  #hasCapacity(): boolean {
+    if (this.#startedInSlice === 0) return true
+    // No handler starts between slices, even if all waiting requests were dropped.
+    return this.#sliceStartedMs !== undefined && (this.#startedInSlice + 1) * this.#handlerMs <= SLICE_MS
   }
 
-  #begin(nextTurn: (run: () => void) => void): void {
-    this.#begun += 1
-    if (this.#beganMs !== undefined) return
-    this.#beganMs = this.#world.clock.monotonicMs()
-    nextTurn(() => {
-      this.#learn()
-      if (this.#waiting.size > 0) this.#goRound(nextTurn, this.#world.clock.monotonicMs() + TURN_MS)
-      else this.#begun = 0
+  #startHandler(nextIteration: (run: () => void) => void): void {
+    this.#startedInSlice += 1
+    if (this.#sliceStartedMs !== undefined) return
+    this.#sliceStartedMs = this.#world.clock.monotonicMs()
+    nextIteration(() => {
+      this.#endSlice()
+      if (this.#waiting.size > 0) this.#yieldToIo(nextIteration, this.#world.clock.monotonicMs() + SLICE_MS)
+      else this.#startedInSlice = 0
     })
   }
 
   /**
-   * Goes round once, so that the answers of this turn leave before the next, and again as long as
-   * somebody arrives: the loop accepts few connections at a time, and who is not accepted cannot be
-   * refused in time.
+   * Yields for one tick so that this slice's responses are sent, and keeps yielding while requests
+   * arrive. The event loop accepts only a few connections per tick, and a request cannot be
+   * rejected in time until it is accepted.
    */
-  #goRound(nextTurn: (run: () => void) => void, untilMs: number): void {
+  #yieldToIo(nextIteration: (run: () => void) => void, untilMs: number): void {
     const { clock } = this.#world
     const sinceMs = clock.monotonicMs()
-    nextTurn(() => {
+    nextIteration(() => {
       const nowMs = clock.monotonicMs()
-      if (nowMs - sinceMs < QUIET_MS || nowMs >= untilMs) this.#open(nextTurn)
-      else this.#goRound(nextTurn, untilMs)
+      if (nowMs - sinceMs < IDLE_TICK_MS || nowMs >= untilMs) this.#startSlice(nextIteration)
+      else this.#yieldToIo(nextIteration, untilMs)
     })
   }
 
-  #learn(): void {
-    const tookMs = this.#world.clock.monotonicMs() - (this.#beganMs ?? 0)
-    const sampleMs = tookMs / this.#begun
-    this.#eachMs += (sampleMs < this.#eachMs ? WEIGHT_DOWN : WEIGHT_UP) * (sampleMs - this.#eachMs)
-    this.#beganMs = undefined
+  #endSlice(): void {
+    const durationMs = this.#world.clock.monotonicMs() - (this.#sliceStartedMs ?? 0)
+    const sampleMs = durationMs / this.#startedInSlice
+    this.#handlerMs += (sampleMs < this.#handlerMs ? WEIGHT_DOWN : WEIGHT_UP) * (sampleMs - this.#handlerMs)
+    this.#sliceStartedMs = undefined
   }
 
-  /** A new turn: those who waited longest begin. */
-  #open(nextTurn: (run: () => void) => void): void {
-    this.#begun = 0
-    for (const [who, resolve] of this.#waiting) {
-      if (!this.#hasRoom()) return
-      this.#begin(nextTurn)
-      this.#waiting.delete(who)
+  /** Starts a new slice with the requests that have waited longest. */
+  #startSlice(nextIteration: (run: () => void) => void): void {
+    this.#startedInSlice = 0
+    for (const [request, resolve] of this.#waiting) {
+      if (!this.#hasCapacity()) return
+      this.#startHandler(nextIteration)
+      this.#waiting.delete(request)
       resolve()
     }
   }

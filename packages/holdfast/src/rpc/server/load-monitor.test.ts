@@ -1,171 +1,171 @@
 /**
- * Goal: what an instance knows of its load is true. Method: requests that come, wait and go as the test
- * says, in a world that the test moves.
+ * Tests the load monitor's estimates. Each test controls when requests arrive, wait and finish,
+ * using a manual clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
-import { type Newcomer, Pressure } from './load-monitor.ts'
+import { type PendingRequest, LoadMonitor } from './load-monitor.ts'
 
-/** A request that has a minute. */
-const balance = (): Newcomer => ({ operation: 'balance', untilMs: 60_000, importance: 0 })
+/** Creates a request whose deadline is at one minute. */
+const balance = (): PendingRequest => ({ operation: 'balance', untilMs: 60_000, importance: 0 })
 
-test('Q1, Q2: what cannot end in time is refused, but for the first of its operation', async () => {
+test('Q1, Q2: the required time is learned from solo requests, and is 0 for the only request of an operation', async () => {
   const world = new ManualWorld()
-  const pressure = new Pressure(world)
+  const monitor = new LoadMonitor(world)
   for (let index = 0; index < 30; index += 1) {
-    const stay = pressure.enter(balance(), () => {})
-    // oxlint-disable-next-line no-await-in-loop -- one after the other: each has the process to itself
+    const request = monitor.enter(balance(), () => {})
+    // oxlint-disable-next-line no-await-in-loop -- sequential, so that each request runs alone.
     await world.advance(50)
-    pressure.leave(stay)
+    monitor.leave(request)
   }
 
-  const idle = pressure.neededMs('balance', world.clock.monotonicMs())
-  const stays = Array.from({ length: 20 }, () => pressure.enter(balance(), () => {}))
-  const busy = pressure.neededMs('balance', world.clock.monotonicMs())
+  const idle = monitor.neededMs('balance', world.clock.monotonicMs())
+  const requests = Array.from({ length: 20 }, () => monitor.enter(balance(), () => {}))
+  const busy = monitor.neededMs('balance', world.clock.monotonicMs())
   await world.advance(5_000)
-  for (const stay of stays) pressure.leave(stay)
-  const running = pressure.enter(balance(), () => {})
-  const after = pressure.neededMs('balance', world.clock.monotonicMs())
-  pressure.leave(running)
+  for (const request of requests) monitor.leave(request)
+  const running = monitor.enter(balance(), () => {})
+  const after = monitor.neededMs('balance', world.clock.monotonicMs())
+  monitor.leave(running)
   await world.advance(100)
 
   assert.equal(idle, 0)
   assert.ok(busy >= 50 && busy <= 53, `${busy} ms`)
-  assert.equal(after, busy, 'what ran beside others teaches nothing')
+  assert.equal(after, busy, 'concurrent requests do not affect the estimate')
   assert.equal(world.timersPending, 0)
 })
 
-test('whoever comes is measured against the queue that he would join, and against none where nobody queued', async () => {
+test('the estimate for a new request depends on the queue that it would join, and is 0 until a request has queued', async () => {
   const world = new ManualWorld()
-  const pressure = new Pressure(world)
-  const stays = Array.from({ length: 20 }, () => pressure.enter(balance(), () => {}))
-  const slowBodies = Array.from({ length: 50 }, () => pressure.enter(balance(), () => {}))
-  for (const stay of stays) pressure.waits(stay)
+  const monitor = new LoadMonitor(world)
+  const requests = Array.from({ length: 20 }, () => monitor.enter(balance(), () => {}))
+  const slowBodies = Array.from({ length: 50 }, () => monitor.enter(balance(), () => {}))
+  for (const request of requests) monitor.startWait(request)
 
-  const unknown = pressure.neededMs('balance', 0)
-  for (const stay of stays.slice(1)) {
-    // oxlint-disable-next-line no-await-in-loop -- one is called after the other.
+  const unknown = monitor.neededMs('balance', 0)
+  for (const request of requests.slice(1)) {
+    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
-    pressure.waited(stay, 'database', 10 * (stay.place - 1))
-    pressure.begins(stay)
+    monitor.endWait(request, 'database', 10 * (request.position - 1))
+    monitor.startHandler(request)
   }
   const nowMs = world.clock.monotonicMs()
-  const behindTwenty = pressure.neededMs('balance', nowMs)
-  for (const stay of stays.slice(10)) pressure.leave(stay)
-  const behindTen = pressure.neededMs('balance', nowMs)
+  const behindTwenty = monitor.neededMs('balance', nowMs)
+  for (const request of requests.slice(10)) monitor.leave(request)
+  const behindTen = monitor.neededMs('balance', nowMs)
 
-  for (const stay of slowBodies) pressure.leave(stay)
+  for (const request of slowBodies) monitor.leave(request)
 
   assert.equal(unknown, 0)
   assert.ok(behindTwenty >= 200 && behindTwenty <= 230, `${behindTwenty} ms`)
   assert.ok(Math.abs(behindTen - behindTwenty / 2) < 1e-9, `${behindTen} ms`)
 })
 
-test('Q4: in a full line whoever waits longest makes room for who has more time, and for nobody else', async () => {
+test('Q4: when the queue is full, the oldest request is evicted only for one that has more time', async () => {
   const world = new ManualWorld()
-  const pressure = new Pressure(world)
-  const displaced: string[] = []
-  const coming = (
+  const monitor = new LoadMonitor(world)
+  const evicted: string[] = []
+  const createArrival = (
     name: string,
-    { leftMs, importance = 1 }: { leftMs: number; importance?: number },
+    { remainingMs, importance = 1 }: { remainingMs: number; importance?: number },
   ) => {
-    const untilMs = world.clock.monotonicMs() + leftMs
-    const newcomer = { operation: 'balance', untilMs, importance }
-    const lackingMs = pressure.lackingMs(newcomer, world.clock.monotonicMs())
+    const untilMs = world.clock.monotonicMs() + remainingMs
+    const pending = { operation: 'balance', untilMs, importance }
+    const unmetNeedMs = monitor.unmetNeedMs(pending, world.clock.monotonicMs())
     return {
-      newcomer,
-      lackingMs,
-      enter: () => pressure.enter(newcomer, () => displaced.push(name)),
+      newcomer: pending,
+      unmetNeedMs: unmetNeedMs,
+      enter: () => monitor.enter(pending, () => evicted.push(name)),
     }
   }
-  const line = Array.from({ length: 20 }, (_, index) => coming(`${index}`, { leftMs: 200 }).enter())
-  for (const stay of line) pressure.waits(stay)
-  for (const stay of line.slice(0, 8)) {
-    // oxlint-disable-next-line no-await-in-loop -- one is called after the other.
+  const queue = Array.from({ length: 20 }, (_, index) => createArrival(`${index}`, { remainingMs: 200 }).enter())
+  for (const request of queue) monitor.startWait(request)
+  for (const request of queue.slice(0, 8)) {
+    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
-    pressure.waited(stay, 'queue', 10 * stay.place)
-    pressure.begins(stay)
+    monitor.endWait(request, 'queue', 10 * request.position)
+    monitor.startHandler(request)
   }
 
-  const asOld = coming('as old', { leftMs: 120 })
-  const unimportant = coming('unimportant', { leftMs: 200, importance: 0 })
-  const hasty = coming('hasty', { leftMs: 5 })
-  const before = pressure.neededMs('balance', world.clock.monotonicMs())
-  const fresh = coming('fresh', { leftMs: 180 })
-  const taken = fresh.enter()
-  pressure.waits(taken)
-  const after = pressure.neededMs('balance', world.clock.monotonicMs())
-  for (const stay of [...line, taken]) pressure.leave(stay)
+  const sameDeadline = createArrival('same deadline', { remainingMs: 120 })
+  const unimportant = createArrival('unimportant', { remainingMs: 200, importance: 0 })
+  const urgent = createArrival('hasty', { remainingMs: 5 })
+  const before = monitor.neededMs('balance', world.clock.monotonicMs())
+  const fresh = createArrival('fresh', { remainingMs: 180 })
+  const admitted = fresh.enter()
+  monitor.startWait(admitted)
+  const after = monitor.neededMs('balance', world.clock.monotonicMs())
+  for (const request of [...queue, admitted]) monitor.leave(request)
 
   assert.ok(before > 180, `${before} ms`)
   assert.deepEqual(
-    [asOld, unimportant, hasty].map(({ lackingMs }) => lackingMs),
+    [sameDeadline, unimportant, urgent].map(({ unmetNeedMs: unmetNeedMs }) => unmetNeedMs),
     [before, before, before],
   )
-  assert.equal(fresh.lackingMs, undefined)
-  assert.deepEqual(displaced, ['8'])
-  assert.equal(after, before, 'one went and one came')
-  assert.equal(pressure.neededMs('balance', world.clock.monotonicMs()), 0)
+  assert.equal(fresh.unmetNeedMs, undefined)
+  assert.deepEqual(evicted, ['8'])
+  assert.equal(after, before, 'one request was evicted and one was added')
+  assert.equal(monitor.neededMs('balance', world.clock.monotonicMs()), 0)
 })
 
-test('of handlers that compute, whoever comes is measured against those who wait for a turn, with a reserve, before one had his', () => {
+test('the estimate includes the scheduler backlog with a safety factor, even before a request has been dequeued', () => {
   let nowMs = 0
   const due: (() => void)[] = []
   const clock = { monotonicMs: () => nowMs, wallMs: () => 0 }
-  const timers = { after: () => () => {}, nextTurn: (run: () => void) => void due.push(run) }
+  const timers = { after: () => () => {}, nextIteration: (run: () => void) => void due.push(run) }
   const { random, network } = new ManualWorld()
-  const pressure = new Pressure({ clock, timers, random, network })
+  const monitor = new LoadMonitor({ clock, timers, random, network })
   for (let call = 0; call < 60; call += 1) {
-    void pressure.turns.take({})
+    void monitor.scheduler.acquire({})
     nowMs += 10
     for (const run of due.splice(0)) run()
   }
 
-  pressure.enter(balance(), () => {})
-  const alone = pressure.neededMs('balance', nowMs)
-  for (let call = 0; call < 21; call += 1) void pressure.turns.take({})
-  const behindTwenty = pressure.neededMs('balance', nowMs)
+  monitor.enter(balance(), () => {})
+  const alone = monitor.neededMs('balance', nowMs)
+  for (let call = 0; call < 21; call += 1) void monitor.scheduler.acquire({})
+  const behindTwenty = monitor.neededMs('balance', nowMs)
 
   assert.equal(alone, 0)
   assert.ok(behindTwenty >= 250 && behindTwenty <= 310, `${behindTwenty} ms`)
 })
 
-test('a stall of the event loop is seen while it lasts, and over when the work is done', async () => {
+test('an event loop stall is detected while it lasts, and the lag resets when the work is done', async () => {
   const world = new ManualWorld()
-  const pressure = new Pressure(world)
-  const stay = pressure.enter(balance(), () => {})
+  const monitor = new LoadMonitor(world)
+  const request = monitor.enter(balance(), () => {})
 
-  const calm = pressure.lagMs(world.clock.monotonicMs())
-  const stalled = pressure.lagMs(world.clock.monotonicMs() + 210)
-  const unseen = pressure.unseenMs(world.clock.monotonicMs() + 210)
-  pressure.leave(stay)
+  const initial = monitor.lagMs(world.clock.monotonicMs())
+  const stalled = monitor.lagMs(world.clock.monotonicMs() + 210)
+  const unread = monitor.preReadDelayMs(world.clock.monotonicMs() + 210)
+  monitor.leave(request)
   await world.advance(100)
 
-  assert.deepEqual([calm, stalled], [0, 200])
-  assert.equal(unseen, 100, 'who came meanwhile came at any moment of it')
-  assert.equal(pressure.lagMs(world.clock.monotonicMs()), 0)
+  assert.deepEqual([initial, stalled], [0, 200])
+  assert.equal(unread, 100, 'on average, a request arrived halfway through the stall')
+  assert.equal(monitor.lagMs(world.clock.monotonicMs()), 0)
   assert.equal(world.timersPending, 0)
 })
 
-test('Q2: who is alone is never too late, and beside others only for what he has still to do', async () => {
+test('Q2: a request that runs alone is never too late, and otherwise only its remaining work counts', async () => {
   const world = new ManualWorld()
-  const pressure = new Pressure(world)
+  const monitor = new LoadMonitor(world)
   for (let index = 0; index < 30; index += 1) {
-    const stay = pressure.enter(balance(), () => {})
-    // oxlint-disable-next-line no-await-in-loop -- one after the other: each has the process to itself
+    const request = monitor.enter(balance(), () => {})
+    // oxlint-disable-next-line no-await-in-loop -- sequential, so that each request runs alone.
     await world.advance(650)
-    pressure.leave(stay)
+    monitor.leave(request)
   }
-  const first = pressure.enter(balance(), () => {})
+  const first = monitor.enter(balance(), () => {})
   await world.advance(640)
-  first.askedMs = 640
+  first.prepareMs = 640
   const nowMs = world.clock.monotonicMs()
 
-  const alone = pressure.restMs(first, nowMs)
-  const second = pressure.enter(balance(), () => {})
-  const [done, fresh] = [first, second].map((stay) => pressure.restMs(stay, nowMs))
-  for (const stay of [first, second]) pressure.leave(stay)
+  const alone = monitor.remainingWorkMs(first, nowMs)
+  const second = monitor.enter(balance(), () => {})
+  const [done, fresh] = [first, second].map((request) => monitor.remainingWorkMs(request, nowMs))
+  for (const request of [first, second]) monitor.leave(request)
 
   assert.equal(alone, 0)
   assert.ok((done ?? NaN) <= 40, `${done} ms`)

@@ -1,255 +1,289 @@
 /**
- * The pressure on one instance of a service: how long its work waits before it is begun, how long it
- * then takes, and what follows from both for the next request.
+ * The load monitor measures queueing delay and service time in one service instance, and estimates
+ * how long the next request will take.
  *
- * Intuition: in Node the queue is not a list that could be counted. It is in the sockets and in the
- * event loop: while one handler computes, everybody waits. So a timer is set while there is work, and
- * how much later than planned it runs is how long everything waits. Waiting for a turn (`handler-scheduler.ts`) and
- * for a session of the database are the other queues. The admission decides on the longest.
+ * In Node.js, most of the queue is in the sockets and the event loop, where it cannot be counted:
+ * while one handler computes, all other requests wait. The monitor therefore runs a timer while
+ * there is work, and uses the timer's lag as the waiting time. Requests also queue in the handler
+ * scheduler (`handler-scheduler.ts`) and for a database connection. The admission controller acts
+ * on the longest of the three delays.
  *
  * Invariants:
- *   Q1. Service times are learnt only from requests that had the process to themselves from the first
- *       byte to the last. All others contain the wait for their neighbours, and a target learnt from
- *       waits would rise with the overload that it shall show.
- *   Q2. A request is refused for lack of time only while another of its operation runs: the first one
- *       always comes in, so that an estimate that was wrong is corrected.
- *   Q3. Without work there is no timer, but for the last `PROBE_MS`.
- *   Q4. Who made room for a newcomer counts as gone from that moment, and is told so once.
+ *   Q1. Service times are sampled only from requests that ran alone from start to finish. Other
+ *       samples include time spent waiting for concurrent requests, so a target based on them would
+ *       rise with the overload that it is meant to detect.
+ *   Q2. A request is rejected for lack of time only while another request for the same operation is
+ *       in flight. The first one is always admitted, so a wrong estimate gets corrected.
+ *   Q3. No timer runs while there is no work, except for one final `PROBE_MS` interval.
+ *   Q4. An evicted request stops counting as in flight immediately, and is notified once.
  *
- * Source: the overload study behind ADR 0009: under overload the count of requests in flight stayed at
- * 1 to 2 while callers timed out; of those let in at 1.2 times the capacity, 94 % were in time where
- * the median was asked for, 99 % with the upper tail, 35 % where only the expired were refused.
+ * Based on the overload study for ADR 0009. Under overload, only 1 or 2 requests were in flight
+ * while callers timed out. At 1.2 times capacity, 94% of admitted requests met their deadline when
+ * the median service time was required, 99% when a high percentile was required, and 35% when only
+ * expired requests were rejected.
  */
-import { Admission, type Guest, QueueTime, RecentLatency, WaitingLine } from '../../policy/index.ts'
+import { AdmissionController, type Waiter, QueueDelayEstimator, LatencyHistogram, DropHeadQueue } from '../../policy/index.ts'
 import type { World } from '../../world/index.ts'
-import { Turns } from './handler-scheduler.ts'
+import { HandlerScheduler } from './handler-scheduler.ts'
 
-/** How often the lag of the event loop is measured while there is work, in ms. */
+/** The interval at which event loop lag is measured while there is work, in milliseconds. */
 const PROBE_MS = 10
 
 /**
- * Work may wait so long for its turn or its session before that counts as delay, in ms: sessions are
- * few on purpose, and a short queue is how a burst is served.
+ * How long a request can wait for the scheduler or a connection before that counts as delay, in
+ * milliseconds. The pool is deliberately small, and a short queue absorbs bursts.
  */
-const PATIENCE_MS = 80
+const TOLERATED_WAIT_MS = 80
 
-/** Fewer solo samples say nothing about the tail. */
+/** The minimum number of solo samples for a meaningful tail estimate. */
 const SAMPLES_MIN = 20
 
 /**
- * Who computes keeps everybody waiting, and one hiccup makes all who wait for a turn late: their queue is
- * kept so much shorter than it could be.
+ * The safety factor for the scheduler queue. One slow handler blocks the event loop and delays
+ * every waiting request, so this queue is kept well below its limit.
  */
-const TURNS_RESERVE = 1.5
+const SCHEDULER_SAFETY_FACTOR = 1.5
 
-/** A session that is late is late for one: whoever is then called too late costs the others nothing. */
-const SESSIONS_RESERVE = 1.1
+/**
+ * The safety factor for the connection queue. It is small, because a request that gets its
+ * connection too late does not delay the others.
+ */
+const CONNECTION_SAFETY_FACTOR = 1.1
 
-/** Of the service times, this share shall fit into what is left. */
-const SHARE = 0.9
+/** The quantile of the service time that must fit into the remaining time. */
+const SERVICE_TIME_QUANTILE = 0.9
 
-/** A request at the door. */
-export interface Newcomer extends Guest {
+/** A request that has not been admitted yet. */
+export interface PendingRequest extends Waiter {
   readonly operation: string
 }
 
-/** A request that was let in. */
-export interface Stay extends Newcomer {
-  readonly beganMs: number
-  readonly number: number
-  /** How many were inside when it came, itself included. */
-  readonly place: number
-  /** How long it waited in queues of this process. */
+/** A request that has been admitted. */
+export interface AdmittedRequest extends PendingRequest {
+  readonly startedMs: number
+  readonly sequence: number
+  /** The number of in-flight requests when it was admitted, including itself. */
+  readonly position: number
+  /** The time that it spent in this process's queues. */
   waitedMs: number
-  /** How long it asked its neighbours. */
-  askedMs: number
+  /** The duration of its prepare phase. */
+  prepareMs: number
   /** How long its body took to arrive. The sender controls this, so it is not part of the service time. */
   uploadMs: number
-  /** True once its handler has begun. */
-  isWorking: boolean
-  /** True once it had to make room for a newcomer: nobody waits for its answer any more. */
-  isDisplaced: boolean
-  /** Called in that moment. */
-  readonly onDisplaced: () => void
+  /** True once its handler has started. */
+  isRunning: boolean
+  /**
+   * True once it has been evicted in favor of a newer request. Its caller has already been sent a
+   * rejection.
+   */
+  isEvicted: boolean
+  /** Called when the request is evicted. */
+  readonly onEvicted: () => void
 }
 
-/** What an instance knows of its own load. */
-export class Pressure {
-  readonly admission: Admission
-  readonly turns: Turns
+/** Tracks the load of one service instance. */
+export class LoadMonitor {
+  readonly admission: AdmissionController
+  readonly scheduler: HandlerScheduler
   readonly #world: World
-  readonly #tookMs = new Map<string, RecentLatency>()
-  readonly #queueTime = new QueueTime()
-  readonly #line = new WaitingLine<Stay>()
-  readonly #inside = new Map<string, number>()
-  #stays = 0
-  #insideInAll = 0
-  /** Whose handlers have begun. Who still sends his body is ahead of nobody. */
-  #working = 0
-  /** When the probe should run; `undefined` while none is set. */
+  readonly #serviceTimes = new Map<string, LatencyHistogram>()
+  readonly #queueDelay = new QueueDelayEstimator()
+  readonly #queue = new DropHeadQueue<AdmittedRequest>()
+  readonly #inFlightByOperation = new Map<string, number>()
+  #admittedCount = 0
+  #inFlight = 0
+  /**
+   * The number of requests whose handlers have started. A request that is still uploading its body
+   * delays no other.
+   */
+  #running = 0
+  /** When the lag probe is due, or `undefined` if none is scheduled. */
   #probeAtMs: number | undefined
   #cancelProbe = (): void => {}
-  #hasWorkSince = false
+  #hasWorkSinceProbe = false
   #lagMs = 0
 
   constructor(world: World) {
     this.#world = world
-    this.admission = new Admission({}, world.clock.monotonicMs())
-    this.turns = new Turns(world)
+    this.admission = new AdmissionController({}, world.clock.monotonicMs())
+    this.scheduler = new HandlerScheduler(world)
   }
 
-  /** How long the oldest work has waited for the event loop: the last lag, or a stall that still lasts. */
+  /**
+   * Returns the event loop lag, which is the larger of the last measurement and any ongoing stall.
+   */
   lagMs(nowMs: number): number {
     return Math.max(this.#lagMs, this.stallMs(nowMs))
   }
 
-  /** A stall that still lasts. One that is over is one delay among others: it may have been a pause for garbage. */
+  /**
+   * Returns the duration of an ongoing stall. A finished stall is only one sample among others,
+   * because it may have been a garbage collection pause.
+   */
   stallMs(nowMs: number): number {
     return this.#probeAtMs === undefined ? 0 : Math.max(0, nowMs - this.#probeAtMs)
   }
 
-  /** How long a request that arrives now has waited unseen, in the mean: before it was read, in ms. */
-  unseenMs(nowMs: number): number {
-    // Who came while the loop stood still came at any moment of that time.
+  /** Estimates how long a request that arrives now waited before it was read, in milliseconds. */
+  preReadDelayMs(nowMs: number): number {
+    // On average, a request arrived halfway through the stall.
     return this.lagMs(nowMs) / 2
   }
 
-  /** What a request of this operation needs, in ms; 0 while nobody can know, or nobody runs (Q2). */
+  /**
+   * Estimates the time that a new request needs, in milliseconds. Returns 0 if there is no data, or
+   * if no request for this operation is in flight (Q2).
+   */
   neededMs(operation: string, nowMs: number): number {
-    if ((this.#inside.get(operation) ?? 0) === 0) return 0
-    // Before the first of a line had his turn, it is known how long they compute who wait there.
-    const computingMs = this.turns.lineMs
-    const queueMs = this.#queueTime.expectedMs(this.#line.length + this.#working, nowMs)
-    const sessionsMs = Math.max(0, queueMs - computingMs)
-    const queuedMs = TURNS_RESERVE * computingMs + SESSIONS_RESERVE * sessionsMs
-    const aloneMs = this.aloneMs(operation, nowMs)
-    // Without samples a lag proves nothing: it may be that of a process which has just begun.
-    return Math.max(queuedMs, aloneMs === 0 ? 0 : this.lagMs(nowMs)) + aloneMs
+    if ((this.#inFlightByOperation.get(operation) ?? 0) === 0) return 0
+    // The scheduler knows its backlog even before the first queued request has produced a sample.
+    const computingMs = this.scheduler.backlogMs
+    const queueMs = this.#queueDelay.expectedMs(this.#queue.length + this.#running, nowMs)
+    const connectionWaitMs = Math.max(0, queueMs - computingMs)
+    const queuedMs = SCHEDULER_SAFETY_FACTOR * computingMs + CONNECTION_SAFETY_FACTOR * connectionWaitMs
+    const soloMs = this.soloMs(operation, nowMs)
+    // Ignore the lag until there are samples, because it may come from process startup.
+    return Math.max(queuedMs, soloMs === 0 ? 0 : this.lagMs(nowMs)) + soloMs
   }
 
-  /** What is still to be done of a request that is inside, in ms; 0 if no other of its operation is (Q2). */
-  restMs({ operation, askedMs }: Stay, nowMs: number): number {
-    if ((this.#inside.get(operation) ?? 0) < 2) return 0
-    return Math.max(0, this.aloneMs(operation, nowMs) - askedMs)
+  /**
+   * Estimates the remaining work of an admitted request, in milliseconds. Returns 0 if it is the
+   * only one for its operation (Q2).
+   */
+  remainingWorkMs({ operation, prepareMs }: AdmittedRequest, nowMs: number): number {
+    if ((this.#inFlightByOperation.get(operation) ?? 0) < 2) return 0
+    return Math.max(0, this.soloMs(operation, nowMs) - prepareMs)
   }
 
-  /** What an operation needs that has the process to itself, in ms; 0 while that is not known. */
-  aloneMs(operation: string, nowMs: number): number {
-    const tookMs = this.#tookMs.get(operation)
-    if (tookMs === undefined || tookMs.samples(nowMs) < SAMPLES_MIN) return 0
-    return tookMs.quantile({ share: SHARE, nowMs }) ?? 0
+  /**
+   * Returns the service time of an operation that runs alone, in milliseconds, or 0 if it is not
+   * known yet.
+   */
+  soloMs(operation: string, nowMs: number): number {
+    const durationMs = this.#serviceTimes.get(operation)
+    if (durationMs === undefined || durationMs.samples(nowMs) < SAMPLES_MIN) return 0
+    return durationMs.quantile({ fraction: SERVICE_TIME_QUANTILE, nowMs }) ?? 0
   }
 
-  /** What a request would need that can neither be served in time nor take another's place, in ms. */
-  lackingMs(newcomer: Newcomer, nowMs: number): number | undefined {
-    const neededMs = this.neededMs(newcomer.operation, nowMs)
-    const isHopeless = newcomer.untilMs - nowMs < neededMs
-    return isHopeless && this.#inTheWayOf(newcomer, nowMs) === undefined ? neededMs : undefined
+  /**
+   * Returns the time that a request needs, in milliseconds, if it can neither finish in time nor
+   * evict another request. Otherwise returns `undefined`.
+   */
+  unmetNeedMs(pending: PendingRequest, nowMs: number): number | undefined {
+    const neededMs = this.neededMs(pending.operation, nowMs)
+    const wouldBeLate = pending.untilMs - nowMs < neededMs
+    return wouldBeLate && this.#findEvictable(pending, nowMs) === undefined ? neededMs : undefined
   }
 
-  /** One was let in. Where the queue is too long for it, whoever waits longest makes room. */
-  enter(newcomer: Newcomer, onDisplaced: () => void, beganMs: number = this.#nowMs()): Stay {
-    const { operation, untilMs, importance } = newcomer
-    if (untilMs - beganMs < this.neededMs(operation, beganMs)) {
-      const inTheWay = this.#inTheWayOf(newcomer, beganMs)
-      if (inTheWay !== undefined) this.#displace(inTheWay)
+  /**
+   * Records an admitted request. If the queue is too long for its deadline, the oldest waiting
+   * request is evicted.
+   */
+  enter(pending: PendingRequest, onEvicted: () => void, startedMs: number = this.#nowMs()): AdmittedRequest {
+    const { operation, untilMs, importance } = pending
+    if (untilMs - startedMs < this.neededMs(operation, startedMs)) {
+      const evictable = this.#findEvictable(pending, startedMs)
+      if (evictable !== undefined) this.#evict(evictable)
     }
-    this.#stays += 1
-    this.#insideInAll += 1
-    this.#inside.set(operation, (this.#inside.get(operation) ?? 0) + 1)
-    this.#probe(beganMs)
-    const [number, place] = [this.#stays, this.#insideInAll]
+    this.#admittedCount += 1
+    this.#inFlight += 1
+    this.#inFlightByOperation.set(operation, (this.#inFlightByOperation.get(operation) ?? 0) + 1)
+    this.#scheduleProbe(startedMs)
+    const [sequence, position] = [this.#admittedCount, this.#inFlight]
     return {
       operation,
       untilMs,
       importance,
-      beganMs,
-      number,
-      place,
+      startedMs,
+      sequence,
+      position,
       waitedMs: 0,
-      askedMs: 0,
+      prepareMs: 0,
       uploadMs: 0,
-      isWorking: false,
-      isDisplaced: false,
-      onDisplaced,
+      isRunning: false,
+      isEvicted: false,
+      onEvicted,
     }
   }
 
-  /** It was answered. One `leave` for each `enter`. */
-  leave(stay: Stay, nowMs: number = this.#nowMs()): void {
-    if (stay.isDisplaced) return
-    const { operation, beganMs, number, place } = stay
-    const tookMs = nowMs - beganMs - stay.uploadMs
-    const wasAlone = place === 1 && number === this.#stays
-    this.#goes(stay)
-    this.admission.finish({ tookMs: wasAlone ? tookMs : undefined, nowMs })
+  /** Records that a request has finished. Call it once for each `enter`. */
+  leave(request: AdmittedRequest, nowMs: number = this.#nowMs()): void {
+    if (request.isEvicted) return
+    const { operation, startedMs, sequence, position } = request
+    const durationMs = nowMs - startedMs - request.uploadMs
+    const wasAlone = position === 1 && sequence === this.#admittedCount
+    this.#remove(request)
+    this.admission.recordCompletion({ durationMs: wasAlone ? durationMs : undefined, nowMs })
     if (!wasAlone) return
-    const known = this.#tookMs.get(operation) ?? new RecentLatency()
-    this.#tookMs.set(operation, known)
-    known.record({ tookMs, nowMs })
+    const histogram = this.#serviceTimes.get(operation) ?? new LatencyHistogram()
+    this.#serviceTimes.set(operation, histogram)
+    histogram.record({ durationMs, nowMs })
   }
 
-  /** Nobody comes any more. */
+  /** Stops the lag probe after the last request. */
   close(): void {
     this.#cancelProbe()
     this.#probeAtMs = undefined
   }
 
-  /** It waits for its turn, or for a session of the database. */
-  waits(stay: Stay): void {
-    this.#line.join(stay)
+  /** Records that a request has started waiting for the scheduler or a database connection. */
+  startWait(request: AdmittedRequest): void {
+    this.#queue.join(request)
   }
 
-  /** It waited so long for its turn, or its transaction for a session. */
-  waited(stay: Stay, source: 'queue' | 'database', waitedMs: number): void {
-    stay.waitedMs += waitedMs
-    this.#line.leave(stay)
-    this.admission.waited(source, Math.max(0, waitedMs - PATIENCE_MS))
+  /** Records that a request has finished waiting for the scheduler or a database connection. */
+  endWait(request: AdmittedRequest, source: 'queue' | 'database', waitedMs: number): void {
+    request.waitedMs += waitedMs
+    this.#queue.leave(request)
+    this.admission.recordDelay(source, Math.max(0, waitedMs - TOLERATED_WAIT_MS))
   }
 
-  /** It has left all queues: its handler begins. */
-  begins(stay: Stay, nowMs: number = this.#nowMs()): void {
-    const { waitedMs } = stay
-    if (!stay.isWorking) this.#working += 1
-    stay.isWorking = true
-    this.#queueTime.learn({ waitedMs, nowMs })
+  /** Records that a request has left all queues and its handler is starting. */
+  startHandler(request: AdmittedRequest, nowMs: number = this.#nowMs()): void {
+    const { waitedMs } = request
+    if (!request.isRunning) this.#running += 1
+    request.isRunning = true
+    this.#queueDelay.record({ waitedMs, nowMs })
   }
 
-  /** Nobody, where it is not the queue that makes the newcomer late. */
-  #inTheWayOf(newcomer: Newcomer, nowMs: number): Stay | undefined {
-    const leastMs = this.lagMs(nowMs) + this.aloneMs(newcomer.operation, nowMs)
-    if (newcomer.untilMs - nowMs < leastMs) return undefined
-    return this.#line.inTheWayOf(newcomer, nowMs)
+  /**
+   * Finds a request to evict. Returns `undefined` if the new request would be late even without a
+   * queue.
+   */
+  #findEvictable(pending: PendingRequest, nowMs: number): AdmittedRequest | undefined {
+    const minimumMs = this.lagMs(nowMs) + this.soloMs(pending.operation, nowMs)
+    if (pending.untilMs - nowMs < minimumMs) return undefined
+    return this.#queue.findEvictable(pending, nowMs)
   }
 
-  #displace(stay: Stay): void {
-    stay.isDisplaced = true
-    this.#goes(stay)
-    this.turns.drop(stay)
-    stay.onDisplaced()
+  #evict(request: AdmittedRequest): void {
+    request.isEvicted = true
+    this.#remove(request)
+    this.scheduler.drop(request)
+    request.onEvicted()
   }
 
-  #goes(stay: Stay): void {
-    this.#line.leave(stay)
-    if (stay.isWorking) this.#working -= 1
-    this.#insideInAll -= 1
-    this.#inside.set(stay.operation, (this.#inside.get(stay.operation) ?? 1) - 1)
+  #remove(request: AdmittedRequest): void {
+    this.#queue.leave(request)
+    if (request.isRunning) this.#running -= 1
+    this.#inFlight -= 1
+    this.#inFlightByOperation.set(request.operation, (this.#inFlightByOperation.get(request.operation) ?? 1) - 1)
   }
 
-  #probe(nowMs: number): void {
-    this.#hasWorkSince = true
+  #scheduleProbe(nowMs: number): void {
+    this.#hasWorkSinceProbe = true
     if (this.#probeAtMs !== undefined) return
     this.#probeAtMs = nowMs + PROBE_MS
-    this.#hasWorkSince = false
-    this.#cancelProbe = this.#world.timers.after(PROBE_MS, () => this.#probed())
+    this.#hasWorkSinceProbe = false
+    this.#cancelProbe = this.#world.timers.after(PROBE_MS, () => this.#onProbe())
   }
 
-  #probed(): void {
+  #onProbe(): void {
     const nowMs = this.#nowMs()
     this.#lagMs = Math.max(0, nowMs - (this.#probeAtMs ?? nowMs))
     this.#probeAtMs = undefined
-    this.admission.waited('loop', this.#lagMs)
-    if (this.#insideInAll > 0 || this.#hasWorkSince) this.#probe(nowMs)
+    this.admission.recordDelay('loop', this.#lagMs)
+    if (this.#inFlight > 0 || this.#hasWorkSinceProbe) this.#scheduleProbe(nowMs)
     else this.#lagMs = 0
   }
 

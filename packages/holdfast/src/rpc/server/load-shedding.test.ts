@@ -1,127 +1,125 @@
 /**
- * Goal: a service refuses what it cannot serve, the least important first, and promises that nothing
- * was done. Method: the hops in front of a handler whose time the test decides, in a world that the
- * test moves.
+ * Tests that a service rejects what it cannot serve, least critical first, and reports that the
+ * request had no effect. The tests run selected stages in front of a fake handler, using a manual
+ * clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Deadline } from '../../time/index.ts'
 import { type Code, isHoldfastError } from '../../errors/index.ts'
 import type { Criticality } from '../../model/index.ts'
-import type { Fact } from '../../telemetry/index.ts'
-import { outcomeMeanings } from '../../policy/index.ts'
+import type { TelemetryEvent } from '../../telemetry/index.ts'
+import { OUTCOME_TRAITS } from '../../policy/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { audit, paymentsService } from '../../../../../test/support/payments.ts'
 import { paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { turn } from './execute.ts'
-import { Gate } from './drain.ts'
-import { arrive, type Entrance, type Hop, type Incoming, type Way } from './types.ts'
-import { compile } from './server-pipeline.ts'
-import { classOf } from '../client/classify-outcome.ts'
-import { admission, limit, place } from './load-shedding.ts'
+import { scheduling } from './execute.ts'
+import { DrainState } from './drain.ts'
+import { createRequestContext, type ServerContext, type Stage, type RequestContext, type ServerPipeline } from './types.ts'
+import { createServerPipeline } from './server-pipeline.ts'
+import { classifyFailure } from '../client/classify-outcome.ts'
+import { admission, limit, inFlightSlot } from './load-shedding.ts'
 import { quota } from './rate-limit.ts'
-import { identity, problem, timeout } from './stages.ts'
-import { passThrough } from './run-pipeline.ts'
-import { type Newcomer, Pressure } from './load-monitor.ts'
-import { problemReply, readProblem, type Reply, reply } from '../protocol/problem-details.ts'
-import { refusalOf as prepared } from '../protocol/prebuilt-rejections.ts'
-import { router } from './router.ts'
+import { identity, errorMapping, timeout } from './stages.ts'
+import { composePipeline } from './run-pipeline.ts'
+import { type PendingRequest, LoadMonitor } from './load-monitor.ts'
+import { problemReply, readProblem, type Reply, createReply } from '../protocol/problem-details.ts'
+import { prebuildRejection as prepared } from '../protocol/prebuilt-rejections.ts'
+import { createRouter } from './router.ts'
 
-const done = reply(200, 'null', false)
+const okReply = createReply(200, 'null', false)
 
-function entranceIn(
+function createServerContext(
   world: ManualWorld,
   quotaDeclared?: { perSecond: number; burst: number },
-): Entrance {
+): ServerContext {
   const service = paymentsService()
-  const site = {
+  const serviceContext = {
     world,
     service: quotaDeclared === undefined ? service : { ...service, quota: quotaDeclared },
   }
-  // The hops of this file ask for nothing else of an entrance.
-  return { site, gate: new Gate(world), pressure: new Pressure(world) } as unknown as Entrance
+  // The stages under test read no other fields of the server context.
+  return { serviceContext, drainState: new DrainState(world), loadMonitor: new LoadMonitor(world) } as unknown as ServerContext
 }
 
-/** The way through these hops to `work`. */
-function through(
-  steps: readonly Hop['step'][],
-  entrance: Entrance,
-  work: Way = async () => done,
-): Way {
-  const last: Hop['step'] = () => ({ pass: work })
-  const hops = [...steps, last].map((step) => ({ name: '', why: '', step }))
-  return passThrough(hops, entrance)
+/** Builds a pipeline from these stages that ends in `work`. */
+function buildPipeline(
+  factories: readonly Stage['create'][],
+  server: ServerContext,
+  work: ServerPipeline = async () => okReply,
+): ServerPipeline {
+  const last: Stage['create'] = () => ({ onRequest: work })
+  const stages = [...factories, last].map((create) => ({ name: '', why: '', create }))
+  return composePipeline(stages, server)
 }
 
-function arriving(
+function createRequest(
   world: ManualWorld,
   caller: string,
   criticality: Criticality = 'critical',
   traceId = '00',
-): Incoming {
-  const asked = paymentsService().contract['~contract'].operations['balance']
-  const route = { kind: 'operation', asked, params: {} }
-  // A request as far as these hops read it.
-  const beganMs = world.clock.monotonicMs()
-  const deadline = Deadline.at(world.clock, beganMs + 200)
-  return {
-    beganMs,
-    caller,
+): RequestContext {
+  const operation = paymentsService().contract['~contract'].operations['balance']
+  const route = { kind: 'operation', operation, params: {} }
+  // The request has only the fields that these stages read.
+  const startedMs = world.clock.monotonicMs()
+  const deadline = Deadline.at(world.clock, startedMs + 200)
+  return { startedMs, caller,
     criticality,
     route,
     trace: { traceId, spanId: '' },
     deadline,
-  } as unknown as Incoming
+  } as unknown as RequestContext
 }
 
-/** A request that has a minute. */
-const balance = (): Newcomer => ({ operation: 'balance', untilMs: 60_000, importance: 0 })
+/** Creates a request whose deadline is at one minute. */
+const balance = (): PendingRequest => ({ operation: 'balance', untilMs: 60_000, importance: 0 })
 
-/** What a caller reads of a refusal; `undefined` of an answer. */
-interface Told {
+/** The fields of a rejection that a caller sees. */
+interface RejectionFields {
   readonly code: Code | undefined
   readonly effect: string | undefined
-  readonly advice: string | undefined
+  readonly retryHint: string | undefined
   readonly retryAfter: string | undefined
 }
 
-function toldIn(answer: Reply): Told | undefined {
-  const { code, effect } = readProblem(answer) ?? {}
-  assert.equal(code, answer.code, 'the fact and the document say the same')
+function parseRejection(response: Reply): RejectionFields | undefined {
+  const { code, effect } = readProblem(response) ?? {}
+  assert.equal(code, response.code, 'the telemetry code matches the problem document')
   if (code === undefined) return undefined
-  const { 'holdfast-retry': advice, 'retry-after': retryAfter } = answer.headers
-  return { code, effect, advice, retryAfter }
+  const { 'holdfast-retry': retryHint, 'retry-after': retryAfter } = response.headers
+  return { code, effect, retryHint, retryAfter }
 }
 
-const refusalOf = async (work: Promise<Reply>): Promise<Told | undefined> =>
-  toldIn(
+const rejectionOf = async (work: Promise<Reply>): Promise<RejectionFields | undefined> =>
+  parseRejection(
     await work.catch((error: unknown) =>
       isHoldfastError(error) ? problemReply(error) : assert.fail(String(error)),
     ),
   )
 
-test('a caller over its quota is told when to come back, and others do not notice', async () => {
+test('a caller over its quota gets Retry-After, and other callers are unaffected', async () => {
   const world = new ManualWorld()
-  const way = through([quota], entranceIn(world, { perSecond: 10, burst: 2 }))
-  const ask = async (caller: string): Promise<Told | undefined> =>
-    refusalOf(way(arriving(world, caller)))
+  const pipeline = buildPipeline([quota], createServerContext(world, { perSecond: 10, burst: 2 }))
+  const send = async (caller: string): Promise<RejectionFields | undefined> =>
+    rejectionOf(pipeline(createRequest(world, caller)))
 
-  const first = [await ask('greedy'), await ask('greedy')]
-  const refused = await ask('greedy')
-  const other = await ask('modest')
-  await world.advance(1_000 * Number(refused?.retryAfter))
-  const later = await ask('greedy')
+  const first = [await send('greedy'), await send('greedy')]
+  const rejected = await send('greedy')
+  const other = await send('modest')
+  await world.advance(1_000 * Number(rejected?.retryAfter))
+  const later = await send('greedy')
 
   assert.deepEqual([...first, other, later], [undefined, undefined, undefined, undefined])
   assert.deepEqual(
-    [refused?.code, refused?.effect, refused?.advice, refused?.retryAfter],
+    [rejected?.code, rejected?.effect, rejected?.retryHint, rejected?.retryAfter],
     ['HF_QUOTA_EXCEEDED', 'none', 'later', '1'],
   )
 })
 
-test('whom the transport has proved is not whoever the headers name', () => {
+test('the caller that the transport authenticated overrides the caller header', () => {
   const world = new ManualWorld()
-  const entrance = { ...entranceIn(world), router: router(paymentsService()) }
+  const server = { ...createServerContext(world), router: createRouter(paymentsService()) }
   const request = {
     method: 'POST',
     path: '/payments/ping',
@@ -130,9 +128,9 @@ test('whom the transport has proved is not whoever the headers name', () => {
     signal: new AbortController().signal,
   }
 
-  const callerOf = (asked: typeof request & { readonly caller?: string }): string => {
-    const incoming = arrive(entrance, asked)
-    void identity().pass?.(incoming)
+  const callerOf = (received: typeof request & { readonly caller?: string }): string => {
+    const incoming = createRequestContext(server, received)
+    void identity().onRequest?.(incoming)
     return incoming.caller
   }
 
@@ -140,55 +138,55 @@ test('whom the transport has proved is not whoever the headers name', () => {
   assert.equal(callerOf({ ...request, caller: 'intruder' }), 'intruder')
 })
 
-test('one process holds at most 256 requests', async () => {
+test('one process has at most 256 requests in flight', async () => {
   const world = new ManualWorld()
-  const entrance = entranceIn(world)
-  const way = through([limit], entrance)
-  for (let index = 0; index < 256; index += 1) entrance.gate.enter()
+  const server = createServerContext(world)
+  const pipeline = buildPipeline([limit], server)
+  for (let index = 0; index < 256; index += 1) server.drainState.enter()
 
-  const last = await refusalOf(way(arriving(world, 'orders')))
-  entrance.gate.enter()
-  const over = await refusalOf(way(arriving(world, 'orders')))
+  const last = await rejectionOf(pipeline(createRequest(world, 'orders')))
+  server.drainState.enter()
+  const over = await rejectionOf(pipeline(createRequest(world, 'orders')))
 
   assert.equal(last, undefined)
-  assert.deepEqual([over?.code, over?.effect, over?.advice], ['HF_OVERLOADED', 'none', 'elsewhere'])
+  assert.deepEqual([over?.code, over?.effect, over?.retryHint], ['HF_OVERLOADED', 'none', 'elsewhere'])
 })
 
-/** A server that computes for 10 ms a request, one after the other, and whoever asks it too often. */
-async function overloaded(
+/** Sends requests at a fixed rate to a server that handles them sequentially, at 10 ms each. */
+async function runLoad(
   perSecond: number,
   seconds: number,
-): Promise<Readonly<Record<string, { asked: number; inTime: number }>>> {
+): Promise<Readonly<Record<string, { sent: number; inTime: number }>>> {
   const world = new ManualWorld()
-  const entrance = entranceIn(world)
+  const server = createServerContext(world)
   let freeAtMs = 0
-  const work: Way = async () => {
+  const work: ServerPipeline = async () => {
     const nowMs = world.clock.monotonicMs()
-    entrance.pressure.admission.waited('queue', Math.max(0, freeAtMs - nowMs))
+    server.loadMonitor.admission.recordDelay('queue', Math.max(0, freeAtMs - nowMs))
     freeAtMs = Math.max(freeAtMs, nowMs) + 10
     await new Promise<void>((resolve) => world.timers.after(freeAtMs - nowMs, resolve))
-    return done
+    return okReply
   }
-  const way = through([admission, place], entrance, work)
+  const pipeline = buildPipeline([admission, inFlightSlot], server, work)
   const classes: readonly Criticality[] = [
     'critical-plus',
     'critical',
     'sheddable-plus',
     'sheddable',
   ]
-  const counts = Object.fromEntries(classes.map((each) => [each, { asked: 0, inTime: 0 }]))
+  const counts = Object.fromEntries(classes.map((each) => [each, { sent: 0, inTime: 0 }]))
   for (let index = 0; index < perSecond * seconds; index += 1) {
     const criticality = classes[index % 4] ?? 'critical'
-    const count = counts[criticality] ?? assert.fail('a class')
+    const count = counts[criticality] ?? assert.fail('unknown criticality')
     const trace = ((index * 37) % 256).toString(16).padStart(2, '0')
     world.timers.after((index * 1_000) / perSecond, () => {
-      const beganMs = world.clock.monotonicMs()
-      count.asked += 1
-      const answered = async (): Promise<void> => {
-        const refusal = await refusalOf(way(arriving(world, 'orders', criticality, trace)))
-        if (refusal === undefined && world.clock.monotonicMs() - beganMs <= 200) count.inTime += 1
+      const startedMs = world.clock.monotonicMs()
+      count.sent += 1
+      const sendOne = async (): Promise<void> => {
+        const rejection = await rejectionOf(pipeline(createRequest(world, 'orders', criticality, trace)))
+        if (rejection === undefined && world.clock.monotonicMs() - startedMs <= 200) count.inTime += 1
       }
-      void answered()
+      void sendOne()
     })
   }
   await world.advance(seconds * 1_000 + 5_000)
@@ -196,184 +194,184 @@ async function overloaded(
   return counts
 }
 
-test('at twice the capacity the capacity is used, and what is critical is served first', async () => {
-  const counts = await overloaded(200, 8)
+test('at twice the capacity, throughput is maintained and critical requests are served first', async () => {
+  const counts = await runLoad(200, 8)
 
-  const share = (name: string): number =>
-    (counts[name]?.inTime ?? 0) / Math.max(1, counts[name]?.asked ?? 0)
+  const successRatio = (name: string): number =>
+    (counts[name]?.inTime ?? 0) / Math.max(1, counts[name]?.sent ?? 0)
   const inTime = Object.values(counts).reduce((sum, each) => sum + each.inTime, 0)
   assert.ok(inTime >= 0.85 * 100 * 8, `${inTime} of 800 were in time`)
-  assert.ok(share('critical-plus') >= 0.95, `critical-plus ${share('critical-plus')}`)
-  assert.ok(share('sheddable') <= 0.15, `sheddable ${share('sheddable')}`)
+  assert.ok(successRatio('critical-plus') >= 0.95, `critical-plus ${successRatio('critical-plus')}`)
+  assert.ok(successRatio('sheddable') <= 0.15, `sheddable ${successRatio('sheddable')}`)
 })
 
-test('at half the capacity nothing is refused', async () => {
-  const counts = await overloaded(50, 4)
+test('at half the capacity, nothing is rejected', async () => {
+  const counts = await runLoad(50, 4)
 
-  assert.ok(Object.values(counts).every(({ asked, inTime }) => asked === inTime))
+  assert.ok(Object.values(counts).every(({ sent, inTime }) => sent === inTime))
 })
 
-test('a request that made room is answered in that moment', async () => {
+test('an evicted request gets its response immediately', async () => {
   const world = new ManualWorld()
-  const entrance = entranceIn(world)
-  const { pressure } = entrance
-  const told: (Told | undefined)[] = []
-  const enter = through([admission, place], entrance, ({ stay }) => {
-    if (stay !== undefined) pressure.waits(stay)
+  const server = createServerContext(world)
+  const { loadMonitor } = server
+  const rejections: (RejectionFields | undefined)[] = []
+  const enter = buildPipeline([admission, inFlightSlot], server, ({ admitted }) => {
+    if (admitted !== undefined) loadMonitor.startWait(admitted)
     return new Promise(() => undefined)
   })
   for (let index = 0; index < 30; index += 1) {
     void enter({
-      ...arriving(world, 'a'),
-      rest: { turnAway: (said) => told.push('status' in said ? toldIn(said) : undefined) },
+      ...createRequest(world, 'a'),
+      continuation: { respondEarly: (result) => rejections.push('status' in result ? parseRejection(result) : undefined) },
     })
   }
-  const called = pressure.enter(balance(), () => {})
+  const dequeued = loadMonitor.enter(balance(), () => {})
   for (let call = 1; call <= 3; call += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one is called after the other.
+    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
-    pressure.waited(called, 'queue', 10)
-    pressure.begins(called)
+    loadMonitor.endWait(dequeued, 'queue', 10)
+    loadMonitor.startHandler(dequeued)
   }
 
-  void enter({ ...arriving(world, 'b'), deadline: Deadline.in(world.clock, 300) })
+  void enter({ ...createRequest(world, 'b'), deadline: Deadline.in(world.clock, 300) })
 
-  const { code, effect, advice } = told[0] ?? assert.fail('somebody made room')
-  assert.deepEqual([code, effect, advice], ['HF_DEADLINE_EXHAUSTED', 'none', 'elsewhere'])
-  assert.equal(told.length, 1)
+  const { code, effect, retryHint } = rejections[0] ?? assert.fail('no request was evicted')
+  assert.deepEqual([code, effect, retryHint], ['HF_DEADLINE_EXPIRED', 'none', 'elsewhere'])
+  assert.equal(rejections.length, 1)
 })
 
-test('who makes room after a neighbour was commanded for him is not told that nothing happened', async () => {
-  for (const [hasCommanded, effect] of [
+test("a request that is evicted after calling a dependency's command reports the effect as unknown", async () => {
+  for (const [hasCalledCommand, effect] of [
     [false, 'none'],
     [true, 'unknown'],
   ] as const) {
     const world = new ManualWorld()
-    const entrance = entranceIn(world)
-    let makeRoom: (() => void) | undefined
-    entrance.pressure.enter = (newcomer, onDisplaced) => {
-      makeRoom = onDisplaced
-      return Pressure.prototype.enter.call(entrance.pressure, newcomer, onDisplaced)
+    const server = createServerContext(world)
+    let evict: (() => void) | undefined
+    server.loadMonitor.enter = (pending, onEvicted) => {
+      evict = onEvicted
+      return LoadMonitor.prototype.enter.call(server.loadMonitor, pending, onEvicted)
     }
-    const way = through([problem, timeout, place], entrance, (incoming) => {
-      incoming.hasCommanded = hasCommanded
+    const pipeline = buildPipeline([errorMapping, timeout, inFlightSlot], server, (incoming) => {
+      incoming.hasCalledCommand = hasCalledCommand
       return new Promise(() => undefined)
     })
     const { signal } = new AbortController()
-    const answer = way({ ...arriving(world, 'a'), request: { signal } } as unknown as Incoming)
+    const response = pipeline({ ...createRequest(world, 'a'), request: { signal } } as unknown as RequestContext)
 
-    makeRoom?.()
+    evict?.()
 
-    // oxlint-disable-next-line no-await-in-loop -- two worlds, one after the other.
-    const told = toldIn(await answer)
-    assert.deepEqual([told?.code, told?.effect], ['HF_DEADLINE_EXHAUSTED', effect])
+    // oxlint-disable-next-line no-await-in-loop -- the two cases run sequentially.
+    const rejections = parseRejection(await response)
+    assert.deepEqual([rejections?.code, rejections?.effect], ['HF_DEADLINE_EXPIRED', effect])
   }
 })
 
-// With the time limit a request that nobody wakes fails here, and does not hang for ever.
-test('the handler of a request that made room never runs', { timeout: 5_000 }, async () => {
+// The timeout makes the test fail instead of hanging if the request is never woken.
+test('the handler of an evicted request never runs', { timeout: 5_000 }, async () => {
   const world = new ManualWorld()
   const due: (() => void)[] = []
   const { timers: plain } = world
   const after = (delayMs: number, run: () => void): (() => void) => plain.after(delayMs, run)
-  const timers = { after, nextTurn: (run: () => void) => void due.push(run) }
-  const entrance = entranceIn(Object.assign(world, { timers }))
-  const { turns } = entrance.pressure
+  const timers = { after, nextIteration: (run: () => void) => void due.push(run) }
+  const server = createServerContext(Object.assign(world, { timers }))
+  const { scheduler } = server.loadMonitor
   for (let call = 0; call < 60; call += 1) {
-    void turns.take({})
-    // oxlint-disable-next-line no-await-in-loop -- it is learnt that a handler takes 10 ms.
+    void scheduler.acquire({})
+    // oxlint-disable-next-line no-await-in-loop -- the scheduler learns that a handler takes 10 ms.
     await world.advance(10)
     for (const run of due.splice(0)) run()
   }
-  const { pressure } = entrance
-  const until = (leftMs: number): Newcomer => {
-    return { ...balance(), untilMs: world.clock.monotonicMs() + leftMs }
+  const { loadMonitor } = server
+  const until = (remainingMs: number): PendingRequest => {
+    return { ...balance(), untilMs: world.clock.monotonicMs() + remainingMs }
   }
-  const others = Array.from({ length: 30 }, () => pressure.enter(until(5_000), () => {}))
+  const others = Array.from({ length: 30 }, () => loadMonitor.enter(until(5_000), () => {}))
   for (const other of others) {
-    // oxlint-disable-next-line no-await-in-loop -- one is called after the other.
+    // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.
     await world.advance(10)
-    pressure.waited(other, 'queue', 10)
-    pressure.begins(other)
+    loadMonitor.endWait(other, 'queue', 10)
+    loadMonitor.startHandler(other)
   }
-  const stay = pressure.enter(until(200), () => {})
+  const admitted = loadMonitor.enter(until(200), () => {})
   let hasRun = false
-  const enter = through([turn], entrance, async () => {
+  const enter = buildPipeline([scheduling], server, async () => {
     hasRun = true
-    return done
+    return okReply
   })
-  void turns.take({})
-  const waiting = refusalOf(enter({ ...arriving(world, 'a'), stay }))
+  void scheduler.acquire({})
+  const waiting = rejectionOf(enter({ ...createRequest(world, 'a'), admitted }))
 
-  pressure.enter(until(330), () => {})
+  loadMonitor.enter(until(330), () => {})
 
-  assert.equal((await waiting)?.code, 'HF_DEADLINE_EXHAUSTED')
+  assert.equal((await waiting)?.code, 'HF_DEADLINE_EXPIRED')
   assert.equal(hasRun, false)
 })
 
-test('F1, F2: a refusal is written once, and what one answer carries no other one does', () => {
-  const refuse = prepared('HF_OVERLOADED', { detail: 'there is too much', advice: 'elsewhere' })
+test('F1, F2: a prebuilt rejection shares its body between responses, but not its headers', () => {
+  const reject = prepared('HF_OVERLOADED', { detail: 'too many requests', retryHint: 'elsewhere' })
 
-  const one = refuse(2_001)
-  const other = refuse()
+  const one = reject(2_001)
+  const other = reject()
   one.headers['traceparent'] = '00-1'
 
   assert.equal(one.body, other.body)
-  assert.deepEqual(toldIn(one), { ...toldIn(other), retryAfter: '3' })
+  assert.deepEqual(parseRejection(one), { ...parseRejection(other), retryAfter: '3' })
   assert.equal(other.headers['retry-after'], '1')
   assert.equal(other.headers['traceparent'], undefined)
 })
 
-test('what is refused under load is not serialised, sets no timer, reads no body, and is a fact', async () => {
+test('a shed request serializes nothing, sets no timer, reads no body, and emits a telemetry event', async () => {
   const world = new ManualWorld()
-  const facts: Fact[] = []
-  const entrance = entranceIn(world)
-  const site = { ...entrance.site, observe: (fact: Fact) => facts.push(fact) }
-  const whole = { ...entrance, site, router: router(site.service) }
-  for (let index = 0; index < 256; index += 1) entrance.gate.enter()
-  const way = compile(whole)
-  const ask = async (): Promise<Reply> =>
-    way(
-      arrive(whole, {
+  const events: TelemetryEvent[] = []
+  const server = createServerContext(world)
+  const serviceContext = { ...server.serviceContext, onTelemetry: (event: TelemetryEvent) => events.push(event) }
+  const fullServer = { ...server, serviceContext, router: createRouter(serviceContext.service) }
+  for (let index = 0; index < 256; index += 1) server.drainState.enter()
+  const pipeline = createServerPipeline(fullServer)
+  const send = async (): Promise<Reply> =>
+    pipeline(
+      createRequestContext(fullServer, {
         method: 'POST',
         path: '/payments/authorize',
         headers: {},
-        readBody: () => assert.fail('N1: nothing is read of what is refused'),
+        readBody: () => assert.fail('N1: the body of a rejected request must not be read'),
         signal: new AbortController().signal,
       }),
     )
 
-  const [one, other] = [await ask(), await ask()]
+  const [one, other] = [await send(), await send()]
 
-  assert.equal(toldIn(one)?.code, 'HF_OVERLOADED')
+  assert.equal(parseRejection(one)?.code, 'HF_OVERLOADED')
   assert.equal(one.body, other.body)
   assert.notEqual(one.headers['traceparent'], other.headers['traceparent'])
   assert.equal(world.timersPending, 0)
-  const codes = facts.map((fact) => (fact.fact === 'served' ? fact.code : fact.fact))
+  const codes = events.map((event) => (event.type === 'request.completed' ? event.code : event.type))
   assert.deepEqual(codes, ['HF_OVERLOADED', 'HF_OVERLOADED'])
 })
 
-test("what a service of ours sheds keeps a circuit closed, and a stranger's 503 opens it", () => {
-  const codes: readonly Code[] = ['HF_OVERLOADED', 'HF_DEADLINE_EXHAUSTED', 'HF_DRAINING']
-  const said = [...codes, 'HF_CALL_REJECTED' as const].map(
-    (code) => outcomeMeanings[classOf(code, 'none')].circuit,
+test("load shedding by a Holdfast service keeps the circuit breaker closed, but an external service's 503 opens it", () => {
+  const codes: readonly Code[] = ['HF_OVERLOADED', 'HF_DEADLINE_EXPIRED', 'HF_DRAINING']
+  const result = [...codes, 'HF_CALL_REJECTED' as const].map(
+    (code) => OUTCOME_TRAITS[classifyFailure(code, 'none')].circuit,
   )
 
-  assert.deepEqual(said, ['success', 'success', 'success', 'failure'])
+  assert.deepEqual(result, ['success', 'success', 'success', 'failure'])
 })
 
-test('a failure that an edge below has retried in vain is answered with `holdfast-retry: never`', async () => {
+test('a failure that a downstream edge has already retried is returned with `holdfast-retry: never`', async () => {
   const shop = await paymentsShop(undefined, {
     beforePay: async (call) => call(audit.note, { orderId: 'o1' }),
   })
 
-  const answer = await shop.send({
+  const response = await shop.send({
     path: '/payments/pay',
     body: { orderId: 'o1', cents: 5 },
     headers: { 'idempotency-key': 'k1' },
   })
 
   assert.equal(shop.network.sent.length, 3)
-  assert.equal(answer.status, 503)
-  assert.equal(answer.headers['holdfast-retry'], 'never')
+  assert.equal(response.status, 503)
+  assert.equal(response.headers['holdfast-retry'], 'never')
 })

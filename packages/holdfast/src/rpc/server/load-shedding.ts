@@ -1,84 +1,90 @@
 /**
- * The hops that refuse what a service cannot or need not serve: too much, too many. All of
- * them stand above the body and answer with a refusal that was written before, so that it costs a few
- * microseconds and promises that nothing was done.
+ * The load shedding stages, which reject requests when the service is overloaded. They run before
+ * the body is read and use prebuilt responses, so a rejection takes a few microseconds and
+ * guarantees that the request had no effect.
  */
 import { HoldfastError } from '../../errors/index.ts'
-import { INSIDE_MAX } from '../../model/index.ts'
-import { levelIn } from '../protocol/criticality.ts'
-import { type Entrance, newcomerOf, type Step } from './types.ts'
-import { refusalOf } from '../protocol/prebuilt-rejections.ts'
+import { REQUESTS_IN_FLIGHT_MAX } from '../../model/index.ts'
+import { admissionLevel } from '../protocol/criticality.ts'
+import { type ServerContext, toPendingRequest, type Interceptor } from './types.ts'
+import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 
-/** How many of those may still be receiving their body, so that slow senders leave room for other requests. */
-export const SENDING_MAX = 192
+/**
+ * The maximum number of in-flight requests whose bodies are still arriving, so that slow senders
+ * leave room for other requests.
+ */
+export const UPLOADS_MAX = 192
 
-/** Under overload lets in the share that can be served, the important first. */
-export function admission({ site, pressure, publicPolicy }: Entrance): Step {
-  const { random } = site.world
-  const draw = (): number => random.float()
-  const door = pressure.admission
-  const refusal = refusalOf('HF_OVERLOADED', {
-    detail: 'work waits too long, so only a share of it is let in, the most important first',
-    advice: 'elsewhere',
+/** Under overload, admits the fraction of requests that can be served, most critical first. */
+export function admission({ serviceContext, loadMonitor, publicPolicy }: ServerContext): Interceptor {
+  const { random } = serviceContext.world
+  const nextRandom = (): number => random.float()
+  const controller = loadMonitor.admission
+  const reject = prebuildRejection('HF_OVERLOADED', {
+    detail: 'the service is overloaded and is shedding its least critical requests',
+    retryHint: 'elsewhere',
   })
   return {
-    pass: ({ beganMs: nowMs, criticality, rank, trace, deadline, client }) => {
-      const level = levelIn(criticality, rank, trace.traceId)
+    onRequest: ({ startedMs: nowMs, criticality, userPriority, trace, deadline, client }) => {
+      const level = admissionLevel(criticality, userPriority, trace.traceId)
       // The shortest deadline sets how much delay is tolerated for all requests, so a public client's does not count.
-      const leftMs =
+      const remainingMs =
         client?.hasShortDeadline === true ? publicPolicy.timeoutMs : deadline.atMs - nowMs
-      const arrival = { level, nowMs, oldestWaitMs: pressure.stallMs(nowMs), leftMs }
-      return door.arrive(arrival, draw) ? undefined : refusal()
+      const arrival = { level, nowMs, oldestWaitMs: loadMonitor.stallMs(nowMs), remainingMs }
+      return controller.tryAdmit(arrival, nextRandom) ? undefined : reject()
     },
   }
 }
 
-const MADE_ROOM = {
+const EVICTED = {
   detail:
-    'of all who waited it had waited longest, and it made room for one who can be answered in time',
-  advice: 'elsewhere',
+    'the request had waited longest in the queue and was evicted in favor of one that can meet its deadline',
+  retryHint: 'elsewhere',
 } as const
 
-/** Counts who was let in, until its work has ended; somebody who waits may have to make room for it. */
-export function place({ pressure }: Entrance): Step {
-  const displaced = refusalOf('HF_DEADLINE_EXHAUSTED', MADE_ROOM)
+/**
+ * Counts an admitted request until its work has ended. Admitting it may evict a waiting request.
+ */
+export function inFlightSlot({ loadMonitor }: ServerContext): Interceptor {
+  const rejectEvicted = prebuildRejection('HF_DEADLINE_EXPIRED', EVICTED)
   return {
-    pass: (incoming) => {
-      const newcomer = newcomerOf(incoming)
-      const turnAway = (): void =>
-        incoming.rest?.turnAway(
-          // What is written beforehand says that nothing happened. A neighbour may have acted for this one.
-          incoming.hasCommanded
-            ? new HoldfastError('HF_DEADLINE_EXHAUSTED', MADE_ROOM)
-            : displaced(),
+    onRequest: (incoming) => {
+      const pending = toPendingRequest(incoming)
+      const onEvicted = (): void =>
+        incoming.continuation?.respondEarly(
+          // The prebuilt response reports no effect, which is wrong if a dependency may have acted
+          // on this request.
+          incoming.hasCalledCommand
+            ? new HoldfastError('HF_DEADLINE_EXPIRED', EVICTED)
+            : rejectEvicted(),
         )
-      // Above this hop nobody waits, so that it is still the time of its arrival.
-      incoming.stay = pressure.enter(newcomer, turnAway, incoming.beganMs)
+      // No earlier stage waits, so the arrival time is still the current time.
+      incoming.admitted = loadMonitor.enter(pending, onEvicted, incoming.startedMs)
       return undefined
     },
-    back: ({ stay }, _reply, nowMs) => {
-      if (stay !== undefined) pressure.leave(stay, nowMs)
+    onResponse: ({ admitted }, _reply, nowMs) => {
+      if (admitted !== undefined) loadMonitor.leave(admitted, nowMs)
     },
   }
 }
 
 /** Bounds the requests in progress, separately for public and internal traffic. */
-export function limit({ gate }: Entrance): Step {
-  const refusal = refusalOf('HF_OVERLOADED', {
-    detail: `${INSIDE_MAX} requests are inside, which is the limit of one process`,
-    advice: 'elsewhere',
+export function limit({ drainState }: ServerContext): Interceptor {
+  const reject = prebuildRejection('HF_OVERLOADED', {
+    detail: `${REQUESTS_IN_FLIGHT_MAX} requests are in flight, which is the limit for one process`,
+    retryHint: 'elsewhere',
   })
-  let publicInside = 0
+  let publicInFlight = 0
   return {
-    pass: ({ publicAddress }) => {
+    onRequest: ({ publicAddress }) => {
       if (publicAddress === undefined)
-        return gate.inside - publicInside <= INSIDE_MAX ? undefined : refusal()
-      if (publicInside === INSIDE_MAX) return refusal()
-      publicInside += 1
+        return drainState.inFlight - publicInFlight <= REQUESTS_IN_FLIGHT_MAX ? undefined : reject()
+      if (publicInFlight === REQUESTS_IN_FLIGHT_MAX) return reject()
+      publicInFlight += 1
       return undefined
     },
-    back: ({ publicAddress }) => {
-      if (publicAddress !== undefined) publicInside -= 1
+    onResponse: ({ publicAddress }) => {
+      if (publicAddress !== undefined) publicInFlight -= 1
     },
   }
 }

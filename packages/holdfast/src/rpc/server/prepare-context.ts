@@ -1,13 +1,17 @@
 /**
- * The context passed to a handler's `ask` phase.
+ * The context passed to a handler's prepare phase.
  */
-import type { AskContext, Call } from '../../model/index.ts'
+import type { BasePrepareContext, Call } from '../../model/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 
 /** Creates the context for one request or event. The `AbortSignal` is created only if the handler reads it. */
-export function askContext<Input>(input: Input, call: Call, timed: TimedSignal): AskContext<Input> {
+export function createPrepareContext<Subject extends object>(
+  subject: Subject,
+  call: Call,
+  timed: TimedSignal,
+): Subject & BasePrepareContext {
   return {
-    input,
+    ...subject,
     call,
     get signal() {
       return timed.signal

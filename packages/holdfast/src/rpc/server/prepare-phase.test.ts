@@ -1,37 +1,38 @@
 /**
- * A handler asks a neighbour who never answers, and then nobody waits for the handler any more.
+ * Tests a prepare phase that is still waiting for an unresponsive dependency when the request's
+ * deadline passes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Call } from '../../model/index.ts'
 import { TimedSignal } from '../../world/index.ts'
 import { pay } from '../../../../../test/support/payments.ts'
-import { charge, ORIGIN, scripted, silence } from '../../../../../test/support/scripted.ts'
-import { callsOf } from '../client/client.ts'
-import { ask } from './prepare-phase.ts'
+import { charge, ORIGIN, startScripted, neverRespond } from '../../../../../test/support/scripted.ts'
+import { createCallFactory } from '../client/client.ts'
+import { runPreparePhase } from './prepare-phase.ts'
 
-test('a request that nobody waits for takes back what its handler has asked', async () => {
-  const asked: AbortSignal[] = []
-  const { world } = await scripted((request) => {
-    asked.push(request.signal)
-    return silence(request)
+test('a request that times out aborts the calls that its prepare phase made', async () => {
+  const signals: AbortSignal[] = []
+  const { world } = await startScripted((request) => {
+    signals.push(request.signal)
+    return neverRespond(request)
   })
-  const neighbours = callsOf({
+  const dependencies = createCallFactory({
     name: 'orders',
     world,
     resolve: () => ORIGIN,
     declares: () => true,
-    isForeign: () => false,
+    isExternal: () => false,
   })
   const timed = new TimedSignal({ reason: () => new Error('too late') }, undefined)
   const handler = {
-    // Two at once: the second one listens to the same request.
-    ask: async ({ call }: { readonly call: Call }) =>
+    // Two concurrent calls check that both listen to the request's signal.
+    prepare: async ({ call }: { readonly call: Call }) =>
       Promise.all([call(pay.authorize, charge), call(pay.authorize, { ...charge, orderId: 'o2' })]),
     run: () => undefined,
   }
-  // Nothing else of the two is read for this.
-  const work = ask({ neighbours } as never, { input: charge, timed } as never, handler)
+  // The prepare phase reads no other fields of these two contexts.
+  const work = runPreparePhase({ dependencies } as never, { input: charge, timed } as never, handler)
   const failed = assert.rejects(work)
   await world.advance(0)
 
@@ -40,7 +41,7 @@ test('a request that nobody waits for takes back what its handler has asked', as
   await world.advance(0)
 
   assert.deepEqual(
-    asked.map(({ aborted }) => aborted),
+    signals.map(({ aborted }) => aborted),
     [true, true],
   )
   assert.equal(world.timersPending, 0)

@@ -1,65 +1,72 @@
 /**
- * The first half of a handler: what it asks its neighbours, before any transaction is open.
+ * Runs a handler's prepare phase, in which it calls its dependencies before any transaction is
+ * open.
  *
  * Invariants:
- *   Q1. What a neighbour says about itself is not said in this service's name: its "invalid input" is
- *       our bug, its "draining" is not our draining.
- *   Q2. Once a command of a neighbour was called, no failure of the request has the effect 'none', that of
- *       the transaction after it included: what the neighbour did is not undone by our giving up.
- *   Q3. "Do not retry" travels up: who has retried next to the failure spares everybody above it.
- *   Q4. An answer that was made from a degraded answer says how, and so does the one made from that.
+ *   Q1. A dependency's error is not reported as this service's own. Its "invalid input" is a bug in
+ *       this service, and its "draining" does not mean that this service is draining.
+ *   Q2. Once a dependency's command has been called, no failure of the request has the effect
+ *       'none', including a failure of the later transaction. A rollback here does not undo what
+ *       the dependency did.
+ *   Q3. The "do not retry" hint propagates to callers, so only the service closest to the failure
+ *       retries.
+ *   Q4. A response that is based on a degraded response is also marked as degraded, transitively.
  */
-import { assert, catalogue, type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
+import { assert, catalog, type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import type { Handler } from '../../model/index.ts'
 import type { Claim } from '../../execution/index.ts'
-import { type Degradation, worse } from '../protocol/degraded.ts'
-import type { Entrance, Incoming } from './types.ts'
-import { askContext } from './prepare-context.ts'
+import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
+import type { ServerContext, RequestContext } from './types.ts'
+import { createPrepareContext } from './prepare-context.ts'
 
-/** What `ask` found out; `undefined` if the handler asks nothing. `claim`: under what the work happens once. */
-export async function ask(
-  { neighbours }: Entrance,
-  incoming: Incoming,
+/**
+ * Returns the result of the prepare phase, or `undefined` if the handler has none. `claim` is the
+ * inbox claim that deduplicates the request.
+ */
+export async function runPreparePhase(
+  { dependencies }: ServerContext,
+  incoming: RequestContext,
   handler: Handler<never, never, unknown>,
   claim?: Claim,
 ): Promise<unknown> {
-  if (handler.ask === undefined) return undefined
+  if (handler.prepare === undefined) return undefined
   const { input, timed } = incoming
-  assert(timed !== undefined, 'a handler runs below `timeout`')
+  assert(timed !== undefined, 'a handler runs after the `timeout` stage')
   const listener = {
     onCommand: () => {
-      incoming.hasCommanded = true
+      incoming.hasCalledCommand = true
     },
-    onDegraded: (how: Degradation) => {
-      incoming.degraded = worse(incoming.degraded, how)
+    onDegraded: (degradation: Degradation) => {
+      incoming.degraded = worseDegradation(incoming.degraded, degradation)
     },
   }
-  const call = neighbours.within(timed, listener, claim)
+  const call = dependencies.bind(timed, listener, claim)
   try {
-    // The handler was declared for this operation's input, which passed its schema.
-    return await handler.ask(askContext(input, call, timed) as never)
+    // The handler was declared for this operation, and the input has passed its schema.
+    return await handler.prepare(createPrepareContext({ input }, call, timed) as never)
   } catch (error) {
-    throw failureOf(error)
+    throw toPrepareError(error)
   }
 }
 
-function failureOf(error: unknown): HoldfastError {
+function toPrepareError(error: unknown): HoldfastError {
   const known = isHoldfastError(error) ? error : undefined
-  const code = known === undefined ? 'HF_HANDLER_FAILED' : ownCode(known.code)
+  const code = known === undefined ? 'HF_HANDLER_FAILED' : mapDependencyCode(known.code)
   return new HoldfastError(code, {
-    detail: known?.message ?? 'it threw while it asked its neighbours',
+    detail: known?.message ?? 'the handler threw in its prepare phase',
     effect: known?.effect ?? 'none',
     cause: error,
-    // Elsewhere than at that neighbour: all instances of this service would ask the same one.
-    advice: known?.advice === 'elsewhere' ? 'later' : known?.advice,
+    // "Elsewhere" refers to the dependency's instances. Another instance of this service would call
+    // the same dependency.
+    retryHint: known?.retryHint === 'elsewhere' ? 'later' : known?.retryHint,
     ...(known?.retryAfterMs === undefined ? {} : { retryAfterMs: known.retryAfterMs }),
   })
 }
 
-/** How this service says what happened to it when a neighbour answered with `code`. */
-function ownCode(code: Code): Code {
-  const { status } = catalogue[code]
+/** Maps a dependency's error code to the code that this service reports. */
+function mapDependencyCode(code: Code): Code {
+  const { status } = catalog[code]
   if (status === 500 || status === 400) return 'HF_HANDLER_FAILED'
-  if (code.startsWith('HF_CALL_') || code === 'HF_DEADLINE_EXHAUSTED') return code
+  if (code.startsWith('HF_CALL_') || code === 'HF_DEADLINE_EXPIRED') return code
   return status === 409 || status === 429 || status >= 502 ? 'HF_CALL_FAILED' : 'HF_HANDLER_FAILED'
 }

@@ -2,7 +2,7 @@
  * The trust boundary for public requests.
  *
  * Every public request passes through `restrict`, whether it came from the public port or from a mounted
- * `handleStranger`. The pipeline then sees only the headers on the allow list, so a header that is added to the
+ * `handlePublic`. The pipeline then sees only the headers on the allow list, so a header that is added to the
  * protocol later is internal until it is listed here (ADR 0032).
  */
 import { HoldfastError } from '../../errors/index.ts'
@@ -36,16 +36,16 @@ const ALLOWED_HEADERS = [
 export function publicPolicy(options: PublicOptions = {}): PublicPolicy {
   const { trustedProxies = [], timeoutMs = DEADLINE_MS_DEFAULT } = options
   if (!(timeoutMs >= 1 && timeoutMs <= DEADLINE_MS_MAX))
-    refuse(`public.timeoutMs must be from 1 to ${DEADLINE_MS_MAX}, not ${timeoutMs}`)
+    throwInvalid(`public.timeoutMs must be from 1 to ${DEADLINE_MS_MAX}, not ${timeoutMs}`)
   const ranges = trustedProxies.map(
     (text) =>
       parseAddressRange(text) ??
-      refuse(`public.trustedProxies has '${text}', which is not an IP address or a CIDR range`),
+      throwInvalid(`public.trustedProxies has '${text}', which is not an IP address or a CIDR range`),
   )
   return { trustedProxies: ranges, timeoutMs }
 }
 
-function refuse(detail: string): never {
+function throwInvalid(detail: string): never {
   throw new HoldfastError('HF_CONFIG_INVALID', { detail })
 }
 
@@ -67,7 +67,7 @@ class RestrictedRequest implements IncomingRequest {
   readonly path: string
   readonly headers: Record<string, string> = {}
   readonly abort: IncomingRequest['abort']
-  /** Set by the server's own code, never by the client. */
+  /** The authenticated caller. It is set by the server's own code, never by the client. */
   readonly caller?: string
   readonly #request: IncomingRequest
 

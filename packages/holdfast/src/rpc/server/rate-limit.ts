@@ -1,62 +1,66 @@
 /**
- * The quota of a caller: counted by each instance for itself, and for all of them where that was declared.
+ * The rate limiting stages, which enforce a caller's quota per instance and, if declared, across
+ * all instances.
  *
- * Intuition: who asks this instance too often asks all of them too often. So each counts on its own first,
- * for nothing, and only who passes is looked up in the count of all. A flood costs the database no more than
- * the declared rate from each instance.
+ * A caller that exceeds the quota on one instance also exceeds it globally. Each instance therefore
+ * checks its own in-memory count first, and checks the global count only for requests that pass.
+ * Even under a flood, each instance queries the database at no more than the declared rate.
  *
  * Invariants:
- *   Q1. A refusal costs no body and promises that nothing was done.
- *   Q2. While the count of all cannot be read in time, that of each instance alone holds: nobody is refused
- *       for want of a number.
+ *   Q1. A rejected request's body is not read, and the response reports that it had no effect.
+ *   Q2. If the global count cannot be read in time, only the per-instance limit applies. No request
+ *       is rejected because the count is unavailable.
  */
-import { RateLimit } from '../../policy/index.ts'
+import { RateLimiter } from '../../policy/index.ts'
 import { takeQuota } from '../../db/index.ts'
-import { accountOf, type Entrance, type Incoming, type Step } from './types.ts'
+import { accountOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
 import type { Reply } from '../protocol/problem-details.ts'
-import { type Refusal, refusalOf } from '../protocol/prebuilt-rejections.ts'
+import { type PrebuiltRejection, prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 
-/** Longest wait for the count of all instances, in ms: it is a row in the service's own database. */
-export const SHARED_MS_MAX = 250
+/**
+ * The longest wait for the global count, in milliseconds. The count is a row in the service's
+ * database.
+ */
+export const SHARED_QUOTA_WAIT_MS_MAX = 250
 
-/** Refuses a caller that asks this instance more often than its quota allows. */
-export function quota({ site }: Entrance): Step | undefined {
-  const { quota: declared } = site.service
+/** Rejects a caller that exceeds its quota on this instance. */
+export function quota({ serviceContext }: ServerContext): Interceptor | undefined {
+  const { quota: declared } = serviceContext.service
   if (declared === undefined) return undefined
   // Two tables, so that a flood of addresses cannot evict the counts of internal callers.
-  const internalRate = new RateLimit(declared)
-  const publicRate = new RateLimit(declared)
-  const refusal = tooOften(declared)
+  const internalRate = new RateLimiter(declared)
+  const publicRate = new RateLimiter(declared)
+  const reject = prebuildQuotaRejection(declared)
   return {
-    pass: (incoming) => {
+    onRequest: (incoming) => {
       const rate = incoming.publicAddress === undefined ? internalRate : publicRate
-      const taken = rate.take(accountOf(incoming), incoming.beganMs)
-      incoming.quotaLeft = taken.remaining
-      return taken.isAllowed ? undefined : refusal(taken.retryAfterMs)
+      const result = rate.take(accountOf(incoming), incoming.startedMs)
+      incoming.quotaRemaining = result.remaining
+      return result.isAllowed ? undefined : reject(result.retryAfterMs)
     },
   }
 }
 
-/** Refuses a caller that asks all instances together more often than that, where it was declared so. */
-export function sharedQuota({ site }: Entrance): Step | undefined {
-  const { quota: declared } = site.service
-  if (declared?.isShared !== true) return undefined
-  const refusal = tooOften(declared)
-  const counted = async (incoming: Incoming): Promise<Reply | undefined> => {
+/** Rejects a caller that exceeds its quota across all instances, if the quota's scope is global. */
+export function sharedQuota({ serviceContext }: ServerContext): Interceptor | undefined {
+  const { quota: declared } = serviceContext.service
+  if (declared?.scope !== 'global') return undefined
+  const reject = prebuildQuotaRejection(declared)
+  const checkGlobalQuota = async (incoming: RequestContext): Promise<Reply | undefined> => {
     const { deadline } = incoming
     const caller = accountOf(incoming)
-    const timeoutMs = Math.min(SHARED_MS_MAX, Math.max(1, deadline.remainingMs()))
-    const waitMs = await takeQuota(site.database, { caller, ...declared }, timeoutMs).catch(() => 0)
+    const timeoutMs = Math.min(SHARED_QUOTA_WAIT_MS_MAX, Math.max(1, deadline.remainingMs()))
+    const waitMs = await takeQuota(serviceContext.database, { caller, ...declared }, timeoutMs).catch(() => 0)
     if (waitMs === 0) return undefined
-    incoming.quotaLeft = 0
-    return refusal(waitMs)
+    incoming.quotaRemaining = 0
+    return reject(waitMs)
   }
-  return { pass: counted }
+  return { onRequest: checkGlobalQuota }
 }
 
-function tooOften({ perSecond, burst }: { perSecond: number; burst: number }): Refusal {
-  return refusalOf('HF_QUOTA_EXCEEDED', {
-    detail: `each caller may ask ${perSecond} times a second, ${burst} at once`,
-    advice: 'later',
+function prebuildQuotaRejection({ perSecond, burst }: { perSecond: number; burst: number }): PrebuiltRejection {
+  return prebuildRejection('HF_QUOTA_EXCEEDED', {
+    detail: `each caller is limited to ${perSecond} requests per second, with bursts of ${burst}`,
+    retryHint: 'later',
   })
 }

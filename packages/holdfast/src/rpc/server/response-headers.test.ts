@@ -1,32 +1,32 @@
 /**
- * Goal: T2: the rule that a caller is told is one that he can keep. Method: callers who come at any moment
- * that the rule allows, and the rate limit that the service has.
+ * Tests T2 by running callers that send at random times allowed by `RateLimit-Policy` against the
+ * real rate limiter.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { RateLimit } from '../../policy/index.ts'
-import { policyOf } from './response-headers.ts'
+import { RateLimiter } from '../../policy/index.ts'
+import { formatRateLimitPolicy } from './response-headers.ts'
 
-test('T2: whoever keeps to the rule that he was told is never refused for asking too often', () => {
+test('T2: a caller that follows the advertised policy is never rate limited', () => {
   const quotas = fc.record({
     perSecond: fc.double({ min: 0.1, max: 500, noNaN: true }),
     burst: fc.integer({ min: 1, max: 20 }),
   })
-  const pauses = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 200 })
+  const gaps = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 200 })
   fc.assert(
-    fc.property(quotas, pauses, (quota, shares) => {
-      const told = /^"caller";q=(\d+);w=(\d+)$/.exec(policyOf({ ...quota, isShared: false }))
-      const [most, windowMs] = [Number(told?.[1]), 1_000 * Number(told?.[2])]
-      const limit = new RateLimit(quota)
-      const came: number[] = []
-      for (const share of shares) {
-        // Where he has asked as often as he may, he waits until the window has moved on.
-        const freeMs = (came.at(-most) ?? -windowMs) + windowMs
-        const nowMs = Math.max(freeMs, (came.at(-1) ?? 0) + share * share * windowMs)
-        came.push(nowMs)
+    fc.property(quotas, gaps, (quota, fractions) => {
+      const advertised = /^"caller";q=(\d+);w=(\d+)$/.exec(formatRateLimitPolicy({ ...quota, scope: 'instance' }))
+      const [requestsMax, windowMs] = [Number(advertised?.[1]), 1_000 * Number(advertised?.[2])]
+      const limit = new RateLimiter(quota)
+      const arrivals: number[] = []
+      for (const fraction of fractions) {
+        // A caller that has used its quota waits until the window has advanced.
+        const freeMs = (arrivals.at(-requestsMax) ?? -windowMs) + windowMs
+        const nowMs = Math.max(freeMs, (arrivals.at(-1) ?? 0) + fraction * fraction * windowMs)
+        arrivals.push(nowMs)
 
-        assert.ok(limit.take('caller', nowMs).isAllowed, `the ${came.length}th at ${nowMs} ms`)
+        assert.ok(limit.take('caller', nowMs).isAllowed, `request ${arrivals.length} at ${nowMs} ms`)
       }
     }),
   )

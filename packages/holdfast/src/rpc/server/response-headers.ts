@@ -1,69 +1,81 @@
 /**
- * What an answer tells beside its content: what is left of the caller's quota, and where its time went.
+ * The stages that add rate limit and server timing headers to responses, and jitter to
+ * `Retry-After`.
  *
- * Intuition: who knows how much he may still ask need not be refused to learn it. How long a request waited
- * and worked is of use to whoever looks for lost time, and to whoever guesses what a service holds by how
- * long it looks for it. So the quota is told where there is one, and the time only where that was declared.
+ * Rate limit headers let a caller learn its remaining quota without being rejected, so they are
+ * sent whenever the service has a quota. Timing helps to diagnose latency, but it also enables
+ * timing attacks, so it is sent only if the service opts in.
  *
  * Invariants:
- *   T1. A service that declares neither has no hop here, and its answers no header more.
- *   T2. Who keeps to `RateLimit-Policy` is never refused for asking too often.
- *   T3. Nobody is invited earlier than whoever refused him said, and those who were refused together are
- *       invited for different seconds.
+ *   T1. A service that declares neither a quota nor server timing skips the headers stage and sends
+ *       no extra headers.
+ *   T2. A caller that follows `RateLimit-Policy` is never rate limited.
+ *   T3. Jitter never shortens `Retry-After`, and it spreads callers that were rejected together
+ *       over different seconds.
  *
- * Source: draft-ietf-httpapi-ratelimit-headers-12, whose section on resource exhaustion asks for the spread; W3C
- * Server Timing.
+ * Based on W3C Server Timing and draft-ietf-httpapi-ratelimit-headers-12, whose section on resource
+ * exhaustion recommends the jitter.
  */
 import type { Quota } from '../../model/index.ts'
 import { randomInteger } from '../../world/index.ts'
-import type { Entrance, Step } from './types.ts'
+import type { ServerContext, Interceptor } from './types.ts'
 import { header } from '../protocol/headers.ts'
 
-/** Up to this share of a pause is added to it, rounded up: the header knows nothing less than a second. */
-export const SPREAD_SHARE = 0.1
+/**
+ * The maximum jitter as a fraction of the delay. The result is rounded up, because the header has
+ * whole seconds.
+ */
+export const JITTER_RATIO = 0.1
 
-/** Gives each who is told to come back a second of his own: strangers return at the very moment that they were told. */
-export function spread({ site }: Entrance): Step {
-  const { random } = site.world
+/**
+ * Adds random jitter to `Retry-After`, because external clients retry at exactly the time that they
+ * are given.
+ */
+export function retryAfterJitter({ serviceContext }: ServerContext): Interceptor {
+  const { random } = serviceContext.world
   return {
-    back: (_incoming, reply) => {
-      const named = reply?.headers[header.retryAfter]
-      if (reply === undefined || named === undefined) return
-      const seconds = Number(named)
-      const more = randomInteger(random, 1 + Math.ceil(seconds * SPREAD_SHARE))
-      reply.headers[header.retryAfter] = String(seconds + more)
+    onResponse: (_incoming, reply) => {
+      const retryAfter = reply?.headers[header.retryAfter]
+      if (reply === undefined || retryAfter === undefined) return
+      const seconds = Number(retryAfter)
+      const jitter = randomInteger(random, 1 + Math.ceil(seconds * JITTER_RATIO))
+      reply.headers[header.retryAfter] = String(seconds + jitter)
     },
   }
 }
 
-/** Writes both, where they are declared. */
-export function telling({ site }: Entrance): Step | undefined {
-  const { quota, tellsTiming } = site.service
-  if (quota === undefined && !tellsTiming) return undefined
-  const policy = quota === undefined ? undefined : policyOf(quota)
+/** Adds the rate limit and server timing headers, if the service declares them. */
+export function responseHeaders({ serviceContext }: ServerContext): Interceptor | undefined {
+  const { quota, serverTiming } = serviceContext.service
+  if (quota === undefined && !serverTiming) return undefined
+  const policy = quota === undefined ? undefined : formatRateLimitPolicy(quota)
   return {
-    back: ({ quotaLeft, stay, beganMs }, reply, nowMs) => {
+    onResponse: ({ quotaRemaining, admitted, startedMs }, reply, nowMs) => {
       if (reply === undefined) return
-      if (policy !== undefined && quotaLeft !== undefined) {
+      if (policy !== undefined && quotaRemaining !== undefined) {
         reply.headers[header.rateLimitPolicy] = policy
-        reply.headers[header.rateLimit] = `"caller";a=${quotaLeft}`
+        reply.headers[header.rateLimit] = `"caller";a=${quotaRemaining}`
       }
-      // Who was refused before he had a place took no time of anybody.
-      if (tellsTiming && stay !== undefined)
-        reply.headers[header.serverTiming] = timing(stay.waitedMs, nowMs - beganMs)
+      // A request that was rejected before admission has no timing to report.
+      if (serverTiming && admitted !== undefined)
+        reply.headers[header.serverTiming] = formatServerTiming(admitted.waitedMs, nowMs - startedMs)
     },
   }
 }
 
 /**
- * A bucket of `burst` is full again after `burst / perSecond` seconds, so that whoever asks `burst` times in
- * any such window finds it filled. Rounded up, because a window has whole seconds.
+ * Formats `RateLimit-Policy`. A bucket of `burst` tokens refills in `burst / perSecond` seconds, so
+ * a caller that sends at most `burst` requests in any such window is never limited. The window is
+ * rounded up to whole seconds.
  */
-export function policyOf({ burst, perSecond }: Required<Quota>): string {
+export function formatRateLimitPolicy({ burst, perSecond }: Required<Quota>): string {
   return `"caller";q=${burst};w=${Math.ceil(burst / perSecond)}`
 }
 
-/** Whatever is no waiting in a queue of this service is its work: the body, the neighbours, the database. */
-function timing(waitedMs: number, tookMs: number): string {
-  return `queue;dur=${waitedMs.toFixed(1)}, handler;dur=${(tookMs - waitedMs).toFixed(1)}`
+/**
+ * Formats `Server-Timing`. All time outside the queues counts as handler time, including the
+ * upload, calls and the database.
+ */
+function formatServerTiming(waitedMs: number, durationMs: number): string {
+  return `queue;dur=${waitedMs.toFixed(1)}, handler;dur=${(durationMs - waitedMs).toFixed(1)}`
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, query, service, sql, type Schema } from '../../model/index.ts'
-import { router } from './router.ts'
+import { createRouter } from './router.ts'
 
 const any: Schema = {
   '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) },
@@ -11,57 +11,57 @@ const shop = contract('shop', {
   newest: query({ input: any, output: any, http: { route: 'GET /items/newest' } }),
   part: query({ input: any, output: any, http: { route: 'GET /items/:id/parts/:part' } }),
 })
-const answers = { item: () => 1, newest: () => 1, part: () => 1 }
+const handlers = { item: () => 1, newest: () => 1, part: () => 1 }
 const shopService = service(shop, sql({ migrations: new URL('file:///nowhere/') }), {
-  handle: answers,
+  handlers,
 })
-const find = router(shopService)
+const find = createRouter(shopService)
 
-/** The operation and the parameters, or the kind of what was found. */
-function found(method: string, path: string): unknown {
+/** Returns the operation name and parameters, or the kind of route if no operation matched. */
+function match(method: string, path: string): unknown {
   const route = find(method, path)
-  return route.kind === 'operation' ? [route.asked.name, route.params] : route.kind
+  return route.kind === 'operation' ? [route.operation.name, route.params] : route.kind
 }
 
-test('each operation has its own door', () => {
-  assert.deepEqual(found('POST', '/shop/item'), ['item', {}])
-  assert.deepEqual(found('POST', '/shop/item?x=/shop/newest'), ['item', {}])
+test('each operation has a default route', () => {
+  assert.deepEqual(match('POST', '/shop/item'), ['item', {}])
+  assert.deepEqual(match('POST', '/shop/item?x=/shop/newest'), ['item', {}])
 })
 
-test('who names an operation letter by letter is looked up, and nothing is matched for him', () => {
+test('a path without parameters is found by lookup instead of pattern matching', () => {
   const one = find('POST', '/shop/item')
   const other = find('POST', '/shop/item')
   const matched = [find('GET', '/items/7'), find('GET', '/items/7')]
 
-  // What is matched is made anew for each request; what is looked up was made once.
+  // A pattern match creates a new route object for each request, but a lookup returns a shared one.
   assert.equal(one, other)
   assert.equal(find('GET', '/items/newest'), find('GET', '/items/newest'))
   assert.notEqual(matched[0], matched[1])
 })
 
-test('a declared route gives its parameters', () => {
-  assert.deepEqual(found('GET', '/items/7'), ['item', { id: '7' }])
-  assert.deepEqual(found('GET', '/items/7/parts/8?all'), ['part', { id: '7', part: '8' }])
+test('a declared route extracts its path parameters', () => {
+  assert.deepEqual(match('GET', '/items/7'), ['item', { id: '7' }])
+  assert.deepEqual(match('GET', '/items/7/parts/8?all'), ['part', { id: '7', part: '8' }])
 })
 
 test('R1: a literal segment wins over a parameter', () => {
-  assert.deepEqual(found('GET', '/items/newest'), ['newest', {}])
+  assert.deepEqual(match('GET', '/items/newest'), ['newest', {}])
 })
 
-test('R2: a stranger finds what is declared, and never what the same path means to a neighbour', () => {
-  const stranger = router(shopService, 'stranger')
-  const asked = (method: string, path: string): unknown => {
-    const route = stranger(method, path)
-    return route.kind === 'operation' ? [route.asked.name, route.params] : route.kind
+test('R2: public clients can reach only declared routes, not internal ones', () => {
+  const findPublic = createRouter(shopService, 'public')
+  const matchPublic = (method: string, path: string): unknown => {
+    const route = findPublic(method, path)
+    return route.kind === 'operation' ? [route.operation.name, route.params] : route.kind
   }
 
-  assert.deepEqual(asked('GET', '/items/7'), ['item', { id: '7' }])
-  assert.deepEqual(asked('POST', '/shop/item'), 'unknown')
-  assert.deepEqual(asked('POST', '/holdfast/events'), 'unknown')
-  assert.deepEqual(asked('POST', '/items/newest'), 'other method')
+  assert.deepEqual(matchPublic('GET', '/items/7'), ['item', { id: '7' }])
+  assert.deepEqual(matchPublic('POST', '/shop/item'), 'unknown')
+  assert.deepEqual(matchPublic('POST', '/holdfast/events'), 'unknown')
+  assert.deepEqual(matchPublic('POST', '/items/newest'), 'other method')
 })
 
-test('what is nobody, is nobody', () => {
+test('a path that matches no route is unknown', () => {
   for (const path of [
     '/',
     '',
@@ -72,12 +72,12 @@ test('what is nobody, is nobody', () => {
     '/items/',
     '/SHOP/item',
   ]) {
-    assert.equal(found('POST', path), 'unknown', path)
+    assert.equal(match('POST', path), 'unknown', path)
   }
 })
 
-test('another method is told from another path', () => {
+test('a wrong method is distinguished from an unknown path', () => {
   assert.deepEqual(find('GET', '/shop/item'), { kind: 'other method', allow: 'POST' })
-  assert.equal(found('GET', '/holdfast/events'), 'other method')
-  assert.equal(found('POST', '/holdfast/events'), 'events')
+  assert.equal(match('GET', '/holdfast/events'), 'other method')
+  assert.equal(match('POST', '/holdfast/events'), 'events')
 })

@@ -1,76 +1,80 @@
 /**
- * Which operation a request means: `POST /contract/operation`, or the route that the contract declares.
+ * Routes a request to an operation, by either `POST /contract/operation` or the route that the
+ * contract declares.
  *
  * Invariants:
- *   R1. What is found does not depend on the order of declaration: a literal segment wins over a
- *       parameter.
- *   R2. Strangers find nothing but the routes that contracts declare, whatever else a path means to neighbours.
+ *   R1. The result does not depend on the order of declaration. A literal segment takes precedence
+ *       over a parameter.
+ *   R2. Public clients can reach only the routes that contracts declare, even if the same path has
+ *       another meaning internally.
  */
 import { matchRoute, type Operation, type Service } from '../../model/index.ts'
 import { EVENTS_PATH } from '../protocol/headers.ts'
 
-/** An operation that can be asked for. */
-export type Asked = Extract<Operation, { readonly kind: 'command' | 'query' }>
+/** An operation that can be called: a command or a query. */
+export type CallableOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 
-/** What a method and a path mean. */
+/** The result of routing a method and a path. */
 export type Route =
   | {
       readonly kind: 'operation'
-      readonly asked: Asked
+      readonly operation: CallableOperation
       readonly params: Params
       /** True for the contract's `http.route`, whose clients do not have the schema. */
       readonly isPublic: boolean
-      /** `orders.place`: its name for facts and logs. */
-      readonly work: string
+      /** The name used in telemetry and logs, such as `orders.place`. */
+      readonly qualifiedName: string
     }
   | { readonly kind: 'events' }
   | { readonly kind: 'unknown' }
   | { readonly kind: 'other method'; readonly allow: string }
 
-/** Fields of the input that stand in the path. */
+/** The input fields that come from the path. */
 export type Params = Readonly<Record<string, string>>
 
 /** Finds the route of a request. */
 export type Router = (method: string, path: string) => Route
 
 interface Pattern {
-  /** `GET /items/:id`, and its two halves. */
+  /** The full route, such as `GET /items/:id`. `method` and `path` are its two parts. */
   readonly route: string
   readonly method: string
   readonly path: string
-  readonly asked: Asked
+  readonly operation: CallableOperation
   readonly isPublic: boolean
 }
 
-/** Of a route whose path has no fields. */
+/** The parameters of a route that has none. */
 export const NO_PARAMS: Params = {}
 
 const eventsRoute: Route = { kind: 'events' }
 
-/** Who asks: a neighbour, who may ask for everything and tell of events, or anybody. */
-export type Asker = 'neighbour' | 'stranger'
+/**
+ * The clients that a router serves. Internal callers can call every operation and deliver events.
+ */
+export type Audience = 'internal' | 'public'
 
-/** The routes of a service for whoever asks. */
-export function router(service: Service, asker: Asker = 'neighbour'): Router {
+/** Creates the router of a service for internal callers or for public clients. */
+export function createRouter(service: Service, audience: Audience = 'internal'): Router {
   const patterns = Object.values(service.contract['~contract'].operations)
-    .flatMap((operation) => patternsOf(operation, asker))
-    .toSorted((left, right) => parameters(left) - parameters(right))
-  // Most requests name their operation letter by letter: nothing has to be matched for them. By path,
-  // and then by method, so that no text is put together for each request.
+    .flatMap((operation) => buildPatterns(operation, audience))
+    .toSorted((left, right) => countParameters(left) - countParameters(right))
+  // Most requests use a literal path, which needs no pattern matching. The map is keyed by path and
+  // then by method, to avoid building a string for each request.
   const literal = new Map<string, Map<string, Route>>()
-  if (asker === 'neighbour') literal.set(EVENTS_PATH, new Map([['POST', eventsRoute]]))
+  if (audience === 'internal') literal.set(EVENTS_PATH, new Map([['POST', eventsRoute]]))
   for (const pattern of patterns) {
-    if (parameters(pattern) > 0) continue
+    if (countParameters(pattern) > 0) continue
     const { method, path } = pattern
     const atPath = literal.get(path) ?? new Map<string, Route>()
     literal.set(path, atPath)
-    if (!atPath.has(method)) atPath.set(method, routeTo(pattern, NO_PARAMS))
+    if (!atPath.has(method)) atPath.set(method, toRoute(pattern, NO_PARAMS))
   }
   return (method, path) => {
     const known = literal.get(path)?.get(method)
     if (known !== undefined) return known
     const [pathname = ''] = path.split('?', 1)
-    if (pathname === EVENTS_PATH && asker === 'neighbour') {
+    if (pathname === EVENTS_PATH && audience === 'internal') {
       return method === 'POST' ? eventsRoute : { kind: 'other method', allow: 'POST' }
     }
     const matching = patterns.flatMap((pattern) => {
@@ -78,28 +82,28 @@ export function router(service: Service, asker: Asker = 'neighbour'): Router {
       return params === undefined ? [] : [{ ...pattern, params }]
     })
     const found = matching.find((pattern) => pattern.method === method)
-    if (found !== undefined) return routeTo(found, found.params)
+    if (found !== undefined) return toRoute(found, found.params)
     if (matching.length === 0) return { kind: 'unknown' }
     return { kind: 'other method', allow: matching.map((pattern) => pattern.method).join(', ') }
   }
 }
 
-function routeTo({ asked, isPublic }: Pattern, params: Params): Route {
-  return { kind: 'operation', asked, params, isPublic, work: `${asked.contract}.${asked.name}` }
+function toRoute({ operation, isPublic }: Pattern, params: Params): Route {
+  return { kind: 'operation', operation, params, isPublic, qualifiedName: `${operation.contract}.${operation.name}` }
 }
 
-function patternsOf(operation: Operation, asker: Asker): Pattern[] {
+function buildPatterns(operation: Operation, audience: Audience): Pattern[] {
   if (operation.kind === 'event') return []
   const declared = operation.http === undefined ? [] : [operation.http.route]
-  const own = asker === 'stranger' ? [] : [`POST /${operation.contract}/${operation.name}`]
-  const routes = [...own, ...declared]
+  const defaults = audience === 'public' ? [] : [`POST /${operation.contract}/${operation.name}`]
+  const routes = [...defaults, ...declared]
   return routes.map((route, index) => {
     const methodEnd = route.indexOf(' ')
     const [method, path] = [route.slice(0, methodEnd), route.slice(methodEnd + 1)]
-    return { route, method, path, asked: operation, isPublic: index >= own.length }
+    return { route, method, path, operation, isPublic: index >= defaults.length }
   })
 }
 
-function parameters({ route }: Pattern): number {
+function countParameters({ route }: Pattern): number {
   return route.split('/').filter((segment) => segment.startsWith(':')).length
 }

@@ -1,150 +1,150 @@
 /**
- * Goal: what was passed on the way in is passed on the way back, and what was thrown is answered by the
- * next who can. Method: doors that write down who passes them, with any of them turning the request
- * round, waiting, rescuing or broken.
+ * Tests that the pipeline unwinds every stage that it entered, and that the nearest error handler
+ * handles each error. The stages record their calls, and each one can continue, respond, wait,
+ * handle errors or throw.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Entrance, Hop, Incoming, Pass, Rest } from './types.ts'
-import { passThrough } from './run-pipeline.ts'
-import { reply } from '../protocol/problem-details.ts'
+import type { ServerContext, Stage, RequestContext, OnRequest, Continuation } from './types.ts'
+import { composePipeline } from './run-pipeline.ts'
+import { createReply } from '../protocol/problem-details.ts'
 
-type Fate = 'passes' | 'passes later' | 'rescues' | 'wraps' | 'turns' | 'turns later' | 'throws'
+type Behavior = 'passes' | 'passes later' | 'handles errors' | 'wraps' | 'responds' | 'responds later' | 'throws'
 
-const answer = reply(200, 'null', false)
-const bug = new TypeError('a bug in a hop')
+const okReply = createReply(200, 'null', false)
+const bug = new TypeError('a bug in a stage')
 
-// The passage reads the clock of an entrance and nothing else; of a request it reads nothing.
-const entrance = { site: { world: { clock: { monotonicMs: () => 7 } } } } as unknown as Entrance
-const request = {} as Incoming
+// The pipeline reads only the clock from the server context, and nothing from the request.
+const server = { serviceContext: { world: { clock: { monotonicMs: () => 7 } } } } as unknown as ServerContext
+const request = {} as RequestContext
 
-const passes: Readonly<Record<Fate, Pass>> = {
+const passes: Readonly<Record<Behavior, OnRequest>> = {
   passes: () => undefined,
   'passes later': async () => undefined,
-  rescues: () => undefined,
+  'handles errors': () => undefined,
   wraps: () => undefined,
-  turns: () => answer,
-  'turns later': async () => answer,
+  responds: () => okReply,
+  'responds later': async () => okReply,
   throws: () => {
     throw bug
   },
 }
 
-function hopOf(fate: Fate, place: number, seen: string[]): Hop {
-  const name = String(place)
-  const step: Hop['step'] = () => ({
-    pass: (each) => {
+function createStage(behavior: Behavior, index: number, seen: string[]): Stage {
+  const name = String(index)
+  const create: Stage['create'] = () => ({
+    onRequest: (each) => {
       seen.push(`in ${name}`)
-      return passes[fate](each)
+      return passes[behavior](each)
     },
-    back: (_each, _reply, nowMs) => {
+    onResponse: (_each, _reply, nowMs) => {
       assert.equal(nowMs, 7)
       seen.push(`back ${name}`)
     },
-    ...(fate === 'rescues' ? { rescue: () => reply(500, name, false) } : {}),
-    ...(fate === 'wraps' ? { within: (_each, rest) => rest.goOn() } : {}),
+    ...(behavior === 'handles errors' ? { onError: () => createReply(500, name, false) } : {}),
+    ...(behavior === 'wraps' ? { around: (_each, continuation) => continuation.proceed() } : {}),
   })
-  return { name, why: '', step }
+  return { name, why: '', create }
 }
 
-const fates = fc.array(
-  fc.constantFrom<Fate>(
+const behaviors = fc.array(
+  fc.constantFrom<Behavior>(
     'passes',
     'passes later',
-    'rescues',
+    'handles errors',
     'wraps',
-    'turns',
-    'turns later',
+    'responds',
+    'responds later',
     'throws',
   ),
   { maxLength: 8 },
 )
 
-test('P1, P2: each hop that let the request in is passed once on the way back, in the opposite order', async () => {
+test('P1, P2: each stage that passed the request on is unwound once, in reverse order', async () => {
   await fc.assert(
-    fc.asyncProperty(fates, async (chosen) => {
+    fc.asyncProperty(behaviors, async (chosen) => {
       const seen: string[] = []
-      const all: readonly Fate[] = [...chosen, 'turns']
-      const hops = all.map((fate, place) => hopOf(fate, place, seen))
+      const all: readonly Behavior[] = [...chosen, 'responds']
+      const stages = all.map((behavior, index) => createStage(behavior, index, seen))
 
-      await passThrough(hops, entrance)(request).catch(() => undefined)
+      await composePipeline(stages, server)(request).catch(() => undefined)
 
-      const end = all.findIndex((fate) => fate.startsWith('turns') || fate === 'throws')
-      const passed = Array.from({ length: end }, (_, place) => place)
+      const end = all.findIndex((behavior) => behavior.startsWith('responds') || behavior === 'throws')
+      const passed = Array.from({ length: end }, (_, index) => index)
       assert.deepEqual(seen, [
-        ...passed.map((place) => `in ${place}`),
+        ...passed.map((index) => `in ${index}`),
         `in ${end}`,
-        ...passed.toReversed().map((place) => `back ${place}`),
+        ...passed.toReversed().map((index) => `back ${index}`),
       ])
     }),
     { seed: 5 },
   )
 })
 
-test('P3: what was thrown is answered by the next rescue above it, or thrown where there is none', async () => {
+test('P3: an error is handled by the nearest outer onError hook, or is thrown if there is none', async () => {
   await fc.assert(
-    fc.asyncProperty(fates, async (above) => {
-      const all: readonly Fate[] = [...above.filter((fate) => !fate.startsWith('turns')), 'throws']
-      const hops = all.map((fate, place) => hopOf(fate, place, []))
+    fc.asyncProperty(behaviors, async (above) => {
+      const all: readonly Behavior[] = [...above.filter((behavior) => !behavior.startsWith('responds')), 'throws']
+      const stages = all.map((behavior, index) => createStage(behavior, index, []))
 
-      const ended = await passThrough(hops, entrance)(request).catch((error: unknown) => error)
+      const outcome = await composePipeline(stages, server)(request).catch((error: unknown) => error)
 
-      const rescuer = all.slice(0, all.indexOf('throws')).lastIndexOf('rescues')
-      if (rescuer === -1) assert.equal(ended, bug)
-      else assert.deepEqual(ended, reply(500, String(rescuer), false))
+      const handlerIndex = all.slice(0, all.indexOf('throws')).lastIndexOf('handles errors')
+      if (handlerIndex === -1) assert.equal(outcome, bug)
+      else assert.deepEqual(outcome, createReply(500, String(handlerIndex), false))
     }),
     { seed: 5 },
   )
 })
 
-test('P4: who was answered early goes back at once, and the work below when it has ended', async () => {
+test('P4: an early response unwinds the outer stages at once, and the inner stages unwind when the work ends', async () => {
   const seen: string[] = []
   const work = Promise.withResolvers<undefined>()
-  const passed: Rest[] = []
-  const exit: Hop = {
+  const passed: Continuation[] = []
+  const exit: Stage = {
     name: 'exit',
     why: '',
-    step: () => ({
-      within: (_each, rest) => {
-        passed.push(rest)
-        rest.goOn()
+    create: () => ({
+      around: (_each, continuation) => {
+        passed.push(continuation)
+        continuation.proceed()
       },
-      back: () => seen.push('back exit'),
+      onResponse: () => seen.push('back exit'),
     }),
   }
-  const works: Hop = { name: 'works', why: '', step: () => ({ pass: () => work.promise }) }
-  const [above, below, end] = ['rescues', 'passes', 'turns'] as const
-  const hops = [hopOf(above, 0, seen), exit, hopOf(below, 2, seen), works, hopOf(end, 4, seen)]
-  const answered = passThrough(hops, entrance)(request)
+  const works: Stage = { name: 'works', why: '', create: () => ({ onRequest: () => work.promise }) }
+  const [above, below, end] = ['handles errors', 'passes', 'responds'] as const
+  const stages = [createStage(above, 0, seen), exit, createStage(below, 2, seen), works, createStage(end, 4, seen)]
+  const response = composePipeline(stages, server)(request)
 
-  for (const said of [new Error('late'), answer]) passed[0]?.turnAway(said)
+  for (const result of [new Error('late'), okReply]) passed[0]?.respondEarly(result)
 
-  assert.deepEqual(await answered, reply(500, '0', false))
+  assert.deepEqual(await response, createReply(500, '0', false))
   assert.deepEqual(seen, ['in 0', 'in 2', 'back 0'])
   work.resolve(undefined)
   await work.promise
   assert.deepEqual(seen.slice(3), ['in 4', 'back 2', 'back exit'])
 })
 
-test('a bug on the way back is answered like any other, and takes no other way back with it', async () => {
+test('an error in onResponse is handled like any other, and the remaining stages still unwind', async () => {
   const seen: string[] = []
-  const broken: Hop = {
+  const broken: Stage = {
     name: 'broken',
     why: '',
-    step: () => ({
-      back: () => {
+    create: () => ({
+      onResponse: () => {
         throw bug
       },
     }),
   }
-  const hops = [
-    hopOf('rescues', 0, seen),
-    hopOf('passes', 1, seen),
+  const stages = [
+    createStage('handles errors', 0, seen),
+    createStage('passes', 1, seen),
     broken,
-    hopOf('turns', 3, seen),
+    createStage('responds', 3, seen),
   ]
 
-  assert.deepEqual(await passThrough(hops, entrance)(request), reply(500, '0', false))
+  assert.deepEqual(await composePipeline(stages, server)(request), createReply(500, '0', false))
   assert.deepEqual(seen, ['in 0', 'in 1', 'in 3', 'back 1', 'back 0'])
 })

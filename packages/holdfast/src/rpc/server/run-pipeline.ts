@@ -1,146 +1,154 @@
 /**
- * From a list of hops to the one function that a request runs: in through the list, and back again.
+ * Composes the server stages into one function that runs a request through them and then unwinds
+ * them in reverse order.
  *
- * Intuition: the same row of doors as on the way out (`run-pipeline.ts`). Each door lets the request pass or
- * turns it round, and whoever passed a door passes it again on the way back, so what was taken at a
- * door is given back there. All doors are passed in one turn, as far as none has to wait, and a request
- * pays for one promise, where nested functions would pay for one at each door.
+ * This is the server counterpart of `client/run-pipeline.ts`. Each interceptor either passes the
+ * request on or responds. Every interceptor that passed it on is called again with the response, so
+ * it can release what it acquired. Interceptors run synchronously unless one has to wait, so a
+ * request costs one promise, whereas nested functions would cost one per stage.
  *
- * At one door the caller may be answered before the work below has ended. Then two go back: the answer
- * from there, at once, and the work as far as that door, when it ends.
+ * One stage can respond to the caller before the inner stages have finished. The pipeline then
+ * unwinds in two parts: the outer stages immediately, and the inner stages when their work ends.
  *
  * Invariants:
- *   P1. `back` runs once for each `pass` that let the request in, in the opposite order, also where
- *       something was thrown below.
- *   P2. No hop runs after one that turned the request round, but the ways back.
- *   P3. What was thrown is answered by the next `rescue` above it, and by no other.
- *   P4. A request is answered once, whatever the work below an early answer still says.
+ *   P1. `onResponse` runs once for each `onRequest` that passed the request on, in reverse order,
+ *       even if an inner stage threw.
+ *   P2. After a stage responds, no later stage runs. Only the unwinding remains.
+ *   P3. An error is handled by the nearest outer `onError` hook and by no other.
+ *   P4. A request gets one response, even if the inner stages produce another after an early
+ *       response.
  */
 import { assert } from '../../errors/index.ts'
 import type { Clock } from '../../world/index.ts'
-import type { Entrance, Hop, Incoming, Rest, Step, Way } from './types.ts'
+import type { ServerContext, Stage, RequestContext, Continuation, Interceptor, ServerPipeline } from './types.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 
-/** Composes hops so that the first is outermost. */
-export function passThrough(hops: readonly Hop[], entrance: Entrance): Way {
-  const doors = hops.flatMap(({ step }) => step(entrance) ?? []).map(doorOf)
-  const row = { doors, clock: entrance.site.world.clock }
+/** Composes stages into a pipeline. The first stage is the outermost. */
+export function composePipeline(stages: readonly Stage[], server: ServerContext): ServerPipeline {
+  const interceptors = stages.flatMap(({ create }) => create(server) ?? []).map(normalize)
+  const chain = { interceptors, clock: server.serviceContext.world.clock }
   return (incoming) =>
-    new Promise((resolve, reject) => new Passage(row, incoming, { resolve, reject }).goOn())
+    new Promise((resolve, reject) => new ServerPipelineRun(chain, incoming, { resolve, reject }).proceed())
 }
 
-/** A step, with a place for each of its parts: objects of one shape are read many times as fast. */
-type Door = { readonly [Part in keyof Step]-?: Step[Part] | undefined }
+/**
+ * An interceptor with every property present. Property access is much faster when all objects have
+ * the same shape.
+ */
+type NormalizedInterceptor = { readonly [Part in keyof Interceptor]-?: Interceptor[Part] | undefined }
 
-function doorOf({ pass, back, rescue, within }: Step): Door {
-  return { pass, back, rescue, within }
+function normalize({ onRequest, onResponse, onError, around }: Interceptor): NormalizedInterceptor {
+  return { onRequest, onResponse, onError, around }
 }
 
-/** The doors of a service. */
-interface Row {
-  readonly doors: readonly Door[]
+/** The interceptors of one service. */
+interface InterceptorChain {
+  readonly interceptors: readonly NormalizedInterceptor[]
   readonly clock: Clock
 }
 
-/** Who waits for the answer. What comes second is not heard. */
-interface Answered {
+/** Settles the response promise. Only the first call has an effect. */
+interface ResponseResolvers {
   readonly resolve: (reply: Reply) => void
   readonly reject: (error: unknown) => void
 }
 
-/** One request among the doors. */
-class Passage implements Rest {
-  readonly #row: Row
-  readonly #incoming: Incoming
-  readonly #answered: Answered
-  /** How many doors it has passed: the number of the one at which it stands. */
-  #place: number
-  /** The way back ends at this door: above it the caller was answered already. */
-  #end = 0
-  /** The door at which the caller may be answered early. */
-  #exit = 0
+/** The progress of one request through the pipeline. */
+class ServerPipelineRun implements Continuation {
+  readonly #chain: InterceptorChain
+  readonly #incoming: RequestContext
+  readonly #resolvers: ResponseResolvers
+  /** The index of the current interceptor, which equals the number of interceptors passed. */
+  #index: number
+  /**
+   * The index at which unwinding stops. The interceptors before it were unwound by an early
+   * response.
+   */
+  #unwindLimit = 0
+  /** The index of the interceptor that can respond early. */
+  #earlyResponseIndex = 0
 
-  constructor(row: Row, incoming: Incoming, answered: Answered, place = 0) {
-    this.#row = row
+  constructor(chain: InterceptorChain, incoming: RequestContext, resolvers: ResponseResolvers, index = 0) {
+    this.#chain = chain
     this.#incoming = incoming
-    this.#answered = answered
-    this.#place = place
+    this.#resolvers = resolvers
+    this.#index = index
   }
 
-  goOn(): void {
-    const { doors } = this.#row
-    let said: Reply | undefined
+  proceed(): void {
+    const { interceptors } = this.#chain
+    let result: Reply | undefined
     try {
-      while (said === undefined) {
-        const door = doors[this.#place]
-        assert(door !== undefined, 'the last hop of a request answers it')
-        const asked = door.pass?.(this.#incoming)
-        if (asked instanceof Promise) return this.#await(asked)
-        said = asked
-        if (said !== undefined) break
-        this.#place += 1
-        if (door.within === undefined) continue
-        this.#exit = this.#place - 1
-        return door.within(this.#incoming, this)
+      while (result === undefined) {
+        const interceptor = interceptors[this.#index]
+        assert(interceptor !== undefined, 'the last stage always produces a response')
+        const pending = interceptor.onRequest?.(this.#incoming)
+        if (pending instanceof Promise) return this.#await(pending)
+        result = pending
+        if (result !== undefined) break
+        this.#index += 1
+        if (interceptor.around === undefined) continue
+        this.#earlyResponseIndex = this.#index - 1
+        return interceptor.around(this.#incoming, this)
       }
     } catch (error) {
-      return this.#thrown(error)
+      return this.#unwindWithError(error)
     }
-    this.#back(said)
+    this.#unwind(result)
   }
 
-  turnAway(said: Reply | Error): void {
-    if (this.#end > 0 || this.#place <= this.#exit) return
-    this.#end = this.#exit
-    const answer = new Passage(this.#row, this.#incoming, this.#answered, this.#exit)
-    if (said instanceof Error) answer.#thrown(said)
-    else answer.#back(said)
+  respondEarly(result: Reply | Error): void {
+    if (this.#unwindLimit > 0 || this.#index <= this.#earlyResponseIndex) return
+    this.#unwindLimit = this.#earlyResponseIndex
+    const earlyRun = new ServerPipelineRun(this.#chain, this.#incoming, this.#resolvers, this.#earlyResponseIndex)
+    if (result instanceof Error) earlyRun.#unwindWithError(result)
+    else earlyRun.#unwind(result)
   }
 
-  #await(asked: Promise<Reply | undefined>): void {
-    asked.then(
-      (said) => this.#heard(said),
-      (error: unknown) => this.#thrown(error),
+  #await(pending: Promise<Reply | undefined>): void {
+    pending.then(
+      (result) => this.#resume(result),
+      (error: unknown) => this.#unwindWithError(error),
     )
   }
 
-  #heard(said: Reply | undefined): void {
-    if (said !== undefined) return this.#back(said)
-    this.#place += 1
-    this.goOn()
+  #resume(result: Reply | undefined): void {
+    if (result !== undefined) return this.#unwind(result)
+    this.#index += 1
+    this.proceed()
   }
 
-  /** Back through the doors, and out. */
-  #back(reply: Reply): void {
-    const nowMs = this.#row.clock.monotonicMs()
+  /** Unwinds the interceptors with a response, and then returns it to the caller. */
+  #unwind(reply: Reply): void {
+    const nowMs = this.#chain.clock.monotonicMs()
     try {
-      while (this.#place > this.#end) this.#leave(reply, nowMs)
+      while (this.#index > this.#unwindLimit) this.#unwindOne(reply, nowMs)
     } catch (bug) {
-      return this.#thrown(bug)
+      return this.#unwindWithError(bug)
     }
-    this.#answered.resolve(reply)
+    this.#resolvers.resolve(reply)
   }
 
-  /** Back as far as somebody who answers for what was thrown. */
-  #thrown(error: unknown): void {
-    const { doors, clock } = this.#row
+  /** Unwinds the interceptors until one of them handles the error. */
+  #unwindWithError(error: unknown): void {
+    const { interceptors, clock } = this.#chain
     const nowMs = clock.monotonicMs()
     let reply: Reply | undefined
     try {
-      while (this.#place > this.#end && reply === undefined) {
-        this.#leave(undefined, nowMs)
-        reply = doors[this.#place]?.rescue?.(this.#incoming, error)
+      while (this.#index > this.#unwindLimit && reply === undefined) {
+        this.#unwindOne(undefined, nowMs)
+        reply = interceptors[this.#index]?.onError?.(this.#incoming, error)
       }
     } catch (bug) {
-      return this.#thrown(bug)
+      return this.#unwindWithError(bug)
     }
-    if (reply === undefined) this.#answered.reject(error)
-    else this.#back(reply)
+    if (reply === undefined) this.#resolvers.reject(error)
+    else this.#unwind(reply)
   }
 
-  /** Back through the door that it passed last. */
-  #leave(reply: Reply | undefined, nowMs: number): void {
-    this.#place -= 1
-    this.#row.doors[this.#place]?.back?.(this.#incoming, reply, nowMs)
+  /** Unwinds the interceptor that was passed last. */
+  #unwindOne(reply: Reply | undefined, nowMs: number): void {
+    this.#index -= 1
+    this.#chain.interceptors[this.#index]?.onResponse?.(this.#incoming, reply, nowMs)
   }
 }

@@ -1,10 +1,12 @@
 /**
- * From what a handler returned to the bytes of its answer, checked against the contract.
+ * Validates a handler's result against the contract and serializes it as the response body.
  *
  * Invariants:
- *   R1. A refusal is one only if this run's own `refuse` made it: data that looks like one is data.
- *   R2. Holdfast callers receive the schema's input and parse it. Clients of the public route receive the
- *       parsed result. A stored response holds both forms if they differ, because either may ask for a replay.
+ *   R1. A result is a business error only if this run's `refuse` created it. Data that merely
+ *       resembles one is ordinary output.
+ *   R2. Holdfast callers receive the schema's input and parse it. Clients of the public route
+ *       receive the parsed result. A stored response holds both forms if they differ, because
+ *       either kind of client may request a replay.
  */
 import { assert, HoldfastError } from '../../errors/index.ts'
 import { describeIssues, type Refusal, type Schema } from '../../model/index.ts'
@@ -16,66 +18,73 @@ import {
   serialize,
   andThen,
 } from '../../serialization/index.ts'
-import { ANSWER_BYTES_MAX } from '../client/send.ts'
-import { refusalText, REFUSED_STATUS } from '../protocol/problem-details.ts'
-import type { Asked } from './router.ts'
+import { RESPONSE_BYTES_MAX } from '../client/send.ts'
+import { serializeRefusal, REFUSED_STATUS } from '../protocol/problem-details.ts'
+import type { CallableOperation } from './router.ts'
 
-/** An answer, serialised. */
-export interface Answering {
+/** A serialized response. */
+export interface EncodedResult {
   readonly status: number
-  readonly reply: string
+  readonly body: string
   readonly isRefused: boolean
 }
 
 type Refuse = Readonly<Record<string, (data: unknown) => Refusal>>
 
-const NOTHING_TO_REFUSE: Refuse = {}
+const NO_REFUSALS: Refuse = {}
 
-/** The `refuse` of one run of a handler, and the way from the run's result to its answer. */
-export class Refuser {
+/** Provides `refuse` for one run of a handler, and encodes the result of that run. */
+export class ResultEncoder {
   readonly refuse: Refuse
-  readonly #asked: Asked
+  readonly #operation: CallableOperation
   readonly #isPublic: boolean
-  /** Only `refuse` puts anything into the set; most operations can refuse nothing. */
-  readonly #made: Set<unknown> | undefined
+  /**
+   * The business errors that `refuse` has created. It is `undefined` for the many operations that
+   * declare none.
+   */
+  readonly #created: Set<unknown> | undefined
 
-  /** `isPublic`: the request came by the contract's `http.route`. */
-  constructor(asked: Asked, isPublic: boolean) {
+  /** `isPublic` is true if the request used the contract's `http.route`. */
+  constructor(operation: CallableOperation, isPublic: boolean) {
     this.#isPublic = isPublic
-    this.#asked = asked
-    this.#made = isEmpty(asked.refuses) ? undefined : new Set()
-    this.refuse = this.#made === undefined ? NOTHING_TO_REFUSE : refuseInto(asked, this.#made)
+    this.#operation = operation
+    this.#created = isEmpty(operation.refuses) ? undefined : new Set()
+    this.refuse = this.#created === undefined ? NO_REFUSALS : createRefuse(operation, this.#created)
   }
 
-  /** @throws HF_HANDLER_FAILED (effect none) if the result breaks the contract. */
-  answer(result: unknown): Answering | Promise<Answering> {
-    const asked = this.#asked
+  /**
+   * Validates and serializes the handler's result.
+   *
+   * @throws HF_HANDLER_FAILED (effect none) if the result violates the contract.
+   */
+  encode(result: unknown): EncodedResult | Promise<EncodedResult> {
+    const operation = this.#operation
     const code = this.#isRefusal(result) ? result['~refusal'] : undefined
     const serialized = this.#isRefusal(result)
-      ? serialize(refusalSchema(asked, result), result.data, 'business error')
-      : serialize(asked.output, result, 'output')
+      ? serialize(refusalSchema(operation, result), result.data, 'business error')
+      : serialize(operation.output, result, 'output')
     return andThen(serialized, (value) => {
-      if (value.issues !== undefined) throw invalid(asked, code, value)
+      if (value.issues !== undefined) throw contractViolationError(operation, code, value)
       return {
-        status: code === undefined ? (asked.http?.status ?? 200) : REFUSED_STATUS,
-        reply: replyOf(asked, code, value, this.#isPublic),
+        status: code === undefined ? (operation.http?.status ?? 200) : REFUSED_STATUS,
+        body: buildStoredBody(operation, code, value, this.#isPublic),
         isRefused: code !== undefined,
       }
     })
   }
 
   #isRefusal(result: unknown): result is Refusal {
-    return this.#made !== undefined && this.#made.has(result)
+    return this.#created !== undefined && this.#created.has(result)
   }
 }
 
-function refuseInto(asked: Asked, made: Set<unknown>): Refuse {
+function createRefuse(operation: CallableOperation, created: Set<unknown>): Refuse {
   return Object.fromEntries(
-    Object.keys(asked.refuses).map((code) => [
+    Object.keys(operation.refuses).map((code) => [
       code,
       (data: unknown): Refusal => {
         const refusal = { '~refusal': code, data }
-        made.add(refusal)
+        created.add(refusal)
         return refusal
       },
     ]),
@@ -87,16 +96,16 @@ function isEmpty(record: object): boolean {
   return true
 }
 
-function refusalSchema(asked: Asked, refusal: Refusal): Schema {
-  const schema = asked.refuses[refusal['~refusal']]
-  assert(schema !== undefined, 'only declared refusals can be made')
+function refusalSchema(operation: CallableOperation, refusal: Refusal): Schema {
+  const schema = operation.refuses[refusal['~refusal']]
+  assert(schema !== undefined, 'only declared business errors can be created')
   return schema
 }
 
 /** Separates the two forms of a stored response. `JSON.stringify` never writes a line break. */
 const SEPARATOR = '\n'
 
-/** The response body for one client, from the `reply` of an `Answering` (R2). */
+/** Returns the response body for one client, from the `reply` of an `EncodedResult` (R2). */
 export function bodyFor(reply: string, isPublic: boolean): string {
   const at = reply.indexOf(SEPARATOR)
   if (at === -1) return reply
@@ -104,44 +113,44 @@ export function bodyFor(reply: string, isPublic: boolean): string {
 }
 
 /** `code` names the business error, and is `undefined` for an output. */
-function replyOf(
-  asked: Asked,
+function buildStoredBody(
+  operation: CallableOperation,
   code: string | undefined,
   value: Serialized,
   isPublic: boolean,
 ): string {
-  const needsBoth = asked.kind === 'command' && asked.keyed && asked.http !== undefined
-  if (!needsBoth) return (isPublic ? publicBody : internalBody)(asked, code, value)
-  const internal = internalBody(asked, code, value)
-  const parsed = publicBody(asked, code, value)
+  const needsBoth = operation.kind === 'command' && operation.keyed && operation.http !== undefined
+  if (!needsBoth) return (isPublic ? publicBody : internalBody)(operation, code, value)
+  const internal = internalBody(operation, code, value)
+  const parsed = publicBody(operation, code, value)
   return parsed === internal ? internal : `${internal}${SEPARATOR}${parsed}`
 }
 
-function internalBody(asked: Asked, code: string | undefined, value: Serialized): string {
+function internalBody(operation: CallableOperation, code: string | undefined, value: Serialized): string {
   // An operation without an output responds with `null`, so that every response is JSON.
-  const body = code === undefined ? (value.text ?? 'null') : errorBody(asked, code, jsonOf(value))
+  const body = code === undefined ? (value.text ?? 'null') : errorBody(operation, code, jsonOf(value))
   // A UTF-16 unit takes at most three bytes in UTF-8.
-  const bytes = 3 * body.length <= ANSWER_BYTES_MAX ? 0 : Buffer.byteLength(body)
-  if (bytes <= ANSWER_BYTES_MAX) return body
-  const message = `it has ${bytes} bytes, and callers read at most ${ANSWER_BYTES_MAX}. Return less, or one page at a time`
-  throw invalid(asked, code, { issues: [{ message }] })
+  const bytes = 3 * body.length <= RESPONSE_BYTES_MAX ? 0 : Buffer.byteLength(body)
+  if (bytes <= RESPONSE_BYTES_MAX) return body
+  const message = `it has ${bytes} bytes, and callers read at most ${RESPONSE_BYTES_MAX}. Return less, or one page at a time`
+  throw contractViolationError(operation, code, { issues: [{ message }] })
 }
 
-function publicBody(asked: Asked, code: string | undefined, value: Serialized): string {
+function publicBody(operation: CallableOperation, code: string | undefined, value: Serialized): string {
   const data = parsedAsData(value)
-  if (data.issues !== undefined) throw invalid(asked, code, data)
-  return code === undefined ? JSON.stringify(data.json ?? null) : errorBody(asked, code, data.json)
+  if (data.issues !== undefined) throw contractViolationError(operation, code, data)
+  return code === undefined ? JSON.stringify(data.json ?? null) : errorBody(operation, code, data.json)
 }
 
-function errorBody(asked: Asked, code: string, data: unknown): string {
-  return refusalText(`${asked.contract}.${asked.name}`, code, data)
+function errorBody(operation: CallableOperation, code: string, data: unknown): string {
+  return serializeRefusal(`${operation.contract}.${operation.name}`, code, data)
 }
 
-function invalid(asked: Asked, code: string | undefined, rejection: Rejection): HoldfastError {
-  const what = code === undefined ? 'the answer' : `refusal '${code}'`
+function contractViolationError(operation: CallableOperation, code: string | undefined, rejection: Rejection): HoldfastError {
+  const subject = code === undefined ? 'the response' : `refusal '${code}'`
   return new HoldfastError('HF_HANDLER_FAILED', {
-    detail: `${what} of ${asked.contract}.${asked.name} breaks the contract: ${describeIssues(rejection.issues)}`,
-    fix: 'Return what the contract declares; the transaction was rolled back.',
+    detail: `${subject} of ${operation.contract}.${operation.name} violates the contract: ${describeIssues(rejection.issues)}`,
+    fix: 'Return a value that matches the contract. The transaction was rolled back.',
     cause: rejection.cause,
   })
 }

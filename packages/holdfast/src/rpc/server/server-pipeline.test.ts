@@ -1,28 +1,28 @@
 /**
- * Goal: whatever arrives gets one answer that says what is true. Method: requests through
- * `server.handle`, most of them hostile, in front of a real database.
+ * Tests that every request gets exactly one accurate response. Most of the requests are hostile,
+ * and they go through `server.handle` to a real database.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { incoming } from './server-pipeline.ts'
+import { serverStages } from './server-pipeline.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import { openDatabase } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { paymentsService, paymentsSystem } from '../../../../../test/support/payments.ts'
-import { authorize, charge, paid, paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { type Sending, served } from '../../../../../test/support/served.ts'
+import { authorize, charge, payRequest, paymentsShop } from '../../../../../test/support/payments-shop.ts'
+import { type RequestOptions, createTestServer } from '../../../../../test/support/served.ts'
 
-test('every hop of the list says why it stands where it stands', () => {
+test('the stages are in the expected order, and each explains its position', () => {
   assert.deepEqual(
-    incoming.map(({ name }) => name),
+    serverStages.map(({ name }) => name),
     [
       'sockets',
       'identity',
-      'fact',
-      'telling',
-      'spread',
-      'problem',
+      'telemetry',
+      'response headers',
+      'retry-after jitter',
+      'error mapping',
       'route',
       'drain',
       'events',
@@ -31,20 +31,20 @@ test('every hop of the list says why it stands where it stands', () => {
       'admission',
       'limit',
       'timeout',
-      'place',
+      'in-flight slot',
       'shared quota',
       'body',
       'input',
       'key',
-      'turn',
+      'scheduling',
       'execution',
     ],
   )
-  assert.ok(incoming.every(({ why }) => why.length > 40))
+  assert.ok(serverStages.every(({ why }) => why.length > 40))
 })
 
 const deep = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels)
-const hostile: readonly (readonly [string, Sending, number, string])[] = [
+const hostile: readonly (readonly [string, RequestOptions, number, string])[] = [
   ['malformed JSON', { ...authorize, body: '{"orderId":' }, 400, 'HF_REQUEST_MALFORMED'],
   [
     'bytes that are not UTF-8',
@@ -52,15 +52,15 @@ const hostile: readonly (readonly [string, Sending, number, string])[] = [
     400,
     'HF_REQUEST_MALFORMED',
   ],
-  ['JSON that nests 1,000 deep', { ...authorize, body: deep(1_000) }, 400, 'HF_REQUEST_MALFORMED'],
+  ['JSON nested 1,000 levels deep', { ...authorize, body: deep(1_000) }, 400, 'HF_REQUEST_MALFORMED'],
   [
-    'JSON that nests 500,000 deep',
+    'JSON nested 500,000 levels deep',
     { ...authorize, body: deep(500_000) },
     400,
     'HF_REQUEST_MALFORMED',
   ],
   [
-    'a key __proto__',
+    'a __proto__ key',
     { ...authorize, body: String.raw`{"\u005f_proto__":{"isAdmin":true}}` },
     400,
     'HF_REQUEST_MALFORMED',
@@ -70,7 +70,7 @@ const hostile: readonly (readonly [string, Sending, number, string])[] = [
   ['no body', { path: '/payments/authorize' }, 400, 'HF_INPUT_INVALID'],
   ['a body that is null', { ...authorize, body: null }, 400, 'HF_INPUT_INVALID'],
   [
-    'another content type',
+    'an unsupported content type',
     { ...authorize, headers: { 'content-type': 'text/plain' } },
     400,
     'HF_REQUEST_MALFORMED',
@@ -89,13 +89,13 @@ const hostile: readonly (readonly [string, Sending, number, string])[] = [
     'HF_OPERATION_UNKNOWN',
   ],
   [
-    'an event by the door of calls',
+    'an internal property of the contract',
     { path: '/payments/~contract', body: {} },
     404,
     'HF_OPERATION_UNKNOWN',
   ],
   [
-    'another method',
+    'a wrong method',
     { method: 'DELETE', path: '/payments/authorize' },
     405,
     'HF_METHOD_NOT_ALLOWED',
@@ -107,27 +107,27 @@ const hostile: readonly (readonly [string, Sending, number, string])[] = [
     'HF_REQUEST_MALFORMED',
   ],
   [
-    'a body that is no object beside path fields',
+    'a non-object body with path parameters',
     { method: 'PUT', path: '/authorizations/o1', body: [] },
     400,
     'HF_REQUEST_MALFORMED',
   ],
-  ['a missing key', { path: '/payments/pay', body: charge }, 400, 'HF_KEY_MISSING'],
-  ['an empty key', paid('""'), 400, 'HF_KEY_INVALID'],
-  ['a key of 256 characters', paid('k'.repeat(256)), 400, 'HF_KEY_INVALID'],
-  ['two keys', paid('"a", "b"'), 400, 'HF_KEY_INVALID'],
-  ['a key that does not end', paid('"a'), 400, 'HF_KEY_INVALID'],
+  ['a missing key', { path: '/payments/pay', body: charge }, 400, 'HF_IDEMPOTENCY_KEY_MISSING'],
+  ['an empty key', payRequest('""'), 400, 'HF_IDEMPOTENCY_KEY_INVALID'],
+  ['a key of 256 characters', payRequest('k'.repeat(256)), 400, 'HF_IDEMPOTENCY_KEY_INVALID'],
+  ['two keys', payRequest('"a", "b"'), 400, 'HF_IDEMPOTENCY_KEY_INVALID'],
+  ['a key without a closing quote', payRequest('"a'), 400, 'HF_IDEMPOTENCY_KEY_INVALID'],
   [
-    'a derived key of nothing',
+    'an empty derived key',
     { ...authorize, body: { ...charge, orderId: '' } },
     400,
-    'HF_KEY_INVALID',
+    'HF_IDEMPOTENCY_KEY_INVALID',
   ],
   [
     'a derived key with NUL',
     { ...authorize, body: { ...charge, orderId: 'a\0b' } },
     400,
-    'HF_KEY_INVALID',
+    'HF_IDEMPOTENCY_KEY_INVALID',
   ],
   ...['0', '-1', '1.5', '1e3', 'soon', '', ' 5', '9'.repeat(40)].map(
     (text) =>
@@ -140,26 +140,26 @@ const hostile: readonly (readonly [string, Sending, number, string])[] = [
   ),
 ]
 
-test('hostile requests are each refused by name, with no effect and a way out', async () => {
+test('each hostile request is rejected with a specific code, no effect and a suggested fix', async () => {
   const shop = await paymentsShop()
 
-  for (const [name, sending, status, code] of hostile) {
-    const answer = await shop.send(sending)
+  for (const [name, request, status, code] of hostile) {
+    const response = await shop.send(request)
 
-    assert.deepEqual([answer.status, answer.json['code']], [status, code], name)
-    assert.equal(answer.headers['content-type'], 'application/problem+json', name)
-    assert.equal(answer.json['effect'], 'none', name)
-    assert.ok(String(answer.json['fix']).length > 10, name)
-    assert.doesNotMatch(answer.text, /node_modules|\.ts|at Object/, name)
+    assert.deepEqual([response.status, response.json['code']], [status, code], name)
+    assert.equal(response.headers['content-type'], 'application/problem+json', name)
+    assert.equal(response.json['effect'], 'none', name)
+    assert.ok(String(response.json['fix']).length > 10, name)
+    assert.doesNotMatch(response.text, /node_modules|\.ts|at Object/, name)
   }
-  assert.equal(await shop.number('select count(*) from charge'), 0)
-  assert.equal(await shop.number('select count(*) from hf.inbox'), 0)
+  assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
+  assert.equal(await shop.queryNumber('select count(*) from hf.inbox'), 0)
   assert.equal(Reflect.get({}, 'isAdmin'), undefined)
   assert.equal(shop.inFlight(), 0)
-  assert.equal(shop.facts.filter((each) => each.fact === 'served').length, hostile.length)
+  assert.equal(shop.telemetry.filter((each) => each.type === 'request.completed').length, hostile.length)
 })
 
-test('wrong fields are named one by one', async () => {
+test('each invalid field is listed', async () => {
   const shop = await paymentsShop()
 
   const { json } = await shop.send({ ...authorize, body: { orderId: 1, cents: '5' } })
@@ -169,7 +169,7 @@ test('wrong fields are named one by one', async () => {
   assert.match(issues, /"path":"cents"/)
 })
 
-test('another method is told which one is right', async () => {
+test('a wrong method gets an Allow header', async () => {
   const shop = await paymentsShop()
 
   const { headers } = await shop.send({ method: 'GET', path: '/payments/authorize' })
@@ -177,59 +177,59 @@ test('another method is told which one is right', async () => {
   assert.equal(headers['allow'], 'POST')
 })
 
-test('a caller with a garbage name is anonymous, and no stranger names an operation in the facts', async () => {
+test('an invalid caller name becomes anonymous, and an unknown path is not used as a telemetry name', async () => {
   const shop = await paymentsShop()
 
   await shop.send({ ...authorize, headers: { 'holdfast-caller': "x'; drop table charge;--" } })
   await shop.send({ path: `/${'x'.repeat(5_000)}` })
 
-  const seen = shop.facts.map((each) => each.fact === 'served' && [each.caller, each.operation])
+  const seen = shop.telemetry.map((each) => each.type === 'request.completed' && [each.caller, each.operation])
   assert.deepEqual(seen, [
     ['anonymous', 'payments.authorize'],
     ['anonymous', 'unknown'],
   ])
 })
 
-test('who sent no trace, or none that is one, is told the trace of his request; who sent one knows it', async () => {
+test('the response has a traceparent only if the request had no valid one', async () => {
   const shop = await paymentsShop()
   const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
-  const told = async (headers: Readonly<Record<string, string>>): Promise<string | undefined> =>
+  const responseTraceparent = async (headers: Readonly<Record<string, string>>): Promise<string | undefined> =>
     (await shop.send({ ...authorize, headers })).headers['traceparent']
 
-  assert.equal(await told({ traceparent }), undefined)
-  assert.match((await told({})) ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/)
-  assert.match((await told({ traceparent: 'nonsense' })) ?? '', /^00-[0-9a-f]{32}-/)
+  assert.equal(await responseTraceparent({ traceparent }), undefined)
+  assert.match((await responseTraceparent({})) ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/)
+  assert.match((await responseTraceparent({ traceparent: 'nonsense' })) ?? '', /^00-[0-9a-f]{32}-/)
 })
 
-test('fields of the path become fields of the input, and win over the body', async () => {
+test('path parameters become input fields and override the body', async () => {
   const shop = await paymentsShop()
 
-  const answer = await shop.send({
+  const response = await shop.send({
     method: 'PUT',
     path: '/authorizations/o%207',
     body: { orderId: 'o1', cents: 3 },
   })
 
-  assert.equal(answer.status, 201)
-  assert.equal(await shop.number("select count(*) from charge where order_id = 'o 7'"), 1)
+  assert.equal(response.status, 201)
+  assert.equal(await shop.queryNumber("select count(*) from charge where order_id = 'o 7'"), 1)
 })
 
-test('a handler that does not end is answered for at the deadline, as unknown', async () => {
+test('a handler that hangs gets a response with an unknown effect at the deadline', async () => {
   const { promise: never, resolve: end } = Promise.withResolvers<void>()
   const shop = await paymentsShop(pglite, { beforePay: () => never })
 
-  const answer = await shop.send({
-    ...paid('k1', { 'holdfast-deadline-ms': '30' }),
+  const response = await shop.send({
+    ...payRequest('k1', { 'holdfast-deadline-ms': '30' }),
   })
   end()
 
   assert.deepEqual(
-    [answer.status, answer.json['code'], answer.json['effect']],
-    [504, 'HF_DEADLINE_EXHAUSTED', 'unknown'],
+    [response.status, response.json['code'], response.json['effect']],
+    [504, 'HF_DEADLINE_EXPIRED', 'unknown'],
   )
 })
 
-test('who left a handler that does not end takes no place beyond his deadline', async () => {
+test('a hung request whose caller disconnected stops counting as in flight at its deadline', async () => {
   const { promise: never, resolve: end } = Promise.withResolvers<void>()
   const { promise: isRunning, resolve: running } = Promise.withResolvers<void>()
   const beforePay = async (): Promise<void> => {
@@ -240,17 +240,17 @@ test('who left a handler that does not end takes no place beyond his deadline', 
   const caller = new AbortController()
 
   const { signal } = caller
-  const work = shop.send({ ...paid('k1', { 'holdfast-deadline-ms': '50' }), signal })
+  const work = shop.send({ ...payRequest('k1', { 'holdfast-deadline-ms': '50' }), signal })
   await isRunning
   caller.abort()
   await work
-  const left = shop.inFlight()
+  const inFlight = shop.inFlight()
   end()
 
-  assert.equal(left, 0)
+  assert.equal(inFlight, 0)
 })
 
-test('a service that drains refuses new work, and has drained when the running work has ended', async () => {
+test('a draining service rejects new requests, and finishes draining when running requests end', async () => {
   const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
   const { promise: isRunning, resolve: running } = Promise.withResolvers<void>()
   const shop = await paymentsShop(pglite, {
@@ -259,37 +259,37 @@ test('a service that drains refuses new work, and has drained when the running w
       await mayEnd
     },
   })
-  const work = shop.send(paid('k1'))
+  const work = shop.send(payRequest('k1'))
   await isRunning
 
   let isDrained = false
   const drained = shop.drain().then(() => (isDrained = true))
-  const refused = await Promise.all(Array.from({ length: 20 }, () => shop.send(authorize)))
+  const rejected = await Promise.all(Array.from({ length: 20 }, () => shop.send(authorize)))
   const wasDrained = isDrained
   end()
 
-  for (const { status, json } of refused)
+  for (const { status, json } of rejected)
     assert.deepEqual([status, json['code']], [503, 'HF_DRAINING'])
-  const seconds = new Set(refused.map(({ headers }) => headers['retry-after']))
-  assert.deepEqual(seconds, new Set(['1', '2']), 'T3: they do not all come back at once')
+  const seconds = new Set(rejected.map(({ headers }) => headers['retry-after']))
+  assert.deepEqual(seconds, new Set(['1', '2']), 'T3: the callers do not all retry at once')
   assert.equal(wasDrained, false)
   assert.equal((await work).status, 200)
   await drained
   assert.equal(shop.inFlight(), 0)
 })
 
-test('an event reaches the event edge by the same door', async () => {
+test('event deliveries go through the same handler as calls', async () => {
   const shop = await paymentsShop()
 
-  const answer = await shop.send({ path: '/holdfast/events', body: { not: 'a CloudEvent' } })
+  const response = await shop.send({ path: '/holdfast/events', body: { not: 'a CloudEvent' } })
 
-  assert.equal(answer.json['code'], 'HF_REQUEST_MALFORMED')
-  assert.match(String(answer.json['detail']), /cloudevents/)
-  assert.equal(shop.facts.filter((each) => each.fact === 'served').length, 0)
+  assert.equal(response.json['code'], 'HF_REQUEST_MALFORMED')
+  assert.match(String(response.json['detail']), /cloudevents/)
+  assert.equal(shop.telemetry.filter((each) => each.type === 'request.completed').length, 0)
 })
 
-test('a database that is away is a failure with its own code, and no effect', async () => {
-  const away = openDatabase(
+test('an unreachable database is reported with its own code and no effect', async () => {
+  const unreachable = openDatabase(
     {
       exclusive: false,
       acquire: () =>
@@ -299,13 +299,13 @@ test('a database that is away is a failure with its own code, and no effect', as
     { clock: nodeClock, timers: nodeTimers, random: nodeRandom },
   )
   const service = paymentsService()
-  const shop = served(away, { service, system: paymentsSystem(service) })
+  const shop = createTestServer(unreachable, { service, system: paymentsSystem(service) })
 
-  const answer = await shop.send(authorize)
+  const response = await shop.send(authorize)
 
   assert.deepEqual(
-    [answer.status, answer.json['code'], answer.json['effect']],
+    [response.status, response.json['code'], response.json['effect']],
     [503, 'HF_DB_UNREACHABLE', 'none'],
   )
-  assert.doesNotMatch(answer.text, /secret/)
+  assert.doesNotMatch(response.text, /secret/)
 })

@@ -1,159 +1,161 @@
 /**
- * The way of a request into its service: one ordered list, and the reason for each place in it.
+ * The server pipeline: the ordered list of stages that a request passes through, with the reason
+ * for each position.
  *
- * Promise: each request gets one answer, by its deadline at the latest, and what is refused on the way
- * was not executed.
+ * Every request gets one response, at the latest by its deadline, and a request that a stage
+ * rejects is not executed.
  *
- * Intuition: who must be refused is refused where it costs least: by the path, by the headers, by the
- * size, by the shape, and only then by the database.
+ * The cheapest checks come first: the path, the headers, the body size and the schema, and only
+ * then the database.
  *
  * Invariants:
- *   N1. Nothing is read of the body before the request is known to be wanted and in time.
- *   N2. A failure is one problem document, with nothing in it that is not for the caller.
- *   N3. Whatever passes the last hop but one may have an effect; nothing before it has.
+ *   N1. The body is not read until the request has been admitted and can meet its deadline.
+ *   N2. A failure produces one problem document, which contains only information that is intended
+ *       for the caller.
+ *   N3. A request can have an effect only after it has passed every stage before `execution`.
  */
-import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, INSIDE_MAX } from '../../model/index.ts'
-import { admissionNumbers } from '../../policy/index.ts'
+import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, REQUESTS_IN_FLIGHT_MAX } from '../../model/index.ts'
+import { ADMISSION_CONSTANTS } from '../../policy/index.ts'
 import { BODY_BYTES_MAX } from './body.ts'
-import { execution, turn } from './execute.ts'
-import type { Entrance, Hop, Way } from './types.ts'
-import { admission, limit, place, SENDING_MAX } from './load-shedding.ts'
-import { passThrough } from './run-pipeline.ts'
-import { quota, SHARED_MS_MAX, sharedQuota } from './rate-limit.ts'
+import { execution, scheduling } from './execute.ts'
+import type { ServerContext, Stage, ServerPipeline } from './types.ts'
+import { admission, limit, inFlightSlot, UPLOADS_MAX } from './load-shedding.ts'
+import { composePipeline } from './run-pipeline.ts'
+import { quota, SHARED_QUOTA_WAIT_MS_MAX, sharedQuota } from './rate-limit.ts'
 import {
   body,
   deadline,
   drain,
   events,
-  fact,
+  telemetry,
   identity,
   input,
   key,
-  problem,
+  errorMapping,
   route,
   sockets,
   timeout,
 } from './stages.ts'
-import { spread, SPREAD_SHARE, telling } from './response-headers.ts'
-import { TURN_MS } from './handler-scheduler.ts'
+import { retryAfterJitter, JITTER_RATIO, responseHeaders } from './response-headers.ts'
+import { SLICE_MS } from './handler-scheduler.ts'
 
-/** Outermost first. */
-export const incoming: readonly Hop[] = [
+/** The server stages, outermost first. */
+export const serverStages: readonly Stage[] = [
   {
     name: 'sockets',
-    why: 'before there is a request: who sends slowly, too much or nonsense costs a connection for a bounded time, and no work',
-    step: sockets,
+    why: 'applies before a request exists, so a slow, oversized or malformed sender holds a connection for a bounded time and causes no work',
+    create: sockets,
   },
   {
     name: 'identity',
-    why: 'above all that counts: every answer is somebody’s, refusals included, and so is what a quota takes',
-    step: identity,
+    why: 'runs before anything is counted, because every response and every quota charge is attributed to a caller',
+    create: identity,
   },
   {
-    name: 'fact',
-    why: 'sees every answer, refusals and failures included; lower, what is refused would not be counted',
-    step: fact,
+    name: 'telemetry',
+    why: 'runs before every stage that can reject, so rejections and failures are counted too',
+    create: telemetry,
   },
   {
-    name: 'telling',
-    why: 'above all that answers, so that refusals say it, too: whoever is refused wants to know it most',
-    step: telling,
+    name: 'response headers',
+    why: 'runs before every stage that responds, so rejected callers, which need these headers most, also get them',
+    create: responseHeaders,
   },
   {
-    name: 'spread',
-    why: 'above all that refuses: those who are refused together would else come back together',
-    fixed: { spreadShare: SPREAD_SHARE },
-    step: spread,
+    name: 'retry-after jitter',
+    why: 'runs before every stage that rejects, because callers that are rejected together would otherwise retry together',
+    fixed: { jitterRatio: JITTER_RATIO },
+    create: retryAfterJitter,
   },
   {
-    name: 'problem',
-    why: 'above all that can throw, so that there is no way to answer with a stack trace',
-    step: problem,
+    name: 'error mapping',
+    why: 'runs before every stage that can throw, so no response can contain a stack trace',
+    create: errorMapping,
   },
   {
     name: 'route',
-    why: 'first, because it costs nothing and most of what strangers send ends here',
-    step: route,
+    why: 'is the first check, because it is cheap and rejects most unwanted traffic',
+    create: route,
   },
   {
     name: 'drain',
-    why: 'above the body: a service that stops would read it for nothing; and around all work, to count it until it has ended',
-    step: drain,
+    why: 'runs before the body is read, which would be wasted during shutdown, and counts each request until its work has ended',
+    create: drain,
   },
   {
     name: 'events',
-    why: 'events are not calls and have their own way from here, but they drain with the calls',
-    step: events,
+    why: 'hands event deliveries to the consumer, after the drain stage so that they drain together with calls',
+    create: events,
   },
   {
     name: 'deadline',
-    why: 'refuses first what could not end in time, whoever sent it: it must not use up a quota, nor count as load',
+    why: 'rejects requests that cannot finish in time before they use up a quota or count as load',
     fixed: { deadlineMsDefault: DEADLINE_MS_DEFAULT, deadlineMsMax: DEADLINE_MS_MAX },
-    step: deadline,
+    create: deadline,
   },
   {
     name: 'quota',
-    why: 'above the admission: who asks too often must not use up the share of those who do not',
-    step: quota,
+    why: 'runs before admission, so a caller that exceeds its quota cannot take capacity from other callers',
+    create: quota,
   },
   {
     name: 'admission',
-    why: 'below all that refuses for a reason of its own, so that only what would be served is counted as load; above the body, so that a refusal stays cheap',
-    fixed: admissionNumbers,
-    step: admission,
+    why: 'runs after the other checks, so only servable requests count as load, and before the body is read, so rejection is cheap',
+    fixed: ADMISSION_CONSTANTS,
+    create: admission,
   },
   {
     name: 'limit',
-    why: 'below the admission, which should act long before; what passes it anyway must not fill the memory with bodies',
-    fixed: { insideMax: INSIDE_MAX },
-    step: limit,
+    why: 'backs up admission, which should act much earlier, so admitted requests cannot fill the memory with bodies',
+    fixed: { inFlightMax: REQUESTS_IN_FLIGHT_MAX },
+    create: limit,
   },
   {
     name: 'timeout',
-    why: 'below all that refuses under load, which needs no timer; above the body, so that a slow sender spends his own time',
-    step: timeout,
+    why: 'runs after load shedding, which needs no timer, and before the body is read, so a slow upload counts against the deadline',
+    create: timeout,
   },
   {
-    name: 'place',
-    why: 'below the timeout: work that nobody waits for any more keeps its place until it has ended',
-    step: place,
+    name: 'in-flight slot',
+    why: 'runs inside the timeout, so work that has timed out keeps its slot until it ends',
+    create: inFlightSlot,
   },
   {
     name: 'shared quota',
-    why: 'below the timeout and in a place, for it asks the database; above the body, which is not read for who comes too often',
-    fixed: { waitMsMax: SHARED_MS_MAX },
-    step: sharedQuota,
+    why: 'runs inside the timeout and a slot, because it queries the database, and before the body of a rate-limited request is read',
+    fixed: { waitMsMax: SHARED_QUOTA_WAIT_MS_MAX },
+    create: sharedQuota,
   },
   {
     name: 'body',
-    why: 'the first hop that costs memory: all cheaper refusals stand above it',
-    fixed: { bytesMax: BODY_BYTES_MAX, sendingMax: SENDING_MAX },
-    step: body,
+    why: 'is the first stage that uses significant memory, so all cheaper checks run before it',
+    fixed: { bytesMax: BODY_BYTES_MAX, uploadsMax: UPLOADS_MAX },
+    create: body,
   },
   {
     name: 'input',
-    why: 'before the key, which is derived from what the schema made of the input',
-    step: input,
+    why: 'runs before the key stage, because the idempotency key is derived from the validated input',
+    create: input,
   },
   {
     name: 'key',
-    why: 'the last refusal that needs no database; below it, an invalid key would cost a transaction',
-    step: key,
+    why: 'is the last check that needs no database. Any later, an invalid key would cost a transaction',
+    create: key,
   },
   {
-    name: 'turn',
-    why: 'directly above the work: whoever computes long must not keep all others from arriving; and below the body, for which nobody should hold a turn',
-    fixed: { turnMs: TURN_MS },
-    step: turn,
+    name: 'scheduling',
+    why: 'runs just before the handler, so CPU-heavy handlers cannot block new requests, and after the body, so no upload holds a slot',
+    fixed: { sliceMs: SLICE_MS },
+    create: scheduling,
   },
   {
     name: 'execution',
-    why: 'innermost: claim, effect and answer commit together, and after the commit only the answer may follow',
-    step: execution,
+    why: 'is innermost, because the claim, the effect and the response commit together, and only sending the response may follow',
+    create: execution,
   },
 ]
 
-/** The hops of one service, composed once: a request only runs them. */
-export function compile(entrance: Entrance): Way {
-  return passThrough(incoming, entrance)
+/** Composes the stages of one service. This happens once, not for each request. */
+export function createServerPipeline(server: ServerContext): ServerPipeline {
+  return composePipeline(serverStages, server)
 }

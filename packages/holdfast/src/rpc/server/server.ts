@@ -1,57 +1,60 @@
 /**
- * A service as the network sees it.
+ * The RPC server, which turns a service into request handlers for a transport.
  */
 import type { WireHandler } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
-import { calls, type Permits } from '../client/client.ts'
-import { Gate } from './drain.ts'
-import { arrive, type EventReceiver } from './types.ts'
-import { compile } from './server-pipeline.ts'
-import { Pressure } from './load-monitor.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { createServiceCallFactory, type Permits } from '../client/client.ts'
+import { DrainState } from './drain.ts'
+import { createRequestContext, type EventReceiver } from './types.ts'
+import { createServerPipeline } from './server-pipeline.ts'
+import { LoadMonitor } from './load-monitor.ts'
 import { publicPolicy, restrict } from './public-request.ts'
-import { router } from './router.ts'
+import { createRouter } from './router.ts'
 
-/** The incoming end of a service's arrows. */
+/** The receiving end of a service's edges. */
 export interface Server {
-  /** Answers a request of a neighbour. Never rejects. */
+  /** Handles a request from another service in the system. Never rejects. */
   readonly handle: WireHandler
   /** Handles a public request: only declared routes, and only the headers on the allow list. Never rejects. */
-  readonly handleStranger: WireHandler
-  /** Refuses new work; resolves when running work ended, or its longest accepted deadline passed. */
+  readonly handlePublic: WireHandler
+  /**
+   * Rejects new requests, and resolves when in-flight requests have ended or the longest accepted
+   * deadline has passed.
+   */
   drain(): Promise<void>
-  /** Requests that are being answered now. */
+  /** Returns the number of in-flight requests. */
   inFlight(): number
-  /** What its own calls hold now, by callee. */
+  /** Returns the permits that the service's outgoing calls currently hold, by callee. */
   permits(): readonly Permits[]
 }
 
 /** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
-export function createRpcServer(site: Site, receive: EventReceiver): Server {
-  const gate = new Gate(site.world)
-  const pressure = new Pressure(site.world)
-  const neighbours = calls(site)
-  const entrance = {
-    site,
-    gate,
-    pressure,
-    router: router(site.service),
-    publicPolicy: publicPolicy(site.public),
-    neighbours,
+export function createRpcServer(serviceContext: ServiceContext, receive: EventReceiver): Server {
+  const drainState = new DrainState(serviceContext.world)
+  const loadMonitor = new LoadMonitor(serviceContext.world)
+  const dependencies = createServiceCallFactory(serviceContext)
+  const server = {
+    serviceContext,
+    drainState,
+    loadMonitor,
+    router: createRouter(serviceContext.service),
+    publicPolicy: publicPolicy(serviceContext.public),
+    dependencies,
     receive,
   }
-  const open = { ...entrance, router: router(site.service, 'stranger') }
-  const way = compile(entrance)
+  const publicServer = { ...server, router: createRouter(serviceContext.service, 'public') }
+  const pipeline = createServerPipeline(server)
   return {
-    handle: (request) => way(arrive(entrance, request)),
-    handleStranger: (untrusted) => {
-      const { request, address } = restrict(untrusted, entrance.publicPolicy)
-      return way(arrive(open, request, address))
+    handle: (request) => pipeline(createRequestContext(server, request)),
+    handlePublic: (untrusted) => {
+      const { request, address } = restrict(untrusted, server.publicPolicy)
+      return pipeline(createRequestContext(publicServer, request, address))
     },
     drain: async () => {
-      await gate.drain()
-      pressure.close()
+      await drainState.drain()
+      loadMonitor.close()
     },
-    inFlight: () => gate.inside,
-    permits: () => neighbours.permits(),
+    inFlight: () => drainState.inFlight,
+    permits: () => dependencies.permits(),
   }
 }

@@ -1,66 +1,77 @@
 /**
- * The hops of a request before it is executed: each lets it pass or refuses it, and none has an effect.
+ * The server stages that run before execution. Each one passes the request on or rejects it, and
+ * none has a business effect.
  */
 import { Deadline } from '../../time/index.ts'
 import { escapeText, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { describeIssues } from '../../model/index.ts'
-import { formatTraceparent, inContext } from '../../telemetry/index.ts'
+import { formatTraceparent, runInContext } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
 import { TimedSignal, timerAt } from '../../world/index.ts'
 import { readInput } from './body.ts'
 import {
   accountOf,
-  askedIn,
-  type Entrance,
-  type Incoming,
-  newcomerOf,
-  type Step,
-  workOf,
+  operationOf,
+  type ServerContext,
+  type RequestContext,
+  toPendingRequest,
+  type Interceptor,
+  operationNameOf,
 } from './types.ts'
-import { INPUT_FAULT, isInputFault } from '../protocol/input-fault.ts'
+import { INPUT_FAULT, isMarkedAsInputFault } from '../protocol/input-fault.ts'
 import { publicClientId, readPublicClient } from '../protocol/public-client.ts'
-import { derivedKey, readKey } from '../protocol/idempotency-key.ts'
-import { SENDING_MAX } from './load-shedding.ts'
+import { deriveKey, readKey } from '../protocol/idempotency-key.ts'
+import { UPLOADS_MAX } from './load-shedding.ts'
 import { isInternal, problemReply, type Reply } from '../protocol/problem-details.ts'
-import { refusalOf } from '../protocol/prebuilt-rejections.ts'
+import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { PublicPolicy } from './public-request.ts'
 import { NO_PARAMS } from './router.ts'
-import { type Judgement, publicIssues, validate } from '../../serialization/index.ts'
+import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
 import { header, readCaller, readDeadlineMs } from '../protocol/headers.ts'
 
-/** Held by the listener, whose numbers `explain` adds: no request that a hop could see is there yet. */
+/**
+ * A placeholder for the socket limits that the listener enforces before a request exists. It lets
+ * `explain` list them.
+ */
 export function sockets(): undefined {
   return undefined
 }
 
-/** Finds who calls: as the transport has proved, or else as the request says. */
-export function identity(): Step {
+/**
+ * Identifies the caller. An identity that the transport authenticated takes precedence over the
+ * header.
+ */
+export function identity(): Interceptor {
   return {
-    pass: (incoming) => {
+    onRequest: (incoming) => {
       const { caller, headers } = incoming.request
-      // The header is a claim and no proof: it separates the keys of callers that are honest.
+      // The header is not authenticated. It only separates the idempotency keys of well-behaved
+      // callers.
       incoming.caller = caller ?? readCaller(headers[header.caller])
       return undefined
     },
   }
 }
 
-/** States what was answered, and tells the trace to who sent none. Events state their own facts. */
-export function fact({ site }: Entrance): Step {
+/**
+ * Reports each response to telemetry, and returns a `traceparent` if the request had none. Event
+ * deliveries report their own telemetry.
+ */
+export function telemetry({ serviceContext }: ServerContext): Interceptor {
   return {
-    back: (incoming, reply, nowMs) => {
+    onResponse: (incoming, reply, nowMs) => {
       if (reply === undefined) return
-      const { trace, caller, beganMs } = incoming
+      const { trace, caller, startedMs } = incoming
       if (incoming.route.kind !== 'events') {
-        site.observe({
-          fact: 'served',
-          service: site.service.name,
-          operation: workOf(incoming),
+        serviceContext.onTelemetry({
+          type: 'request.completed',
+          service: serviceContext.service.name,
+          operation: operationNameOf(incoming),
           caller,
           status: reply.status,
           code: reply.code,
           replayed: reply.isReplayed,
-          tookMs: nowMs - beganMs,
+          durationMs: nowMs - startedMs,
           traceId: trace.traceId,
         })
       }
@@ -71,113 +82,118 @@ export function fact({ site }: Entrance): Step {
   }
 }
 
-/** Answers whatever was thrown with a problem document, and states what only the log may hold. */
-export function problem({ site }: Entrance): Step {
+/**
+ * Converts any error to a problem document, and reports the details that only the log may contain.
+ */
+export function errorMapping({ serviceContext }: ServerContext): Interceptor {
   return {
-    rescue: (incoming, error) => {
+    onError: (incoming, error) => {
       const { traceId } = incoming.trace
-      const failure = isHoldfastError(error) ? error : unexpected(error)
+      const failure = isHoldfastError(error) ? error : unexpectedError(error)
       const isPublic = incoming.publicAddress !== undefined
-      // A schema that threw may be wrong itself, and who sent the input is told no more than that.
-      // What a neighbour answered says where it is, and what it is made of. A busy key is about the caller's own.
-      const isOfOthers =
-        isPublic && isHoldfastError(failure.cause) && failure.code !== 'HF_KEY_BUSY'
-      if (isInternal(failure.code) || hasThrown(failure) || isOfOthers) {
-        const { name: service } = site.service
+      // A schema that threw may have a bug, so it is logged, and the caller gets no details. A
+      // dependency's error reveals its address and implementation, so it is hidden from public
+      // clients. A key in progress concerns only the caller's own request.
+      const isDependencyError =
+        isPublic && isHoldfastError(failure.cause) && failure.code !== 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'
+      // A dependency does not know that its response violated the contract, so only this service can report it.
+      const gotInvalidResponse = isHoldfastError(failure.cause, 'HF_RESPONSE_INVALID')
+      if (isInternal(failure.code) || isSchemaException(failure) || isDependencyError || gotInvalidResponse) {
+        const { name: service } = serviceContext.service
         const { code } = failure
-        site.observe({ fact: 'failed', service, work: workOf(incoming), code, error, traceId })
+        serviceContext.onTelemetry({ type: 'error', service, operation: operationNameOf(incoming), code, error, traceId })
       }
-      const effect = incoming.hasCommanded ? 'unknown' : failure.effect
-      const reply = problemReply(failure, traceId, { effect, isSecret: isOfOthers })
-      if (!isPublic && reply.status >= 500 && isInputFault(failure))
+      const effect = incoming.hasCalledCommand ? 'unknown' : failure.effect
+      const reply = problemReply(failure, traceId, { effect, isSecret: isDependencyError })
+      if (!isPublic && reply.status >= 500 && isMarkedAsInputFault(failure))
         reply.headers[header.fault] = INPUT_FAULT
       return reply
     },
   }
 }
 
-function hasThrown({ code, cause }: HoldfastError): boolean {
+function isSchemaException({ code, cause }: HoldfastError): boolean {
   return code === 'HF_INPUT_INVALID' && cause !== undefined
 }
 
-function unexpected(cause: unknown): HoldfastError {
-  return new HoldfastError('HF_HANDLER_FAILED', { detail: 'it threw', cause })
+function unexpectedError(cause: unknown): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', { detail: 'an unexpected error was thrown', cause })
 }
 
-/** Refuses what means nothing here. */
-export function route({ site }: Entrance): Step {
+/** Rejects requests with an unknown path or method. */
+export function route({ serviceContext }: ServerContext): Interceptor {
   return {
-    pass: ({ request, trace, route: found }) => {
+    onRequest: ({ request, trace, route: found }) => {
       if (found.kind === 'operation' || found.kind === 'events') return undefined
       const [pathname = ''] = request.path.split('?', 1)
-      const asked = `${request.method} ${escapeText(pathname.slice(0, 200))}`
+      const requestLine = `${request.method} ${escapeText(pathname.slice(0, 200))}`
       if (found.kind === 'unknown') {
         throw new HoldfastError('HF_OPERATION_UNKNOWN', {
-          detail: `${site.service.name} has nothing at ${asked}`,
-          fix: `Ask for an operation of its contract: POST /${site.service.name}/OPERATION, or its own route.`,
+          detail: `${serviceContext.service.name} has no route for ${requestLine}`,
+          fix: `Call an operation of its contract, using POST /${serviceContext.service.name}/OPERATION or the operation's declared route.`,
         })
       }
-      const detail = `${asked} is not reachable so, but by ${found.allow}`
+      const detail = `the method of ${requestLine} is not allowed. Allowed: ${found.allow}`
       const failure = new HoldfastError('HF_METHOD_NOT_ALLOWED', { detail })
-      const refusal = problemReply(failure, trace.traceId)
-      refusal.headers['allow'] = found.allow
-      return refusal
+      const response = problemReply(failure, trace.traceId)
+      response.headers['allow'] = found.allow
+      return response
     },
   }
 }
 
-/** Refuses new work while the service stops, and counts the work until it has ended. */
-export function drain({ gate }: Entrance): Step {
+/** Rejects new requests during shutdown, and counts each request until its work has ended. */
+export function drain({ drainState }: ServerContext): Interceptor {
   return {
-    pass: () => {
-      gate.enter()
+    onRequest: () => {
+      drainState.enter()
       return undefined
     },
-    back: () => gate.leave(),
+    onResponse: () => drainState.leave(),
   }
 }
 
-/** Hands events over to the event edge. */
-export function events({ site, gate, neighbours, receive }: Entrance): Step {
-  const received = async ({ request, deadline: promised }: Incoming): Promise<Reply> => {
-    gate.promise(promised)
-    const answer = await receive(site, request, neighbours)
-    return { ...answer, headers: { ...answer.headers }, code: undefined, isReplayed: false }
+/** Passes event deliveries to the event consumer. */
+export function events({ serviceContext, drainState, dependencies, receive }: ServerContext): Interceptor {
+  const deliver = async ({ request, deadline: requestDeadline }: RequestContext): Promise<Reply> => {
+    drainState.recordDeadline(requestDeadline)
+    const response = await receive(serviceContext, request, dependencies)
+    return { ...response, headers: { ...response.headers }, code: undefined, isReplayed: false }
   }
   return {
-    pass: (incoming) => (incoming.route.kind === 'events' ? received(incoming) : undefined),
+    onRequest: (incoming) => (incoming.route.kind === 'events' ? deliver(incoming) : undefined),
   }
 }
 
-/** Learns how long the caller waits, and refuses what would be given up before it ended. */
-export function deadline({ site, pressure, publicPolicy }: Entrance): Step {
-  const { clock } = site.world
-  // Its work would be taken from those who can wait.
-  const hopeless = refusalOf('HF_DEADLINE_EXHAUSTED', {
-    detail: 'nine of ten such requests would end in time only if the caller waited longer',
-    advice: 'never',
+/** Reads the caller's deadline, and rejects the request if it cannot finish in time. */
+export function deadline({ serviceContext, loadMonitor, publicPolicy }: ServerContext): Interceptor {
+  const { clock } = serviceContext.world
+  // Running such a request would take capacity from requests that can still finish in time.
+  const rejectTooShort = prebuildRejection('HF_DEADLINE_EXPIRED', {
+    detail: 'the deadline is shorter than the 90th percentile latency of this operation',
+    retryHint: 'never',
   })
-  const crowded = refusalOf('HF_DEADLINE_EXHAUSTED', {
-    detail: 'so much waits in this instance that it would be the turn of this request too late',
-    advice: 'elsewhere',
+  const rejectQueueTooLong = prebuildRejection('HF_DEADLINE_EXPIRED', {
+    detail: 'the queue on this instance is too long for the request to meet its deadline',
+    retryHint: 'elsewhere',
   })
   return {
-    pass: (incoming) => {
-      const { beganMs } = incoming
-      const toldMs = acceptDeadlineMs(incoming, publicPolicy)
-      // The caller counts from when it sent this, and not from when it was read.
-      const ms = Math.max(1, toldMs - pressure.unseenMs(beganMs))
-      incoming.deadline = Deadline.at(clock, beganMs + ms)
-      const newcomer = newcomerOf(incoming)
-      if (pressure.lackingMs(newcomer, beganMs) === undefined) return undefined
-      // A queue is this instance's own. What the work itself takes, it takes everywhere.
-      return toldMs < pressure.aloneMs(newcomer.operation, beganMs) ? hopeless() : crowded()
+    onRequest: (incoming) => {
+      const { startedMs } = incoming
+      const requestedMs = acceptDeadlineMs(incoming, publicPolicy)
+      // The caller's deadline started when it sent the request, not when the server read it.
+      const ms = Math.max(1, requestedMs - loadMonitor.preReadDelayMs(startedMs))
+      incoming.deadline = Deadline.at(clock, startedMs + ms)
+      const pending = toPendingRequest(incoming)
+      if (loadMonitor.unmetNeedMs(pending, startedMs) === undefined) return undefined
+      // Another instance may have a shorter queue, but the service time is the same everywhere.
+      return requestedMs < loadMonitor.soloMs(pending.operation, startedMs) ? rejectTooShort() : rejectQueueTooLong()
     },
   }
 }
 
 /** Returns the request's deadline in ms, and records which public client the request is for. */
-function acceptDeadlineMs(incoming: Incoming, policy: PublicPolicy): number {
+function acceptDeadlineMs(incoming: RequestContext, policy: PublicPolicy): number {
   const { headers } = incoming.request
   if (incoming.publicAddress === undefined) {
     incoming.client = readPublicClient(headers[header.client])
@@ -189,35 +205,36 @@ function acceptDeadlineMs(incoming: Incoming, policy: PublicPolicy): number {
   return ms
 }
 
-/** Gives the caller an answer when the deadline has passed, whatever the work below still does. */
-export function timeout({ site, gate }: Entrance): Step {
+/** Responds to the caller when the deadline passes, even if the inner stages are still running. */
+export function timeout({ serviceContext, drainState }: ServerContext): Interceptor {
   return {
-    // A handler that ignores its signal cannot be stopped, but nobody waits for it longer than this; its
-    // transaction has the same deadline.
-    within: (incoming, rest) => {
-      const { trace, deadline: until, criticality, rank, client, beganMs, request } = incoming
-      gate.promise(until)
-      const giveUp = (): HoldfastError => {
-        const reason = tooLate(until.atMs - beganMs)
-        rest.turnAway(reason)
+    // A handler that ignores its signal cannot be stopped, but the caller does not wait beyond the
+    // deadline. The handler's transaction has the same deadline.
+    around: (incoming, continuation) => {
+      const { trace, deadline: until, criticality, userPriority, client, startedMs, request } = incoming
+      drainState.recordDeadline(until)
+      const respondTimedOut = (): HoldfastError => {
+        const reason = deadlineExpiredError(until.atMs - startedMs)
+        continuation.respondEarly(reason)
         return reason
       }
-      const timed = new TimedSignal({ reason: giveUp }, request.abort ?? request)
-      // Who has left before is turned away, too: else his place in the gate would be taken by what hangs below.
-      const onTime = (): void => (timed.aborted ? void giveUp() : timed.onTime())
-      incoming.timed = timed.bound(timerAt(site.world, until.atMs, { onTime }))
-      incoming.rest = rest
-      const work = workOf(incoming)
-      const context = { trace, deadline: until, criticality, rank, client, work }
-      inContext(context, () => rest.goOn())
+      const timed = new TimedSignal({ reason: respondTimedOut }, request.abort ?? request)
+      // Respond even if the caller has already disconnected. Otherwise a hung handler would count
+      // as in flight forever.
+      const onTime = (): void => (timed.aborted ? void respondTimedOut() : timed.onTime())
+      incoming.timed = timed.attachTimer(timerAt(serviceContext.world, until.atMs, { onTime }))
+      incoming.continuation = continuation
+      const operation = operationNameOf(incoming)
+      const context = { trace, deadline: until, criticality, userPriority, client, operation }
+      runInContext(context, () => continuation.proceed())
     },
-    back: ({ timed }) => timed?.release(),
+    onResponse: ({ timed }) => timed?.release(),
   }
 }
 
-function tooLate(ms: number): HoldfastError {
-  return new HoldfastError('HF_DEADLINE_EXHAUSTED', {
-    detail: `the handler did not end within the ${Math.round(ms)} ms that the caller waits`,
+function deadlineExpiredError(ms: number): HoldfastError {
+  return new HoldfastError('HF_DEADLINE_EXPIRED', {
+    detail: `the handler did not finish within the caller's deadline of ${Math.round(ms)} ms`,
     effect: 'unknown',
   })
 }
@@ -226,94 +243,95 @@ function tooLate(ms: number): HoldfastError {
  * Reads the body. Public and internal requests have separate limits on bodies that are still arriving, so slow
  * public clients cannot block internal calls. At the public limit, the address with the most uploads loses its oldest.
  */
-export function body({ site }: Entrance): Step {
-  const { clock } = site.world
-  const publicUploads = new FairSlots<() => void>(SENDING_MAX)
+export function body({ serviceContext }: ServerContext): Interceptor {
+  const { clock } = serviceContext.world
+  const publicUploads = new FairSlots<() => void>(UPLOADS_MAX)
   let internalUploads = 0
-  const refusal = refusalOf('HF_OVERLOADED', {
-    detail: `${SENDING_MAX} request bodies are still arriving, which is the limit`,
-    advice: 'elsewhere',
+  const reject = prebuildRejection('HF_OVERLOADED', {
+    detail: `${UPLOADS_MAX} request bodies are still arriving, which is the limit`,
+    retryHint: 'elsewhere',
   })
-  const receiveInternal = (sent: Promise<unknown>): Promise<unknown> | typeof NO_SLOT => {
-    if (internalUploads === SENDING_MAX) return NO_SLOT
+  const receiveInternal = (upload: Promise<unknown>): Promise<unknown> | typeof NO_SLOT => {
+    if (internalUploads === UPLOADS_MAX) return NO_SLOT
     internalUploads += 1
-    return sent.finally(() => {
+    return upload.finally(() => {
       internalUploads -= 1
     })
   }
-  const receivePublic = (sent: Promise<unknown>, account: string): Promise<unknown> => {
+  const receivePublic = (upload: Promise<unknown>, account: string): Promise<unknown> => {
     const { promise: evicted, resolve } = Promise.withResolvers<typeof NO_SLOT>()
     const evict = (): void => resolve(NO_SLOT)
     publicUploads.add(account, evict)?.()
-    return Promise.race([sent, evicted]).finally(() => publicUploads.delete(evict))
+    return Promise.race([upload, evicted]).finally(() => publicUploads.delete(evict))
   }
-  const wait = async (incoming: Incoming, sent: Promise<unknown>): Promise<Reply | undefined> => {
+  const wait = async (incoming: RequestContext, upload: Promise<unknown>): Promise<Reply | undefined> => {
     const sinceMs = clock.monotonicMs()
-    // A refusal cuts the body off, and that error is of no interest.
-    sent.catch(() => {})
+    // A rejection aborts the upload, and the resulting error is irrelevant.
+    upload.catch(() => {})
     try {
       const received = await (incoming.publicAddress === undefined
-        ? receiveInternal(sent)
-        : receivePublic(sent, accountOf(incoming)))
-      return received === NO_SLOT ? refusal() : take(incoming, received)
+        ? receiveInternal(upload)
+        : receivePublic(upload, accountOf(incoming)))
+      return received === NO_SLOT ? reject() : storeRawInput(incoming, received)
     } finally {
-      if (incoming.stay !== undefined) incoming.stay.uploadMs = clock.monotonicMs() - sinceMs
+      if (incoming.admitted !== undefined) incoming.admitted.uploadMs = clock.monotonicMs() - sinceMs
     }
   }
   return {
-    pass: (incoming) => {
+    onRequest: (incoming) => {
       const params = incoming.route.kind === 'operation' ? incoming.route.params : NO_PARAMS
-      const sent = readInput(incoming.request, params)
-      return sent instanceof Promise ? wait(incoming, sent) : take(incoming, sent)
+      const upload = readInput(incoming.request, params)
+      return upload instanceof Promise ? wait(incoming, upload) : storeRawInput(incoming, upload)
     },
   }
 }
 
 const NO_SLOT = Symbol('no upload slot')
 
-function take(incoming: Incoming, sent: unknown): undefined {
-  incoming.sent = sent
+function storeRawInput(incoming: RequestContext, rawInput: unknown): undefined {
+  incoming.rawInput = rawInput
 }
 
-/** Refuses an input that breaks the contract. */
-export function input(): Step {
+/** Rejects input that violates the contract. */
+export function input(): Interceptor {
   return {
-    pass: (incoming) => {
-      const verdict = validate(askedIn(incoming).input, incoming.sent)
-      if (verdict instanceof Promise) return verdict.then((later) => judge(incoming, later))
-      return judge(incoming, verdict)
+    onRequest: (incoming) => {
+      const result = validate(operationOf(incoming).input, incoming.rawInput)
+      if (result instanceof Promise) return result.then((settled) => applyValidation(incoming, settled))
+      return applyValidation(incoming, result)
     },
   }
 }
 
-function judge(incoming: Incoming, verdict: Judgement<unknown>): undefined {
-  if (verdict.issues === undefined) {
-    incoming.input = verdict.value
+function applyValidation(incoming: RequestContext, result: ValidationResult<unknown>): undefined {
+  if (result.issues === undefined) {
+    incoming.input = result.value
     return undefined
   }
   throw new HoldfastError('HF_INPUT_INVALID', {
-    detail: describeIssues(verdict.issues),
-    particulars: publicIssues(verdict.issues),
-    cause: verdict.cause,
+    detail: describeIssues(result.issues),
+    data: publicIssues(result.issues),
+    cause: result.cause,
   })
 }
 
-/** Finds the key of a keyed command. */
-export function key(): Step {
+/** Determines the idempotency key, if the command has one. */
+export function key(): Interceptor {
   return {
-    pass: (incoming) => {
-      incoming.key = keyOf(incoming)
+    onRequest: (incoming) => {
+      incoming.key = resolveKey(incoming)
       return undefined
     },
   }
 }
 
-function keyOf(incoming: Incoming): string | undefined {
-  const asked = askedIn(incoming)
-  const rule = asked.kind === 'query' ? undefined : asked.key
+function resolveKey(incoming: RequestContext): string | undefined {
+  const operation = operationOf(incoming)
+  const rule = operation.kind === 'query' ? undefined : operation.idempotencyKey
   if (rule === undefined) return undefined
-  // Where the contract derives the key, a header cannot replace it: the effect is once per what it says.
+  // If the contract derives the key, a header cannot override it, because the contract defines what
+  // counts as a duplicate.
   return rule === 'from-caller'
     ? readKey(incoming.request.headers[header.key])
-    : derivedKey(rule, incoming.input)
+    : deriveKey(rule, incoming.input)
 }

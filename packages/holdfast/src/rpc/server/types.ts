@@ -1,11 +1,11 @@
 /**
- * The words of the incoming pipeline: one request on its way in, and what it learns on that way.
+ * The types of the server pipeline: its stages, their shared context and the state of one request.
  */
 import { Deadline } from '../../time/index.ts'
 import { assert } from '../../errors/index.ts'
 import {
   childTrace,
-  luggageIn,
+  readTraceBaggage,
   parseTraceparent,
   type PublicClient,
   type Trace,
@@ -13,142 +13,172 @@ import {
 import { type Criticality, DEADLINE_MS_MAX } from '../../model/index.ts'
 import { criticalities } from '../../policy/index.ts'
 import type { IncomingRequest, TimedSignal, WireResponse } from '../../world/index.ts'
-import type { Site } from '../../context/index.ts'
-import type { Calls } from '../client/client.ts'
-import { readCriticality, readRank } from '../protocol/criticality.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import type { CallFactory } from '../client/client.ts'
+import { readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import type { Degradation } from '../protocol/degraded.ts'
-import type { Gate } from './drain.ts'
-import type { Newcomer, Pressure, Stay } from './load-monitor.ts'
+import type { DrainState } from './drain.ts'
+import type { PendingRequest, LoadMonitor, AdmittedRequest } from './load-monitor.ts'
 import type { PublicPolicy } from './public-request.ts'
 import type { Reply } from '../protocol/problem-details.ts'
-import type { Asked, Route, Router } from './router.ts'
+import type { CallableOperation, Route, Router } from './router.ts'
 import { ANONYMOUS, header } from '../protocol/headers.ts'
 
-/** What the hops share: the site, and the few things that outlive one request. */
-export interface Entrance {
-  readonly site: Site
+/** The state that all stages and requests of one service share. */
+export interface ServerContext {
+  readonly serviceContext: ServiceContext
   readonly router: Router
   readonly publicPolicy: PublicPolicy
-  readonly gate: Gate
-  readonly pressure: Pressure
-  /** The service's own calls to its neighbours. */
-  readonly neighbours: Calls
+  readonly drainState: DrainState
+  readonly loadMonitor: LoadMonitor
+  /** Makes the service's outgoing calls. */
+  readonly dependencies: CallFactory
   readonly receive: EventReceiver
 }
 
 /** Handles a delivery of events. It never rejects. */
 export type EventReceiver = (
-  site: Site,
+  serviceContext: ServiceContext,
   request: IncomingRequest,
-  calls: Calls,
+  calls: CallFactory,
 ) => Promise<WireResponse>
 
-/** One request on its way in. Each hop writes down what it found out, and what it must give back. */
-export interface Incoming {
+/** The state of one request. Each stage records what it has determined and what it must release. */
+export interface RequestContext {
   readonly request: IncomingRequest
   readonly trace: Trace
   readonly route: Route
   /** The key of the client's address if the request is public, and `undefined` if it is internal. */
   readonly publicAddress: string | undefined
-  /** The public client that sent the request, or that an internal caller acts for; from `deadline` on. */
+  /**
+   * The public client that sent the request, or that an internal caller acts for. Set by the
+   * `deadline` stage.
+   */
   client: PublicClient | undefined
-  /** Who calls; from `identity` on. */
+  /** The name of the caller. Set by the `identity` stage. */
   caller: string
-  /** How much it matters, as the caller says. Inherited by what the work calls. */
+  /** The criticality that the caller sent. Outgoing calls inherit it. */
   readonly criticality: Criticality
-  /** Among the requests of that criticality, as whoever began the work says; inherited likewise. */
-  readonly rank: number | undefined
-  /** When it arrived. Until its body is read no time passes, so that this is now for the hops above. */
-  readonly beganMs: number
+  /**
+   * The priority within that criticality, as set by the original caller. Outgoing calls inherit it.
+   */
+  readonly userPriority: number | undefined
+  /** When the request arrived. Stages that run before any wait also use it as the current time. */
+  readonly startedMs: number
   deadline: Deadline
-  /** Aborts at the deadline, or when the caller went away; from `timeout` on. */
+  /** Aborts at the deadline or when the caller disconnects. Set by the `timeout` stage. */
   timed: TimedSignal | undefined
-  /** The way on from `timeout`, where the caller can be turned away whatever the hops below still do. */
-  rest: Pick<Rest, 'turnAway'> | undefined
-  /** How often its caller may ask at once after this; `undefined` before `quota`, or without one. */
-  quotaLeft: number | undefined
-  /** Its place among those who were let in; from `place` on. */
-  stay: Stay | undefined
-  /** The input as JSON says it; from `body` on. */
-  sent: unknown
-  /** The same as its schema reads it; from `input` on. */
+  /**
+   * Responds to the caller while the inner stages are still running. Set by the `timeout` stage.
+   */
+  continuation: Pick<Continuation, 'respondEarly'> | undefined
+  /**
+   * The number of further requests that the caller can send immediately. Set by the `quota` stage,
+   * if there is a quota.
+   */
+  quotaRemaining: number | undefined
+  /** The load monitor's record of the request. Set by the `in-flight slot` stage. */
+  admitted: AdmittedRequest | undefined
+  /** The input before validation. Set by the `body` stage. */
+  rawInput: unknown
+  /** The input after validation. Set by the `input` stage. */
   input: unknown
   /** The idempotency key, or `undefined` if the operation has none. */
   key: string | undefined
-  /** How a neighbour answered with less than it would have said; the worst of it. */
+  /** The worst degradation among the responses from dependencies. */
   degraded: Degradation | undefined
-  /** A command of a neighbour was called for it: whatever fails from now on, something may have happened. */
-  hasCommanded: boolean
+  /**
+   * True once a dependency's command has been called. After that, the effect of any failure is
+   * unknown.
+   */
+  hasCalledCommand: boolean
 }
 
-/** The rest of the way. */
-export type Way = (incoming: Incoming) => Promise<Reply>
+/** Runs a request through all stages. */
+export type ServerPipeline = (incoming: RequestContext) => Promise<Reply>
 
-/** On the way in: `undefined` lets the request pass; a reply, or what it throws, turns it round here. */
-export type Pass = (incoming: Incoming) => Reply | undefined | Promise<Reply | undefined>
+/**
+ * A hook that returns `undefined` to pass the request on. Returning a response or throwing ends the
+ * request at this stage.
+ */
+export type OnRequest = (incoming: RequestContext) => Reply | undefined | Promise<Reply | undefined>
 
-/** On the way back, for each request that `pass` let in; `undefined` where something was thrown below. */
-export type Back = (incoming: Incoming, reply: Reply | undefined, nowMs: number) => void
+/**
+ * A hook that runs for each request that `onRequest` passed on. `reply` is `undefined` if an inner
+ * stage threw.
+ */
+export type OnResponse = (incoming: RequestContext, reply: Reply | undefined, nowMs: number) => void
 
-/** Answers what was thrown below. */
-export type Rescue = (incoming: Incoming, error: unknown) => Reply
+/** A hook that converts an error from an inner stage to a response. */
+export type OnError = (incoming: RequestContext, error: unknown) => Reply
 
-/** What a hop does with each request. */
-export interface Step {
-  readonly pass?: Pass
-  readonly back?: Back
-  readonly rescue?: Rescue
-  /** Lets the request go on from here, where the caller may be answered before the work below has ended. */
-  readonly within?: (incoming: Incoming, rest: Rest) => void
+/** The hooks that a stage runs for each request. */
+export interface Interceptor {
+  readonly onRequest?: OnRequest
+  readonly onResponse?: OnResponse
+  readonly onError?: OnError
+  /**
+   * Takes control of the inner stages, so that this stage can respond before they have finished.
+   */
+  readonly around?: (incoming: RequestContext, continuation: Continuation) => void
 }
 
-/** The rest of the way. */
-export interface Rest {
-  goOn(): void
-  /** Answers the caller at once, or with what was thrown, whatever the hops below still do. */
-  turnAway(said: Reply | Error): void
+/** Controls the inner stages of the pipeline for one request. */
+export interface Continuation {
+  proceed(): void
+  /**
+   * Responds to the caller immediately with a response or an error, even if the inner stages are
+   * still running.
+   */
+  respondEarly(result: Reply | Error): void
 }
 
-/** One place in the list. `why` says what breaks if it stood elsewhere. */
-export interface Hop {
+/** The definition of one stage. `why` explains its position in the pipeline. */
+export interface Stage {
   readonly name: string
   readonly why: string
-  /** Its numbers that no service can change. */
+  /** The settings of this stage that cannot be configured. */
   readonly fixed?: Readonly<Record<string, number>>
-  /** `undefined` where this service has no use for the hop. */
-  readonly step: (entrance: Entrance) => Step | undefined
+  /**
+   * Creates the interceptor for a service, or returns `undefined` if the service does not need this
+   * stage.
+   */
+  readonly create: (server: ServerContext) => Interceptor | undefined
 }
 
-/** A request as it arrives. Reads what every later hop wants to know, and refuses nothing. */
-export function arrive(
-  { site, router }: Entrance,
+/**
+ * Creates the context for a new request. It parses what later stages need, and never rejects the
+ * request.
+ */
+export function createRequestContext(
+  { serviceContext, router }: ServerContext,
   request: IncomingRequest,
   publicAddress?: string,
-): Incoming {
-  const { clock, random } = site.world
+): RequestContext {
+  const { clock, random } = serviceContext.world
   const { headers, method, path } = request
-  const beganMs = clock.monotonicMs()
-  const claim = headers[header.criticality]
+  const startedMs = clock.monotonicMs()
+  const criticalityHeader = headers[header.criticality]
   return {
     request,
-    trace: childTrace(random, parseTraceparent(headers[header.traceparent]), luggageIn(headers)),
+    trace: childTrace(random, parseTraceparent(headers[header.traceparent]), readTraceBaggage(headers)),
     route: router(method, path),
     publicAddress,
     client: undefined,
     caller: ANONYMOUS,
-    criticality: readCriticality(claim),
-    rank: readRank(claim),
-    beganMs,
-    deadline: Deadline.at(clock, beganMs + DEADLINE_MS_MAX),
+    criticality: readCriticality(criticalityHeader),
+    userPriority: readUserPriority(criticalityHeader),
+    startedMs,
+    deadline: Deadline.at(clock, startedMs + DEADLINE_MS_MAX),
     timed: undefined,
-    rest: undefined,
-    quotaLeft: undefined,
-    stay: undefined,
-    sent: undefined,
+    continuation: undefined,
+    quotaRemaining: undefined,
+    admitted: undefined,
+    rawInput: undefined,
     input: undefined,
     key: undefined,
     degraded: undefined,
-    hasCommanded: false,
+    hasCalledCommand: false,
   }
 }
 
@@ -156,24 +186,27 @@ export function arrive(
  * The name under which the caller's requests are counted. A public client is counted by its address, unless the
  * server authenticated it. The prefix keeps public and internal names apart: a caller's name has no colon.
  */
-export function accountOf({ caller, publicAddress, request }: Incoming): string {
+export function accountOf({ caller, publicAddress, request }: RequestContext): string {
   return publicAddress === undefined ? caller : `public:${request.caller ?? publicAddress}`
 }
 
-/** The request as the queue sees it. Only for hops below `route`. */
-export function newcomerOf(incoming: Incoming): Newcomer {
+/** Returns the load monitor's view of a request. Call it only after the `route` stage. */
+export function toPendingRequest(incoming: RequestContext): PendingRequest {
   const { criticality, deadline } = incoming
   const importance = criticalities.indexOf(criticality)
-  return { operation: askedIn(incoming).name, untilMs: deadline.atMs, importance }
+  return { operation: operationOf(incoming).name, untilMs: deadline.atMs, importance }
 }
 
-/** The operation that was asked for. Only for hops below `route`. */
-export function askedIn({ route }: Incoming): Asked {
-  assert(route.kind === 'operation', 'only a request for an operation passes `route`')
-  return route.asked
+/** Returns the requested operation. Call it only after the `route` stage. */
+export function operationOf({ route }: RequestContext): CallableOperation {
+  assert(route.kind === 'operation', 'only a request for an operation passes the `route` stage')
+  return route.operation
 }
 
-/** `orders.place`. What strangers wrote is no name: it would fill every table of metrics. */
-export function workOf({ route }: Incoming): string {
-  return route.kind === 'operation' ? route.work : route.kind
+/**
+ * Returns the operation name for telemetry, such as `orders.place`. Unknown paths are not used,
+ * because they would give metrics unbounded cardinality.
+ */
+export function operationNameOf({ route }: RequestContext): string {
+  return route.kind === 'operation' ? route.qualifiedName : route.kind
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { standaloneCaller } from '../client.ts'
+import { createClient } from '../client.ts'
 import type { WireHandler } from '../../../world/index.ts'
 import {
   apiEdge,
@@ -8,7 +8,7 @@ import {
   respond,
 } from '../../../../../../test/support/external-service.ts'
 import { ManualWorld } from '../../../../../../test/support/manual-world.ts'
-import { after, json, notSent } from '../../../../../../test/support/scripted.ts'
+import { respondAfter, json, notSent } from '../../../../../../test/support/scripted.ts'
 
 const ok = json(200, { id: 'ch_1' })
 const redirect = (status: number, location = '/next'): WireHandler => respond(status, { location })
@@ -17,7 +17,7 @@ for (const status of [301, 302, 303, 307, 308]) {
   test(`a query follows a relative ${status}`, async () => {
     const { outcome, sent } = await externalService(redirect(status, 'moved?a=1#top'), ok)
 
-    assert.equal((await outcome(apiEdge.read, {})).kind, 'done')
+    assert.equal((await outcome(apiEdge.read, {})).kind, 'ok')
     assert.deepEqual([sent[1]?.method, sent[1]?.path], ['GET', '/v1/moved?a=1'])
   })
 }
@@ -26,7 +26,7 @@ for (const status of [307, 308]) {
   test(`R2: a ${status} repeats a command with its body, key and credentials`, async () => {
     const { outcome, sent } = await externalService(redirect(status, 'http://api:1/next'), ok)
 
-    assert.equal((await outcome(apiEdge.charge, {})).kind, 'done')
+    assert.equal((await outcome(apiEdge.charge, {})).kind, 'ok')
     const [first, second] = sent.map(({ method, headers, body }) => ({ method, headers, body }))
     assert.deepEqual(second, first)
     assert.equal(sent[1]?.path, '/next')
@@ -36,7 +36,7 @@ for (const status of [307, 308]) {
 test('a 303 fetches the result of a command without its body or key', async () => {
   const { outcome, sent } = await externalService(redirect(303), ok)
 
-  assert.equal((await outcome(apiEdge.charge, {})).kind, 'done')
+  assert.equal((await outcome(apiEdge.charge, {})).kind, 'ok')
   const { method, body, headers } = sent[1] ?? assert.fail()
   assert.deepEqual(
     [method, body, headers['idempotency-key'], headers['content-type']],
@@ -97,7 +97,7 @@ for (const location of [
 
     const result = await outcome(apiEdge.charge, {})
 
-    assert.ok(result.kind === 'unsent')
+    assert.ok(result.kind === 'failed')
     assert.equal(result.error.code, 'HF_CALL_REDIRECTED')
     assert.equal(sent.length, 1)
   })
@@ -111,10 +111,10 @@ test('R1: HTTPS is not downgraded', async () => {
     return { status: 308, headers: { location: 'http://api/next' }, body: new Uint8Array() }
   }
   const { clock, timers, random } = world
-  const call = standaloneCaller({
+  const call = createClient({
     world: { clock, timers, random, network: { send, listen: () => assert.fail() } },
     resolve: () => 'https://api',
-    foreign: ['api'],
+    external: ['api'],
   })
 
   await assert.rejects(world.run(call(apiEdge.read, {})), /another origin/)
@@ -126,14 +126,14 @@ test('a redirect loop ends after five redirects and is not retried', async () =>
 
   const result = await outcome(apiEdge.read, {})
 
-  assert.ok(result.kind === 'unsent')
+  assert.ok(result.kind === 'failed')
   assert.match(result.error.message, /limit of 5 redirects/)
   assert.equal(sent.length, 6)
 })
 
 test('all redirects share one deadline', async () => {
   const service = await externalService(
-    after((): ManualWorld => service.world, 2_000, redirect(307)),
+    respondAfter((): ManualWorld => service.world, 2_000, redirect(307)),
   )
 
   const result = await service.outcome(apiEdge.unkeyed, {})

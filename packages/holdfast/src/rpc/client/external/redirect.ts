@@ -12,9 +12,9 @@
  * after a 301 or 302 as browsers do, because the GET's 200 would confirm a command that never ran.
  */
 import { assert } from '../../../errors/index.ts'
-import { nothing } from '../../../model/index.ts'
+import { voidSchema } from '../../../model/index.ts'
 import type { OutgoingRequest, WireResponse } from '../../../world/index.ts'
-import type { Arrow, Outgoing } from '../types.ts'
+import type { EdgeRuntime, CallContext } from '../types.ts'
 import { header } from '../../protocol/headers.ts'
 
 /** The number of redirects that one attempt follows. */
@@ -22,31 +22,23 @@ const MAX_REDIRECTS = 5
 
 const REDIRECT_STATUSES = new Set([301, 302, 303, 307, 308])
 
-/** What the redirects of one attempt mean for its result. */
-export interface Redirects {
-  /** True if a command received a 301, 302 or 303 (R3). */
-  readonly mayHaveActed: boolean
-  /** Why the last response, a redirect, was not followed. */
-  readonly notFollowed?: string
-}
-
 /** Sends the request and returns the last response. Keeps `call.redirects` current, also when it throws. */
-export async function sendFollowingRedirects(arrow: Arrow, call: Outgoing): Promise<WireResponse> {
+export async function sendFollowingRedirects(runtime: EdgeRuntime, call: CallContext): Promise<WireResponse> {
   const { origin, request: first } = call
-  assert(first !== undefined, 'a request is written before it is sent')
-  const { operation } = arrow.reference
+  assert(first !== undefined, 'a request must be built before it is sent')
+  const { operation } = runtime.reference
   let request: OutgoingRequest = first
   let mayHaveActed = false
   for (let followed = 0; ; followed += 1) {
     // oxlint-disable-next-line no-await-in-loop -- each request depends on the previous response.
-    const response = await arrow.caller.world.network.send(origin, request)
+    const response = await runtime.caller.world.network.send(origin, request)
     const { status } = response
     if (!REDIRECT_STATUSES.has(status)) return response
     mayHaveActed ||= operation.kind === 'command' && !keepsMethod(status)
     const next: OutgoingRequest | string =
       followed === MAX_REDIRECTS
         ? `the limit of ${MAX_REDIRECTS} redirects was reached`
-        : nextRequest(origin, request, response, operation.output !== nothing)
+        : nextRequest(origin, request, response, operation.output !== voidSchema)
     if (typeof next === 'string') {
       call.redirects = { mayHaveActed, notFollowed: next }
       return response
@@ -71,13 +63,13 @@ function nextRequest(
   const url = location ? URL.parse(location, `${base}${previous.path}`) : null
   if (url === null) return 'it has no valid Location header'
   if (`${url.protocol}//${url.host}` !== base) return 'it points to another origin'
-  const { method, headers, body, signal, abort, answerBytesMax } = previous
-  const common = { path: `${url.pathname}${url.search}`, signal, abort, answerBytesMax }
+  const { method, headers, body, signal, abort, responseBytesMax } = previous
+  const common = { path: `${url.pathname}${url.search}`, signal, abort, responseBytesMax }
   if (keepsMethod(status)) return { ...common, method, headers, body }
   if (status !== 303 && method !== 'GET')
     return `it does not say whether the ${method} request was processed`
   // Any 2xx would count as success, including that of a login page.
   if (!hasOutput) return 'the command has no output schema with which to verify the result'
-  const { [header.contentType]: _type, [header.key]: _key, ...kept } = headers
-  return { ...common, method: 'GET', headers: kept, body: undefined }
+  const { [header.contentType]: _type, [header.key]: _key, ...remainingHeaders } = headers
+  return { ...common, method: 'GET', headers: remainingHeaders, body: undefined }
 }

@@ -9,8 +9,7 @@
  *   A2. A path parameter never changes which route is requested.
  *   A3. A value that has no unambiguous encoding is rejected with its path, before anything is sent.
  */
-import type { Address } from '../request-target.ts'
-import { type Arrow, failed, type Step } from '../types.ts'
+import { type EncodedRequest, type EdgeRuntime, createFailure, type Interceptor } from '../types.ts'
 import { publicIssues } from '../../../serialization/index.ts'
 
 type Path = readonly (string | number)[]
@@ -31,20 +30,20 @@ class UnencodableValue extends Error {
 }
 
 /** The stage that encodes the request once, so that every attempt sends the same bytes. */
-export function externalRequest(arrow: Arrow): Step | undefined {
-  const { target, operation } = arrow.reference
-  if (!arrow.caller.isForeign(target)) return undefined
+export function externalRequestStage(runtime: EdgeRuntime): Interceptor | undefined {
+  const { target, operation } = runtime.reference
+  if (!runtime.caller.isExternal(target)) return undefined
   const route = operation.http?.route ?? `POST /${target}/${operation.name}`
   return {
-    out: (call) => {
+    onRequest: (call) => {
       try {
-        call.address = encodeRequest(route, call.input)
+        call.encoded = encodeRequest(route, call.input)
         return undefined
       } catch (error) {
         if (!(error instanceof UnencodableValue)) throw error
-        return failed(arrow, call, 'HF_INPUT_INVALID', {
+        return createFailure(runtime, call, 'HF_INPUT_INVALID', {
           detail: `${error.path.join('.') || 'input'}: ${error.message}`,
-          particulars: publicIssues([error]),
+          data: publicIssues([error]),
           fix: 'Pass a different value, or convert it with a transform in the input schema.',
         })
       }
@@ -52,7 +51,7 @@ export function externalRequest(arrow: Arrow): Step | undefined {
   }
 }
 
-function encodeRequest(route: string, input: unknown): Address {
+function encodeRequest(route: string, input: unknown): EncodedRequest {
   const [method = 'POST', pattern = '/'] = route.split(' ', 2)
   const fields = new Map(isPlainObject(input) ? Object.entries(input) : [])
   const remaining = new Map(fields)
@@ -93,8 +92,8 @@ function encodeQueryParameter(name: string, value: unknown): readonly string[] {
   return Array.from(value, (item, index) => pair(item, [name, index]))
 }
 
-function encodeScalar(given: unknown, path: Path, role: string): string {
-  const value = applyToJson(given, path)
+function encodeScalar(original: unknown, path: Path, role: string): string {
+  const value = applyToJson(original, path)
   if (typeof value === 'string' && !value.isWellFormed())
     throw new UnencodableValue(path, `${role} cannot contain an unpaired surrogate`)
   if (isJsonScalar(value) || typeof value === 'bigint') return encodeURIComponent(String(value))
@@ -103,8 +102,8 @@ function encodeScalar(given: unknown, path: Path, role: string): string {
 }
 
 /** Returns a copy that `JSON.stringify` writes without dropping or replacing anything. */
-function toJson(given: unknown, path: Path): unknown {
-  const value = applyToJson(given, path)
+function toJson(original: unknown, path: Path): unknown {
+  const value = applyToJson(original, path)
   if (value === null || isJsonScalar(value)) return value
   if (path.length >= MAX_DEPTH)
     throw new UnencodableValue(path, `the body is circular or over ${MAX_DEPTH} levels deep`)

@@ -11,28 +11,28 @@ import {
   assert,
   type Code,
   type ExternalResponse,
-  type Facts,
+  type HoldfastErrorOptions,
   isHoldfastError,
 } from '../../../errors/index.ts'
-import { describeIssues, type Issue, nothing } from '../../../model/index.ts'
+import { describeIssues, type Issue, voidSchema } from '../../../model/index.ts'
 import type { OutcomeClass } from '../../../policy/index.ts'
 import { decompress, type WireResponse } from '../../../world/index.ts'
 import {
-  type Arrow,
-  type Ending,
-  type Failed,
-  failed,
-  late,
-  type Outgoing,
-  type Step,
+  type EdgeRuntime,
+  type CallResult,
+  type CallFailure,
+  createFailure,
+  classifyTimeout,
+  type CallContext,
+  type Interceptor,
 } from '../types.ts'
-import { ANSWER_BYTES_MAX } from '../send.ts'
+import { RESPONSE_BYTES_MAX } from '../send.ts'
 import { readDegraded } from '../../protocol/degraded.ts'
 import { header, isJson } from '../../protocol/headers.ts'
-import { readHint } from '../../protocol/retry-hints.ts'
+import { classifyResponse } from '../../protocol/retry-hints.ts'
 import { parseJson, publicIssues, validate } from '../../../serialization/index.ts'
 import { type Problem, readProblem } from '../../protocol/problem-details.ts'
-import { meanings, wordOfStatus } from '../../protocol/status.ts'
+import { FAILURE_BY_ERROR_CLASS, classifyStatus } from '../../protocol/status.ts'
 
 /** How much of a body is kept on an error, in bytes. */
 const MAX_ERROR_BODY_BYTES = 8_192
@@ -42,27 +42,27 @@ const INSPECT_RESPONSE =
 
 /** An attempt and its decompressed response. The body is empty if there is a `decodingError`. */
 interface Received {
-  readonly arrow: Arrow
-  readonly call: Outgoing
+  readonly runtime: EdgeRuntime
+  readonly call: CallContext
   readonly response: WireResponse
   readonly decodingError: string | undefined
 }
 
 /** The last stage of a call to an external service. */
-export function externalResponse(arrow: Arrow): Step {
+export function externalResponseStage(runtime: EdgeRuntime): Interceptor {
   return {
-    out: async (call) => {
-      assert(call.response !== undefined, 'a response is read after it arrived')
+    onRequest: async (call) => {
+      assert(call.response !== undefined, 'a response must arrive before it is parsed')
       const { status, headers, body } = call.response
-      const decoded = decompress(body, headers['content-encoding'], ANSWER_BYTES_MAX)
+      const decoded = decompress(body, headers['content-encoding'], RESPONSE_BYTES_MAX)
       const decodingError = typeof decoded === 'string' ? decoded : undefined
       const bytes = typeof decoded === 'string' ? new Uint8Array() : decoded
-      return interpret({ arrow, call, response: { status, headers, body: bytes }, decodingError })
+      return interpret({ runtime, call, response: { status, headers, body: bytes }, decodingError })
     },
   }
 }
 
-async function interpret(received: Received): Promise<Ending> {
+async function interpret(received: Received): Promise<CallResult> {
   const { call, response } = received
   const { mayHaveActed = false, notFollowed } = call.redirects ?? {}
   if (notFollowed !== undefined) {
@@ -83,72 +83,72 @@ async function interpret(received: Received): Promise<Ending> {
   }
   const mapped = await mappedBusinessError(received)
   if (mapped !== undefined) return mapped
-  if (isSuccess) return success(received)
+  if (isSuccess) return parseSuccess(received)
   // The service may be another Holdfast system, which names its business errors and codes itself.
   const problem = readProblem(response)
   return (
-    (await businessError(received, problem?.refusal, problem?.data)) ?? failure(received, problem)
+    (await businessError(received, problem?.refusal, problem?.data)) ?? parseFailure(received, problem)
   )
 }
 
 /** The business errors that the contract maps to the response's status, in declaration order. */
-function candidates({ arrow, response }: Received): readonly string[] {
-  return Object.entries(arrow.reference.operation.http?.errorStatus ?? {})
+function candidates({ runtime, response }: Received): readonly string[] {
+  return Object.entries(runtime.reference.operation.http?.errorStatus ?? {})
     .filter(([, statuses]) => [statuses].flat().includes(response.status))
     .map(([name]) => name)
 }
 
-async function mappedBusinessError(received: Received): Promise<Ending | undefined> {
+async function mappedBusinessError(received: Received): Promise<CallResult | undefined> {
   const names = candidates(received)
   if (names.length === 0) return undefined
   const body = parseBody(received)
-  if ('fault' in body) {
+  if ('issue' in body) {
     // The body could have been a business error, so a 2xx status alone does not prove success.
     const isSuccess = received.response.status <= 299
-    return isSuccess ? fail(received, 'HF_ANSWER_INVALID', { detail: body.fault }) : undefined
+    return isSuccess ? fail(received, 'HF_RESPONSE_INVALID', { detail: body.issue }) : undefined
   }
   for (const name of names) {
     // oxlint-disable-next-line no-await-in-loop -- the first schema that accepts the body wins.
-    const ending = await businessError(received, name, body.value)
-    if (ending !== undefined) return ending
+    const result = await businessError(received, name, body.value)
+    if (result !== undefined) return result
   }
   return undefined
 }
 
 async function businessError(
-  { arrow, call }: Received,
+  { runtime, call }: Received,
   code: string | undefined,
   data: unknown,
-): Promise<Ending | undefined> {
-  const { refuses } = arrow.reference.operation
+): Promise<CallResult | undefined> {
+  const { refuses } = runtime.reference.operation
   const schema = code !== undefined && Object.hasOwn(refuses, code) ? refuses[code] : undefined
   if (code === undefined || schema === undefined) return undefined
-  const verdict = await validate(schema, data)
-  if (verdict.issues !== undefined) return undefined
-  return { kind: 'refused', refusal: { code, data: verdict.value }, attempts: call.attempt }
+  const validation = await validate(schema, data)
+  if (validation.issues !== undefined) return undefined
+  return { kind: 'refused', refusal: { code, data: validation.value }, attempts: call.attempt }
 }
 
-async function success(received: Received): Promise<Ending> {
-  const { arrow, call, response } = received
-  const { output } = arrow.reference.operation
+async function parseSuccess(received: Received): Promise<CallResult> {
+  const { runtime, call, response } = received
+  const { output } = runtime.reference.operation
   const degraded = readDegraded(response.headers)
-  const done = (value: unknown): Ending => ({
-    kind: 'done',
+  const toResult = (value: unknown): CallResult => ({
+    kind: 'ok',
     value,
     degraded,
     attempts: call.attempt,
   })
-  if (output === nothing) return done(undefined)
+  if (output === voidSchema) return toResult(undefined)
   if (response.body.length > 0 && !isJson(response.headers[header.contentType]))
-    return fail(received, 'HF_ANSWER_INVALID', { detail: 'the content type is not JSON' })
+    return fail(received, 'HF_RESPONSE_INVALID', { detail: 'the content type is not JSON' })
   const body = parseBody(received)
-  if ('fault' in body) return fail(received, 'HF_ANSWER_INVALID', { detail: body.fault })
-  const verdict = await validate(output, body.value)
-  if (verdict.issues === undefined) return done(verdict.value)
-  return fail(received, 'HF_ANSWER_INVALID', {
-    detail: `the body does not match the output schema at ${describePaths(verdict.issues)}`,
+  if ('issue' in body) return fail(received, 'HF_RESPONSE_INVALID', { detail: body.issue })
+  const validation = await validate(output, body.value)
+  if (validation.issues === undefined) return toResult(validation.value)
+  return fail(received, 'HF_RESPONSE_INVALID', {
+    detail: `the body does not match the output schema at ${describePaths(validation.issues)}`,
     // Some schema libraries quote the value in their messages (E3).
-    cause: verdict.cause ?? new Error(describeIssues(verdict.issues)),
+    cause: validation.cause ?? new Error(describeIssues(validation.issues)),
   })
 }
 
@@ -161,59 +161,59 @@ function describePaths(issues: readonly Issue[]): string {
 function parseBody({
   response: { headers, body },
   decodingError,
-}: Received): { readonly value: unknown } | { readonly fault: string } {
-  if (decodingError !== undefined) return { fault: decodingError }
+}: Received): { readonly value: unknown } | { readonly issue: string } {
+  if (decodingError !== undefined) return { issue: decodingError }
   if (body.length === 0) return { value: undefined }
   if (!isJson(headers[header.contentType])) return { value: new TextDecoder().decode(body) }
   try {
     return { value: parseJson(body) }
   } catch (error) {
-    if (isHoldfastError(error)) return { fault: error.detail }
+    if (isHoldfastError(error)) return { issue: error.detail }
     throw error
   }
 }
 
-function failure(received: Received, problem: Problem | undefined): Ending {
-  const { arrow, call, response, decodingError } = received
+function parseFailure(received: Received, problem: Problem | undefined): CallResult {
+  const { runtime, call, response, decodingError } = received
   const { status, headers } = response
-  if (wordOfStatus(status) === undefined)
-    return fail(received, 'HF_ANSWER_INVALID', { detail: 'it is neither a success nor an error' })
+  if (classifyStatus(status) === undefined)
+    return fail(received, 'HF_RESPONSE_INVALID', { detail: 'it is neither a success nor an error' })
   const names = candidates(received).join("' or '")
   const mismatch = names && `the body does not match the schema of '${names}'`
-  const facts = {
+  const options = {
     ...retryHints(response),
     detail: decodingError ?? mismatch,
     fix: INSPECT_RESPONSE,
   }
   if (problem?.code === undefined) {
-    const { code, ...meaning } = meanings[readHint(status, headers).means]
-    return fail(received, code, { ...facts, ...meaning })
+    const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[classifyResponse(status, headers).kind]
+    return fail(received, code, { ...options, ...meaning })
   }
-  const ending = fail(received, problem.code, { ...facts, effect: problem.effect })
-  return problem.code === 'HF_DEADLINE_EXHAUSTED' ? late(arrow, call, ending) : ending
+  const result = fail(received, problem.code, { ...options, effect: problem.effect })
+  return problem.code === 'HF_DEADLINE_EXPIRED' ? classifyTimeout(runtime, call, result) : result
 }
 
-function retryHints({ status, headers }: WireResponse): Pick<Facts, 'advice' | 'retryAfterMs'> {
-  const { advice, retryAfterMs } = readHint(status, headers)
-  return retryAfterMs === undefined ? { advice } : { advice, retryAfterMs }
+function retryHints({ status, headers }: WireResponse): Pick<HoldfastErrorOptions, 'retryHint' | 'retryAfterMs'> {
+  const { retryHint, retryAfterMs } = classifyResponse(status, headers)
+  return retryAfterMs === undefined ? { retryHint } : { retryHint, retryAfterMs }
 }
 
 function fail(
-  { arrow, call, response }: Received,
+  { runtime, call, response }: Received,
   code: Code,
-  facts: Facts & { readonly class?: OutcomeClass },
-): Failed {
-  const summary = `${arrow.reference.target} responded with status ${response.status}`
-  const detail = facts.detail === '' ? summary : `${summary}: ${facts.detail}`
-  return failed(arrow, call, code, { ...facts, detail, response: excerpt(response) })
+  options: HoldfastErrorOptions & { readonly class?: OutcomeClass },
+): CallFailure {
+  const summary = `${runtime.reference.target} responded with status ${response.status}`
+  const detail = options.detail === '' ? summary : `${summary}: ${options.detail}`
+  return createFailure(runtime, call, code, { ...options, detail, response: excerpt(response) })
 }
 
 function excerpt({ status, headers, body }: WireResponse): ExternalResponse {
-  const { 'set-cookie': _cookie, ...kept } = headers
+  const { 'set-cookie': _cookie, ...safeHeaders } = headers
   const isTruncated = body.length > MAX_ERROR_BODY_BYTES
   // In streaming mode the decoder omits a character that the limit cuts in half.
   const text = new TextDecoder().decode(body.subarray(0, MAX_ERROR_BODY_BYTES), {
     stream: isTruncated,
   })
-  return { status, headers: kept, body: text, isTruncated }
+  return { status, headers: safeHeaders, body: text, isTruncated }
 }

@@ -1,0 +1,40 @@
+/**
+ * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled option would
+ * otherwise be ignored.
+ */
+import { HoldfastError } from '../errors/index.ts'
+
+/** Describes the first property of `options` that is not in `valid`, or returns `undefined` if there is none. */
+export function describeUnknownOption(
+  options: object,
+  valid: readonly string[],
+): string | undefined {
+  const unknown = Object.keys(options).find((name) => !valid.includes(name))
+  if (unknown === undefined) return undefined
+  return `unknown option '${unknown}'. Valid options: ${valid.join(', ')}`
+}
+
+/**
+ * Checks the names of options. @throws HF_DECLARATION_INVALID if `options` has a property that is
+ * not in `valid`.
+ */
+export function assertKnownOptions(where: string, options: object, valid: readonly string[]): void {
+  const problem = describeUnknownOption(options, valid)
+  if (problem !== undefined) throw invalidDeclaration(where, problem)
+}
+
+/** Checks an enumerated option. @throws HF_DECLARATION_INVALID if `value` is not in `valid`. */
+export function assertOneOf(
+  where: string,
+  name: string,
+  value: string,
+  valid: readonly string[],
+): void {
+  if (valid.includes(value)) return
+  throw invalidDeclaration(where, `${name} is '${value}'. Valid values: ${valid.join(', ')}`)
+}
+
+/** Creates the error for an invalid declaration. `where` names it, for example `service 'orders'`. */
+export function invalidDeclaration(where: string, problem: string): HoldfastError {
+  return new HoldfastError('HF_DECLARATION_INVALID', { detail: `${where}: ${problem}` })
+}

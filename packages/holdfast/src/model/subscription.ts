@@ -1,0 +1,116 @@
+/**
+ * A subscription declares how a service handles an event that it consumes.
+ */
+import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
+import type { Contract, Event, NamedOperation, ReceivedPayload } from './contract.ts'
+import {
+  type BasePrepareContext,
+  type Emit,
+  type Handler,
+  type HandlerDefinition,
+  toHandler,
+} from './handler.ts'
+import { assertKnownOptions, assertOneOf } from './options.ts'
+
+/** An event as its subscriber receives it. */
+export interface ReceivedEvent<E> {
+  /** The payload, as parsed by the event's schema. */
+  readonly event: ReceivedPayload<E>
+  /** The event's ID. It is the same for every delivery attempt and every subscriber. */
+  readonly id: string
+  /**
+   * The hybrid logical clock (HLC) timestamp at which the event was emitted, as a sortable string.
+   * If a service emits an event after consuming another, the new event has a greater timestamp,
+   * regardless of clock skew. Concurrent events have an arbitrary order that is the same for all
+   * subscribers. An event that arrives without a timestamp is given the time of its arrival.
+   */
+  readonly hlc: string
+}
+
+/** The context of a subscription's prepare phase: the event and `call`, but no transaction. */
+export interface EventPrepareContext<E>
+  extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext {}
+
+/** The context of a subscription's transaction phase. */
+export interface EventContext<C extends Contract, E, Tx> extends ReceivedEvent<E> {
+  /** The transaction in which the event is handled. */
+  readonly tx: Tx
+  /** Emits this service's events. They are delivered only if the transaction commits. */
+  readonly emit: Emit<C>
+}
+
+/** A declared subscription: an event and the handler that this service runs for it. */
+export interface Subscription<C extends Contract = Contract, Tx = unknown> {
+  readonly event: NamedOperation<Event>
+  readonly handler: Handler<never, never, void>
+  readonly onDeadLetter: 'block' | 'skip'
+  readonly ack: Acknowledgement
+  readonly contentMode: ContentMode
+  /** The most events that one handler invocation receives. Present only for a batch subscription. */
+  readonly maxBatchSize?: number
+  /**
+   * Links the handler's types to those of the enclosing service. It is never present at run time.
+   */
+  readonly '~within'?: { readonly contract: C; readonly tx: Tx }
+}
+
+/** The delivery options of a subscription. */
+export interface SubscriptionOptions {
+  /**
+   * What happens to later events with the same ordering key when an event is dead-lettered. With
+   * `'block'` they wait until an operator redrives or skips the dead letter. With `'skip'` they are
+   * delivered without it.
+   *
+   * @defaultValue 'block'
+   */
+  readonly onDeadLetter?: 'block' | 'skip'
+  /**
+   * When the producer's outbox may delete the event. With `'broker'`, it is deleted once the broker
+   * has stored it. With `'end-to-end'`, it is deleted once this service has committed its effect,
+   * so it survives data loss in the broker.
+   *
+   * If any subscription on an edge uses `'end-to-end'`, all events on that edge do. Without a
+   * broker, acknowledgement is always end-to-end.
+   *
+   * @defaultValue 'broker'
+   */
+  readonly ack?: Acknowledgement
+  /**
+   * The CloudEvents content mode for events that are posted to this service. `'structured'` encodes
+   * each event as one JSON value, and a request can carry many. `'binary'` sends one request per
+   * event, with the attributes in headers and the payload as the body. Use it for consumers that
+   * are not built with Holdfast.
+   *
+   * If any subscription on an edge uses `'binary'`, all events on that edge do.
+   *
+   * @defaultValue 'structured'
+   */
+  readonly contentMode?: ContentMode
+}
+
+/**
+ * Subscribes to an event. Each event is handled in its own transaction, and its effect is committed once per
+ * subscriber. Events with the same key are handled in order; different keys may be handled in parallel.
+ */
+export function subscribe<E extends NamedOperation<Event>, C extends Contract, Tx>(
+  event: E,
+  definition: HandlerDefinition<EventPrepareContext<E>, EventContext<C, E, Tx>, void>,
+  options: SubscriptionOptions = {},
+): Subscription<C, Tx> {
+  const where = `subscription to '${event.contract}.${event.name}'`
+  assertKnownOptions(where, options, ['onDeadLetter', 'ack', 'contentMode'])
+  // The payload is validated against this event's schema before the handler sees it.
+  return { event, handler: toHandler(definition), ...resolveDelivery(where, options) }
+}
+
+/** Applies the defaults to the delivery options. @throws HF_DECLARATION_INVALID if a value is unknown. */
+export function resolveDelivery(
+  where: string,
+  options: SubscriptionOptions,
+): Required<SubscriptionOptions> {
+  const { onDeadLetter = 'block', ack = 'broker', contentMode = 'structured' } = options
+  assertOneOf(where, 'onDeadLetter', onDeadLetter, ['block', 'skip'])
+  assertOneOf(where, 'ack', ack, ['broker', 'end-to-end'])
+  assertOneOf(where, 'contentMode', contentMode, ['structured', 'binary'])
+  return { onDeadLetter, ack, contentMode }
+}

@@ -1,0 +1,89 @@
+/**
+ * Rules that keep simulations and tests deterministic.
+ *
+ * The simulator can reproduce a run only if the framework gets time, randomness and I/O from the `World`.
+ */
+import {
+  allOf,
+  DEV,
+  eachImport,
+  forbid,
+  isInFolder,
+  isPackageSource,
+  isTest,
+  type Rule,
+  RUNTIME,
+} from './rule.ts'
+import { codeOf } from './source.ts'
+
+/** The folders that may use files, sockets and the process directly. */
+const IO_FOLDERS = [
+  ...['world', 'host', 'adapters', 'cli'].map((folder) => `${RUNTIME}/${folder}`),
+  ...['sim/patch', 'pglite', 'cli'].map((folder) => `${DEV}/${folder}`),
+]
+
+/** Node.js modules that do no I/O. */
+const PURE_MODULE =
+  /^node:(assert(\/strict)?|async_hooks|buffer|crypto|events|path(\/posix)?|url|util)$/
+
+/** Members of the global `process`. A local variable that holds a simulated process has none of them. */
+const PROCESS_MEMBERS =
+  'env|argv|exit|exitCode|cwd|pid|std(?:in|out|err)|on|once|kill|memoryUsage|uptime|emitWarning'
+
+const IO_GLOBAL = new RegExp(
+  String.raw`(?<![.\w'#-])(?:process\.(?:${PROCESS_MEMBERS})\b|fetch\(|WebSocket\b|console\.(?:log|error|warn|info)\()`,
+  'g',
+)
+
+const TIME_OR_RANDOMNESS = new RegExp(
+  [
+    String.raw`\bDate\.|\bnew Date\b|\bDate\(|\bperformance\.|\bhrtime\b|\bAbortSignal\.timeout\b`,
+    String.raw`\b(?:set(?:Timeout|Interval|Immediate)|nextTick)\b`,
+    String.raw`\bMath\.random\b|\brandom(?:UUID|Bytes|Int|FillSync)\b|\bgetRandomValues\b`,
+  ].join('|'),
+  'g',
+)
+
+/** Only the folders in `IO_FOLDERS` do I/O directly. */
+export const ioStaysInIoFolders: Rule = {
+  appliesTo: (source) => isPackageSource(source) && !isInFolder(source, IO_FOLDERS),
+  check: allOf(
+    eachImport((_, specifier) =>
+      specifier.startsWith('node:') && !PURE_MODULE.test(specifier) ? 'use the World' : undefined,
+    ),
+    forbid(codeOf, IO_GLOBAL, 'use the World'),
+  ),
+}
+
+/** Time, timers and randomness come from the `World`. The simulator is exempt because it replaces them. */
+export const timeAndRandomnessComeFromWorld: Rule = {
+  appliesTo: (source) =>
+    isPackageSource(source) && !isInFolder(source, [`${RUNTIME}/world`, `${DEV}/sim`]),
+  check: forbid(codeOf, TIME_OR_RANDOMNESS, 'use the World'),
+}
+
+/** The folders whose tests are about real time and real sockets, or about replacing them. */
+const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/conformance', 'test/regressions', `${DEV}/sim`]
+
+/** Other tests use no real timers or sockets. `setImmediate` is allowed, because it does not wait for a clock. */
+export const testsUseNoRealTimeOrNetwork: Rule = {
+  appliesTo: (source) => isTest(source) && !isInFolder(source, REAL_IO_TEST_FOLDERS),
+  check: allOf(
+    eachImport((_, specifier) =>
+      /^(node:(net|https?|dgram|tls)|undici)$/.test(specifier)
+        ? 'move the test to test/chaos or test/conformance'
+        : undefined,
+    ),
+    forbid(
+      codeOf,
+      /(?<![.\w])(?:set(?:Timeout|Interval)|scheduler\.wait|fetch\(|AbortSignal\.timeout)/g,
+      'give the test its own World',
+    ),
+  ),
+}
+
+/** Test files can share a process, where a top-level hook would also run for the tests of other files. */
+export const hooksAreInsideSuites: Rule = {
+  appliesTo: isTest,
+  check: forbid(codeOf, /^(?:before|after)Each\(/gm, 'move it into a `describe`'),
+}

@@ -1,0 +1,145 @@
+/**
+ * Rules about imports: layers, folder interfaces, the boundary between the two packages, and cycles.
+ *
+ * The layers are read from ARCHITECTURE.md, so the document cannot differ from what is enforced.
+ */
+import { dirname, join } from 'node:path/posix'
+import {
+  DEV,
+  eachImport,
+  isInFolder,
+  isPackageSource,
+  isTest,
+  type Rule,
+  RUNTIME,
+} from './rule.ts'
+import { importsOf, type Source, statementsOf } from './source.ts'
+
+/** Maps a folder, such as `packages/dev/src/map`, to its position in its table. The first row is 0. */
+export type Layers = ReadonlyMap<string, number>
+
+/** Reads the layer tables. Each follows a heading that names a package's `src`, and has one folder per row. */
+export function parseLayers(architecture: string): Layers {
+  return new Map(
+    architecture.split(/^#+ /m).flatMap((section) => {
+      const root = /^.*`(packages\/\w+\/src)`/.exec(section)?.[1]
+      if (root === undefined) return []
+      const rows = [...section.matchAll(/^\| `([a-z-]+)` +\|/gm)]
+      return rows.map(([, folder], position) => [`${root}/${folder}`, position] as const)
+    }),
+  )
+}
+
+/** The `src` folder of the package that contains the path. */
+const rootOf = (path: string): string | undefined => /^packages\/[^/]+\/src(?=\/)/.exec(path)?.[0]
+
+/** The top-level folder that contains the path, or `undefined` for a file directly in `src`. */
+const folderOf = (path: string): string | undefined =>
+  /^packages\/[^/]+\/src\/[^/]+(?=\/)/.exec(path)?.[0]
+
+/** The file that a relative import refers to, or `undefined` for a package name. */
+const resolve = ({ path }: Source, specifier: string): string | undefined =>
+  specifier.startsWith('.') ? join(dirname(path), specifier) : undefined
+
+/** A folder imports only from the folders listed before it, and never from a package entry point. */
+export function importsFollowLayers(layers: Layers): Rule {
+  return {
+    appliesTo: (source) => isPackageSource(source) && folderOf(source.path) !== undefined,
+    check: eachImport((source, specifier) => {
+      const target = resolve(source, specifier)
+      const from = folderOf(source.path) ?? ''
+      if (target === undefined || folderOf(target) === from) return undefined
+      const [own, other] = [layers.get(from), layers.get(folderOf(target) ?? '')]
+      const isAllowed = own !== undefined && other !== undefined && other < own
+      return isAllowed ? undefined : `ARCHITECTURE.md does not list it before ${from}`
+    }),
+  }
+}
+
+/** Every top-level folder is listed in ARCHITECTURE.md. */
+export function foldersAreListed(layers: Layers): Rule {
+  return {
+    appliesTo: isPackageSource,
+    check: (sources) =>
+      [...new Set(sources.flatMap(({ path }) => folderOf(path) ?? []))]
+        .filter((folder) => !layers.has(folder))
+        .map((folder) => `${folder}: add it to ARCHITECTURE.md`),
+  }
+}
+
+/**
+ * One folder imports another only through its `index.ts`. A package entry point may also import a single adapter,
+ * because exporting an optional adapter from `adapters/index.ts` would load its dependency for every user.
+ */
+export const foldersAreImportedThroughIndex: Rule = {
+  appliesTo: isPackageSource,
+  check: eachImport((source, specifier) => {
+    const target = resolve(source, specifier) ?? ''
+    const [from, to] = [folderOf(source.path), folderOf(target)]
+    if (to === undefined || to === from || target === `${to}/index.ts`) return undefined
+    if (from === undefined && to === `${RUNTIME}/adapters`) return undefined
+    return `import ${to}/index.ts instead`
+  }),
+}
+
+/** An `index.ts` contains only named re-exports. */
+export const indexFilesOnlyReExport: Rule = {
+  appliesTo: ({ path }) => /^packages\/[^/]+\/src\/([^/]+\/)?index\.ts$/.test(path),
+  check: (sources) =>
+    sources.flatMap(({ path, text }) => {
+      const rest = statementsOf(text).replaceAll(/export (?:type )?\{[^}]*\} from '[^']+'/g, '')
+      const [found] = rest.trim().split('\n')
+      return found === '' ? [] : [`${path}: expected only named re-exports, but found: ${found}`]
+    }),
+}
+
+/** The runtime never imports `holdfast-dev`, which imports the runtime only as `holdfast` or `holdfast/internal`. */
+export const packagesStaySeparate: Rule = {
+  appliesTo: isPackageSource,
+  check: eachImport((source, specifier) => {
+    const root = rootOf(source.path)
+    const target = resolve(source, specifier)
+    if (target !== undefined)
+      return rootOf(target) === root ? undefined : 'a relative import must stay inside its package'
+    if (!isOwnPackage(specifier)) return undefined
+    if (root !== DEV) return 'the runtime may import only its own files, by relative path'
+    return /^holdfast(\/internal)?$/.test(specifier)
+      ? undefined
+      : "use 'holdfast', 'holdfast/internal' or a relative path"
+  }),
+}
+
+function isOwnPackage(specifier: string): boolean {
+  return /^holdfast(-dev)?(\/|$)/.test(specifier)
+}
+
+/** The runtime imports third-party packages only in its adapters and its CLI. */
+export const thirdPartyImportsStayInAdapters: Rule = {
+  appliesTo: (source) =>
+    !isTest(source) &&
+    isInFolder(source, [RUNTIME]) &&
+    !isInFolder(source, [`${RUNTIME}/adapters`, `${RUNTIME}/cli`]),
+  check: eachImport((_, specifier) =>
+    /^(\.|node:)/.test(specifier) ? undefined : 'only adapters and cli may import other packages',
+  ),
+}
+
+/** No file imports itself, directly or indirectly. Type-only and dynamic imports count. */
+export const importsHaveNoCycles: Rule = {
+  appliesTo: isPackageSource,
+  check(sources) {
+    const byPath = new Map(sources.map((source) => [source.path, source]))
+    const visited = new Set<string>()
+    const cycles: string[] = []
+    const visit = (path: string, stack: readonly string[]): void => {
+      if (stack.includes(path)) cycles.push([...stack.slice(stack.indexOf(path)), path].join(' -> '))
+      const source = byPath.get(path)
+      if (source === undefined || visited.has(path)) return
+      visited.add(path)
+      for (const specifier of importsOf(source.text))
+        visit(resolve(source, specifier) ?? specifier, [...stack, path])
+    }
+    for (const { path } of sources) visit(path, [])
+    return cycles
+  },
+}
