@@ -183,7 +183,9 @@ test('a type error in a code block and a syntax error in a fragment are reported
 
 function findErrors(...lines: readonly string[]): readonly string[] {
   const files = Object.fromEntries(filesOf({ path: 'page.md', text: lines.join('\n') }))
-  return [...new Set(findCompileErrors('self-test', files).map(({ file, line }) => `${file}:${line}`))]
+  return [
+    ...new Set(findCompileErrors('self-test', files).map(({ file, line }) => `${file}:${line}`)),
+  ]
 }
 
 test('every ADR is listed and has all sections, and every cited ADR exists', () => {

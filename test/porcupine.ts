@@ -14,35 +14,35 @@ import { checkHistory, readHistory } from '../packages/dev/src/check/formats.ts'
 const folder = process.argv[2] ?? assert.fail('Usage: npm run test:porcupine -- DIRECTORY')
 const files = readdirSync(folder)
 
-function textOf(file: string): string {
+function readText(file: string): string {
   return readFileSync(join(folder, file), 'utf8')
 }
 
-test('every log of an etcd register gets the verdict that is known', () => {
+test('every etcd register log gets the expected verdict', () => {
   const logs = files.filter((file) => file.startsWith('etcd_'))
 
-  const judged = logs.map((file) => {
-    const { verdict } = checkHistory(readHistory(textOf(file), 'jepsen-register'))
+  const actual = logs.map((file) => {
+    const { verdict } = checkHistory(readHistory(readText(file), 'jepsen-register'))
     return [file, verdict]
   })
 
-  const verdicts: unknown = JSON.parse(textOf('verdicts.json'))
-  const told = Object.entries(Object(verdicts))
+  const verdicts: unknown = JSON.parse(readText('verdicts.json'))
+  const expected = Object.entries(Object(verdicts))
     .filter(([file]) => file.startsWith('etcd_'))
     .map(([file, isGood]) => [file, isGood === true ? 'linearizable' : 'not linearizable'])
   assert.equal(logs.length, 51)
-  assert.deepEqual(judged, told)
+  assert.deepEqual(actual, expected)
 })
 
 for (const file of files.filter((name) => name.startsWith('kv_')))
-  test(`the key-value history ${file} is judged as its name says`, () => {
-    const { verdict } = checkHistory(readHistory(textOf(file), 'kv'))
+  test(`the key-value history ${file} gets the verdict in its file name`, () => {
+    const { verdict } = checkHistory(readHistory(readText(file), 'kv'))
 
     assert.equal(verdict, file.includes('-ok') ? 'linearizable' : 'not linearizable')
   })
 
-test('the bad history of ten clients is shown by the one read that lost appends', () => {
-  const result = checkHistory(readHistory(textOf('kv_c10-bad.txt'), 'kv'))
+test('the bad history of ten clients is shrunk to the one read that lost appends', () => {
+  const result = checkHistory(readHistory(readText('kv_c10-bad.txt'), 'kv'))
 
   assert.ok(result.verdict === 'not linearizable')
   assert.deepEqual(

@@ -10,7 +10,7 @@
 import { writeFileSync } from 'node:fs'
 import { buildMap, renderSvg, renderText } from '../packages/dev/src/map/index.ts'
 import type { System } from '../packages/holdfast/src/model/index.ts'
-import { diceFrom } from '../packages/dev/src/map/prng.ts'
+import { createPrng } from '../packages/dev/src/map/prng.ts'
 import { type Plan, buildSystem } from '../test/support/map-systems.ts'
 
 const SERVICES = 1_000
@@ -22,20 +22,21 @@ const MEGABYTES_MAX = 500
  * Generates a system in which each service calls up to eight nearby later services, and
  * occasionally a distant one.
  */
-function company(): System {
-  const dice = diceFrom(7)
+function generateSystem(): System {
+  const random = createPrng(7)
   const teamOf = (index: number): number => Math.floor((index * TEAMS) / SERVICES)
-  const below = (index: number, range: number): number => index + 1 + Math.floor(dice() * range)
+  const pickLater = (index: number, range: number): number =>
+    index + 1 + Math.floor(random() * range)
   const plan: Plan = Object.fromEntries(
     Array.from({ length: SERVICES }, (_, index) => {
-      const near = Array.from({ length: 8 }, () => below(index, 24)).filter(
+      const near = Array.from({ length: 8 }, () => pickLater(index, 24)).filter(
         (each) => teamOf(each) === teamOf(index),
       )
-      const far = dice() < 0.15 ? [below(index, 120)] : []
+      const far = random() < 0.15 ? [pickLater(index, 120)] : []
       const targets = [...near, ...far].filter((each) => each < SERVICES)
       const service = {
         calls: Object.fromEntries(targets.map((each) => [`s${each}`, { maxAttempts: 2 as const }])),
-        hears: index % 9 === 8 ? [`s${index - 1}`] : [],
+        subscribesTo: index % 9 === 8 ? [`s${index - 1}`] : [],
         team: `t${teamOf(index)}`,
         ...(index % 10 === 0 ? { route: `GET /s${index}` as const } : {}),
       }
@@ -50,20 +51,20 @@ function cpuMs(since: NodeJS.CpuUsage): number {
   return (user + system) / 1_000
 }
 
-const system = company()
-const began = process.cpuUsage()
+const system = generateSystem()
+const start = process.cpuUsage()
 const map = buildMap(system)
 const lines = renderText(map)
-const toldMs = cpuMs(began)
+const textMs = cpuMs(start)
 const svg = renderSvg(map)
-const drawnMs = cpuMs(began)
+const totalMs = cpuMs(start)
 const megabytes = process.resourceUsage().maxRSS / 1_024
 
 process.stdout.write(
   `${map.graph.services.length} services, ${map.calls.length} calls, ${map.paths.length} paths: ` +
-    `analysis and ${lines.length} lines of text ${toldMs.toFixed(0)} ms of CPU, ` +
-    `SVG ${(drawnMs - toldMs).toFixed(0)} ms, peak memory ${megabytes.toFixed(0)} MB\n`,
+    `analysis and ${lines.length} lines of text ${textMs.toFixed(0)} ms of CPU, ` +
+    `SVG ${(totalMs - textMs).toFixed(0)} ms, peak memory ${megabytes.toFixed(0)} MB\n`,
 )
 const [, , file] = process.argv
 if (file !== undefined) writeFileSync(file, svg)
-if (toldMs > CPU_MS_MAX || megabytes > MEGABYTES_MAX) process.exitCode = 1
+if (textMs > CPU_MS_MAX || megabytes > MEGABYTES_MAX) process.exitCode = 1

@@ -19,7 +19,7 @@ import { optionPages } from './option-lines.ts'
 const SEEDS = 3
 
 /** The generated table follows this marker in the README. */
-const MARK = '<!-- the map of the market: npm run docs:map -->'
+const TABLE_MARKER = '<!-- the map of the market: npm run docs:map -->'
 
 /**
  * Returns the generated files by path: the diagram, its text version, and the README with its
@@ -49,9 +49,12 @@ export async function marketPages(): Promise<Readonly<Record<string, string>>> {
 }
 
 function withTable(readme: string, table: string): string {
-  const [before, after] = readme.split(MARK)
-  if (after === undefined) throw new Error(`README.md does not contain the marker ${MARK}. Add it above the table.`)
-  return `${before}${MARK}\n\n${table}\n\n${after.replace(/^\s*(\|.*\n)*\s*/, '')}`
+  const [before, after] = readme.split(TABLE_MARKER)
+  if (after === undefined)
+    throw new Error(
+      `README.md does not contain the marker ${TABLE_MARKER}. Add it above the table.`,
+    )
+  return `${before}${TABLE_MARKER}\n\n${table}\n\n${after.replace(/^\s*(\|.*\n)*\s*/, '')}`
 }
 
 if (import.meta.main) {

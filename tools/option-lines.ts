@@ -32,7 +32,7 @@ export function withLines(text: string): string {
   return text.replaceAll(
     /^( *\* )(edge\(payments, .*\))\n(?: *\* \/\/ .*\n)*/gm,
     (_, indent: string, code: string) => {
-      const lines = wrapped(lineOf(code), WIDTH_MAX - indent.length - '// '.length)
+      const lines = wrapLine(renderLine(code), WIDTH_MAX - indent.length - '// '.length)
       return [`${indent}${code}`, ...lines.map((each) => `${indent}// ${each}`), ''].join('\n')
     },
   )
@@ -42,7 +42,7 @@ export function withLines(text: string): string {
  * Renders the map line for the operation that a declaration names, or for `authorize` if it names
  * none.
  */
-function lineOf(code: string): string {
+function renderLine(code: string): string {
   // `code` is a call to `edge()`, which either returns an edge or throws.
   const pay = runInNewContext(code, { edge, payments }) as Edge
   const [, operation = 'authorize'] = /ops: \{ (\w+):/.exec(code) ?? []
@@ -56,7 +56,7 @@ function lineOf(code: string): string {
 }
 
 /** Wraps a line at semicolons to fit `width`, and indents the continuation lines. */
-function wrapped(line: string, width: number): readonly string[] {
+function wrapLine(line: string, width: number): readonly string[] {
   const lines: string[] = []
   for (const part of line.split('; ')) {
     const last = lines.at(-1)

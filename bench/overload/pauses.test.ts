@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Network, WireResponse, World } from '../../packages/holdfast/src/world/index.ts'
 import { EventLoop, type Pauses, VirtualTime } from '../../test/support/event-loop.ts'
-import { seededRandom } from '../../test/support/queueing.ts'
+import { seededRandom } from '../../test/support/queue-simulator.ts'
 import { createClient, createHandler } from './holdfast.ts'
 import { DEADLINE_MS } from './goodput.ts'
 import { WORK_MS } from './load.ts'
@@ -41,7 +41,11 @@ interface Load {
 async function runOverload({ capacity, factor, pauseMs, seed }: Load): Promise<Result> {
   const time = new VirtualTime()
   const nextFloat = seededRandom(seed)
-  const pauses = (n: number): Pauses => ({ perSecond: 3, ms: pauseMs, random: seededRandom(seed + n) })
+  const pauses = (n: number): Pauses => ({
+    perSecond: 3,
+    ms: pauseMs,
+    random: seededRandom(seed + n),
+  })
   const [caller, callee] = [time.process(pauses(100)), time.process(pauses(200))]
   const createWorld = ({ timers }: EventLoop, network: Network): World => {
     const random = { float: nextFloat, bytes: (length: number) => bytes(length, nextFloat) }
@@ -107,7 +111,9 @@ function connect(
         const disconnect = new AbortController()
         const onAbort = (): void => {
           callee.scheduleArrival(LATENCY_MS, 0, () => disconnect.abort())
-          reject(new HoldfastError('HF_CONNECTION_LOST', { detail: 'aborted', cause: signal.reason }))
+          reject(
+            new HoldfastError('HF_CONNECTION_LOST', { detail: 'aborted', cause: signal.reason }),
+          )
         }
         signal.addEventListener('abort', onAbort, { once: true })
         const onResponse = (response: WireResponse): void =>

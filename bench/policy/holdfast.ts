@@ -71,7 +71,8 @@ class Call<T> implements TimerCallback {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
-      if (bulkhead.tryEnter()) this.#send(1, this.#startMs, attemptTimeoutMs(policy, 1, DEADLINE_MS))
+      if (bulkhead.tryEnter())
+        this.#send(1, this.#startMs, attemptTimeoutMs(policy, 1, DEADLINE_MS))
       else reject(new Error('full'))
     })
   }
@@ -104,7 +105,10 @@ class Call<T> implements TimerCallback {
     if (attempt !== this.#attempt) return
     const nowMs = this.#finishAttempt('failure')
     this.#attempts ??= this.#createScheduler()
-    this.#applyStep(this.#attempts.onAttemptEnd({ attempt, class: 'ambiguous' }, nowMs, random), error)
+    this.#applyStep(
+      this.#attempts.onAttemptEnd({ attempt, class: 'ambiguous' }, nowMs, random),
+      error,
+    )
   }
 
   /** Cancels the timer and reports the result to the circuit breaker. Returns the current time. */

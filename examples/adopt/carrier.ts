@@ -1,28 +1,29 @@
 /**
- * The carrier: a stranger, who speaks what `parcels.openapi.json` describes, and has bad days.
+ * A fake carrier that implements `parcels.openapi.json` and can fail in several ways.
  *
- * - `well`: answers.
- * - `silent`: takes the request and says nothing.
- * - `forgetful`: does what it is asked, and its first answer to each order is lost.
- * - `rubbish`: answers with success and a page of HTML.
+ * Modes:
+ *   - `healthy`: responds normally.
+ *   - `unresponsive`: accepts requests and never responds.
+ *   - `lossy`: ships the parcel, but drops the first response for each order.
+ *   - `malformed`: responds with status 200 and an HTML page.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { text } from 'node:stream/consumers'
 
-export type Mood = 'well' | 'silent' | 'forgetful' | 'rubbish'
+export type CarrierMode = 'well' | 'silent' | 'forgetful' | 'rubbish'
 
-/** A carrier that runs. What it did is open to whoever wants to see. */
+/** A running carrier. Tests can inspect what it did. */
 export interface Carrier extends AsyncDisposable {
   readonly origin: string
-  mood: Mood
-  /** Parcels by order: more than one each is one too many. */
+  mood: CarrierMode
+  /** The order ID of each shipped parcel. A repeated ID means a duplicate shipment. */
   readonly shipped: readonly string[]
-  /** Requests that wait for an answer now, and the most that ever did. */
+  /** The current and peak number of requests in flight. */
   readonly waiting: { now: number; most: number }
 }
 
 export async function startCarrier(port = 0): Promise<Carrier> {
-  const state: { mood: Mood } = { mood: 'well' }
+  const state: { mood: CarrierMode } = { mood: 'well' }
   const waiting = { now: 0, most: 0 }
   const shipped: string[] = []
   const byKey = new Map<string, string>()

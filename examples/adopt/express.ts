@@ -1,8 +1,8 @@
 /**
- * The shop in Express.
+ * The shop's routes in Express.
  */
 import express from 'express'
-import { answerOf } from './answer.ts'
+import { toResponse } from './answer.ts'
 import type { Shipping } from './shipping.ts'
 
 export function expressShop(shipping: Shipping): express.Express {
@@ -11,23 +11,27 @@ export function expressShop(shipping: Shipping): express.Express {
 
   app.get('/shipping/:postcode', async (request, response) => {
     const { postcode } = request.params
-    const price = shipping.price(postcode, Number(request.query['grams']), left(response))
-    const { status, body } = await answerOf(price)
+    const price = shipping.price(
+      postcode,
+      Number(request.query['grams']),
+      disconnectSignal(response),
+    )
+    const { status, body } = await toResponse(price)
     response.status(status).json(body)
   })
 
   app.post('/orders/:orderId/parcel', async (request, response) => {
     const shipment = { ...request.body, orderId: request.params.orderId }
-    const { status, body } = await answerOf(shipping.ship(shipment, left(response)))
+    const { status, body } = await toResponse(shipping.ship(shipment, disconnectSignal(response)))
     response.status(status).json(body)
   })
 
   return app
 }
 
-/** Aborts when the customer has left before the answer. */
-function left(response: express.Response): AbortSignal {
-  const leaving = new AbortController()
-  response.once('close', () => leaving.abort(new Error('the customer left')))
-  return leaving.signal
+/** Returns a signal that aborts when the client disconnects. */
+function disconnectSignal(response: express.Response): AbortSignal {
+  const controller = new AbortController()
+  response.once('close', () => controller.abort(new Error('the client disconnected')))
+  return controller.signal
 }

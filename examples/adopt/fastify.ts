@@ -1,8 +1,8 @@
 /**
- * The shop in Fastify.
+ * The shop's routes in Fastify.
  */
 import fastify, { type FastifyInstance, type FastifyReply } from 'fastify'
-import { answerOf } from './answer.ts'
+import { toResponse } from './answer.ts'
 import type { Shipment, Shipping } from './shipping.ts'
 
 export function fastifyShop(shipping: Shipping): FastifyInstance {
@@ -11,8 +11,8 @@ export function fastifyShop(shipping: Shipping): FastifyInstance {
   app.get<{ Params: { postcode: string }; Querystring: { grams: string } }>(
     '/shipping/:postcode',
     async ({ params, query }, reply) => {
-      const price = shipping.price(params.postcode, Number(query.grams), left(reply))
-      const { status, body } = await answerOf(price)
+      const price = shipping.price(params.postcode, Number(query.grams), disconnectSignal(reply))
+      const { status, body } = await toResponse(price)
       return reply.status(status).send(body)
     },
   )
@@ -21,7 +21,7 @@ export function fastifyShop(shipping: Shipping): FastifyInstance {
     '/orders/:orderId/parcel',
     async ({ params, body: sent }, reply) => {
       const shipment = { ...sent, orderId: params.orderId }
-      const { status, body } = await answerOf(shipping.ship(shipment, left(reply)))
+      const { status, body } = await toResponse(shipping.ship(shipment, disconnectSignal(reply)))
       return reply.status(status).send(body)
     },
   )
@@ -29,9 +29,9 @@ export function fastifyShop(shipping: Shipping): FastifyInstance {
   return app
 }
 
-/** Aborts when the customer has left before the answer. */
-function left(reply: FastifyReply): AbortSignal {
-  const leaving = new AbortController()
-  reply.raw.once('close', () => leaving.abort(new Error('the customer left')))
-  return leaving.signal
+/** Returns a signal that aborts when the client disconnects. */
+function disconnectSignal(reply: FastifyReply): AbortSignal {
+  const controller = new AbortController()
+  reply.raw.once('close', () => controller.abort(new Error('the client disconnected')))
+  return controller.signal
 }

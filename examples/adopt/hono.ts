@@ -1,8 +1,9 @@
 /**
- * The shop in Hono. On Node it is served by whatever speaks `fetch`, such as `@hono/node-server`.
+ * The shop's routes in Hono. On Node.js, serve them with a Fetch API adapter such as
+ * `@hono/node-server`.
  */
 import { Hono } from 'hono'
-import { answerOf } from './answer.ts'
+import { toResponse } from './answer.ts'
 import type { Shipping } from './shipping.ts'
 
 export function honoShop(shipping: Shipping): Hono {
@@ -11,7 +12,7 @@ export function honoShop(shipping: Shipping): Hono {
   app.get('/shipping/:postcode', async (context) => {
     const { signal } = context.req.raw
     const grams = Number(context.req.query('grams'))
-    const { status, body } = await answerOf(
+    const { status, body } = await toResponse(
       shipping.price(context.req.param('postcode'), grams, signal),
     )
     return Response.json(body, { status })
@@ -19,7 +20,7 @@ export function honoShop(shipping: Shipping): Hono {
 
   app.post('/orders/:orderId/parcel', async (context) => {
     const shipment = { ...(await context.req.json()), orderId: context.req.param('orderId') }
-    const { status, body } = await answerOf(shipping.ship(shipment, context.req.raw.signal))
+    const { status, body } = await toResponse(shipping.ship(shipment, context.req.raw.signal))
     return Response.json(body, { status })
   })
 

@@ -1,8 +1,8 @@
 /**
- * The same over an arrow. It is the only file that knows Holdfast: the handlers do not.
+ * A carrier client that uses a Holdfast edge. The route handlers do not change.
  *
- * The carrier is not ours. `parcels.ts` was written from its OpenAPI document, so that what it answers is
- * checked, and what it never promised is not believed.
+ * The carrier is an external service. Its contract, `parcels.ts`, is generated from its OpenAPI
+ * document, and the edge validates every request and response against it.
  */
 import assert from 'node:assert/strict'
 import { edge } from 'holdfast'
@@ -10,7 +10,7 @@ import { httpNetwork, nodeWorld, createClient } from 'holdfast/node'
 import { parcels } from './parcels.ts'
 import type { Shipping } from './shipping.ts'
 
-/** A page may wait 400 ms for its price and shows a guess then. A parcel is worth three attempts. */
+/** A quote falls back to an estimate after 400 ms. A shipment gets up to three attempts. */
 export const carrier = edge(parcels, {
   deadline: '2s',
   concurrency: { inFlight: 16, queue: 32 },
@@ -20,8 +20,8 @@ export const carrier = edge(parcels, {
   },
 })
 
-/** `close` ends the connections to the carrier. */
-export function shippingOverAnEdge(origin: string): Shipping & { close(): Promise<void> } {
+/** Creates the client. Call `close` to close its connections to the carrier. */
+export function shippingWithEdge(origin: string): Shipping & { close(): Promise<void> } {
   const network = httpNetwork()
   const call = createClient({
     world: nodeWorld(network),
@@ -33,10 +33,10 @@ export function shippingOverAnEdge(origin: string): Shipping & { close(): Promis
     async price(postcode, grams, signal) {
       const outcome = await call.outcome(carrier.quote, { postcode, grams }, { signal })
       if (outcome.kind === 'ok') return { cents: outcome.value.cents, isGuess: outcome.degraded }
-      assert(outcome.kind !== 'refused', 'the contract of the carrier has no refusals')
+      assert(outcome.kind !== 'refused', 'the carrier contract declares no refusals')
       throw outcome.error
     },
-    // One order is one parcel, however often this is asked: the order names the intent.
+    // The key is derived from the order ID, so repeated calls for an order ship one parcel.
     ship: async (shipment, signal) =>
       call(carrier.ship, shipment, { idempotencyKey: `parcel-${shipment.orderId}`, signal }),
     close: async () => network.close(),

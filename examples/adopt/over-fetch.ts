@@ -1,13 +1,15 @@
 /**
- * By hand, but for one word: where `fetch` stood, there is one with a deadline, a bound and a circuit.
+ * The plain `fetch` client, with `wrapFetch` adding a deadline, a concurrency limit and a circuit
+ * breaker.
  *
- * The smallest first step. Nobody waits for a silent carrier any more; but without a contract an answer that is lost is
- * still a second parcel, and nothing knows what to show instead of a price.
+ * This is the smallest step toward adopting Holdfast. An unresponsive carrier no longer blocks
+ * customers. Without a contract, however, a lost response still ships a second parcel, and there is
+ * no fallback price.
  */
 import { wrapFetch } from 'holdfast/node'
-import { shippingByHand } from './by-hand.ts'
+import { shippingWithFetch } from './by-hand.ts'
 import type { Shipping } from './shipping.ts'
 
-export function shippingOverFetch(origin: string): Shipping {
-  return shippingByHand(origin, wrapFetch('parcels', { deadline: '400ms', concurrency: 16 }))
+export function shippingWithWrappedFetch(origin: string): Shipping {
+  return shippingWithFetch(origin, wrapFetch('parcels', { deadline: '400ms', concurrency: 16 }))
 }

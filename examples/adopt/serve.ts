@@ -1,5 +1,5 @@
 /**
- * Each shop on a port of its own.
+ * Starts the shop on a port, in any of the three frameworks.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { buffer } from 'node:stream/consumers'
@@ -8,17 +8,17 @@ import { fastifyShop } from './fastify.ts'
 import { honoShop } from './hono.ts'
 import type { Shipping } from './shipping.ts'
 
-/** A shop that listens. */
-export interface Served extends AsyncDisposable {
+/** A running shop server. */
+export interface RunningShop extends AsyncDisposable {
   readonly origin: string
 }
 
 export const frameworks: Readonly<
-  Record<string, (shipping: Shipping, port?: number) => Promise<Served>>
+  Record<string, (shipping: Shipping, port?: number) => Promise<RunningShop>>
 > = {
-  express: async (shipping, port) => listening(createServer(expressShop(shipping)), port),
+  express: async (shipping, port) => listen(createServer(expressShop(shipping)), port),
   hono: async (shipping, port) =>
-    listening(createServer(overFetch(honoShop(shipping).fetch)), port),
+    listen(createServer(toRequestListener(honoShop(shipping).fetch)), port),
   async fastify(shipping, port = 0) {
     const app = fastifyShop(shipping)
     const origin = await app.listen({ port, host: '127.0.0.1' })
@@ -30,7 +30,7 @@ export const frameworks: Readonly<
   },
 }
 
-async function listening(server: Server, port = 0): Promise<Served> {
+async function listen(server: Server, port = 0): Promise<RunningShop> {
   await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve))
   const address = server.address()
   const stop = async (): Promise<void> => {
@@ -43,26 +43,26 @@ async function listening(server: Server, port = 0): Promise<Served> {
   }
 }
 
-/** What `@hono/node-server` does, as far as this shop needs it. */
-function overFetch(
+/** A minimal replacement for `@hono/node-server`. */
+function toRequestListener(
   fetch: (request: Request) => Response | Promise<Response>,
 ): (request: IncomingMessage, response: ServerResponse) => void {
   return (request, response) => {
-    const leaving = new AbortController()
-    response.once('close', () => leaving.abort(new Error('the customer left')))
-    const answer = async (): Promise<void> => {
+    const controller = new AbortController()
+    response.once('close', () => controller.abort(new Error('the client disconnected')))
+    const respond = async (): Promise<void> => {
       const { method = 'GET', url = '/' } = request
       const hasBody = method !== 'GET' && method !== 'HEAD'
-      const asked = new Request(new URL(url, 'http://shop'), {
+      const fetchRequest = new Request(new URL(url, 'http://shop'), {
         method,
-        signal: leaving.signal,
+        signal: controller.signal,
         headers: { 'content-type': 'application/json' },
         body: hasBody ? await buffer(request) : null,
       })
-      const answered = await fetch(asked)
-      response.writeHead(answered.status, Object.fromEntries(answered.headers))
-      response.end(await answered.text())
+      const fetchResponse = await fetch(fetchRequest)
+      response.writeHead(fetchResponse.status, Object.fromEntries(fetchResponse.headers))
+      response.end(await fetchResponse.text())
     }
-    answer().catch(() => response.destroy())
+    respond().catch(() => response.destroy())
   }
 }

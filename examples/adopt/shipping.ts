@@ -1,27 +1,27 @@
 /**
- * What a shop wants of its carrier: a price for its page, and parcels on their way. Each framework serves
- * the same two routes over it, once by hand and once over the arrow.
+ * The interface between the shop and its carrier: get a price and ship a parcel. Each framework
+ * serves the same two routes on top of any implementation.
  *
  * ```text
- *   GET  /shipping/:postcode?grams=500   what it costs
- *   POST /orders/:orderId/parcel         ship it
+ *   GET  /shipping/:postcode?grams=500   get the shipping price
+ *   POST /orders/:orderId/parcel         ship the order
  * ```
  */
 
-/** A price, or a guess where the carrier did not say. */
+/** A price from the carrier, or an estimate if the carrier did not provide one. */
 export interface Price {
   readonly cents: number
   readonly isGuess: boolean
 }
 
-/** What is shipped. */
+/** A parcel to ship. */
 export interface Shipment {
   readonly orderId: string
   readonly postcode: string
   readonly grams: number
 }
 
-/** `signal` aborts when the customer has left. */
+/** A carrier client. `signal` aborts when the customer disconnects. */
 export interface Shipping {
   price(postcode: string, grams: number, signal?: AbortSignal): Promise<Price>
   ship(shipment: Shipment, signal?: AbortSignal): Promise<{ readonly parcelId: string }>

@@ -1,26 +1,29 @@
 /**
- * The carrier on 4000, and the shop in each framework over the arrow, on 4001 to 4003; by hand on 4011
- * to 4013. Every ten seconds the carrier has another mood.
+ * Starts the demo. The carrier listens on port 4000 and changes its mode every ten seconds. The
+ * three shops listen on ports 4001 to 4003 with an edge, and on ports 4011 to 4013 with plain
+ * `fetch`.
  */
-import { shippingByHand } from './by-hand.ts'
+import { shippingWithFetch } from './by-hand.ts'
 import { startCarrier } from './carrier.ts'
-import { shippingOverAnEdge } from './over-an-edge.ts'
+import { shippingWithEdge } from './over-an-edge.ts'
 import { frameworks } from './serve.ts'
 
-const MOODS = ['well', 'silent', 'forgetful', 'rubbish'] as const
+const MODES = ['well', 'silent', 'forgetful', 'rubbish'] as const
 
 const carrier = await startCarrier(4000)
 for (const [index, [name, serve]] of Object.entries(frameworks).entries()) {
-  // oxlint-disable-next-line no-await-in-loop -- one line after the other.
-  const over = await serve(shippingOverAnEdge(carrier.origin), 4001 + index)
-  // oxlint-disable-next-line no-await-in-loop -- one line after the other.
-  const byHand = await serve(shippingByHand(carrier.origin), 4011 + index)
-  console.log(`${name.padEnd(8)} over the arrow ${over.origin}   by hand ${byHand.origin}`)
+  // oxlint-disable-next-line no-await-in-loop -- keeps the output in order.
+  const withEdge = await serve(shippingWithEdge(carrier.origin), 4001 + index)
+  // oxlint-disable-next-line no-await-in-loop -- keeps the output in order.
+  const withFetch = await serve(shippingWithFetch(carrier.origin), 4011 + index)
+  console.log(
+    `${name.padEnd(8)} with an edge ${withEdge.origin}   with plain fetch ${withFetch.origin}`,
+  )
 }
 
-let turn = 0
+let tick = 0
 setInterval(() => {
-  turn += 1
-  carrier.mood = MOODS[turn % MOODS.length] ?? 'well'
-  console.log(`the carrier is ${carrier.mood}; ${carrier.shipped.length} parcels so far`)
+  tick += 1
+  carrier.mood = MODES[tick % MODES.length] ?? 'well'
+  console.log(`carrier mode: ${carrier.mood}; parcels shipped: ${carrier.shipped.length}`)
 }, 10_000)

@@ -1,16 +1,17 @@
 /**
- * Two customers empty one account, again and again, in a hostile world.
+ * Simulation scenario for the bank: concurrent transfers between three accounts, under injected
+ * faults.
  */
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { bank } from './contract.ts'
 
 const TRANSFERS = 30
 
-/** The transfers that were acknowledged. Each world begins with none. */
+/** The IDs of acknowledged transfers. Reset at the start of each run. */
 let acknowledged = new Set<string>()
 
 export const scenario: Scenario = {
-  // What one process keeps in its memory, a lock or a balance, the other does not know.
+  // With two instances, an in-memory lock or cached balance would not be enough.
   instances: { bank: [1, 2] },
 
   workload: async (w) => {
@@ -19,7 +20,7 @@ export const scenario: Scenario = {
   },
 
   always: {
-    'money is neither made nor lost': async ({ sql }) => {
+    'the total balance is constant': async ({ sql }) => {
       const [sum] = await sql('bank')`select sum(cents)::int as cents from accounts`
       return sum?.['cents'] === 3_000
     },
@@ -30,27 +31,32 @@ export const scenario: Scenario = {
   },
 
   finally: {
-    'every acknowledged transfer is booked': async ({ sql }) => {
-      const booked = new Set((await sql('bank')`select id from transfers`).map((row) => row['id']))
-      return [...acknowledged].every((id) => booked.has(id))
+    'every acknowledged transfer is recorded': async ({ sql }) => {
+      const recorded = new Set(
+        (await sql('bank')`select id from transfers`).map((row) => row['id']),
+      )
+      return [...acknowledged].every((id) => recorded.has(id))
     },
   },
 
   sometimes: {
-    'an account is empty': async ({ sql }) => {
+    'an account is nearly empty': async ({ sql }) => {
       const empty = await sql('bank')`select id from accounts where cents < 100`
       return empty.length > 0
     },
   },
 }
 
-/** Insists until the bank has answered: with one id, that is safe. */
+/**
+ * Retries a random transfer until its outcome is known. This is safe because the ID is the
+ * idempotency key.
+ */
 async function transfer(w: WorkloadContext, n: number): Promise<void> {
   const id = `t${n}`
   const source = w.random.pick<'ada' | 'ben' | 'cleo'>(['ada', 'ben', 'cleo'])
   const target = source === 'ada' ? 'ben' : 'ada'
   const cents = 100 + w.random.integer(400)
-  const ordered = { id, source, target, cents } as const
-  const { kind } = await w.retryUntilResolved(() => w.client(bank).transfer.outcome(ordered))
+  const request = { id, source, target, cents } as const
+  const { kind } = await w.retryUntilResolved(() => w.client(bank).transfer.outcome(request))
   if (kind === 'ok') acknowledged.add(id)
 }

@@ -1,41 +1,42 @@
 /**
- * Two transfers from one account: the update that is lost, found, and the two ways in which it is not.
+ * Tests that the simulator finds the lost update, and finds no violation in the two correct
+ * implementations.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { scenario } from './bank.sim.ts'
-import { bookAtomically, bookUnderLock, bookWhatWasRead } from './booking.ts'
-import { bankThat } from './service.ts'
+import { moveAtomically, moveWithLock, moveWithoutLock } from './booking.ts'
+import { createBankService } from './service.ts'
 
 const SEEDS = 12
 
-async function simulated(
-  book: Parameters<typeof bankThat>[0],
+async function simulateBank(
+  moveMoney: Parameters<typeof createBankService>[0],
   seeds: number = SEEDS,
 ): Promise<SimulationResult> {
-  const banking = system('banking', { services: [bankThat(book)] })
+  const banking = system('banking', { services: [createBankService(moveMoney)] })
   return simulate(banking, { ...scenario, seeds })
 }
 
-test('a bank that writes what it had read loses updates, and many seeds show it', async () => {
-  const { violations } = await simulated(bookWhatWasRead, 2 * SEEDS)
+test('an unlocked read-modify-write loses updates in many seeds', async () => {
+  const { violations } = await simulateBank(moveWithoutLock, 2 * SEEDS)
 
   assert.ok(violations.length >= SEEDS / 3, `${violations.length} of ${2 * SEEDS} seeds`)
   const checks = new Set(violations.map(({ check }) => check))
-  assert.deepEqual([...checks], ['money is neither made nor lost'])
+  assert.deepEqual([...checks], ['the total balance is constant'])
 })
 
-test('one statement that decides and writes loses none', async () => {
-  const { violations, unreached } = await simulated(bookAtomically)
+test('a conditional update loses no updates', async () => {
+  const { violations, unreached } = await simulateBank(moveAtomically)
 
   assert.deepEqual(violations, [])
   assert.deepEqual(unreached, [])
 })
 
-test('neither does a lock that is taken before the balance is read', async () => {
-  const { violations } = await simulated(bookUnderLock)
+test('locking the rows before reading them loses no updates', async () => {
+  const { violations } = await simulateBank(moveWithLock)
 
   assert.deepEqual(violations, [])
 })

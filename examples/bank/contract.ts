@@ -1,5 +1,5 @@
 /**
- * What others may rely on about the bank: a transfer happens once per id, or is refused.
+ * The bank's contract. A transfer is applied once per ID, or refused for insufficient funds.
  */
 import { command, contract, query } from 'holdfast'
 import { z } from 'zod'

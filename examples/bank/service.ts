@@ -1,23 +1,23 @@
 /**
- * The bank: two transfers from one account at once, and one way to book them that is right.
+ * The bank service.
  *
- * The update decides and writes in one statement. Whoever comes second waits for the row and then sees
- * what the first has left; a handler that reads the balance, decides, and writes what it computed,
- * overwrites it (`booking.ts` has that one, too).
+ * By default, a transfer checks and debits the balance in one statement. A concurrent transfer
+ * waits for the row lock and then sees the new balance. See `transfers.ts` for the alternatives,
+ * including one that loses updates.
  */
 import { type Service, service, sql } from 'holdfast'
-import { type Book, bookAtomically } from './booking.ts'
+import { type MoveMoney, moveAtomically } from './booking.ts'
 import { bank } from './contract.ts'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
-/** The bank, with its way of booking a transfer. */
-export function bankThat(book: Book): Service {
+/** Creates the bank service with the given transfer implementation. */
+export function createBankService(moveMoney: MoveMoney): Service {
   return service(bank, database, {
     handlers: {
       transfer: async ({ tx, input, refuse }) => {
         const { id, source, target, cents } = input
-        if (!(await book(tx, input))) return refuse.tooPoor({ source })
+        if (!(await moveMoney(tx, input))) return refuse.tooPoor({ source })
         await tx.query(
           'insert into transfers (id, source, target, cents) values ($1, $2, $3, $4)',
           [id, source, target, cents],
@@ -36,4 +36,4 @@ export function bankThat(book: Book): Service {
   })
 }
 
-export const bankService = bankThat(bookAtomically)
+export const bankService = createBankService(moveAtomically)

@@ -1,5 +1,5 @@
 /**
- * A bank with one service: the smallest system in which two requests can hurt each other.
+ * A system with one service: the smallest example in which concurrent requests can conflict.
  */
 import { system } from 'holdfast'
 import { bankService } from './service.ts'

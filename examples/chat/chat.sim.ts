@@ -1,37 +1,40 @@
 /**
- * People in three places who talk with each other while the ways between them break.
+ * Simulation scenario for the chat: users at three sites exchange messages while the network fails.
  *
- * Each reads, answers what stands last or begins anew, and reads again. A message is written with one id
- * until it is known to be written, so nothing is said twice.
+ * Each user reads the conversation, replies to a message, and reads again. A write is retried with
+ * the same ID until its outcome is known, so no message is duplicated.
  */
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { berlin, lima, type Message, tokyo } from './contract.ts'
 
-const PEOPLE = 9
+const USERS = 9
 const MESSAGES = 3
 
-/** What was seen and said. Each world begins with nothing. */
-let talk = { said: new Set<string>(), confusing: '' }
+/**
+ * The acknowledged message IDs and the last ordering error that a user saw. Reset at the start of
+ * each run.
+ */
+let observed = { acknowledged: new Set<string>(), orderingError: '' }
 
 export const scenario: Scenario = {
   workload: async (w) => {
-    talk = { said: new Set(), confusing: '' }
-    await w.concurrently(PEOPLE, async (n) => {
+    observed = { acknowledged: new Set(), orderingError: '' }
+    await w.concurrently(USERS, async (n) => {
       for (let message = 0; message < MESSAGES; message += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- a person says one thing after another.
-        await answer(w, n, `p${n}-${message}`)
+        // oxlint-disable-next-line no-await-in-loop -- a user writes one message at a time.
+        await reply(w, n, `p${n}-${message}`)
       }
     })
   },
 
   always: {
-    'a reply is never shown before what it answers': () => {
-      if (talk.confusing !== '') throw new Error(talk.confusing)
+    'a reply is never shown before its parent': () => {
+      if (observed.orderingError !== '') throw new Error(observed.orderingError)
     },
   },
 
   finally: {
-    'what was said is shown everywhere, in one order': async ({ sql }) => {
+    'every site shows every message in the same order': async ({ sql }) => {
       const shown = await Promise.all(
         ['berlin', 'lima', 'tokyo'].map(async (site) => {
           const rows = await sql(site, 'select id from messages where shown order by stamp, id')
@@ -40,41 +43,47 @@ export const scenario: Scenario = {
       )
       const [inBerlin = []] = shown
       return (
-        [...talk.said].every((id) => inBerlin.includes(id)) &&
+        [...observed.acknowledged].every((id) => inBerlin.includes(id)) &&
         shown.every((ids) => ids.join() === inBerlin.join())
       )
     },
   },
 
   sometimes: {
-    'a reply waits for what it answers': async ({ sql }) => {
+    'a reply waits for its parent': async ({ sql }) => {
       const waiting = await sql('lima')`select id from messages where not shown`
       return waiting.length > 0
     },
   },
 }
 
-/** Reads, and answers what stands last, at least every other time. */
-async function answer(w: WorkloadContext, n: number, id: string): Promise<void> {
+/** Reads the conversation and replies to its first or last message, if there is one. */
+async function reply(w: WorkloadContext, n: number, id: string): Promise<void> {
   const answers = (await read(w, n)).at(w.random.integer(2) - 1)?.id ?? null
-  const message = { id, author: `p${n}`, words: `${id} answers ${answers ?? 'nobody'}`, answers }
-  const { kind } = await w.retryUntilResolved(() => siteOf(w, n).write.outcome(message))
-  if (kind === 'ok') talk.said.add(id)
+  const message = {
+    id,
+    author: `p${n}`,
+    words: `${id} replies to ${answers ?? 'nothing'}`,
+    answers,
+  }
+  const { kind } = await w.retryUntilResolved(() => clientFor(w, n).write.outcome(message))
+  if (kind === 'ok') observed.acknowledged.add(id)
   await read(w, n)
 }
 
 async function read(w: WorkloadContext, n: number): Promise<readonly Message[]> {
-  const outcome = await siteOf(w, n).read.outcome({})
+  const outcome = await clientFor(w, n).read.outcome({})
   const messages = outcome.kind === 'ok' ? outcome.value.messages : []
   const seen = new Set<string>()
   for (const { id, answers } of messages) {
-    if (answers !== null && !seen.has(answers)) talk.confusing = `${id} stands before ${answers}`
+    if (answers !== null && !seen.has(answers))
+      observed.orderingError = `${id} is shown before ${answers}`
     seen.add(id)
   }
   return messages
 }
 
-/** A person stays in one place. */
-function siteOf(w: WorkloadContext, n: number) {
+/** Returns the client for user `n`, who always uses the same site. */
+function clientFor(w: WorkloadContext, n: number) {
   return w.client([berlin, lima, tokyo][n % 3] ?? berlin)
 }

@@ -1,5 +1,5 @@
 /**
- * The chat under simulation: a few seeds on each run of the tests; `holdfast sim` hunts with more.
+ * Runs the chat scenario with a few seeds. Use `holdfast sim` to run more.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,9 +7,9 @@ import { simulate } from 'holdfast-dev/sim'
 import { scenario } from './chat.sim.ts'
 import { chat } from './system.ts'
 
-test('the chat keeps its promises in a hostile world', async () => {
+test('the chat invariants hold under injected faults', async () => {
   const { violations, faultsFired } = await simulate(chat, { ...scenario, seeds: 2 })
 
   assert.deepEqual(violations, [])
-  assert.ok(Object.keys(faultsFired).length > 3, 'the world was hostile')
+  assert.ok(Object.keys(faultsFired).length > 3, 'several kinds of fault were injected')
 })

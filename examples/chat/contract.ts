@@ -1,31 +1,34 @@
 /**
- * What others may rely on about a site of the chat: people write and read there, and it tells the other
- * sites what was written.
+ * The contract of a chat site. Users write and read messages, and the site publishes each new
+ * message to the other sites.
  */
 import { command, contract, event, query } from 'holdfast'
 import { z } from 'zod'
 
-const Written = z.object({
+const NewMessage = z.object({
   id: z.string().min(1).max(40),
   author: z.string().min(1).max(40),
   words: z.string().min(1).max(2_000),
-  /** The message that it answers; the author has read it at this site. */
+  /** The ID of the parent message, which must already be shown at this site. */
   answers: z.string().max(40).nullable(),
 })
 
-/** Later than every message that its site knew when it was written. */
-const Message = z.object({ ...Written.shape, stamp: z.int().positive() })
+/**
+ * A message with its hybrid logical clock (HLC) timestamp, which is later than that of every
+ * message its site had when it was written.
+ */
+const Message = z.object({ ...NewMessage.shape, stamp: z.int().positive() })
 
 const site = {
   write: command({
-    input: Written,
+    input: NewMessage,
     output: z.object({ stamp: z.int() }),
     refuses: { unknownMessage: z.object({ answers: z.string() }) },
     idempotencyKey: (message) => message.id,
     http: { route: 'POST /messages' },
   }),
 
-  /** The latest hundred, oldest first. */
+  /** Returns the latest 100 messages, oldest first. */
   read: query({
     input: z.object({}),
     output: z.object({ messages: z.array(Message) }),

@@ -1,41 +1,44 @@
 /**
- * The messages that one site knows, and the two rules that keep a talk readable.
+ * Message storage for one site, with the two rules that keep a conversation in causal order.
  *
- * A site takes messages while it is cut off from the others, so what is written elsewhere comes late,
- * and a reply can overtake what it answers: Tokyo answers Berlin, and the way from Berlin to Lima is
- * cut.
+ * A site accepts messages during a network partition, so messages from other sites can arrive late
+ * and a reply can arrive before its parent. For example, Tokyo replies to Berlin while Berlin
+ * cannot reach Lima.
  *
  * Invariants:
- *   M1. A message is shown only once what it answers is shown.
- *   M2. A message is stamped later than every message that its site knew, so it stands behind what it
- *       answers, however wrong the clocks are.
+ *   M1. A message is shown only after its parent is shown.
+ *   M2. A message's timestamp is later than that of every message its site had, so a reply sorts
+ *       after its parent regardless of clock skew.
  *
- * Source: Lamport, "Time, Clocks, and the Ordering of Events" (1978), for M2; the stamp stays close to the
- * time of day as in Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). The database
- * remembers it, so that a crash does not set it back.
+ * M2 is from Lamport, "Time, Clocks, and the Ordering of Events" (1978). The timestamp stays close
+ * to wall-clock time as in Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). It
+ * is derived from the database, so a crash cannot move it backward.
  */
 import type { SqlExecutor } from 'holdfast'
 import type { Message } from './contract.ts'
 
-/** Messages that are read at once. */
+/** The maximum number of messages that one read returns. */
 const READ_MAX = 100
 
-/** The stamp of what is written here and now (M2). */
-export async function nextStamp(tx: SqlExecutor): Promise<number> {
+/** Returns the timestamp for a new message (M2). */
+export async function nextTimestamp(tx: SqlExecutor): Promise<number> {
   const { rows } = await tx.query<{ latest: number }>(
     'select coalesce(max(stamp), 0)::float8 as latest from messages',
   )
   return Math.max(Date.now(), (rows[0]?.latest ?? 0) + 1)
 }
 
-/** True if the message is shown here. */
+/** Returns whether the message is shown at this site. */
 export async function isShown(tx: SqlExecutor, id: string): Promise<boolean> {
   const { rowCount } = await tx.query('select 1 from messages where id = $1 and shown', [id])
   return rowCount > 0
 }
 
-/** Keeps a message, and shows it and whatever waited for it, if it may be shown (M1). */
-export async function keep(tx: SqlExecutor, message: Message): Promise<void> {
+/**
+ * Stores a message. Unless it must wait for its parent (M1), also shows it and the replies that
+ * were waiting for it.
+ */
+export async function storeMessage(tx: SqlExecutor, message: Message): Promise<void> {
   const { id, author, words, answers, stamp } = message
   await tx.query(
     `insert into messages (id, author, words, answers, stamp, shown)
@@ -54,9 +57,9 @@ export async function keep(tx: SqlExecutor, message: Message): Promise<void> {
   )
 }
 
-/** What is shown, oldest first. */
-export async function shown(db: SqlExecutor): Promise<Message[]> {
-  const { rows } = await db.query<Message>(
+/** Returns the latest shown messages, oldest first. */
+export async function listShown(tx: SqlExecutor): Promise<Message[]> {
+  const { rows } = await tx.query<Message>(
     `select id, author, words, answers, stamp::float8 as stamp from (
        select * from messages where shown order by stamp desc, id desc limit ${READ_MAX}) as latest
      order by stamp, id`,

@@ -1,26 +1,28 @@
 /**
- * A site of the chat: takes what is written here, and keeps what is written elsewhere.
+ * The service for one chat site. It accepts local messages and stores those published by other
+ * sites.
  *
- * Writing asks nobody, so a site works for as long as it is cut off; the others hear of it when the
- * way is mended (`messages.ts` says what they do with it).
+ * A write makes no synchronous calls, so the site keeps working during a partition. The other sites
+ * receive its messages when the network recovers, and order them as described in `messages.ts`.
  */
 import { type Service, service, sql, subscribe } from 'holdfast'
 import type { berlin } from './contract.ts'
-import { isShown, keep, nextStamp, shown } from './messages.ts'
+import { isShown, storeMessage, nextTimestamp, listShown } from './messages.ts'
 
-/** All sites promise the same. */
+/** All sites have the same contract shape. */
 type Site = typeof berlin
 
 /**
- * At `read committed` a reply and what it answers, kept at the same moment, do not see each other, and the
- * reply is never shown. Five of 1,720 simulated worlds showed it.
+ * Serializable isolation is required. Under `read committed`, concurrent transactions that store a
+ * reply and its parent do not see each other, and the reply is never shown. The simulator found
+ * this in 5 of 1,720 runs.
  */
 const database = sql({
   migrations: new URL('./migrations/', import.meta.url),
   isolation: 'serializable',
 })
 
-/** The service of one site, which hears of the others. */
+/** Creates the service for one site, subscribed to the other sites. */
 export function siteService(own: Site, others: readonly Site[]): Service {
   return service(own, database, {
     handlers: {
@@ -29,15 +31,17 @@ export function siteService(own: Site, others: readonly Site[]): Service {
         if (answers !== null && !(await isShown(tx, answers))) {
           return refuse.unknownMessage({ answers })
         }
-        const message = { ...input, stamp: await nextStamp(tx) }
-        await keep(tx, message)
+        const message = { ...input, stamp: await nextTimestamp(tx) }
+        await storeMessage(tx, message)
         emit.written(message)
         return { stamp: message.stamp }
       },
 
-      read: async ({ tx }) => ({ messages: await shown(tx) }),
+      read: async ({ tx }) => ({ messages: await listShown(tx) }),
     },
 
-    subscriptions: others.map((other) => subscribe(other.written, ({ tx, event }) => keep(tx, event))),
+    subscriptions: others.map((other) =>
+      subscribe(other.written, ({ tx, event }) => storeMessage(tx, event)),
+    ),
   })
 }

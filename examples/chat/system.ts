@@ -1,5 +1,6 @@
 /**
- * A chat in three places. Each owns its messages and takes new ones, whoever else can be reached.
+ * A chat with three sites. Each site has its own database and accepts messages even when the others
+ * are unreachable.
  *
  * ```text
  *   berlin ~~written~~▶ lima, tokyo

@@ -1,19 +1,23 @@
 /**
- * Customers order, and insist until they have an answer, in a hostile world.
+ * Simulation scenario for the homegrown services: customers place orders and retry until they get a
+ * response.
  *
- * The three services know nothing of Holdfast; this file is all that the simulation needs.
+ * The three programs do not use Holdfast. This file is all that the simulator needs to run them.
  */
 import assert from 'node:assert/strict'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 
 const CUSTOMERS = 12
-const TRIES_MAX = 100
+const MAX_ATTEMPTS = 100
 
-/** The orders that were acknowledged. Each world begins with none. */
+/** The IDs of acknowledged orders. Reset at the start of each run. */
 let acknowledged = new Set<string>()
 
-/** The scenario, for these files. */
-export function withServices(entries: { readonly orders: URL; readonly payments: URL }): Scenario {
+/** Creates the scenario for the given implementations of orders and payments. */
+export function createScenario(entries: {
+  readonly orders: URL
+  readonly payments: URL
+}): Scenario {
   return {
     programs: {
       orders: {
@@ -33,26 +37,26 @@ export function withServices(entries: { readonly orders: URL; readonly payments:
     },
 
     instances: { orders: [1, 2] },
-    // Who waits for an answer without a limit waits longer than this.
+    // A request without a timeout hangs for longer than this, and is reported as a violation.
     recoveryTimeout: '2m',
 
     workload: async (w) => {
       acknowledged = new Set()
-      await w.concurrently(CUSTOMERS, (n) => order(w, n))
+      await w.concurrently(CUSTOMERS, (n) => placeOrder(w, n))
     },
 
     always: {
-      'a customer who asks twice has one order': async ({ sql }) => {
-        const [double] = await sql('orders')`
+      'a retried request creates only one order': async ({ sql }) => {
+        const [duplicate] = await sql('orders')`
           select customer || ' has ' || count(*) || ' orders' as told
           from orders group by customer having count(*) > 1`
-        assert.ok(double === undefined, String(double?.['told']))
+        assert.ok(duplicate === undefined, String(duplicate?.['told']))
       },
       'no order is charged twice': async ({ sql }) => {
-        const [double] = await sql('provider')`
+        const [duplicate] = await sql('provider')`
           select order_id || ' has ' || count(*) || ' charges' as told
           from charges group by order_id having count(*) > 1`
-        assert.ok(double === undefined, String(double?.['told']))
+        assert.ok(duplicate === undefined, String(duplicate?.['told']))
       },
     },
 
@@ -67,21 +71,21 @@ export function withServices(entries: { readonly orders: URL; readonly payments:
   }
 }
 
-export const scenario: Scenario = withServices({
+export const scenario: Scenario = createScenario({
   orders: new URL('orders.ts', import.meta.url),
   payments: new URL('payments.ts', import.meta.url),
 })
 
-/** Insists until there is an answer: with one key, that should be safe. */
-async function order(w: WorkloadContext, n: number): Promise<void> {
-  for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another.
+/** Retries an order until it is acknowledged. Reusing the idempotency key should make this safe. */
+async function placeOrder(w: WorkloadContext, n: number): Promise<void> {
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     const orderId = await tryToOrder(w, n)
     if (orderId !== undefined) {
       acknowledged.add(orderId)
       return
     }
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+    // oxlint-disable-next-line no-await-in-loop -- waits between attempts.
     await w.sleep('200ms')
   }
 }
@@ -94,15 +98,17 @@ async function tryToOrder(w: WorkloadContext, n: number): Promise<string | undef
     body: { customer: `customer-${n}`, cents: 100 + n },
     deadline: '2s',
   } as const
-  const answer = await w.request('orders', request).catch(() => undefined)
-  if (answer === undefined || answer.status >= 300) return undefined
-  return orderIdIn(answer)
+  const response = await w.request('orders', request).catch(() => undefined)
+  if (response === undefined || response.status >= 300) return undefined
+  return parseOrderId(response)
 }
 
-/** An answer may arrive spoilt: then there is none. */
-function orderIdIn(answer: Awaited<ReturnType<WorkloadContext['request']>>): string | undefined {
+/** Returns the order ID, or `undefined` if the response was corrupted. */
+function parseOrderId(
+  response: Awaited<ReturnType<WorkloadContext['request']>>,
+): string | undefined {
   try {
-    return (answer.json() as { orderId: string }).orderId
+    return (response.json() as { orderId: string }).orderId
   } catch {
     return undefined
   }

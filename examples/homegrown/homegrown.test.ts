@@ -1,5 +1,6 @@
 /**
- * What a good engineer writes in an afternoon, what is wrong with it, and that it can be put right.
+ * Tests that the simulator finds the three bugs in the homegrown services, and none in the fixed
+ * versions.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -17,8 +18,10 @@ interface Report {
 const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 const SEEDS = 20
 
-/** A process of its own, as for a user: Express must not have been loaded before the simulation. */
-async function simulated(folder: string): Promise<Report> {
+/**
+ * Runs the CLI in a child process, because Express must not be loaded before the simulator starts.
+ */
+async function runSimulator(folder: string): Promise<Report> {
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-homegrown-'))
   const path = fileURLToPath(new URL(folder, import.meta.url))
   const flags = ['--conditions=holdfast-src', CLI, 'sim', path, '--json', '--workers', '1']
@@ -35,12 +38,12 @@ async function simulated(folder: string): Promise<Report> {
   }
 }
 
-test('the simulation finds each bug of the afternoon, and says on which edge it lies', async () => {
-  const { violations, failureReport } = await simulated('.')
+test('the simulator finds all three bugs and names the service involved', async () => {
+  const { violations, failureReport } = await runSimulator('.')
 
   const found = new Map(violations.map(({ check, detail }) => [check, detail]))
   assert.match(
-    found.get('a customer who asks twice has one order') ?? '',
+    found.get('a retried request creates only one order') ?? '',
     /customer-\d+ has 2 orders/,
   )
   assert.match(found.get('no order is charged twice') ?? '', /has \d charges/)
@@ -48,8 +51,8 @@ test('the simulation finds each bug of the afternoon, and says on which edge it 
   assert.match(failureReport?.summary.join(' ') ?? '', /orders/)
 })
 
-test('the files that were put right survive the same worlds', async () => {
-  const { violations } = await simulated('fixed')
+test('the fixed services pass with the same seeds', async () => {
+  const { violations } = await runSimulator('fixed')
 
   assert.deepEqual(violations, [])
 })

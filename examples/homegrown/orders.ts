@@ -1,7 +1,8 @@
 /**
- * Orders: takes one, and tells payments about it through an outbox. Written in an afternoon.
+ * The orders service: accepts an order and sends it to payments through an outbox.
  *
- * It has an idempotency key, a transaction, an outbox, a timeout and a retry, and it is wrong.
+ * It has an idempotency key, a transaction, an outbox, a timeout and a retry. It also has two
+ * deliberate bugs, which README.md explains.
  */
 import { randomUUID } from 'node:crypto'
 import express from 'express'
@@ -12,18 +13,18 @@ const POLL_MS = 500
 const BATCH = 10
 
 const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] })
-// A connection may break while it is lent out: without a listener that would end the process.
+// A checked-out connection can fail. Without an error listener, that would crash the process.
 pool.on('connect', (client) => {
-  client.on('error', (error) => console.error('a connection is lost', error.message))
+  client.on('error', (error) => console.error('database connection lost', error.message))
 })
 const app = express()
 app.use(express.json())
 
 app.post('/orders', async (request, response) => {
   const key = request.get('idempotency-key') ?? randomUUID()
-  const known = await pool.query('select answer from idempotency_keys where key = $1', [key])
-  if (known.rows[0] !== undefined) {
-    response.json(known.rows[0].answer)
+  const existing = await pool.query('select answer from idempotency_keys where key = $1', [key])
+  if (existing.rows[0] !== undefined) {
+    response.json(existing.rows[0].answer)
     return
   }
 
@@ -46,12 +47,12 @@ app.post('/orders', async (request, response) => {
     client.release()
   }
 
-  // Remembers the answer, so that whoever asks again gets the same order.
+  // Store the response so that a retry returns the same order.
   await pool.query('insert into idempotency_keys (key, answer) values ($1, $2)', [key, answer])
   response.status(201).json(answer)
 })
 
-/** Claims what is not sent, so that two instances never send the same, and sends it. */
+/** Claims unsent rows, so that two instances never send the same one, and sends them. */
 async function sendOutbox(): Promise<void> {
   const { rows } = await pool.query(
     `update outbox set sent_at = now()
@@ -61,10 +62,10 @@ async function sendOutbox(): Promise<void> {
   )
   for (const { id, order_id: orderId } of rows) {
     try {
-      // oxlint-disable-next-line no-await-in-loop -- one after another, in order.
+      // oxlint-disable-next-line no-await-in-loop -- rows are sent in order.
       await pay(orderId)
     } catch {
-      // It did not work: the next round tries it again.
+      // Release the row so that the next poll retries it.
       // oxlint-disable-next-line no-await-in-loop -- as above.
       await pool.query('update outbox set sent_at = null where id = $1', [id])
     }
@@ -79,7 +80,7 @@ async function pay(orderId: string): Promise<void> {
     body: JSON.stringify({ orderId, cents: rows[0].cents }),
     signal: AbortSignal.timeout(1_500),
   })
-  if (!response.ok) throw new Error(`payments answered ${response.status}`)
+  if (!response.ok) throw new Error(`payments returned status ${response.status}`)
   await pool.query(`update orders set status = 'paid' where id = $1`, [orderId])
 }
 
@@ -88,7 +89,7 @@ setInterval(() => {
   if (isSending) return
   isSending = true
   sendOutbox()
-    .catch((error) => console.error('the outbox was not sent', error))
+    .catch((error) => console.error('failed to send the outbox', error))
     .finally(() => {
       isSending = false
     })

@@ -1,5 +1,6 @@
 /**
- * Payments: charges a card at the provider, once for each order. Or so it seems.
+ * The payments service: charges a card through the provider. It is meant to charge once per order,
+ * but has a deliberate bug, which README.md explains.
  */
 import express from 'express'
 import pg from 'pg'
@@ -24,10 +25,10 @@ app.post('/payments', async (request, response) => {
     body: JSON.stringify({ orderId, cents }),
     signal: AbortSignal.timeout(1_000),
   })
-  if (!charged.ok) throw new Error(`the provider answered ${charged.status}`)
+  if (!charged.ok) throw new Error(`the provider returned status ${charged.status}`)
   const { receipt } = (await charged.json()) as { receipt: string }
 
-  // From now on the order is paid: whoever asks again gets the receipt.
+  // Record the payment so that a retry returns the same receipt.
   await pool.query('insert into payments (order_id, receipt) values ($1, $2)', [orderId, receipt])
   response.status(201).json({ receipt })
 })

@@ -1,6 +1,6 @@
 /**
- * The payment provider, as an honest stranger: with an `Idempotency-Key` it charges once, and without
- * one as often as it is asked.
+ * A fake payment provider. It charges once per `Idempotency-Key`, and on every request that has no
+ * key.
  */
 import { randomUUID } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -8,10 +8,10 @@ import pg from 'pg'
 
 const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] })
 
-const server = createServer((request, response) => void answer(request, response))
+const server = createServer((request, response) => void handleRequest(request, response))
 
-async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-  // A name may lead to the wrong place for a moment, and what was meant for somebody else is no charge.
+async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  // A DNS fault can misroute a request for another service here. It must not create a charge.
   if (request.url !== '/charges') return void response.writeHead(404).end()
   try {
     const receipt = await charge(request)

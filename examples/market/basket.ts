@@ -1,8 +1,8 @@
 /**
- * What customers of the market buy: the n-th basket is always the same, so that a run can be repeated.
+ * Deterministic order contents for the load generator and the simulation.
  *
- * Of sixteen baskets twelve are staples, three are a truffle, of which there are three in the world,
- * and one is more saffron than the provider lets anybody pay for.
+ * Of every 16 baskets, 12 contain a staple, three contain a truffle (only three are in stock), and
+ * one contains enough saffron to exceed the provider's charge limit.
  */
 
 /** The body of `POST /orders`. */
@@ -11,10 +11,10 @@ export interface Basket {
   readonly quantity: number
 }
 
-/** What can always be bought as long as somebody restocks it. */
+/** Products that the load generator keeps in stock. */
 export const staples = ['apple', 'pear', 'plum'] as const
 
-/** The n-th basket. */
+/** Returns basket number `n`. The same `n` always gives the same basket. */
 export function basket(n: number): Basket {
   if (n % 16 === 15) return { sku: 'saffron', quantity: 5 }
   if (n % 4 === 3) return { sku: 'truffle', quantity: 1 }

@@ -1,43 +1,46 @@
 /**
- * How an order ended, as its customer sees it: by looking, now and then.
+ * Polls an order over HTTP until it reaches a final status.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { z } from 'zod'
 
-const Seen = z.object({ status: z.enum(['pending', 'paid', 'rejected']) })
+const OrderResponse = z.object({ status: z.enum(['pending', 'paid', 'rejected']) })
 
-/** `stuck`: still pending, or nobody answered, when the signal aborted. */
-export type Ending = 'paid' | 'rejected' | 'stuck'
+/**
+ * `stuck` means that the order was still pending, or the market was unreachable, when the signal
+ * aborted.
+ */
+export type FinalStatus = 'paid' | 'rejected' | 'stuck'
 
-const LOOK_EVERY_MS = 200
-const LOOK_MS_MAX = 5_000
+const POLL_INTERVAL_MS = 200
+const REQUEST_TIMEOUT_MS = 5_000
 
-/** Looks until the order has ended or the signal aborts. Never rejects. */
-export async function ending(
+/** Polls until the order is paid or rejected, or the signal aborts. Never rejects. */
+export async function waitForFinalStatus(
   origin: string,
   orderId: string,
   signal: AbortSignal,
-): Promise<Ending> {
+): Promise<FinalStatus> {
   while (!signal.aborted) {
-    const status = await look(origin, orderId, signal)
+    const status = await fetchStatus(origin, orderId, signal)
     if (status === 'paid' || status === 'rejected') return status
-    await pause(LOOK_EVERY_MS, undefined, { signal }).catch(() => undefined)
+    await pause(POLL_INTERVAL_MS, undefined, { signal }).catch(() => undefined)
   }
   return 'stuck'
 }
 
-async function look(
+async function fetchStatus(
   origin: string,
   orderId: string,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   try {
     const response = await fetch(new URL(`/orders/${orderId}`, origin), {
-      signal: AbortSignal.any([signal, AbortSignal.timeout(LOOK_MS_MAX)]),
+      signal: AbortSignal.any([signal, AbortSignal.timeout(REQUEST_TIMEOUT_MS)]),
     })
-    return Seen.safeParse(await response.json()).data?.status
+    return OrderResponse.safeParse(await response.json()).data?.status
   } catch {
-    // Nobody answered this time; the next look may be luckier.
+    // The request failed. The caller polls again.
     return undefined
   }
 }

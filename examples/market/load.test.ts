@@ -1,25 +1,28 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { type Acknowledged, load, type LoadReport } from './load.ts'
+import { type AcknowledgedOrder, load, type LoadReport } from './load.ts'
 
-/** A market with one answer for each try, counted by key. Its customers wait for no time at all. */
-function marketThat(
+/**
+ * Mocks the market's responses and removes the retry delay. Returns the number of attempts per
+ * idempotency key.
+ */
+function mockMarket(
   t: TestContext,
-  answer: (key: string, tries: number) => Response,
+  respond: (key: string, tries: number) => Response,
 ): Map<string, number> {
   const tries = new Map<string, number>()
   t.mock.method(Math, 'random', () => 0)
   t.mock.method(globalThis, 'fetch', async (_url: URL, { headers }: RequestInit) => {
     const key = new Headers(headers).get('idempotency-key') ?? ''
     tries.set(key, (tries.get(key) ?? 0) + 1)
-    return answer(key, tries.get(key) ?? 0)
+    return respond(key, tries.get(key) ?? 0)
   })
   return tries
 }
 
 function place(
   orders: number,
-  onAcknowledged?: (order: Acknowledged) => void,
+  onAcknowledged?: (order: AcknowledgedOrder) => void,
 ): Promise<LoadReport> {
   return load({
     origin: 'http://market',
@@ -33,50 +36,50 @@ function place(
 const accepted = (orderId: string = crypto.randomUUID()): Response =>
   Response.json({ orderId, status: 'pending' }, { status: 202 })
 
-test('a customer without an answer asks again with the same key until there is one', async (t) => {
+test('a failed request is retried with the same key until it is acknowledged', async (t) => {
   const ids = new Map<string, string>()
-  const tries = marketThat(t, (key, count) => {
+  const tries = mockMarket(t, (key, count) => {
     if (count === 1) throw new TypeError('connection reset')
     if (count === 2) return Response.json({ code: 'HF_DRAINING' }, { status: 503 })
     const orderId = ids.get(key) ?? crypto.randomUUID()
     ids.set(key, orderId)
     return accepted(orderId)
   })
-  const heard: Acknowledged[] = []
+  const acknowledged: AcknowledgedOrder[] = []
 
-  const report = await place(4, (order) => heard.push(order))
+  const report = await place(4, (order) => acknowledged.push(order))
 
   assert.deepEqual(report, { begun: 4, acknowledged: 4, tries: 13, contradicted: [] })
-  assert.deepEqual(new Map(heard.map(({ key, orderId }) => [key, orderId])), ids)
+  assert.deepEqual(new Map(acknowledged.map(({ key, orderId }) => [key, orderId])), ids)
   assert.deepEqual([...tries.values()], [4, 3, 3, 3])
 })
 
-test('a market that answers one key with two orders is caught', async (t) => {
-  marketThat(t, () => accepted())
+test('two different orders for one key are reported as a conflict', async (t) => {
+  mockMarket(t, () => accepted())
 
   const { contradicted } = await place(1)
 
-  assert.match(contradicted.join(), /^the key \S+-0 was answered with \S+ and with \S+$/)
+  assert.match(contradicted.join(), /^key \S+-0 returned both \S+ and \S+$/)
 })
 
-test('a definite no is not asked again', async (t) => {
-  marketThat(t, () => Response.json({ refusal: 'unknownSku' }, { status: 422 }))
+test('a non-retryable client error is not retried', async (t) => {
+  mockMarket(t, () => Response.json({ refusal: 'unknownSku' }, { status: 422 }))
 
   const report = await place(3)
 
   assert.deepEqual(report, { begun: 3, acknowledged: 0, tries: 3, contradicted: [] })
 })
 
-test('an answer without an order id is no acknowledgement', async (t) => {
-  marketThat(t, () => Response.json({ orderId: 'nonsense' }, { status: 202 }))
+test('a response without a valid order ID does not count as acknowledged', async (t) => {
+  mockMarket(t, () => Response.json({ orderId: 'nonsense' }, { status: 202 }))
 
   assert.equal((await place(2)).acknowledged, 0)
 })
 
-test('the signal ends the customers, also those who are still waiting', async (t) => {
-  const closing = new AbortController()
-  marketThat(t, (_key, count) => {
-    if (count === 3) closing.abort()
+test('aborting the signal stops new orders and pending retries', async (t) => {
+  const controller = new AbortController()
+  mockMarket(t, (_key, count) => {
+    if (count === 3) controller.abort()
     throw new TypeError('connection refused')
   })
 
@@ -84,7 +87,7 @@ test('the signal ends the customers, also those who are still waiting', async (t
     origin: 'http://market',
     ordersPerSecond: 1,
     ordersMax: Infinity,
-    signal: closing.signal,
+    signal: controller.signal,
   })
 
   assert.deepEqual(report, { begun: 1, acknowledged: 0, tries: 3, contradicted: [] })

@@ -1,70 +1,75 @@
 /**
- * The market in a hostile world: what its customers do, and what must be true whatever happens.
+ * Simulation scenario for the market: the workload and the invariants that must hold under any
+ * fault.
  *
- * Twenty orders are placed twenty-four times: four customers are so impatient that they place theirs
- * twice at once, with one key. Nobody gives up: whoever gets no answer asks again, with the same key.
- * Meanwhile messages are lost and doubled, services crash, and the provider has an ordinary day.
+ * The workload places 20 orders with 24 requests, so four orders are sent twice concurrently with
+ * the same idempotency key. Each request is retried until its outcome is known. Meanwhile, the
+ * simulator drops and duplicates messages and crashes services, and the provider fails at its
+ * default rates.
  */
 import type { WorkloadContext, CheckContext, SimulateOptions } from 'holdfast-dev/sim'
 import { basket } from './basket.ts'
 import { inventory } from './inventory/contract.ts'
 import { orders } from './orders/contract.ts'
-import { Books } from './provider/books.ts'
+import { ChargeLog } from './provider/books.ts'
 import { simulatedProvider } from './provider/simulated.ts'
 
 const ORDERS = 20
-const PLACINGS = 24
-const BETWEEN_TRIES = '500ms'
+const REQUESTS = 24
+const RETRY_DELAY = '500ms'
 
 /**
- * What is known outside the market: the answers that customers got, by key, and the provider's books.
- * One world is simulated at a time, and each begins with new ones.
+ * State outside the market: the order IDs returned for each idempotency key, and the provider's
+ * charge log. Runs are sequential, and each one resets both.
  */
-let promised = new Map<string, ReadonlySet<string>>()
-let books = new Books([], () => undefined)
+let orderIdsByKey = new Map<string, ReadonlySet<string>>()
+let chargeLog = new ChargeLog([], () => undefined)
 
 export const scenario: SimulateOptions = {
   instances: { orders: [1, 2] },
 
   stubs: {
-    provider: (machine) => {
-      books = machine.persistent('books', () => new Books([], () => undefined))
-      return { fetch: simulatedProvider(books) }
+    provider: (context) => {
+      chargeLog = context.persistent('books', () => new ChargeLog([], () => undefined))
+      return { fetch: simulatedProvider(chargeLog) }
     },
   },
 
   workload: async (w) => {
-    promised = new Map()
-    await Promise.all([w.concurrently(PLACINGS, (n) => place(w, n % ORDERS)), w.concurrently(2, () => deliver(w))])
+    orderIdsByKey = new Map()
+    await Promise.all([
+      w.concurrently(REQUESTS, (n) => place(w, n % ORDERS)),
+      w.concurrently(2, () => restock(w)),
+    ])
   },
 
   always: {
-    'what left the shelf is reserved or sold': async ({ sql }) => {
-      const wrong = await sql('inventory')`
+    'supplied stock is available, reserved or sold': async ({ sql }) => {
+      const mismatched = await sql('inventory')`
         select sku from stock
         where supplied - available <> (select coalesce(sum(quantity), 0) from reservations
                                        where sku = stock.sku and status <> 'released')`
-      return wrong.length === 0
+      return mismatched.length === 0
     },
     'the ledger sums to zero': async ({ sql }) => {
       const [sum] = await sql('ledger')`select coalesce(sum(cents), 0)::int as cents from entries`
       return sum?.['cents'] === 0
     },
-    'nothing is booked that the provider did not take': async (look) => {
-      const taken = new Set(takenByProvider())
-      return (await booked(look)).every((each) => taken.has(each))
+    'every ledger entry matches a provider charge': async (context) => {
+      const charges = new Set(providerCharges())
+      return (await ledgerEntries(context)).every((each) => charges.has(each))
     },
     'no card is charged twice for one order': () => {
-      const charged = books.list().map(({ orderId }) => orderId)
+      const charged = chargeLog.list().map(({ orderId }) => orderId)
       return new Set(charged).size === charged.length
     },
   },
 
   finally: {
-    'one key is one order, and it is there': async ({ sql }) => {
+    'each idempotency key maps to exactly one stored order': async ({ sql }) => {
       const rows = await sql('orders')`select order_id from orders`
       const placed = new Set(rows.map((row) => row['order_id']))
-      return [...promised.values()].every(
+      return [...orderIdsByKey.values()].every(
         ([id, ...others]) => placed.has(id) && others.length === 0,
       )
     },
@@ -72,27 +77,33 @@ export const scenario: SimulateOptions = {
       const pending = await sql('orders')`select order_id from orders where status = 'pending'`
       return pending.length === 0
     },
-    'money in is money booked is money paid for': async (look) => {
-      const taken = takenByProvider().toSorted()
-      const paid = await lines(look, 'orders', `from orders where status = 'paid'`)
-      const recorded = await lines(look, 'payments', `from payments where status = 'charged'`)
-      const all = [paid, recorded, await booked(look)].map((each) => each.toSorted().join('\n'))
-      return all.every((each) => each === taken.join('\n'))
+    'the provider, payments, orders and the ledger agree': async (context) => {
+      const charges = providerCharges().toSorted()
+      const paid = await selectLines(context, 'orders', `from orders where status = 'paid'`)
+      const recorded = await selectLines(
+        context,
+        'payments',
+        `from payments where status = 'charged'`,
+      )
+      const all = [paid, recorded, await ledgerEntries(context)].map((each) =>
+        each.toSorted().join('\n'),
+      )
+      return all.every((each) => each === charges.join('\n'))
     },
-    'stock is sold exactly to the orders that are paid': async ({ sql }) => {
+    'sold stock matches the paid orders': async ({ sql }) => {
       const paid = await sql('orders')`
         select order_id, sku, quantity from orders where status = 'paid' order by order_id`
-      const kept = await sql('inventory')`
+      const reserved = await sql('inventory')`
         select order_id, sku, quantity from reservations where status <> 'released' order by order_id`
       const held = await sql('inventory')`select 1 from reservations where status = 'held'`
-      return held.length === 0 && JSON.stringify(paid) === JSON.stringify(kept)
+      return held.length === 0 && JSON.stringify(paid) === JSON.stringify(reserved)
     },
-    'a delivery is put on the shelf once': async ({ sql }) => {
+    'a duplicated restock is applied once': async ({ sql }) => {
       const [plum] = await sql('inventory')`select supplied from stock where sku = 'plum'`
       return plum?.['supplied'] === 100_007
     },
-    'of twenty orders one is sold out, one is declined, and the rest are paid': async ({ sql }) => {
-      const ends = await sql('orders')`
+    '18 orders are paid, one is sold out and one is declined': async ({ sql }) => {
+      const counts = await sql('orders')`
         select coalesce(reason, status) as ending, count(*)::int as orders
         from orders group by ending order by ending`
       const expected = [
@@ -100,43 +111,50 @@ export const scenario: SimulateOptions = {
         { ending: 'paid', orders: 18 },
         { ending: 'soldOut', orders: 1 },
       ]
-      return JSON.stringify(ends) === JSON.stringify(expected)
+      return JSON.stringify(counts) === JSON.stringify(expected)
     },
   },
 }
 
-/** Places the n-th order; its key is its number. */
+/** Places order number `n`, with an idempotency key derived from `n`. */
 async function place(w: WorkloadContext, n: number): Promise<void> {
   const idempotencyKey = `order-${n}`
   const placed = await w.retryUntilResolved(
     () => w.client(orders).place.outcome(basket(n), { idempotencyKey }),
-    BETWEEN_TRIES,
+    RETRY_DELAY,
   )
-  if (placed.kind === 'refused') throw new Error('a good order was refused')
-  promised.set(idempotencyKey, new Set(promised.get(idempotencyKey)).add(placed.value.orderId))
+  if (placed.kind === 'refused') throw new Error('a valid order was refused')
+  orderIdsByKey.set(
+    idempotencyKey,
+    new Set(orderIdsByKey.get(idempotencyKey)).add(placed.value.orderId),
+  )
 }
 
-/** Two drivers bring the same plums: one key, one delivery. */
-async function deliver(w: WorkloadContext): Promise<void> {
+/** Restocks plums. The workload calls this twice with the same idempotency key. */
+async function restock(w: WorkloadContext): Promise<void> {
   const plums = { sku: 'plum', quantity: 7 }
   await w.retryUntilResolved(
     () => w.client(inventory).restock.outcome(plums, { idempotencyKey: 'delivery-1' }),
-    BETWEEN_TRIES,
+    RETRY_DELAY,
   )
 }
 
-/** `order cents` for each charge that the provider made. */
-function takenByProvider(): string[] {
-  const charged = books.list().filter(({ status }) => status === 'charged')
+/** Returns an `<order ID> <cents>` line for each successful charge at the provider. */
+function providerCharges(): string[] {
+  const charged = chargeLog.list().filter(({ status }) => status === 'charged')
   return charged.map(({ orderId, cents }) => `${orderId} ${cents}`)
 }
 
-async function booked(look: CheckContext): Promise<string[]> {
-  return lines(look, 'ledger', `from entries where account = 'cash'`)
+async function ledgerEntries(context: CheckContext): Promise<string[]> {
+  return selectLines(context, 'ledger', `from entries where account = 'cash'`)
 }
 
-/** `order cents` for each row. */
-async function lines({ sql }: CheckContext, service: string, from: string): Promise<string[]> {
+/** Returns an `<order ID> <cents>` line for each selected row. */
+async function selectLines(
+  { sql }: CheckContext,
+  service: string,
+  from: string,
+): Promise<string[]> {
   const rows = await sql(service, `select order_id || ' ' || cents as line ${from}`)
   return rows.map((row) => String(row['line']))
 }

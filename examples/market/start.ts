@@ -1,8 +1,7 @@
 /**
- * The market, running: `holdfast dev` on this folder, and customers who place two orders a second.
+ * Starts the market demo: runs `holdfast dev` on this folder and places two orders per second.
  *
- * It is the parent of the real command line, as a shell would be: signals are passed on, and the exit
- * code is the child's.
+ * The CLI runs as a child process. This script forwards signals to it and exits with its exit code.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -10,26 +9,29 @@ import { fileURLToPath } from 'node:url'
 import { load } from './load.ts'
 
 const ORDERS_PER_SECOND = 2
-/** One key press may arrive twice, from the terminal and from npm; a second wish comes later than this. */
-const ECHO_MS_MAX = 500
+/**
+ * One Ctrl-C can arrive twice, from the terminal and from npm. Repeats within this window are
+ * ignored.
+ */
+const DUPLICATE_SIGNAL_WINDOW_MS = 500
 
 const origin = `http://localhost:${process.env['PORT'] || 4_000}`
-const closing = new AbortController()
+const shutdown = new AbortController()
 const market = startMarket()
 
 market.once('exit', (code, signal) => {
   process.exitCode = code ?? (signal === null ? 0 : 1)
-  closing.abort()
+  shutdown.abort()
 })
-passOn(market, ['SIGINT', 'SIGTERM'])
+forwardSignals(market, ['SIGINT', 'SIGTERM'])
 
-if (await isReady()) {
-  console.log(`  Place an order:  ${curl()}\n`)
-  const { signal } = closing
+if (await waitUntilReady()) {
+  console.log(`  Place an order:  ${curlCommand()}\n`)
+  const { signal } = shutdown
   await load({ origin, ordersPerSecond: ORDERS_PER_SECOND, ordersMax: Infinity, signal })
 }
 
-/** Detached: Ctrl-C in the terminal reaches this program alone, which passes it on once. */
+/** Starts the CLI detached, so that Ctrl-C reaches only this process, which forwards it once. */
 function startMarket(): ChildProcess {
   const cli = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
   const folder = fileURLToPath(new URL('.', import.meta.url))
@@ -39,32 +41,32 @@ function startMarket(): ChildProcess {
   })
 }
 
-function passOn(child: ChildProcess, signals: readonly NodeJS.Signals[]): void {
-  let passedMs = -Infinity
+function forwardSignals(child: ChildProcess, signals: readonly NodeJS.Signals[]): void {
+  let forwardedAtMs = -Infinity
   for (const signal of signals) {
     process.on(signal, () => {
-      closing.abort()
-      if (performance.now() - passedMs < ECHO_MS_MAX) return
-      passedMs = performance.now()
+      shutdown.abort()
+      if (performance.now() - forwardedAtMs < DUPLICATE_SIGNAL_WINDOW_MS) return
+      forwardedAtMs = performance.now()
       child.kill(signal)
     })
   }
 }
 
-/** Waits until the market can take orders; false if it ended before. */
-async function isReady(): Promise<boolean> {
-  while (!closing.signal.aborted) {
-    const response = await fetch(`${origin}/readyz`, { signal: closing.signal }).catch(
+/** Waits until the market is ready. Returns false if it shuts down first. */
+async function waitUntilReady(): Promise<boolean> {
+  while (!shutdown.signal.aborted) {
+    const response = await fetch(`${origin}/readyz`, { signal: shutdown.signal }).catch(
       () => undefined,
     )
     await response?.body?.cancel()
     if (response?.ok === true) return true
-    await pause(200, undefined, { signal: closing.signal }).catch(() => undefined)
+    await pause(200, undefined, { signal: shutdown.signal }).catch(() => undefined)
   }
   return false
 }
 
-function curl(): string {
+function curlCommand(): string {
   const headers = `-H 'content-type: application/json' -H 'Idempotency-Key: k1'`
   return `curl -s ${origin}/orders ${headers} -d '{"sku":"apple","quantity":2}'`
 }

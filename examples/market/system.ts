@@ -1,17 +1,15 @@
 /**
- * The market: the whole architecture on one screen.
+ * The market system: four services and an external payment provider.
  *
  * ```text
  *  customer ──POST /orders──▶ orders ~~placed~~▶ inventory ~~reserved~~▶ payments ──charge──▶ provider
- *                               ▲                    │                    │    │            (foreign)
+ *                               ▲                    │                    │    │            (external)
  *                               │◀~~~~~ soldOut ~~~~~┘                    │    │
- *                               │◀~~~~~ declined (inventory hears it, too)┘    │ charged
- *                               │◀~~~~~ booked ~~~~~~ ledger ◀~~~~~~~~~~~~~~~~~┘ (inventory, too)
+ *                               │◀~~~~~ declined (also to inventory) ~~~~~┘    │ charged
+ *                               │◀~~~~~ booked ~~~~~~ ledger ◀~~~~~~~~~~~~~~~~~┘ (also to inventory)
  * ```
  *
- * Each box owns its database. `──▶` is a call with a deadline, `~~▶` an event: committed with the
- * change that it tells of, delivered at least once, in order per order, its effect committed once.
- * No box waits for another while it holds a transaction.
+ * Each service has its own database. `──▶` is a call with a deadline, and `~~▶` is an event. An event commits with the change that it describes and is delivered at least once, in sequence for each order ID. The subscriber's changes commit once. No service waits for another while it holds a transaction open.
  */
 import { external, system } from 'holdfast'
 import { inventoryService } from './inventory/service.ts'

@@ -4,15 +4,7 @@
  * The layers are read from ARCHITECTURE.md, so the document cannot differ from what is enforced.
  */
 import { dirname, join } from 'node:path/posix'
-import {
-  DEV,
-  eachImport,
-  isInFolder,
-  isPackageSource,
-  isTest,
-  type Rule,
-  RUNTIME,
-} from './rule.ts'
+import { DEV, eachImport, isInFolder, isPackageSource, isTest, type Rule, RUNTIME } from './rule.ts'
 import { importsOf, type Source, statementsOf } from './source.ts'
 
 /** Maps a folder, such as `packages/dev/src/map`, to its position in its table. The first row is 0. */
@@ -132,7 +124,8 @@ export const importsHaveNoCycles: Rule = {
     const visited = new Set<string>()
     const cycles: string[] = []
     const visit = (path: string, stack: readonly string[]): void => {
-      if (stack.includes(path)) cycles.push([...stack.slice(stack.indexOf(path)), path].join(' -> '))
+      if (stack.includes(path))
+        cycles.push([...stack.slice(stack.indexOf(path)), path].join(' -> '))
       const source = byPath.get(path)
       if (source === undefined || visited.has(path)) return
       visited.add(path)

@@ -35,7 +35,9 @@ const TOKEN = new RegExp([COMMENT, QUOTED, TEMPLATE, PATTERN].join('|'), 'g')
 
 /** The text with comments, strings and regular expressions blanked out. */
 export function codeOf(text: string): string {
-  return text.replace(TOKEN, (token) => (token.startsWith('`') ? keepExpressions(token) : blank(token)))
+  return text.replace(TOKEN, (token) =>
+    token.startsWith('`') ? keepExpressions(token) : blank(token),
+  )
 }
 
 /** The text with only comments blanked out. */

@@ -111,6 +111,7 @@ export const pathsArePortable: Rule = {
   appliesTo: () => true,
   check: allOf(
     forbid(String, /(?<![\w.])\/(?:work|root|home)\/\w/g, 'use a path relative to the repository'),
-    (sources) => forbid(String, /(?<![\w.])\/tmp\//g, 'use tmpdir()')(sources.filter(isPackageSource)),
+    (sources) =>
+      forbid(String, /(?<![\w.])\/tmp\//g, 'use tmpdir()')(sources.filter(isPackageSource)),
   ),
 }

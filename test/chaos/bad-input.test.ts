@@ -81,7 +81,12 @@ suite('over HTTP', () => {
       /HF_INPUT_INVALID.*quantity/s,
       async () => post('{"sku":"apple","quantity":"two"}'),
     ],
-    ['a missing key', 400, /HF_IDEMPOTENCY_KEY_MISSING/, async () => post(JSON.stringify(order), json)],
+    [
+      'a missing key',
+      400,
+      /HF_IDEMPOTENCY_KEY_MISSING/,
+      async () => post(JSON.stringify(order), json),
+    ],
     ['an unknown operation', 404, /HF_OPERATION_UNKNOWN/, async () => post('{}', json, '/nothing')],
     [
       'a text body',

@@ -7,7 +7,7 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { ending } from '../../examples/market/endings.ts'
+import { waitForFinalStatus } from '../../examples/market/endings.ts'
 import { Market } from './market-process.ts'
 
 const TRIES_MAX = 2_000
@@ -27,7 +27,9 @@ try {
   await rm(join(disk, 'filler'))
   const healed = await placeUntilAccepted(refused.key)
   const signal = AbortSignal.timeout(60_000)
-  const endings = await Promise.all(acknowledged.map((id) => ending(market.origin, id, signal)))
+  const endings = await Promise.all(
+    acknowledged.map((id) => waitForFinalStatus(market.origin, id, signal)),
+  )
   const stopped = await market.stop()
   process.stdout.write(`${JSON.stringify({ refused, alive, healed, endings, stopped })}\n`)
 } finally {

@@ -59,7 +59,7 @@ test('a hunt without a terminal tells how far it is, and Ctrl-C ends it with a s
 test('a hunt that was told no seed begins anywhere, and what it found outweighs Ctrl-C', async () => {
   const hunt = ['--duration', '30m', '--workers', '1']
 
-  const { code, summary } = await interrupted('test/sim/hoarder/hoarder.sim.ts', ...hunt)
+  const { code, summary } = await interrupted('test/sim/memory-leak/memory-leak.sim.ts', ...hunt)
 
   assert.equal(code, 1)
   assert.match(summary, /seeds? \([2-9]\d{3}|seeds? \(\d{5}/)

@@ -15,7 +15,7 @@ import { connectService } from '../../packages/holdfast/src/adapters/index.ts'
 import { readConfig } from '../../packages/holdfast/src/host/index.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
-import { type Acknowledged, load } from '../../examples/market/load.ts'
+import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { market as system } from '../../examples/market/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { Market } from './market-process.ts'
@@ -50,8 +50,8 @@ async function killAndCompare(environment: Readonly<Record<string, string>>): Pr
   }
 }
 
-async function loadUnderKills(market: Market): Promise<readonly Acknowledged[]> {
-  const acknowledged: Acknowledged[] = []
+async function loadUnderKills(market: Market): Promise<readonly AcknowledgedOrder[]> {
+  const acknowledged: AcknowledgedOrder[] = []
   const customers = load({
     origin: market.origin,
     ordersPerSecond: 20,
@@ -72,7 +72,7 @@ async function loadUnderKills(market: Market): Promise<readonly Acknowledged[]> 
 }
 
 /** Waits until every acknowledged order is paid or rejected. */
-async function settled(market: Market, acknowledged: readonly Acknowledged[]): Promise<void> {
+async function settled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
   const giveUpMs = performance.now() + SETTLE_MS_MAX
   const open = acknowledged.map(({ orderId }) => orderId)
   while (open.length > 0) {
@@ -103,7 +103,7 @@ function isShed({ code }: Readonly<Record<string, unknown>>): boolean {
 
 async function compare(
   market: Market,
-  acknowledged: readonly Acknowledged[],
+  acknowledged: readonly AcknowledgedOrder[],
   charges: Awaited<ReturnType<Market['charges']>>,
 ): Promise<void> {
   const orders = await rows<{
@@ -159,7 +159,11 @@ function sum(all: readonly { readonly cents: number }[]): number {
 
 async function compareEvents(market: Market, orders: number): Promise<void> {
   for (const { name } of system.services) {
-    const left = await rows(market, name, `select edge, id, attempts, last_error as error from hf.outbox`)
+    const left = await rows(
+      market,
+      name,
+      `select edge, id, attempts, last_error as error from hf.outbox`,
+    )
     assert.deepEqual(left, [], `the outbox of ${name} is empty`)
   }
   const consumed = await rows<{ count: string }>(

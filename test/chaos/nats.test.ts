@@ -62,7 +62,7 @@ for (const acknowledged of ['broker', 'end-to-end'] as const) {
 
 async function startRig({ urls }: NatsCluster, ack: Acknowledgement): Promise<Rig> {
   const createBroker = nats({ servers: urls, replicas: 3, prefix: ack, bytesMax: 33_554_432 })
-  const idle = { kept: async () => 0, interrupt: async () => {} }
+  const idle = { countStored: async () => 0, interrupt: async () => {} }
   return Rig.start(() => ({ createBroker, ...idle }), { ack })
 }
 
@@ -123,15 +123,19 @@ class Load {
       await this.#rig.retryNow()
       return (await this.#rig.count()) >= all
     }
-    await waitUntil(`${all} events are seen`, isSeen, SETTLE_MS_MAX).catch(async (error: unknown) => {
-      throw new Error(await this.#whereabouts(), { cause: error })
-    })
+    await waitUntil(`${all} events are seen`, isSeen, SETTLE_MS_MAX).catch(
+      async (error: unknown) => {
+        throw new Error(await this.#whereabouts(), { cause: error })
+      },
+    )
     const seen = byKey(await this.#rig.seen())
     const wanted = Array.from({ length: this.#emitted }, (_, at) => at + 1)
     for (let key = 0; key < KEYS; key += 1) assert.deepEqual(seen[`k${key}`], wanted)
     assert.deepEqual(await this.#rig.deadLetters(), [])
     await waitUntil('the outbox is empty', async () => (await this.#rig.outboxRows()).length === 0)
-    const retries = this.#rig.orders.telemetry.filter(({ type }) => type === 'event.delivery_failed').length
+    const retries = this.#rig.orders.telemetry.filter(
+      ({ type }) => type === 'event.delivery_failed',
+    ).length
     const doubles = this.#rig.inventory.telemetry.filter(
       (each) => each.type === 'event.consumed' && each.duplicate,
     ).length

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
-import { muxRequest } from '../support/session-pair.ts'
+import { muxRequest } from '../support/mux-pair.ts'
 import { held, nothingLeftSince } from './left-behind.ts'
 
 const PROGRAM = fileURLToPath(new URL('./session-process.ts', import.meta.url))

@@ -13,8 +13,8 @@ import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import type { Listener, Transport } from '../../packages/holdfast/src/world/index.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
-import type { TestServer } from '../support/served.ts'
-import { parseFrames, encodeFrame, encodeMessage, settingsFrame } from '../support/session-bytes.ts'
+import type { TestServer } from '../support/test-server.ts'
+import { parseFrames, encodeFrame, encodeMessage, settingsFrame } from '../support/mux-frames.ts'
 import { held, nothingLeftSince } from './left-behind.ts'
 
 const SLOW = 20

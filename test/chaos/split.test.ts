@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { type Acknowledged, load } from '../../examples/market/load.ts'
+import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { nothingLeftBy } from './left-behind.ts'
@@ -38,7 +38,7 @@ test('payments dies and comes back elsewhere, twice, and its neighbours follow i
     market.start()
     await market.ready()
 
-    const acknowledged: Acknowledged[] = []
+    const acknowledged: AcknowledgedOrder[] = []
     const customers = load({
       origin: market.origin,
       ordersPerSecond: 20,
@@ -96,7 +96,7 @@ async function payments(market: Market, instances: ChildProcess[]): Promise<void
   await whenReady(`http://127.0.0.1:${port}`, child, () => output)
 }
 
-async function settled(market: Market, acknowledged: readonly Acknowledged[]): Promise<void> {
+async function settled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
   const giveUpMs = performance.now() + SETTLE_MS_MAX
   for (const { orderId } of acknowledged) {
     // oxlint-disable-next-line no-await-in-loop -- one order after the other.

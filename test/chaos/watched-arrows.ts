@@ -17,8 +17,15 @@ import { clientStages } from '../../packages/holdfast/src/rpc/client/client-pipe
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { System } from '../../packages/holdfast/src/model/index.ts'
 import { type IncomingRequest, nodeClock } from '../../packages/holdfast/src/world/index.ts'
-import type { ServerContext, Interceptor as Hop } from '../../packages/holdfast/src/rpc/server/types.ts'
-import type { EdgeRuntime, AsyncStage, CallContext } from '../../packages/holdfast/src/rpc/client/types.ts'
+import type {
+  ServerContext,
+  Interceptor as Hop,
+} from '../../packages/holdfast/src/rpc/server/types.ts'
+import type {
+  EdgeRuntime,
+  AsyncStage,
+  CallContext,
+} from '../../packages/holdfast/src/rpc/client/types.ts'
 import { Monitors } from '../../packages/dev/src/sim/monitors/monitors.ts'
 import type {
   MonitorViolation,

@@ -1,50 +1,56 @@
 /**
- * Goal: one arrow of a program that has a framework of its own makes the difference, and the handlers do
- * not change. Method: the shop of `examples/adopt` on real ports in Express, Fastify and Hono, once by hand
- * and once over the arrow, with a carrier that has bad days.
+ * Tests that adding one edge to an existing application protects it without changing its handlers.
+ * The shop in `examples/adopt` runs on real ports in Express, Fastify and Hono. It calls an
+ * unreliable carrier, both with a handwritten client and through the edge.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
-import { shippingByHand } from '../../examples/adopt/by-hand.ts'
-import { type Carrier, type Mood, startCarrier } from '../../examples/adopt/carrier.ts'
-import { shippingOverAnEdge } from '../../examples/adopt/over-an-edge.ts'
-import { shippingOverFetch } from '../../examples/adopt/over-fetch.ts'
+import { shippingWithFetch } from '../../examples/adopt/by-hand.ts'
+import { type Carrier, type CarrierMode, startCarrier } from '../../examples/adopt/carrier.ts'
+import { shippingWithEdge } from '../../examples/adopt/over-an-edge.ts'
+import { shippingWithWrappedFetch } from '../../examples/adopt/over-fetch.ts'
 import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
 import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
 
-/** Longer than any deadline of the arrow; who has no answer by then has waited too long. */
-const PATIENCE_MS = 1_500
+/** Longer than every deadline of the edge, so a request that takes this long has hung. */
+const CLIENT_TIMEOUT_MS = 1_500
 const CUSTOMERS = 60
-/** `concurrency` of the arrow. */
+/** The `concurrency` limit of the edge. */
 const IN_FLIGHT_MAX = 16
 
 interface Shop {
   readonly carrier: Carrier
-  /** Status and body, or 0 where nobody answered in time. */
-  readonly ask: (path: string, body?: object) => Promise<readonly [status: number, body: string]>
+  /** Returns the status and body. The status is 0 if no response arrived in time. */
+  readonly request: (
+    path: string,
+    body?: object,
+  ) => Promise<readonly [status: number, body: string]>
 }
 
-async function inShop(
+async function withShop(
   name: string,
-  { mood, by }: { readonly mood: Mood; readonly by: (origin: string) => Shipping },
-  visit: (shop: Shop) => Promise<void>,
+  {
+    mood,
+    createShipping,
+  }: { readonly mood: CarrierMode; readonly createShipping: (origin: string) => Shipping },
+  run: (shop: Shop) => Promise<void>,
 ): Promise<void> {
   await using carrier = await startCarrier()
   carrier.mood = mood
-  const shipping = by(carrier.origin)
-  await using served = await (frameworks[name] ?? assert.fail(name))(shipping)
-  const ask: Shop['ask'] = async (path, body) => {
-    const signal = AbortSignal.timeout(PATIENCE_MS)
+  const shipping = createShipping(carrier.origin)
+  await using server = await (frameworks[name] ?? assert.fail(name))(shipping)
+  const request: Shop['request'] = async (path, body) => {
+    const signal = AbortSignal.timeout(CLIENT_TIMEOUT_MS)
     const headers = { 'content-type': 'application/json' }
     const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body), headers }
-    return fetch(`${served.origin}${path}`, { ...post, signal }).then(
+    return fetch(`${server.origin}${path}`, { ...post, signal }).then(
       async (response) => [response.status, await response.text()] as const,
-      () => [0, 'nobody answered'] as const,
+      () => [0, 'no response'] as const,
     )
   }
-  await visit({ carrier, ask })
+  await run({ carrier, request })
   if ('close' in shipping && typeof shipping.close === 'function') await shipping.close()
 }
 
@@ -54,94 +60,131 @@ const guess = [200, '{"cents":990,"isGuess":true}']
 
 for (const name of Object.keys(frameworks)) {
   suite(name, () => {
-    test('by hand, a silent carrier holds every customer', async () => {
-      await inShop(name, { mood: 'silent', by: shippingByHand }, async ({ carrier, ask }) => {
-        const pages = await Promise.all(Array.from({ length: CUSTOMERS }, async () => ask(page)))
-        assert.deepEqual(
-          pages,
-          Array.from({ length: CUSTOMERS }, () => [0, 'nobody answered']),
-        )
-        assert.equal(carrier.waiting.most, CUSTOMERS)
-      })
-    })
-
-    test('over the arrow, each of them has a page in time, and the carrier sixteen requests', async () => {
-      await inShop(name, { mood: 'silent', by: shippingOverAnEdge }, async ({ carrier, ask }) => {
-        const all = Array.from({ length: CUSTOMERS }, async (_, index) =>
-          ask(`/shipping/10115?grams=${index + 1}`),
-        )
-        assert.deepEqual(
-          await Promise.all(all),
-          Array.from({ length: CUSTOMERS }, () => guess),
-        )
-        assert.ok(carrier.waiting.most <= IN_FLIGHT_MAX, `${carrier.waiting.most} at once`)
-      })
-    })
-
-    test('with `fetch` wrapped, each of them is answered in time, and the carrier has sixteen requests', async () => {
-      await inShop(name, { mood: 'silent', by: shippingOverFetch }, async ({ carrier, ask }) => {
-        const pages = await Promise.all(Array.from({ length: CUSTOMERS }, async () => ask(page)))
-        assert.ok(pages.every(([status]) => status >= 500))
-        // A new one may arrive before the carrier has seen that an old one left.
-        assert.ok(carrier.waiting.most <= 2 * IN_FLIGHT_MAX, `${carrier.waiting.most} at once`)
-      })
-    })
-
-    test('by hand, an answer that is lost is a second parcel', async () => {
-      await inShop(name, { mood: 'forgetful', by: shippingByHand }, async ({ carrier, ask }) => {
-        const [status] = await ask('/orders/o1/parcel', parcel)
-        assert.deepEqual([status, carrier.shipped], [200, ['o1', 'o1']])
-      })
-    })
-
-    test('over the arrow, it is one parcel, however often it is asked for', async () => {
-      await inShop(
+    test('with a handwritten client, an unresponsive carrier blocks every customer', async () => {
+      await withShop(
         name,
-        { mood: 'forgetful', by: shippingOverAnEdge },
-        async ({ carrier, ask }) => {
-          const first = await ask('/orders/o1/parcel', parcel)
-          const again = await ask('/orders/o1/parcel', parcel)
+        { mood: 'silent', createShipping: shippingWithFetch },
+        async ({ carrier, request }) => {
+          const pages = await Promise.all(
+            Array.from({ length: CUSTOMERS }, async () => request(page)),
+          )
+          assert.deepEqual(
+            pages,
+            Array.from({ length: CUSTOMERS }, () => [0, 'no response']),
+          )
+          assert.equal(carrier.waiting.most, CUSTOMERS)
+        },
+      )
+    })
+
+    test('with an edge, every customer gets a page in time and the carrier has at most 16 requests in flight', async () => {
+      await withShop(
+        name,
+        { mood: 'silent', createShipping: shippingWithEdge },
+        async ({ carrier, request }) => {
+          const all = Array.from({ length: CUSTOMERS }, async (_, index) =>
+            request(`/shipping/10115?grams=${index + 1}`),
+          )
+          assert.deepEqual(
+            await Promise.all(all),
+            Array.from({ length: CUSTOMERS }, () => guess),
+          )
+          assert.ok(
+            carrier.waiting.most <= IN_FLIGHT_MAX,
+            `${carrier.waiting.most} concurrent requests`,
+          )
+        },
+      )
+    })
+
+    test('with a wrapped `fetch`, every customer gets a response in time and requests to the carrier are limited', async () => {
+      await withShop(
+        name,
+        { mood: 'silent', createShipping: shippingWithWrappedFetch },
+        async ({ carrier, request }) => {
+          const pages = await Promise.all(
+            Array.from({ length: CUSTOMERS }, async () => request(page)),
+          )
+          assert.ok(pages.every(([status]) => status >= 500))
+          // A new request can arrive before the carrier notices that an earlier one was aborted.
+          assert.ok(
+            carrier.waiting.most <= 2 * IN_FLIGHT_MAX,
+            `${carrier.waiting.most} concurrent requests`,
+          )
+        },
+      )
+    })
+
+    test('with a handwritten client, a lost response ships a second parcel', async () => {
+      await withShop(
+        name,
+        { mood: 'forgetful', createShipping: shippingWithFetch },
+        async ({ carrier, request }) => {
+          const [status] = await request('/orders/o1/parcel', parcel)
+          assert.deepEqual([status, carrier.shipped], [200, ['o1', 'o1']])
+        },
+      )
+    })
+
+    test('with an edge, only one parcel ships, however often the request is repeated', async () => {
+      await withShop(
+        name,
+        { mood: 'forgetful', createShipping: shippingWithEdge },
+        async ({ carrier, request }) => {
+          const first = await request('/orders/o1/parcel', parcel)
+          const again = await request('/orders/o1/parcel', parcel)
           assert.deepEqual([first[0], carrier.shipped], [200, ['o1']])
           assert.deepEqual(again, first)
         },
       )
     })
 
-    test('by hand, rubbish is a page that broke; over the arrow, a guess', async () => {
-      await inShop(name, { mood: 'rubbish', by: shippingByHand }, async ({ ask }) =>
-        assert.equal((await ask(page))[0], 500),
+    test('an invalid response breaks the page with a handwritten client, but an edge uses the fallback', async () => {
+      await withShop(
+        name,
+        { mood: 'rubbish', createShipping: shippingWithFetch },
+        async ({ request }) => assert.equal((await request(page))[0], 500),
       )
-      await inShop(name, { mood: 'rubbish', by: shippingOverAnEdge }, async ({ ask }) =>
-        assert.deepEqual(await ask(page), guess),
+      await withShop(
+        name,
+        { mood: 'rubbish', createShipping: shippingWithEdge },
+        async ({ request }) => assert.deepEqual(await request(page), guess),
       )
     })
 
-    test('what the document does not allow is not sent', async () => {
-      await inShop(name, { mood: 'well', by: shippingOverAnEdge }, async ({ carrier, ask }) => {
-        const [status, body] = await ask('/shipping/nowhere?grams=-1')
-        assert.deepEqual([status, /HF_INPUT_INVALID/.test(body)], [400, true])
-        assert.equal(carrier.waiting.most, 0)
-        assert.deepEqual(await ask(page), [200, '{"cents":490,"isGuess":false}'])
-      })
+    test('input that violates the OpenAPI document is not sent', async () => {
+      await withShop(
+        name,
+        { mood: 'well', createShipping: shippingWithEdge },
+        async ({ carrier, request }) => {
+          const [status, body] = await request('/shipping/nowhere?grams=-1')
+          assert.deepEqual([status, /HF_INPUT_INVALID/.test(body)], [400, true])
+          assert.equal(carrier.waiting.most, 0)
+          assert.deepEqual(await request(page), [200, '{"cents":490,"isGuess":false}'])
+        },
+      )
     })
   })
 }
 
-test('the contract of the carrier is what `holdfast import openapi` writes', () => {
+test('the carrier contract matches the output of `holdfast import openapi`', () => {
   const document: unknown = JSON.parse(
     readFileSync(new URL('../../examples/adopt/parcels.openapi.json', import.meta.url), 'utf8'),
   )
-  const made = importOpenApi(document, 'parcels')
-  const kept = readFileSync(new URL('../../examples/adopt/parcels.ts', import.meta.url), 'utf8')
+  const generated = importOpenApi(document, 'parcels')
+  const committed = readFileSync(
+    new URL('../../examples/adopt/parcels.ts', import.meta.url),
+    'utf8',
+  )
 
-  assert.ok(typeof made === 'object')
-  assert.equal(bare(kept), bare(made.text))
-  assert.deepEqual(made.warnings, [
+  assert.ok(typeof generated === 'object')
+  assert.equal(stripFormatting(committed), stripFormatting(generated.text))
+  assert.deepEqual(generated.warnings, [
     'PATCH /parcels/{id}/label: skipped: contracts do not support this method',
   ])
 })
 
-/** The formatter breaks lines and puts commas at their ends. */
-function bare(text: string): string {
+/** Removes the whitespace and trailing commas that the formatter adds. */
+function stripFormatting(text: string): string {
   return text.replaceAll(/\s+/g, '').replaceAll(/,(?=[}\])])/g, '')
 }

@@ -1,16 +1,16 @@
 /**
- * HTTP push keeps what every broker keeps, in both modes of CloudEvents. It has no queue of its own: the
- * outbox is all there is.
+ * Runs the broker conformance suite against HTTP push, in both CloudEvents content modes. HTTP push
+ * has no queue of its own, so messages are stored only in the outbox.
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { httpPush } from '../../packages/holdfast/src/messaging/index.ts'
-import { brokerSuite } from './broker-suite.ts'
+import { defineBrokerSuite } from './broker-suite.ts'
 
 for (const mode of ['structured', 'binary'] as const) {
-  brokerSuite({
+  defineBrokerSuite({
     name: `HTTP push, ${mode}`,
-    wants: { contentMode: mode },
-    carrierOf: (rig) => ({
+    subscriptionOptions: { contentMode: mode },
+    createBroker: (rig) => ({
       createBroker: httpPush,
       countStored: async () => 0,
       interrupt: async () => {

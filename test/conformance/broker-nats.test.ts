@@ -1,5 +1,6 @@
 /**
- * NATS JetStream keeps what every broker keeps, whether its own word counts or the consumer's.
+ * Runs the broker conformance suite against NATS JetStream, with both broker and end-to-end
+ * acknowledgment.
  */
 import { after, before } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -8,10 +9,10 @@ import { connect } from '@nats-io/transport-node'
 import { nats } from '../../packages/holdfast/src/adapters/nats/nats.ts'
 import type { TestBroker } from '../support/broker-rig.ts'
 import { NatsCluster } from '../support/nats-server.ts'
-import { brokerSuite, KEPT_MAX } from './broker-suite.ts'
+import { defineBrokerSuite, STORED_MESSAGES_MAX } from './broker-suite.ts'
 
 let cluster: NatsCluster | undefined
-let rigs = 0
+let fixtureCount = 0
 
 before(async () => {
   cluster = await NatsCluster.start(1)
@@ -19,13 +20,13 @@ before(async () => {
 
 after(async () => cluster?.stop())
 
-function carrier(): TestBroker {
-  rigs += 1
-  const prefix = `rig${rigs}`
+function createTestBroker(): TestBroker {
+  fixtureCount += 1
+  const prefix = `rig${fixtureCount}`
   const [server] = cluster?.servers ?? []
   const servers = cluster?.urls ?? []
   return {
-    createBroker: nats({ servers, prefix, messagesMax: KEPT_MAX, bytesMax: 16_777_216 }),
+    createBroker: nats({ servers, prefix, messagesMax: STORED_MESSAGES_MAX, bytesMax: 16_777_216 }),
     countStored: async () => {
       const connection = await connect({ servers: servers.map((each) => each.slice(7)) })
       const manager = await jetstreamManager(connection)
@@ -42,10 +43,10 @@ function carrier(): TestBroker {
   }
 }
 
-for (const acknowledged of ['broker', 'end-to-end'] as const) {
-  brokerSuite({
-    name: `NATS, ${acknowledged}`,
-    wants: { ack: acknowledged },
-    carrierOf: carrier,
+for (const ackMode of ['broker', 'end-to-end'] as const) {
+  defineBrokerSuite({
+    name: `NATS, ${ackMode}`,
+    subscriptionOptions: { ack: ackMode },
+    createBroker: createTestBroker,
   })
 }

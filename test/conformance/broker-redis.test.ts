@@ -1,5 +1,6 @@
 /**
- * Redis Streams keep what every broker keeps, whether their own word counts or the consumer's.
+ * Runs the broker conformance suite against Redis Streams, with both broker and end-to-end
+ * acknowledgment, and tests behavior that is specific to Redis.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -18,15 +19,15 @@ import { redis } from '../../packages/holdfast/src/adapters/redis/redis.ts'
 import { type TestBroker, EDGE, failureOfStart } from '../support/broker-rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { RedisServer } from '../support/redis-server.ts'
-import { brokerSuite, KEPT_MAX } from './broker-suite.ts'
+import { defineBrokerSuite, STORED_MESSAGES_MAX } from './broker-suite.ts'
 
 const PARTITIONS = [0, 1, 2, 3]
-const nowhere = {
-  send: () => Promise.reject(new Error('there is no network')),
-  listen: () => Promise.reject(new Error('there is no network')),
+const noNetwork = {
+  send: () => Promise.reject(new Error('this test has no network')),
+  listen: () => Promise.reject(new Error('this test has no network')),
 }
 let server: RedisServer | undefined
-let rigs = 0
+let fixtureCount = 0
 
 before(async () => {
   server = await RedisServer.start()
@@ -34,11 +35,11 @@ before(async () => {
 
 after(async () => server?.stop())
 
-function carrier(): TestBroker {
-  rigs += 1
-  const prefix = `rig${rigs}`
+function createTestBroker(): TestBroker {
+  fixtureCount += 1
+  const prefix = `rig${fixtureCount}`
   return {
-    createBroker: redis({ url: server?.url ?? '', prefix, messagesMax: KEPT_MAX }),
+    createBroker: redis({ url: server?.url ?? '', prefix, messagesMax: STORED_MESSAGES_MAX }),
     countStored: async () => {
       const lengths = PARTITIONS.map(async (part) =>
         server?.command('XLEN', `${prefix}:${EDGE}:${part}`),
@@ -53,24 +54,24 @@ function carrier(): TestBroker {
   }
 }
 
-for (const acknowledged of ['broker', 'end-to-end'] as const) {
-  brokerSuite({
-    name: `Redis, ${acknowledged}`,
-    wants: { ack: acknowledged },
-    carrierOf: carrier,
+for (const ackMode of ['broker', 'end-to-end'] as const) {
+  defineBrokerSuite({
+    name: `Redis, ${ackMode}`,
+    subscriptionOptions: { ack: ackMode },
+    createBroker: createTestBroker,
   })
 }
 
-test('M2, M3: a parcel is in one pair of hands, and comes again before the next', async () => {
+test('M2, M3: a message goes to one consumer at a time and is redelivered before the next message', async () => {
   const bounds = { prefix: 'hands', messagesMax: 10, bytesMax: 1_000 }
-  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: nowhere }
+  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
   const [one, other] = [1, 2].map(() => new RedisQueues(world, new URL(server?.url ?? ''), bounds))
   assert.ok(one && other)
   const queue = { edge: EDGE, partition: 0 }
   const { signal } = new AbortController()
   try {
     for (const id of ['first', 'second']) {
-      // oxlint-disable-next-line no-await-in-loop -- in this order.
+      // oxlint-disable-next-line no-await-in-loop -- the order matters.
       await one.put(queue, { id, type: 'text/plain', body: Buffer.from(id) })
     }
 
@@ -89,27 +90,27 @@ test('M2, M3: a parcel is in one pair of hands, and comes again before the next'
   }
 })
 
-test('S2: a server that forgets what it acknowledged is refused by name', async () => {
-  const forgetful = [
+test('S2: a server that can lose acknowledged messages is rejected as misconfigured', async () => {
+  const lossyConfigs = [
     [['--appendonly', 'no'], /loses acknowledged messages on restart/],
     [['--maxmemory', '50mb', '--maxmemory-policy', 'allkeys-lru'], /evicts data when it is full/],
   ] as const
-  for (const [settings, says] of forgetful) {
-    // oxlint-disable no-await-in-loop -- one server after the other.
-    const weak = await RedisServer.start(settings)
+  for (const [settings, expectedMessage] of lossyConfigs) {
+    // oxlint-disable no-await-in-loop -- the servers run one at a time.
+    const lossyServer = await RedisServer.start(settings)
     try {
-      const failure = await failureOfStart(redis({ url: weak.url }))
+      const failure = await failureOfStart(redis({ url: lossyServer.url }))
 
       assert.equal(failure.code, 'HF_BROKER_MISCONFIGURED')
-      assert.match(failure.message, says)
+      assert.match(failure.message, expectedMessage)
     } finally {
-      await weak.stop()
+      await lossyServer.stop()
     }
     // oxlint-enable no-await-in-loop
   }
 })
 
-test('a server that is not there is named, and its password is not', async () => {
+test('the error for an unreachable server includes its address but not its password', async () => {
   const url = `redis://holdfast:hunter2@127.0.0.1:${await freePorts(1)}`
 
   const failure = await failureOfStart(redis({ url }))
@@ -124,7 +125,7 @@ function bodyOf(taken: ReceivedMessage | undefined): string {
   return String(Buffer.from(taken?.body ?? []))
 }
 
-test('R2: a server that became a replica is left, and asked for anew', async () => {
+test('R2: the client reconnects when the server becomes a replica', async () => {
   const replica = await RedisServer.start()
   const connection = new RedisConnection(new URL(replica.url))
   const write = async (): Promise<RedisReply> => connection.command('SET', 'k', 'v')
@@ -135,7 +136,10 @@ test('R2: a server that became a replica is left, and asked for anew', async () 
 
     await assert.rejects(write(), /READONLY/)
 
-    assert.ok(Number(await connection.command('CLIENT', 'ID')) > first, 'the same connection')
+    assert.ok(
+      Number(await connection.command('CLIENT', 'ID')) > first,
+      'the client did not reconnect',
+    )
     await replica.command('REPLICAOF', 'NO', 'ONE')
     assert.equal(await write(), 'OK')
   } finally {
@@ -144,7 +148,7 @@ test('R2: a server that became a replica is left, and asked for anew', async () 
   }
 })
 
-test('R2: a server that falls silent is left, though commands go on being written to it', async () => {
+test('R2: the client reconnects when the server stops responding, even while commands are still being sent', async () => {
   const port = Number(new URL(server?.url ?? '').port)
   const open = new Set<Socket>()
   const silenced = new Set<Socket>()
@@ -158,17 +162,17 @@ test('R2: a server that falls silent is left, though commands go on being writte
   })
   proxy.listen(0, '127.0.0.1')
   await once(proxy, 'listening')
-  const { port: through } = proxy.address() as AddressInfo
-  const connection = new RedisConnection(new URL(`redis://127.0.0.1:${through}`))
+  const { port: proxyPort } = proxy.address() as AddressInfo
+  const connection = new RedisConnection(new URL(`redis://127.0.0.1:${proxyPort}`))
   try {
     await connection.command('PING')
     for (const each of open) silenced.add(each)
 
-    const writing = setInterval(() => void connection.command('PING').catch(() => {}), 500)
-    const answered = connection.command('PING').catch(() => connection.command('PING'))
-    const answer = await answered.finally(() => clearInterval(writing))
+    const pingTimer = setInterval(() => void connection.command('PING').catch(() => {}), 500)
+    const pendingReply = connection.command('PING').catch(() => connection.command('PING'))
+    const reply = await pendingReply.finally(() => clearInterval(pingTimer))
 
-    assert.equal(replyToString(answer), 'PONG')
+    assert.equal(replyToString(reply), 'PONG')
   } finally {
     connection.close()
     proxy.close()

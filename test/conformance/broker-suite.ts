@@ -1,8 +1,8 @@
 /**
- * What every broker keeps, whatever carries the messages and whoever acknowledges them: the suite of
- * the ports `Broker` and `Queues`.
+ * Conformance suite for the `Broker` and `Queues` interfaces. Every broker must pass it in every
+ * acknowledgment mode.
  *
- * Each test is a whole edge: an outbox, a relay, the broker, an inbox, two databases.
+ * Each test runs a complete event edge: an outbox, a relay, the broker, an inbox and two databases.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -19,34 +19,40 @@ import {
   waitUntil,
 } from '../support/broker-rig.ts'
 
-/** One broker, for a subscriber who wants one thing of it. */
-export interface Candidate {
+/** A broker to test, with the subscription options to test it with. */
+export interface BrokerUnderTest {
   readonly name: string
-  readonly wants: SubscriptionOptions
-  /** A broker between the two services of the rig, empty. */
-  readonly carrierOf: (rig: Rig) => TestBroker
+  readonly subscriptionOptions: SubscriptionOptions
+  /** Creates an empty broker between the two test services. */
+  readonly createBroker: (rig: Rig) => TestBroker
 }
 
 const KEYS = ['a', 'b', 'c']
 
-/** Numbers 1 to `many` under each of three keys. */
-function stepsOf(many: number): { readonly key: string; readonly n: number }[] {
-  return Array.from({ length: many }, (_, at) => KEYS.map((key) => ({ key, n: at + 1 }))).flat()
+/** Returns the numbers 1 to `count` for each of the three keys. */
+function buildSteps(count: number): { readonly key: string; readonly n: number }[] {
+  return Array.from({ length: count }, (_, index) =>
+    KEYS.map((key) => ({ key, n: index + 1 })),
+  ).flat()
 }
 
-const upTo = (many: number): number[] => Array.from({ length: many }, (_, at) => at + 1)
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
 
-/** The locks that somebody waits for in this database. */
-const WAITING = `select 1 from pg_locks join pg_database on pg_database.oid = database
+/** Selects the lock requests that are waiting in this database. */
+const WAITING_LOCKS_SQL = `select 1 from pg_locks join pg_database on pg_database.oid = database
   where not granted and datname = current_database()`
 
-/** Runs the suite. */
-export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
-  const within = async (
-    more: Pick<RigOptions, 'consume'>,
+/** Registers the suite's tests for one broker. */
+export function defineBrokerSuite({
+  name,
+  subscriptionOptions,
+  createBroker,
+}: BrokerUnderTest): void {
+  const withFixture = async (
+    overrides: Pick<RigOptions, 'consume'>,
     work: (rig: Rig) => Promise<void>,
   ): Promise<void> => {
-    const rig = await Rig.start(carrierOf, { ...more, ...wants })
+    const rig = await Rig.start(createBroker, { ...overrides, ...subscriptionOptions })
     try {
       await work(rig)
     } finally {
@@ -54,68 +60,76 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
     }
   }
 
-  describe(`a broker: ${name}`, () => {
-    test('every event has its effect once, per key in order, and leaves the outbox', async () => {
-      await within({}, async (rig) => {
-        await rig.emit('placed', stepsOf(40))
+  describe(`broker conformance: ${name}`, () => {
+    test('every event takes effect once, in order per key, and is removed from the outbox', async () => {
+      await withFixture({}, async (rig) => {
+        await rig.emit('placed', buildSteps(40))
 
-        await waitUntil('all are seen', async () => (await rig.seen()).length >= 120)
+        await waitUntil('all events are consumed', async () => (await rig.seen()).length >= 120)
         await waitUntil('the outbox is empty', async () => (await rig.outboxRows()).length === 0)
-        await waitUntil('the broker keeps none', async () => (await rig.testBroker.countStored()) === 0)
+        await waitUntil(
+          'the broker is empty',
+          async () => (await rig.testBroker.countStored()) === 0,
+        )
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(40), b: upTo(40), c: upTo(40) })
       })
     })
 
-    test('R1: somebody keeps the message until its effect is committed', async () => {
-      await within({}, async (rig) => {
+    test('R1: the outbox or the broker retains a message until its effect is committed', async () => {
+      await withFixture({}, async (rig) => {
         const { database } = rig.inventory
-        const [locked, gate] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
-        const holding = database.transaction({ timeoutMs: 9_999 }, async (tx) => {
+        const [locked, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+        const lockHolder = database.transaction({ timeoutMs: 9_999 }, async (tx) => {
           await tx.query('lock table seen')
           locked.resolve()
-          await gate.promise
+          await release.promise
         })
         await locked.promise
         try {
           await rig.emit('placed', [{ key: 'a', n: 1 }])
           await waitUntil(
-            'the handler waits',
-            async () => (await database.query(WAITING)).rows.length > 0,
+            'the handler is blocked on the lock',
+            async () => (await database.query(WAITING_LOCKS_SQL)).rows.length > 0,
           )
 
           assert.ok((await rig.outboxRows()).length + (await rig.testBroker.countStored()) >= 1)
         } finally {
-          gate.resolve()
-          await holding
+          release.resolve()
+          await lockHolder
         }
 
-        await waitUntil('it is seen', async () => (await rig.seen()).length === 1)
+        await waitUntil('the event is consumed', async () => (await rig.seen()).length === 1)
       })
     })
 
-    test('a message that is delivered again is swallowed', async () => {
-      await within({}, async (rig) => {
+    test('a redelivered message is deduplicated', async () => {
+      await withFixture({}, async (rig) => {
         const broker = rig.testBroker.createBroker(rig.orders)
-        await broker.receiver?.start(() => assert.fail('orders hears nothing'))
+        await broker.receiver?.start(() => assert.fail('orders must not receive events'))
 
         await broker.deliver('inventory', createMessage(1, 'a'), 5_000)
         await broker.deliver('inventory', { ...createMessage(1, 'a'), attempt: 2 }, 5_000)
-        await broker.deliverAll?.('inventory', [createMessage(1, 'a'), createMessage(2, 'a')], 5_000)
+        await broker.deliverAll?.(
+          'inventory',
+          [createMessage(1, 'a'), createMessage(2, 'a')],
+          5_000,
+        )
         await broker.deliver('inventory', createMessage(3, 'a'), 5_000)
 
-        await waitUntil('the last is seen', async () => (await rig.seen()).length >= 3)
+        await waitUntil('the last event is consumed', async () => (await rig.seen()).length >= 3)
         assert.deepEqual(byKey(await rig.seen()), { a: [1, 2, 3] })
         await broker.receiver?.close()
       })
     })
 
-    // Where its word counts, it keeps what nobody has consumed yet, and that can be counted.
-    if (wants.ack === 'broker')
-      test('what is sent to it twice is kept once, if it promises that', async () => {
-        await within({}, async (rig) => {
+    // With broker acknowledgment, the broker stores unconsumed messages, so the test can count
+    // them.
+    if (subscriptionOptions.ack === 'broker')
+      test('a message that is sent twice is stored once if the broker guarantees deduplication', async () => {
+        await withFixture({}, async (rig) => {
           await rig.stopConsumer()
           const sender = rig.testBroker.createBroker(rig.orders)
-          await sender.receiver?.start(() => assert.fail('orders hears nothing'))
+          await sender.receiver?.start(() => assert.fail('orders must not receive events'))
 
           await sender.deliver('inventory', createMessage(1, 'a'), 5_000)
           await sender.deliver('inventory', createMessage(1, 'a'), 5_000)
@@ -127,15 +141,15 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
         })
       })
 
-    test('a handler that fails leaves nothing behind, and gets the event again', async () => {
+    test('a failed handler is rolled back and receives the event again', async () => {
       let failures = 3
       const consume = (): void => {
-        if ((failures -= 1) >= 0) throw new Error('not yet')
+        if ((failures -= 1) >= 0) throw new Error('temporary failure')
       }
-      await within({ consume }, async (rig) => {
-        await rig.emit('placed', stepsOf(2))
+      await withFixture({ consume }, async (rig) => {
+        await rig.emit('placed', buildSteps(2))
 
-        await waitUntil('all are seen', async () => {
+        await waitUntil('all events are consumed', async () => {
           await rig.retryNow()
           return (await rig.seen()).length >= 6
         })
@@ -143,18 +157,18 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
       })
     })
 
-    test('poison holds up its key and no other, dies, and is redriven in its order', async () => {
+    test('a poison message blocks only its own key, is dead-lettered, and is redriven in order', async () => {
       let isPoison = true
       const consume = ({ key, n }: { key: string; n: number }): void => {
         if (isPoison && key === 'b' && n === 2) throw new Error('poison')
       }
-      await within({ consume }, async (rig) => {
-        await rig.emit('placed', stepsOf(3))
-        await waitUntil('it died', async () => {
+      await withFixture({ consume }, async (rig) => {
+        await rig.emit('placed', buildSteps(3))
+        await waitUntil('the message is dead-lettered', async () => {
           await rig.retryNow(11)
           return (await rig.deadLetters()).length === 1
         })
-        await waitUntil('the others are seen', async () => (await rig.seen()).length >= 7)
+        await waitUntil('the other events are consumed', async () => (await rig.seen()).length >= 7)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(3), b: [1], c: upTo(3) })
 
         isPoison = false
@@ -162,15 +176,15 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
         assert.ok(dead)
         await redrive(dead.database, { id: dead.id }, { by: 'test', reason: 'repaired' })
 
-        await waitUntil('all are seen', async () => (await rig.seen()).length >= 9)
+        await waitUntil('all events are consumed', async () => (await rig.seen()).length >= 9)
         assert.deepEqual(byKey(await rig.seen())['b'], upTo(3))
       })
     })
 
-    test('a message over the limit is refused by name, and what follows it passes', async () => {
-      await within({}, async (rig) => {
+    test('an oversized message fails with HF_BODY_TOO_LARGE, and the next message is delivered', async () => {
+      await withFixture({}, async (rig) => {
         const sender = rig.testBroker.createBroker(rig.orders)
-        await sender.receiver?.start(() => assert.fail('orders hears nothing'))
+        await sender.receiver?.start(() => assert.fail('orders must not receive events'))
         const huge = {
           ...createMessage(1, 'a'),
           payload: { key: 'a', n: 1, filler: 'x'.repeat(1_100_000) },
@@ -182,50 +196,59 @@ export function brokerSuite({ name, wants, carrierOf }: Candidate): void {
         )
         await sender.deliver('inventory', createMessage(2, 'a'), 5_000)
 
-        await waitUntil('the next is seen', async () => (await rig.count()) === 1)
+        await waitUntil('the next event is consumed', async () => (await rig.count()) === 1)
         await sender.receiver?.close()
       })
     })
 
-    test('a broker that fails in the middle of a batch loses and doubles nothing', async () => {
-      await within({}, async (rig) => {
-        await rig.emit('placed', stepsOf(100))
+    test('a broker failure in the middle of a batch neither loses nor duplicates events', async () => {
+      await withFixture({}, async (rig) => {
+        await rig.emit('placed', buildSteps(100))
         const interrupted = rig.testBroker.interrupt()
-        await rig.emit('placed', stepsOf(200).slice(300))
+        await rig.emit('placed', buildSteps(200).slice(300))
         await interrupted
 
-        await waitUntil('all are seen', async () => (await rig.seen()).length >= 600)
+        await waitUntil('all events are consumed', async () => (await rig.seen()).length >= 600)
         assert.deepEqual(byKey(await rig.seen()), { a: upTo(200), b: upTo(200), c: upTo(200) })
         assert.deepEqual(await rig.deadLetters(), [])
       })
     })
 
-    test('what a consumer who is away cannot take waits, bounded, and nothing dies', async () => {
-      await within({}, async (rig) => {
+    test('while the consumer is down, the broker stays within its limit and no event is dead-lettered', async () => {
+      await withFixture({}, async (rig) => {
         await rig.stopConsumer()
-        const isRefused = (): boolean =>
-          rig.orders.telemetry.some((each) => each.type === 'event.delivery_failed' && each.edge === EDGE)
-        let many = 0
-        await waitUntil('the broker takes no more', async () => {
-          many += 1
+        const isRejected = (): boolean =>
+          rig.orders.telemetry.some(
+            (each) => each.type === 'event.delivery_failed' && each.edge === EDGE,
+          )
+        let count = 0
+        await waitUntil('the broker rejects new messages', async () => {
+          count += 1
           await rig.emit(
             'placed',
-            KEYS.map((key) => ({ key, n: many })),
+            KEYS.map((key) => ({ key, n: count })),
           )
-          return isRefused()
+          return isRejected()
         })
-        assert.ok((await rig.testBroker.countStored()) <= KEPT_MAX)
+        assert.ok((await rig.testBroker.countStored()) <= STORED_MESSAGES_MAX)
         assert.ok((await rig.outboxRows()).length > 0)
 
         await rig.startConsumer()
 
-        await waitUntil('all are seen', async () => (await rig.seen()).length >= 3 * many)
-        assert.deepEqual(byKey(await rig.seen()), { a: upTo(many), b: upTo(many), c: upTo(many) })
+        await waitUntil(
+          'all events are consumed',
+          async () => (await rig.seen()).length >= 3 * count,
+        )
+        assert.deepEqual(byKey(await rig.seen()), {
+          a: upTo(count),
+          b: upTo(count),
+          c: upTo(count),
+        })
         assert.deepEqual(await rig.deadLetters(), [])
       })
     })
   })
 }
 
-/** Messages that a candidate's broker may keep. */
-export const KEPT_MAX = 8
+/** The maximum number of messages that a broker under test may store. */
+export const STORED_MESSAGES_MAX = 8

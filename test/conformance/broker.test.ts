@@ -1,8 +1,9 @@
 /**
- * What HTTP push says about a single delivery: R1 and R2 of `packages/holdfast/src/messaging/broker/broker.ts`, to the code and
- * the effect of each failure. What it shares with other brokers stands in `broker-suite.ts`.
+ * Tests the result of a single HTTP push delivery, including the code and effect of each failure.
+ * Covers R1 and R2 of `packages/holdfast/src/messaging/broker/broker.ts`. The behavior that all
+ * brokers share is tested in `broker-suite.ts`.
  *
- * The broker stands between a test and a real consumer with a real database.
+ * The broker delivers to a real consumer with a real database.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
@@ -39,10 +40,13 @@ for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
 
-  /** HTTP push to a consumer whose handler ends with `consume`. */
-  const push = (consume: (step: Step) => void = () => {}): Broker => {
+  /** Creates an HTTP push broker for a consumer whose handler calls `consume` as its last step. */
+  const createPushBroker = (consume: (step: Step) => void = () => {}): Broker => {
     const { system, inventory, orders } = eventSystem(consume)
-    const consumer = createTestContext({ system, service: inventory }, { world: manualWorld(), database })
+    const consumer = createTestContext(
+      { system, service: inventory },
+      { world: manualWorld(), database },
+    )
     const world = manualWorld({
       send: (_, { body, headers }) =>
         receive(consumer, incomingRequest(body ?? new Uint8Array(), headers)),
@@ -59,13 +63,13 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
 
     test('R1: a message is acknowledged once its effect is committed', async () => {
-      await push().deliver('inventory', noted, 1_000)
+      await createPushBroker().deliver('inventory', noted, 1_000)
 
       assert.deepEqual(await seen(), [1])
     })
 
     test('R1: a duplicate is acknowledged and has no second effect', async () => {
-      const broker = push()
+      const broker = createPushBroker()
 
       await broker.deliver('inventory', noted, 1_000)
       await broker.deliver('inventory', { ...noted, attempt: 2 }, 1_000)
@@ -73,30 +77,27 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [1])
     })
 
-    test('R1: a handler that throws is not acknowledged, and leaves nothing behind', async () => {
-      const broker = push(() => {
+    test('R1: a handler that throws is rolled back and its message is not acknowledged', async () => {
+      const broker = createPushBroker(() => {
         throw new RangeError('password=hunter2')
       })
 
-      const failure = await failureOf(broker.deliver('inventory', noted, 1_000))
+      const failure = await expectFailure(broker.deliver('inventory', noted, 1_000))
 
       assert.equal(failure.code, 'HF_HANDLER_FAILED')
       assert.equal(failure.effect, 'none')
-      assert.match(
-        failure.detail,
-        /^RangeError; see the service log for details, under trace \w+$/,
-      )
+      assert.match(failure.detail, /^RangeError; see the service log for details, under trace \w+$/)
       assert.doesNotMatch(JSON.stringify([failure.message, failure.detail]), /hunter2/)
       assert.deepEqual(await seen(), [])
       assert.equal((await database.query('select 1 from hf.inbox')).rows.length, 0)
     })
 
-    test('a message that failed is consumed when it comes again', async () => {
+    test('a message that failed is consumed when it is redelivered', async () => {
       let isBroken = true
-      const broker = push(() => {
+      const broker = createPushBroker(() => {
         if (isBroken) throw new Error('broken')
       })
-      await failureOf(broker.deliver('inventory', noted, 1_000))
+      await expectFailure(broker.deliver('inventory', noted, 1_000))
 
       isBroken = false
       await broker.deliver('inventory', { ...noted, attempt: 2 }, 1_000)
@@ -104,18 +105,18 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [1])
     })
 
-    test('an event without a subscription is refused by name', async () => {
-      const message = { ...noted, event: 'orders.unheard' }
+    test('an event without a subscription fails with HF_EVENT_NO_SUBSCRIPTION', async () => {
+      const message = { ...noted, event: 'orders.unsubscribed' }
 
-      const failure = await failureOf(push().deliver('inventory', message, 1_000))
+      const failure = await expectFailure(createPushBroker().deliver('inventory', message, 1_000))
 
       assert.equal(failure.code, 'HF_EVENT_NO_SUBSCRIPTION')
     })
 
-    test('a payload that breaks the contract is refused with what is wrong', async () => {
+    test('a payload that violates the contract is rejected with the validation issues', async () => {
       const message = { ...noted, payload: { key: 'a' } }
 
-      const failure = await failureOf(push().deliver('inventory', message, 1_000))
+      const failure = await expectFailure(createPushBroker().deliver('inventory', message, 1_000))
 
       assert.equal(failure.code, 'HF_EVENT_INVALID')
       assert.match(failure.detail, /n: not an order/)
@@ -123,15 +124,15 @@ for (const engine of engines) {
   })
 }
 
-const over = (world: ManualWorld): Broker => {
+const createBroker = (world: ManualWorld): Broker => {
   const { system, orders: service } = eventSystem()
-  // No statement is sent in this group.
+  // These tests never use the database.
   const database = undefined as never
   return httpPush(createTestContext({ system, service }, { world, database }))
 }
 
 describe('HTTP push, without a consumer', () => {
-  test('R2: it rejects at the time limit, and says that the effect is unknown', async () => {
+  test('R2: a delivery that times out fails with an unknown effect', async () => {
     const world = manualWorld({
       send: (_, { signal }) =>
         new Promise((_resolve, reject) => {
@@ -141,7 +142,7 @@ describe('HTTP push, without a consumer', () => {
         }),
     })
 
-    const delivery = failureOf(over(world).deliver('inventory', noted, 700))
+    const delivery = expectFailure(createBroker(world).deliver('inventory', noted, 700))
     world.advance(700)
     const failure = await delivery
 
@@ -150,22 +151,22 @@ describe('HTTP push, without a consumer', () => {
     assert.match(failure.message, /700 ms/)
   })
 
-  test('what the network says about a message that was not sent is passed on', async () => {
-    const unsent = new HoldfastError('HF_CALL_NOT_SENT', { detail: 'nobody listens' })
-    const world = manualWorld({ send: () => Promise.reject(unsent) })
+  test('a network error for a message that was not sent is propagated unchanged', async () => {
+    const notSent = new HoldfastError('HF_CALL_NOT_SENT', { detail: 'connection refused' })
+    const world = manualWorld({ send: () => Promise.reject(notSent) })
 
-    assert.equal(await failureOf(over(world).deliver('inventory', noted, 700)), unsent)
+    assert.equal(await expectFailure(createBroker(world).deliver('inventory', noted, 700)), notSent)
   })
 
-  test('a 503 without a problem document says "not now", and its Retry-After is kept', async () => {
-    const answer: WireResponse = {
+  test('a 503 without a problem document is a temporary rejection and preserves Retry-After', async () => {
+    const response: WireResponse = {
       status: 503,
       headers: { 'content-type': 'text/html', 'retry-after': '7' },
       body: new TextEncoder().encode('<h1>Service Unavailable</h1>'),
     }
-    const world = manualWorld({ send: async () => answer })
+    const world = manualWorld({ send: async () => response })
 
-    const failure = await failureOf(over(world).deliver('inventory', noted, 700))
+    const failure = await expectFailure(createBroker(world).deliver('inventory', noted, 700))
 
     assert.equal(failure.code, 'HF_CALL_REJECTED')
     assert.equal(failure.effect, 'unknown')
@@ -173,12 +174,12 @@ describe('HTTP push, without a consumer', () => {
   })
 })
 
-async function failureOf(delivery: Promise<void>): Promise<HoldfastError> {
+async function expectFailure(delivery: Promise<void>): Promise<HoldfastError> {
   try {
     await delivery
   } catch (error) {
     assert.ok(error instanceof HoldfastError)
     return error
   }
-  return assert.fail('it was acknowledged')
+  return assert.fail('expected the delivery to fail, but it was acknowledged')
 }

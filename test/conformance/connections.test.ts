@@ -1,6 +1,7 @@
 /**
- * Goal: whatever a callee does with its connections, no call is lost to it that need not be. Method: a raw
- * server on the other side, which answers by hand and counts.
+ * Tests that the HTTP client does not lose calls unnecessarily, regardless of how the server treats
+ * its connections. The server is a raw socket server that writes fixed responses and counts
+ * connections.
  */
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
@@ -11,89 +12,93 @@ import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
 import { HOST, startRawServer } from '../support/raw-socket.ts'
-import { muxRequest } from '../support/session-pair.ts'
+import { muxRequest } from '../support/mux-pair.ts'
 
 const http = httpNetwork()
 after(() => http.close())
 
-const ask = (origin: string): Promise<WireResponse> =>
+const send = (origin: string): Promise<WireResponse> =>
   http.send(origin, muxRequest({ transport: 'http' }))
 
-/** A callee that answers each request with this text; gives how many connections it had. */
-async function answering(
+/** Starts a server that responds to every request with `text` and counts its connections. */
+async function startServer(
   text: string,
 ): Promise<AsyncDisposable & { readonly origin: string; connections(): number }> {
   let connections = 0
-  const place = await startRawServer((socket) => {
+  const listener = await startRawServer((socket) => {
     connections += 1
     socket.on('data', () => socket.write(text))
   })
-  return { ...place, connections: () => connections }
+  return { ...listener, connections: () => connections }
 }
 
-test('calls that follow each other share their connections', async () => {
-  await using place = await answering('HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n')
+test('sequential calls reuse their connections', async () => {
+  await using listener = await startServer('HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n')
 
   for (let call = 0; call < 5; call += 1)
-    // oxlint-disable-next-line no-await-in-loop -- one after the other is what is tested.
-    assert.equal((await ask(place.origin)).status, 200)
+    // oxlint-disable-next-line no-await-in-loop -- this tests sequential calls.
+    assert.equal((await send(listener.origin)).status, 200)
 
-  // One may still be tidied up when the next call begins.
-  assert.ok(place.connections() <= 2, `${place.connections()} connections`)
+  // A connection may not be back in the pool yet when the next call starts.
+  assert.ok(listener.connections() <= 2, `${listener.connections()} connections`)
 })
 
 for (const [name, text] of [
-  ['ends its connection with', 'HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n'],
-  ['says something behind', 'HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\nHTTP/1.1 500 No\r\n\r\n'],
+  [
+    'closes the connection after',
+    'HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n',
+  ],
+  ['sends extra data after', 'HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\nHTTP/1.1 500 No\r\n\r\n'],
 ] as const)
-  test(`a callee that ${name} each answer is asked over a new one, also by those who wait`, async () => {
-    await using place = await answering(text)
+  test(`when the server ${name} each response, every call uses a new connection, including queued calls`, async () => {
+    await using listener = await startServer(text)
 
-    const got = await Promise.all(Array.from({ length: 200 }, () => ask(place.origin)))
+    const responses = await Promise.all(Array.from({ length: 200 }, () => send(listener.origin)))
 
-    assert.ok(got.every(({ status }) => status === 200))
-    assert.ok(place.connections() >= 200, `${place.connections()} connections`)
+    assert.ok(responses.every(({ status }) => status === 200))
+    assert.ok(listener.connections() >= 200, `${listener.connections()} connections`)
   })
 
-test('where nobody listens, those who wait behind all connections are told, too', async () => {
+test('when the connection is refused, calls that are queued for a connection also fail', async () => {
   const { origin, [Symbol.asyncDispose]: close } = await startRawServer(() => undefined)
   await close()
 
-  const ended = await Promise.allSettled(Array.from({ length: 200 }, () => ask(origin)))
+  const results = await Promise.allSettled(Array.from({ length: 200 }, () => send(origin)))
 
-  for (const each of ended)
+  for (const each of results)
     assert.ok(each.status === 'rejected' && isHoldfastError(each.reason, 'HF_CALL_NOT_SENT'))
 })
 
-test('an origin of https is greeted with TLS; who cannot do it was sent nothing', async () => {
-  const { promise: greeting, resolve } = Promise.withResolvers<Buffer>()
-  await using place = await startRawServer((socket: Socket) =>
+test('an https origin gets a TLS handshake, and a failed handshake means that the call was not sent', async () => {
+  const { promise: firstChunk, resolve } = Promise.withResolvers<Buffer>()
+  await using listener = await startRawServer((socket: Socket) =>
     socket.once('data', (chunk: Buffer) => {
       resolve(chunk)
       socket.end('HTTP/1.1 400 Bad Request\r\n\r\n')
     }),
   )
 
-  const asked = ask(place.origin.replace('http:', 'https:'))
+  const pendingCall = send(listener.origin.replace('http:', 'https:'))
 
-  await assert.rejects(asked, (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))
-  const hello = await greeting
+  await assert.rejects(pendingCall, (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))
+  const hello = await firstChunk
   assert.deepEqual([hello[0], hello.includes('http/1.1')], [0x16, true])
 })
 
-test('a connection that the system cannot accept is lost, and the process goes on', async () => {
+test('a failure to accept a connection does not crash the process', async () => {
   const { promise: found, resolve: find } = Promise.withResolvers<Server>()
-  const seen = (message: unknown): void => find((message as { readonly server: Server }).server)
-  subscribe('http.server.request.start', seen)
-  const answer = { status: 200, headers: {}, body: Buffer.alloc(0) }
-  const place = await http.listen({ host: HOST, port: 0 }, async () => answer)
-  await ask(place.origin)
+  const onRequestStart = (message: unknown): void =>
+    find((message as { readonly server: Server }).server)
+  subscribe('http.server.request.start', onRequestStart)
+  const response = { status: 200, headers: {}, body: Buffer.alloc(0) }
+  const listener = await http.listen({ host: HOST, port: 0 }, async () => response)
+  await send(listener.origin)
   const server = await found
-  unsubscribe('http.server.request.start', seen)
+  unsubscribe('http.server.request.start', onRequestStart)
 
-  // As Node tells of an `accept` that failed for want of memory.
+  // This is how Node.js reports an `accept` that failed because it ran out of memory.
   for (let time = 0; time < 3; time += 1) server.emit('error', new Error('accept ENOBUFS'))
 
-  assert.equal((await ask(place.origin)).status, 200)
-  await place.close()
+  assert.equal((await send(listener.origin)).status, 200)
+  await listener.close()
 })

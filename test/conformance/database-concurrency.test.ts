@@ -1,7 +1,9 @@
 /**
- * What only several sessions can show: waiting for locks, conflicts, and connections that are lost.
+ * Tests database behavior that needs several connections: lock waits, conflicts and lost
+ * connections.
  *
- * Runs on real PostgreSQL. PGlite has one session: there no transaction ever meets another.
+ * These tests need a real PostgreSQL server. PGlite has one connection, so its transactions never
+ * overlap.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,15 +28,15 @@ function onPostgres(name: string, check: (database: Database) => Promise<void>):
   })
 }
 
-/** A gate that opens once: what stands before it has happened when what waits at it goes on. */
-function gate(): { readonly opened: Promise<void>; readonly open: () => void } {
+/** Creates a one-time latch that orders the steps of concurrent transactions. */
+function createLatch(): { readonly opened: Promise<void>; readonly open: () => void } {
   const { promise, resolve } = Promise.withResolvers<void>()
   return { opened: promise, open: resolve }
 }
 
-onPostgres('a lock that is not granted in time fails by name', async (database) => {
+onPostgres('a lock that is not granted in time fails with HF_DB_LOCK_TIMEOUT', async (database) => {
   await database.query('insert into t values (1)')
-  const [locked, done] = [gate(), gate()]
+  const [locked, done] = [createLatch(), createLatch()]
   const holder = database.transaction(bounds, async (tx) => {
     await tx.query('select * from t for update')
     locked.open()
@@ -51,7 +53,7 @@ onPostgres('a lock that is not granted in time fails by name', async (database) 
   await holder
 })
 
-onPostgres('B1: a statement is cancelled by the server at the deadline', async (database) => {
+onPostgres('B1: the server cancels a statement at the deadline', async (database) => {
   const slow = database.transaction({ timeoutMs: 60 }, (tx) => tx.query('select pg_sleep(60)'))
 
   await assert.rejects(slow, failsWith('HF_DB_TIMEOUT'))
@@ -63,26 +65,29 @@ onPostgres('B1: a statement is cancelled by the server at the deadline', async (
   }
 })
 
-onPostgres('a serialization failure is repeated until it is gone', async (database) => {
-  await database.query('insert into t values (1)')
-  const raise = "do $$ begin raise exception 'x' using errcode = '40001'; end $$"
-  let runs = 0
-
-  await database.transaction(bounds, async (tx) => {
-    runs += 1
-    await tx.query('update t set n = n + 1')
-    if (runs < 3) await tx.query(raise)
-  })
-
-  assert.equal(runs, 3)
-  assert.deepEqual((await database.query('select n from t')).rows, [{ n: 1 }])
-})
-
 onPostgres(
-  'a real serialization failure is repeated, and both effects are there',
+  'a serialization failure is retried until the transaction succeeds',
   async (database) => {
     await database.query('insert into t values (1)')
-    const [read, written] = [gate(), gate()]
+    const raise = "do $$ begin raise exception 'x' using errcode = '40001'; end $$"
+    let runs = 0
+
+    await database.transaction(bounds, async (tx) => {
+      runs += 1
+      await tx.query('update t set n = n + 1')
+      if (runs < 3) await tx.query(raise)
+    })
+
+    assert.equal(runs, 3)
+    assert.deepEqual((await database.query('select n from t')).rows, [{ n: 1 }])
+  },
+)
+
+onPostgres(
+  'a real serialization failure is retried, and both transactions take effect',
+  async (database) => {
+    await database.query('insert into t values (1)')
+    const [read, written] = [createLatch(), createLatch()]
     let runs = 0
     const first = database.transaction(bounds, async (tx) => {
       runs += 1
@@ -105,9 +110,9 @@ onPostgres(
 
 onPostgres('two transactions that deadlock both commit', async (database) => {
   await database.query('insert into t values (1), (2)')
-  const arrived = [gate(), gate()]
+  const arrived = [createLatch(), createLatch()]
   let runs = 0
-  const crossing = async (one: number, other: number): Promise<void> =>
+  const updateBoth = async (one: number, other: number): Promise<void> =>
     database.transaction({ timeoutMs: 20_000, lockTimeoutMs: 10_000 }, async (tx) => {
       runs += 1
       await tx.query("set local deadlock_timeout = '20ms'")
@@ -117,20 +122,20 @@ onPostgres('two transactions that deadlock both commit', async (database) => {
       await tx.query('update t set n = n + 1 where a = $1', [other])
     })
 
-  await Promise.all([crossing(1, 2), crossing(2, 1)])
+  await Promise.all([updateBoth(1, 2), updateBoth(2, 1)])
 
   assert.ok(runs >= 3, `${runs} runs`)
   assert.deepEqual((await database.query('select n from t')).rows, [{ n: 2 }, { n: 2 }])
 })
 
-onPostgres('B5: a conflict that never ends is given up after five runs', async (database) => {
+onPostgres('B5: a persistent conflict fails after five attempts', async (database) => {
   const raise = "do $$ begin raise exception 'x' using errcode = '40001'; end $$"
   let runs = 0
 
   const endless = database.transaction(bounds, async (tx) => {
     runs += 1
     await tx.query(raise).catch(() => undefined)
-    throw new RangeError('the work hides the conflict')
+    throw new RangeError('the callback hides the conflict')
   })
 
   await assert.rejects(endless, RangeError)
@@ -146,24 +151,27 @@ onPostgres('a connection that dies while it is idle is replaced', async (databas
   assert.deepEqual((await database.query('select 1 as one')).rows, [{ one: 1 }])
 })
 
-onPostgres('a connection that dies in the work has no effect, and says so', async (database) => {
-  const dying = database.transaction(bounds, async (tx) => {
-    await tx.query('insert into t values (1)')
-    await tx.query('select pg_terminate_backend(pg_backend_pid())')
-  })
+onPostgres(
+  'a connection that is lost before the commit fails with effect none',
+  async (database) => {
+    const terminated = database.transaction(bounds, async (tx) => {
+      await tx.query('insert into t values (1)')
+      await tx.query('select pg_terminate_backend(pg_backend_pid())')
+    })
 
-  await assert.rejects(dying, (error) => {
-    return (
-      failsWith('HF_DB_UNREACHABLE')(error) && isHoldfastError(error) && error.effect === 'none'
-    )
-  })
-  assert.deepEqual((await database.query('select * from t')).rows, [])
-})
+    await assert.rejects(terminated, (error) => {
+      return (
+        failsWith('HF_DB_UNREACHABLE')(error) && isHoldfastError(error) && error.effect === 'none'
+      )
+    })
+    assert.deepEqual((await database.query('select * from t')).rows, [])
+  },
+)
 
 onPostgres(
   'A3: a connection that dies during the commit leaves the effect unknown',
   async (database) => {
-    // A deferred trigger runs inside COMMIT, and ends the very session that commits.
+    // A deferred trigger runs during COMMIT and terminates the connection that is committing.
     await database.transaction(bounds, async (tx) => {
       await tx.script(`
       create function die() returns trigger language plpgsql as
@@ -172,36 +180,36 @@ onPostgres(
         for each row execute function die()`)
     })
 
-    const dying = database.transaction(bounds, async (tx) => {
+    const terminated = database.transaction(bounds, async (tx) => {
       await tx.query('insert into t values (1)')
     })
-    const dyingAlone = database.query('insert into t values (1)')
+    const terminatedStatement = database.query('insert into t values (1)')
 
-    await assert.rejects(dying, isUnknown('HF_DB_COMMIT_UNKNOWN'))
-    await assert.rejects(dyingAlone, isUnknown('HF_DB_UNREACHABLE'))
+    await assert.rejects(terminated, isUnknown('HF_DB_COMMIT_UNKNOWN'))
+    await assert.rejects(terminatedStatement, isUnknown('HF_DB_UNREACHABLE'))
   },
 )
 
 const isUnknown = (code: Code) => (error: unknown) =>
   isHoldfastError(error, code) && error.effect === 'unknown'
 
-onPostgres('a server that refuses writes loses the connection that said so', async (database) => {
-  const pidOf = async (): Promise<unknown> =>
+onPostgres('a connection that reports a read-only error is discarded', async (database) => {
+  const queryBackendPid = async (): Promise<unknown> =>
     (await database.query('select pg_backend_pid() as pid')).rows[0]
-  const before = await pidOf()
-  const refused = database.transaction(bounds, async (tx) => {
+  const before = await queryBackendPid()
+  const rejected = database.transaction(bounds, async (tx) => {
     await tx.query('set transaction read only')
     await tx.query('insert into t values (1)')
   })
 
-  await assert.rejects(refused, failsWith('HF_DB_READ_ONLY'))
-  assert.notDeepEqual(await pidOf(), before)
+  await assert.rejects(rejected, failsWith('HF_DB_READ_ONLY'))
+  assert.notDeepEqual(await queryBackendPid(), before)
 })
 
-test('postgres: more callers than sessions wait their turn, and only for as long as they may', async () => {
+test('postgres: callers queue for a connection when the pool is exhausted, up to their timeout', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = openDatabase(connections, world)
-  const [begun, done] = [gate(), gate()]
+  const [begun, done] = [createLatch(), createLatch()]
   const holder = database.transaction(bounds, async (tx) => {
     await tx.query('select 1')
     begun.open()
@@ -213,17 +221,17 @@ test('postgres: more callers than sessions wait their turn, and only for as long
     database.query('select 1', [], { timeoutMs: 30 }),
     failsWith('HF_DB_UNREACHABLE'),
   )
-  const patient = database.query('select 1 as one')
+  const queued = database.query('select 1 as one')
   done.open()
   await holder
 
-  assert.deepEqual((await patient).rows, [{ one: 1 }])
+  assert.deepEqual((await queued).rows, [{ one: 1 }])
   await database.close()
 })
 
-test('postgres: a wrong password, a missing database and a dead port are told apart, without the password', async () => {
+test('postgres: a wrong password, a missing database and a closed port produce different errors that omit the password', async () => {
   const url = new URL(await freshPostgresUrl())
-  const detailOf = async (change: (url: URL) => void): Promise<string> => {
+  const getErrorDetail = async (change: (url: URL) => void): Promise<string> => {
     const changed = new URL(url)
     change(changed)
     const database = openDatabase(connectPostgres({ url: changed.href }), world)
@@ -234,12 +242,15 @@ test('postgres: a wrong password, a missing database and a dead port are told ap
     return error.detail
   }
 
-  assert.match(await detailOf((at) => (at.password = 'hunter2')), /password.*28P01/)
+  assert.match(await getErrorDetail((target) => (target.password = 'hunter2')), /password.*28P01/)
   assert.match(
-    await detailOf((at) => (at.pathname = '/nowhere')),
+    await getErrorDetail((target) => (target.pathname = '/nowhere')),
     /database does not exist.*3D000/,
   )
-  assert.match(await detailOf((at) => (at.port = '1')), /connection was refused.*ECONNREFUSED/)
+  assert.match(
+    await getErrorDetail((target) => (target.port = '1')),
+    /connection was refused.*ECONNREFUSED/,
+  )
   assert.throws(
     () => connectPostgres({ url: 'postgres://u:hunter2@[' }),
     (error) => {
@@ -249,41 +260,41 @@ test('postgres: a wrong password, a missing database and a dead port are told ap
 })
 
 onPostgres(
-  'I1: of fifty duplicates at once one acts, and all others see its reply',
+  'I1: one of fifty concurrent duplicates executes, and the others get its response',
   async (database) => {
     await migrate(database, [])
-    const wanted = { scope: 'call:payments.authorize:orders', id: 'order-1' }
+    const inboxKey = { scope: 'call:payments.authorize:orders', id: 'order-1' }
     const attempt = async (): Promise<string> =>
       database.transaction(bounds, async (tx) => {
-        if (!(await claim(tx, wanted))) return (await findRecord(tx, wanted))?.body ?? 'nothing'
+        if (!(await claim(tx, inboxKey))) return (await findRecord(tx, inboxKey))?.body ?? 'nothing'
         await tx.query('insert into t values (1)')
-        await storeResponse(tx, wanted, { status: 200, body: '{"paid":1}' })
-        return 'acted'
+        await storeResponse(tx, inboxKey, { status: 200, body: '{"paid":1}' })
+        return 'executed'
       })
 
     const replies = await Promise.all(Array.from({ length: 50 }, attempt))
 
-    assert.equal(replies.filter((reply) => reply === 'acted').length, 1)
+    assert.equal(replies.filter((reply) => reply === 'executed').length, 1)
     assert.equal(replies.filter((reply) => reply === '{"paid":1}').length, 49)
   },
 )
 
-onPostgres('I1: when the first of the duplicates fails, the next one acts', async (database) => {
+onPostgres('I1: when the first duplicate fails, the next one executes', async (database) => {
   await migrate(database, [])
-  const wanted = { scope: 's', id: 'i' }
+  const inboxKey = { scope: 's', id: 'i' }
   let failures = 0
   const attempt = async (): Promise<string> =>
     database.transaction(bounds, async (tx) => {
-      if (!(await claim(tx, wanted))) return 'replayed'
+      if (!(await claim(tx, inboxKey))) return 'replayed'
       failures += 1
       if (failures <= 3) throw new RangeError('crashed')
-      return 'acted'
+      return 'executed'
     })
 
-  const ends = await Promise.allSettled(Array.from({ length: 20 }, attempt))
+  const results = await Promise.allSettled(Array.from({ length: 20 }, attempt))
 
-  const values = ends.map((end) => (end.status === 'fulfilled' ? end.value : 'failed'))
+  const values = results.map((result) => (result.status === 'fulfilled' ? result.value : 'failed'))
   assert.equal(values.filter((value) => value === 'failed').length, 3)
-  assert.equal(values.filter((value) => value === 'acted').length, 1)
+  assert.equal(values.filter((value) => value === 'executed').length, 1)
   assert.equal(values.filter((value) => value === 'replayed').length, 16)
 })

@@ -1,10 +1,10 @@
 /**
- * Goal: a statement that a session has prepared does what its text says, whatever has happened to its tables
- * and to its connection since. On real PostgreSQL; nothing is prepared elsewhere.
+ * Tests that a prepared statement still behaves as its SQL text says after its tables or its
+ * connection have changed. These tests need a real PostgreSQL server, because the other engines do
+ * not prepare statements.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
@@ -13,8 +13,10 @@ import { freshPostgresUrl } from '../support/databases.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
 
-/** Two processes with one session each, and a table `t (a int primary key)`. */
-async function twoProcesses(): Promise<readonly [Database, Database]> {
+/**
+ * Simulates two processes with one connection each, and creates the table `t (a int primary key)`.
+ */
+async function openTwoDatabases(): Promise<readonly [Database, Database]> {
   const url = await freshPostgresUrl()
   const open = (): Database => openDatabase(connectPostgres({ url, poolSize: 1 }), world)
   const both = [open(), open()] as const
@@ -22,8 +24,8 @@ async function twoProcesses(): Promise<readonly [Database, Database]> {
   return both
 }
 
-test('what was prepared before a migration gives the rows of the tables behind it', async () => {
-  const [old, migrating] = await twoProcesses()
+test('a statement that was prepared before a migration returns the new columns afterward', async () => {
+  const [old, migrating] = await openTwoDatabases()
   const texts = [
     'insert into t values ($1) returning *',
     'insert into t (a) values ($1) returning *',
@@ -35,21 +37,21 @@ test('what was prepared before a migration gives the rows of the tables behind i
       )
       return [one?.rows, other?.rows]
     })
-  const alone = { text: texts[0] ?? '', params: [5] }
+  const statement = { text: texts[0] ?? '', params: [5] }
   await insertBoth(1)
 
   await migrating.query('alter table t add b int')
   const inTransaction = await insertBoth(3)
   await migrating.query('alter table t add c int')
-  const [byItself] = await old.queryAll([alone])
+  const [standalone] = await old.queryAll([statement])
 
   assert.deepEqual(inTransaction, [[{ a: 3, b: null }], [{ a: 4, b: null }]])
-  assert.deepEqual(byItself?.rows, [{ a: 5, b: null, c: null }])
+  assert.deepEqual(standalone?.rows, [{ a: 5, b: null, c: null }])
   await Promise.all([old.close(), migrating.close()])
 })
 
-test('what a session was made to forget is prepared anew', async () => {
-  const [database, other] = await twoProcesses()
+test('a deallocated statement is prepared again', async () => {
+  const [database, other] = await openTwoDatabases()
   const insert = async (a: number): Promise<unknown> =>
     database.transaction(bounds, async (tx) => tx.query('insert into t values ($1)', [a]))
   await insert(1)
@@ -62,46 +64,53 @@ test('what a session was made to forget is prepared anew', async () => {
   await Promise.all([database.close(), other.close()])
 })
 
-interface Named {
+interface PreparedStatement {
   readonly name: string
   readonly statement: string
 }
 
 const PREPARED = 'select name, statement from pg_prepared_statements order by name'
 
-/** What a session has prepared once it has run these. */
-async function preparedBy(database: Database, texts: readonly string[]): Promise<readonly Named[]> {
+/** Runs `texts` and returns the statements that are then prepared on the connection. */
+async function runAndListPrepared(
+  database: Database,
+  texts: readonly string[],
+): Promise<readonly PreparedStatement[]> {
   await database.transaction(bounds, async (tx) => {
     await tx.queryAll(texts.map((text) => ({ text, params: [] })))
   })
-  return (await database.query<Named>(PREPARED)).rows
+  return (await database.query<PreparedStatement>(PREPARED)).rows
 }
 
-test('behind a pooler, a name means the same statement in every session', async () => {
-  const [one, other] = await twoProcesses()
-  const first = await preparedBy(one, ['insert into t values (1)', 'insert into t values (2)'])
-  const second = await preparedBy(other, ['insert into t values (4)', 'insert into t values (3)'])
+test('a statement name refers to the same SQL on every connection, as a pooler requires', async () => {
+  const [one, other] = await openTwoDatabases()
+  const first = await runAndListPrepared(one, [
+    'insert into t values (1)',
+    'insert into t values (2)',
+  ])
+  const second = await runAndListPrepared(other, [
+    'insert into t values (4)',
+    'insert into t values (3)',
+  ])
 
   const texts = new Map(first.map(({ name, statement }) => [name, statement]))
-  const torn = second.filter(({ name, statement }) => (texts.get(name) ?? statement) !== statement)
-  assert.deepEqual([first.length, torn], [3, []])
+  const mismatched = second.filter(
+    ({ name, statement }) => (texts.get(name) ?? statement) !== statement,
+  )
+  assert.deepEqual([first.length, mismatched], [2, []])
   await Promise.all([one.close(), other.close()])
 })
 
-test('a commit that was another statement is not taken for one, and the next one is', async () => {
-  const [database, other] = await twoProcesses()
-  const insert = async (a: number): Promise<unknown> =>
-    database.transaction(bounds, async (tx) => tx.query('insert into t values ($1)', [a]))
-  await insert(1)
-  const { rows } = await database.query<Named>(PREPARED)
-  const name = rows.find(({ statement }) => statement === 'commit')?.name ?? ''
+test('statements that are sent together are atomic', async () => {
+  const [database, other] = await openTwoDatabases()
+  const statements = [1, 2, 1, 3].map((a) => ({ text: 'insert into t values ($1)', params: [a] }))
 
-  await database.query(`deallocate "${name}"`)
-  await database.query(`prepare "${name}" as select 1`)
-  await assert.rejects(insert(2), (error) => isHoldfastError(error, 'HF_DB_COMMIT_UNKNOWN'))
-  await insert(3)
+  await assert.rejects(database.queryAll(statements), {
+    code: 'HF_DB_STATEMENT_FAILED',
+    effect: 'none',
+  })
+  await database.queryAll(statements.slice(2))
 
-  const kept = await other.query('select a from t order by a')
-  assert.deepEqual(kept.rows, [{ a: 1 }, { a: 3 }])
+  assert.deepEqual((await other.query('select a from t order by a')).rows, [{ a: 1 }, { a: 3 }])
   await Promise.all([database.close(), other.close()])
 })

@@ -1,5 +1,5 @@
 /**
- * N1: a value that goes into a database and comes out again is the same on every engine.
+ * Tests N1: a value makes the round trip through the database identically on every engine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { engines } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
-/** What is asked, and what JavaScript must get for it. */
+/** SQL expressions and the JavaScript values that they must produce. */
 const values: readonly (readonly [sql: string, value: unknown])[] = [
   ['null', null],
   ['true', true],
@@ -38,7 +38,7 @@ const values: readonly (readonly [sql: string, value: unknown])[] = [
       [1, 2],
       [3, 4],
     ],
-  ], // oxfmt keeps a matrix in one line
+  ],
   ["'{}'::text[]", []],
   [
     `'{"é": "漢字 🌊 \\u0041", "n": 1.5, "deep": [null, {}]}'::jsonb`,
@@ -51,7 +51,7 @@ const values: readonly (readonly [sql: string, value: unknown])[] = [
 ]
 
 for (const engine of engines) {
-  test(`${engine.name}: N1: every type comes out as the same JavaScript value`, async () => {
+  test(`${engine.name}: N1: every type is decoded to the same JavaScript value`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
 
@@ -61,7 +61,7 @@ for (const engine of engines) {
     }
   })
 
-  test(`${engine.name}: N1: every parameter goes in as it would through pg`, async () => {
+  test(`${engine.name}: N1: every parameter is encoded as pg would encode it`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     const bytes = new Uint8Array([0, 255, 16])
@@ -96,7 +96,7 @@ for (const engine of engines) {
     ])
   })
 
-  test(`${engine.name}: a microsecond survives as text, where a Date would lose it`, async () => {
+  test(`${engine.name}: a timestamp passed as text keeps the microseconds that a Date would lose`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
 
@@ -108,7 +108,7 @@ for (const engine of engines) {
     assert.deepEqual(rows, [{ seconds: '1795168800.123456' }])
   })
 
-  test(`${engine.name}: rowCount counts the rows touched, also where none is returned`, async () => {
+  test(`${engine.name}: rowCount counts the affected rows, even when none are returned`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
 
@@ -124,7 +124,7 @@ for (const engine of engines) {
     assert.deepEqual(counts, [0, 5, 0, 3, 5])
   })
 
-  test(`${engine.name}: five megabytes go in and come out`, async () => {
+  test(`${engine.name}: a five-megabyte value survives a round trip`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     const text = 'x'.repeat(5_000_000)

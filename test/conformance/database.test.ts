@@ -1,6 +1,7 @@
 /**
- * The conformance suite of `ConnectionPool`, through the `Database` that is laid over it: what every engine
- * does alike. What needs two sessions at once is in database-concurrency.test.ts.
+ * Conformance suite for `ConnectionPool`, tested through the `Database` that wraps it. It covers
+ * the behavior that all engines share. Tests that need concurrent connections are in
+ * `database-concurrency.test.ts`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,8 +13,8 @@ import { type DatabaseEngine, engines } from '../support/databases.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
 
-/** One test on each engine, with a database that has an empty table `t (a int primary key)`. */
-function onEach(
+/** Registers a test for each engine. The database has an empty table `t (a int primary key)`. */
+function testOnEachEngine(
   name: string,
   check: (database: Database, engine: DatabaseEngine) => Promise<void>,
 ): void {
@@ -27,7 +28,7 @@ function onEach(
   }
 }
 
-async function numbers(database: Database): Promise<number[]> {
+async function readNumbers(database: Database): Promise<number[]> {
   const { rows } = await database.query<{ a: number }>('select a from t order by a')
   return rows.map(({ a }) => a)
 }
@@ -35,21 +36,24 @@ async function numbers(database: Database): Promise<number[]> {
 const failsWith = (code: string) => (error: unknown) =>
   isHoldfastError(error) && error.code === code
 
-onEach('what returns is committed, what throws is rolled back', async (database) => {
-  await database.transaction(bounds, async (tx) => tx.query('insert into t values (1)'))
-  const failing = database.transaction(bounds, async (tx) => {
-    await tx.query('insert into t values (2)')
-    throw new RangeError('no')
-  })
+testOnEachEngine(
+  'a transaction commits if its callback returns and rolls back if it throws',
+  async (database) => {
+    await database.transaction(bounds, async (tx) => tx.query('insert into t values (1)'))
+    const failing = database.transaction(bounds, async (tx) => {
+      await tx.query('insert into t values (2)')
+      throw new RangeError('no')
+    })
 
-  await assert.rejects(failing, RangeError)
-  assert.deepEqual(await numbers(database), [1])
-})
+    await assert.rejects(failing, RangeError)
+    assert.deepEqual(await readNumbers(database), [1])
+  },
+)
 
-onEach('a savepoint that is not kept undoes only its own part', async (database) => {
+testOnEachEngine('a discarded savepoint rolls back only its own changes', async (database) => {
   const value = await database.transaction(bounds, async (tx) => {
     await tx.query('insert into t values (1)')
-    const said = await tx.savepoint(async () => {
+    const result = await tx.savepoint(async () => {
       await tx.query('insert into t values (2)')
       return { keep: false, value: 'undone' }
     })
@@ -57,45 +61,48 @@ onEach('a savepoint that is not kept undoes only its own part', async (database)
       await tx.query('insert into t values (3)')
       return { keep: true, value: undefined }
     })
-    return said
+    return result
   })
 
   assert.equal(value, 'undone')
-  assert.deepEqual(await numbers(database), [1, 3])
+  assert.deepEqual(await readNumbers(database), [1, 3])
 })
 
-onEach('a savepoint that throws is undone, and the transaction lives on', async (database) => {
-  await database.transaction(bounds, async (tx) => {
-    await tx.query('insert into t values (1)')
-    await assert.rejects(
-      tx.savepoint(async () => {
-        await tx.query('insert into t values (1)')
-        return { keep: true, value: undefined }
-      }),
-      failsWith('HF_DB_STATEMENT_FAILED'),
-    )
-    await tx.query('insert into t values (2)')
-  })
-
-  assert.deepEqual(await numbers(database), [1, 2])
-})
-
-onEach(
-  'B2: a failure that the work passes over does not become a silent rollback',
+testOnEachEngine(
+  'a savepoint that throws is rolled back, and the transaction continues',
   async (database) => {
-    const passing = database.transaction(bounds, async (tx) => {
+    await database.transaction(bounds, async (tx) => {
+      await tx.query('insert into t values (1)')
+      await assert.rejects(
+        tx.savepoint(async () => {
+          await tx.query('insert into t values (1)')
+          return { keep: true, value: undefined }
+        }),
+        failsWith('HF_DB_STATEMENT_FAILED'),
+      )
+      await tx.query('insert into t values (2)')
+    })
+
+    assert.deepEqual(await readNumbers(database), [1, 2])
+  },
+)
+
+testOnEachEngine(
+  'B2: an error that the callback ignores does not cause a silent rollback',
+  async (database) => {
+    const ignoringError = database.transaction(bounds, async (tx) => {
       await tx.query('insert into t values (1)')
       await tx.query('insert into t values (1)').catch(() => undefined)
       return 'fine'
     })
 
-    await assert.rejects(passing, failsWith('HF_DB_STATEMENT_FAILED'))
-    assert.deepEqual(await numbers(database), [])
+    await assert.rejects(ignoringError, failsWith('HF_DB_STATEMENT_FAILED'))
+    assert.deepEqual(await readNumbers(database), [])
   },
 )
 
-onEach(
-  "a failure undone by the work's own savepoint does not stop the commit",
+testOnEachEngine(
+  "an error that is rolled back to the callback's own savepoint does not prevent the commit",
   async (database) => {
     await database.transaction(bounds, async (tx) => {
       await tx.query('insert into t values (1)')
@@ -104,31 +111,34 @@ onEach(
       await tx.query('rollback to savepoint mine')
     })
 
-    assert.deepEqual(await numbers(database), [1])
+    assert.deepEqual(await readNumbers(database), [1])
   },
 )
 
-onEach('a statement that nobody awaited is part of the transaction', async (database) => {
-  await database.transaction(bounds, async (tx) => {
-    void tx.query('insert into t values (1)')
-  })
-  const failing = database.transaction(bounds, async (tx) => {
-    void tx.query('insert into t values (1)')
-  })
+testOnEachEngine(
+  'a statement that is not awaited is still part of the transaction',
+  async (database) => {
+    await database.transaction(bounds, async (tx) => {
+      void tx.query('insert into t values (1)')
+    })
+    const failing = database.transaction(bounds, async (tx) => {
+      void tx.query('insert into t values (1)')
+    })
 
-  await assert.rejects(failing, failsWith('HF_DB_STATEMENT_FAILED'))
-  assert.deepEqual(await numbers(database), [1])
-})
+    await assert.rejects(failing, failsWith('HF_DB_STATEMENT_FAILED'))
+    assert.deepEqual(await readNumbers(database), [1])
+  },
+)
 
-onEach(
-  'B2: what was refused before it was sent keeps the rest from being committed',
+testOnEachEngine(
+  'B2: a statement that is rejected before it is sent prevents the commit',
   async (database) => {
     const failures = [
-      // More than may wait for their turn.
+      // This exceeds the limit on queued statements.
       database.transaction(bounds, async (tx) => {
         for (let a = 0; a < 1_500; a += 1) void tx.query('insert into t values ($1)', [a])
       }),
-      // No parameter can be made of it.
+      // The second value cannot be encoded as a parameter.
       database.transaction(bounds, async (tx) => {
         void tx.query('insert into t values ($1)', [-1])
         void tx.query('insert into t values ($1)', [{ a: -2n }])
@@ -138,48 +148,54 @@ onEach(
     await Promise.all(
       failures.map((each) => assert.rejects(each, failsWith('HF_DB_STATEMENT_FAILED'))),
     )
-    assert.deepEqual(await numbers(database), [])
+    assert.deepEqual(await readNumbers(database), [])
   },
 )
 
-onEach('a savepoint undoes what was refused before it was sent, too', async (database) => {
-  await database.transaction(bounds, async (tx) => {
-    await tx.query('insert into t values (1)')
-    await tx.savepoint(async () => {
-      await tx.query('insert into t values (2)')
-      await tx.query('insert into t values ($1)', [{ a: 3n }]).catch(() => undefined)
-      return { keep: false, value: undefined }
+testOnEachEngine(
+  'a savepoint also recovers from a statement that was rejected before it was sent',
+  async (database) => {
+    await database.transaction(bounds, async (tx) => {
+      await tx.query('insert into t values (1)')
+      await tx.savepoint(async () => {
+        await tx.query('insert into t values (2)')
+        await tx.query('insert into t values ($1)', [{ a: 3n }]).catch(() => undefined)
+        return { keep: false, value: undefined }
+      })
     })
-  })
 
-  assert.deepEqual(await numbers(database), [1])
-})
+    assert.deepEqual(await readNumbers(database), [1])
+  },
+)
 
-onEach('statements of one transaction may be asked for all at once', async (database) => {
+testOnEachEngine('the statements of a transaction can be issued concurrently', async (database) => {
   await database.transaction(bounds, async (tx) => {
     await Promise.all([1, 2, 3].map((a) => tx.query('insert into t values ($1)', [a])))
   })
 
-  assert.deepEqual(await numbers(database), [1, 2, 3])
+  assert.deepEqual(await readNumbers(database), [1, 2, 3])
 })
 
-onEach('a deferred constraint refuses the commit, without effect', async (database) => {
-  await database.query('create table u (a int unique deferrable initially deferred)')
-  const failing = database.transaction(bounds, async (tx) => {
-    await tx.query('insert into u values (1), (1)')
-  })
+testOnEachEngine(
+  'a deferred constraint violation fails the commit with effect none',
+  async (database) => {
+    await database.query('create table u (a int unique deferrable initially deferred)')
+    const failing = database.transaction(bounds, async (tx) => {
+      await tx.query('insert into u values (1), (1)')
+    })
 
-  await assert.rejects(failing, (error) => {
-    return (
-      failsWith('HF_DB_STATEMENT_FAILED')(error) &&
-      isHoldfastError(error) &&
-      error.effect === 'none'
-    )
-  })
-  assert.deepEqual((await database.query('select * from u')).rows, [])
-})
+    await assert.rejects(failing, (error) => {
+      return (
+        failsWith('HF_DB_STATEMENT_FAILED')(error) &&
+        isHoldfastError(error) &&
+        error.effect === 'none'
+      )
+    })
+    assert.deepEqual((await database.query('select * from u')).rows, [])
+  },
+)
 
-onEach('a read-only transaction reads and refuses to write', async (database) => {
+testOnEachEngine('a read-only transaction allows reads and rejects writes', async (database) => {
   const read = database.transaction({ ...bounds, readOnly: true }, async (tx) => {
     const { rows } = await tx.query('select 1 as one')
     await tx.query('insert into t values (1)')
@@ -188,17 +204,20 @@ onEach('a read-only transaction reads and refuses to write', async (database) =>
 
   await assert.rejects(read, failsWith('HF_DB_READ_ONLY'))
   await database.query('insert into t values (2)')
-  assert.deepEqual(await numbers(database), [2])
+  assert.deepEqual(await readNumbers(database), [2])
 })
 
-onEach('B3: the executor runs nothing once its transaction has ended', async (database) => {
-  const late = await database.transaction(bounds, async (tx) => ({ tx }))
+testOnEachEngine(
+  'B3: the executor rejects statements after its transaction has ended',
+  async (database) => {
+    const late = await database.transaction(bounds, async (tx) => ({ tx }))
 
-  await assert.rejects(late.tx.query('select 1'), failsWith('HF_DB_OUTSIDE_TRANSACTION'))
-})
+    await assert.rejects(late.tx.query('select 1'), failsWith('HF_DB_OUTSIDE_TRANSACTION'))
+  },
+)
 
-onEach(
-  'B6: the database itself is refused inside its own transaction, by name',
+testOnEachEngine(
+  'B6: using the database directly inside its own transaction fails with HF_DB_OUTSIDE_TRANSACTION',
   async (database) => {
     const nested = database.transaction(bounds, async () => database.query('select 1'))
     const twice = database.transaction(bounds, async () =>
@@ -207,22 +226,22 @@ onEach(
 
     await assert.rejects(nested, failsWith('HF_DB_OUTSIDE_TRANSACTION'))
     await assert.rejects(twice, failsWith('HF_DB_OUTSIDE_TRANSACTION'))
-    assert.deepEqual(await numbers(database), [])
+    assert.deepEqual(await readNumbers(database), [])
   },
 )
 
-onEach('the transaction cannot be ended behind its owner', async (database) => {
+testOnEachEngine('the callback cannot end the transaction itself', async (database) => {
   const ending = database.transaction(bounds, async (tx) => {
     await tx.query('insert into t values (1)')
     await tx.query('COMMIT')
   })
 
   await assert.rejects(ending, failsWith('HF_DB_OUTSIDE_TRANSACTION'))
-  assert.deepEqual(await numbers(database), [])
+  assert.deepEqual(await readNumbers(database), [])
 })
 
-onEach(
-  'a transaction that waits for something else is rolled back at its deadline',
+testOnEachEngine(
+  'a transaction that is blocked outside the database is rolled back at its deadline',
   async (database) => {
     const stuck = database.transaction({ timeoutMs: 50 }, async (tx) => {
       await tx.query('insert into t values (1)')
@@ -230,11 +249,11 @@ onEach(
     })
 
     await assert.rejects(stuck, failsWith('HF_DB_TIMEOUT'))
-    assert.deepEqual(await numbers(database), [])
+    assert.deepEqual(await readNumbers(database), [])
   },
 )
 
-onEach('a session that was lent is lent again, in a clean state', async (database) => {
+testOnEachEngine('a connection is returned to the pool in a clean state', async (database) => {
   for (let round = 0; round < 30; round += 1) {
     const failing = database.transaction(bounds, async (tx) => tx.query('select nonsense'))
     await assert.rejects(failing, failsWith('HF_DB_STATEMENT_FAILED'))
@@ -246,7 +265,7 @@ onEach('a session that was lent is lent again, in a clean state', async (databas
   )
 })
 
-onEach('fifty transactions at once all commit', async (database) => {
+testOnEachEngine('fifty concurrent transactions all commit', async (database) => {
   await Promise.all(
     Array.from({ length: 50 }, (_, a) =>
       database.transaction(bounds, async (tx) => {
@@ -256,10 +275,10 @@ onEach('fifty transactions at once all commit', async (database) => {
     ),
   )
 
-  assert.equal((await numbers(database)).length, 50)
+  assert.equal((await readNumbers(database)).length, 50)
 })
 
-onEach('no message repeats a parameter', async (database) => {
+testOnEachEngine('error messages do not contain parameter values', async (database) => {
   const failing = database.query('select $1::int', ['hunter2'])
 
   await assert.rejects(
@@ -268,21 +287,21 @@ onEach('no message repeats a parameter', async (database) => {
   )
 })
 
-onEach('a database that was closed is unreachable', async (database) => {
+testOnEachEngine('a closed database is unreachable', async (database) => {
   await database.close()
 
   await assert.rejects(database.query('select 1'), failsWith('HF_DB_UNREACHABLE'))
 })
 
-onEach(
-  'statements that are sent together run in their order, each with its rows',
+testOnEachEngine(
+  'pipelined statements run in order, and each returns its own rows',
   async (database) => {
     const all = await database.transaction(bounds, async (tx) =>
       tx.queryAll([
         { text: 'insert into t values ($1)', params: [1] },
         { text: 'select a from t', params: [] },
         { text: 'insert into t values ($1)', params: [2] },
-        { text: 'select array_agg(a order by a) from t', params: [], shape: 'array' },
+        { text: 'select array_agg(a order by a) from t', params: [], rowMode: 'array' },
       ]),
     )
 
@@ -298,18 +317,21 @@ onEach(
   },
 )
 
-onEach('what stands behind the first failure of those is not executed', async (database) => {
-  const one = { text: 'insert into t values ($1)', params: [1] }
-  const other = { text: 'create table behind (a int)', params: [] }
+testOnEachEngine(
+  'pipelined statements after the first failure are not executed',
+  async (database) => {
+    const one = { text: 'insert into t values ($1)', params: [1] }
+    const other = { text: 'create table behind (a int)', params: [] }
 
-  const failing = database.transaction(bounds, async (tx) => tx.queryAll([one, one, other]))
+    const failing = database.transaction(bounds, async (tx) => tx.queryAll([one, one, other]))
 
-  await assert.rejects(failing, failsWith('HF_DB_STATEMENT_FAILED'))
-  const { rows } = await database.query("select to_regclass('behind') as behind")
-  assert.deepEqual([rows, await numbers(database)], [[{ behind: null }], []])
-})
+    await assert.rejects(failing, failsWith('HF_DB_STATEMENT_FAILED'))
+    const { rows } = await database.query("select to_regclass('behind') as behind")
+    assert.deepEqual([rows, await readNumbers(database)], [[{ behind: null }], []])
+  },
+)
 
-onEach('a statement whose first run failed can be run again, by whomever', async (database) => {
+testOnEachEngine('a statement that failed on its first run can be run again', async (database) => {
   const insert = async (a: unknown): Promise<unknown> =>
     database.transaction(bounds, async (tx) => tx.query('insert into t values ($1)', [a]))
 
@@ -317,24 +339,27 @@ onEach('a statement whose first run failed can be run again, by whomever', async
   await insert(1)
   await assert.rejects(insert(1), failsWith('HF_DB_STATEMENT_FAILED'))
   await insert(2)
-  const taken = { text: 'insert into t values ($1)', params: [1] }
+  const duplicate = { text: 'insert into t values ($1)', params: [1] }
   const behind = { text: 'insert into t (a) values ($1)', params: [3] }
-  const both = database.transaction(bounds, async (tx) => tx.queryAll([taken, behind]))
+  const both = database.transaction(bounds, async (tx) => tx.queryAll([duplicate, behind]))
   await assert.rejects(both, failsWith('HF_DB_STATEMENT_FAILED'))
   await database.transaction(bounds, async (tx) => tx.queryAll([behind]))
 
-  assert.deepEqual(await numbers(database), [1, 2, 3])
+  assert.deepEqual(await readNumbers(database), [1, 2, 3])
 })
 
-onEach('what cannot be a parameter is refused, and its transaction undone', async (database) => {
-  const circle: unknown[] = []
-  circle.push({ circle })
+testOnEachEngine(
+  'a value that cannot be encoded as a parameter is rejected, and its transaction is rolled back',
+  async (database) => {
+    const circular: unknown[] = []
+    circular.push({ circle: circular })
 
-  const failing = database.transaction(bounds, async (tx) => {
-    await tx.query('insert into t values (1)')
-    await tx.query('insert into t values ($1)', [{ circle }])
-  })
+    const failing = database.transaction(bounds, async (tx) => {
+      await tx.query('insert into t values (1)')
+      await tx.query('insert into t values ($1)', [{ circle: circular }])
+    })
 
-  await assert.rejects(failing)
-  assert.deepEqual(await numbers(database), [])
-})
+    await assert.rejects(failing)
+    assert.deepEqual(await readNumbers(database), [])
+  },
+)

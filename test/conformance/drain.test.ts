@@ -1,5 +1,6 @@
 /**
- * A service that stops: what was accepted is answered, and whoever comes finds nobody and asks another instance.
+ * Tests graceful shutdown. The service completes the requests that it has accepted and refuses new
+ * connections, so that clients try another instance.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -19,41 +20,43 @@ import {
 import { serve } from '../../packages/holdfast/src/adapters/serve.ts'
 import { waitUntil } from '../support/broker-rig.ts'
 
-const till = contract('till', { sell: command({ input: z.object({}), idempotencyKey: 'from-caller' }) })
+const till = contract('till', {
+  sell: command({ input: z.object({}), idempotencyKey: 'from-caller' }),
+})
 
-test('an instance that is alone takes no connection while it still answers what it has begun', async () => {
+test('a draining instance refuses new connections while it completes in-flight requests', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-drain-'))
   const begun = Promise.withResolvers<void>()
   const paid = Promise.withResolvers<void>()
-  const waits = withPrepare(
+  const blockingHandler = withPrepare(
     async () => {
       begun.resolve()
       await paid.promise
     },
     () => undefined,
   )
-  const own = service(till, sql({ migrations: pathToFileURL(`${folder}/`) }), {
-    handlers: { sell: waits },
+  const tillService = service(till, sql({ migrations: pathToFileURL(`${folder}/`) }), {
+    handlers: { sell: blockingHandler },
   })
   const environment = { PORT: '0', HOLDFAST_DIR: folder }
-  const running = await serve(system('till', { services: [own] }), { environment })
-  const origin = running.services[0]?.origin ?? assert.fail('it runs')
+  const running = await serve(system('till', { services: [tillService] }), { environment })
+  const origin = running.services[0]?.origin ?? assert.fail('the service is not running')
   const headers = { 'content-type': 'application/json', 'idempotency-key': '"one"' }
   const sale = fetch(`${origin}/till/sell`, { method: 'POST', headers, body: '{}' })
   await begun.promise
 
   const stopped = running.drain()
-  // SIGINT after SIGTERM: whoever asks again waits for the same.
-  let isOver = false
-  const again = running.drain().then(() => (isOver = true))
+  // A second call, as on SIGINT after SIGTERM, waits for the same drain.
+  let isDrained = false
+  const again = running.drain().then(() => (isDrained = true))
   const isRefused = async (): Promise<boolean> =>
     fetch(`${origin}/livez`, { headers: { connection: 'close' } }).then(
       () => false,
       () => true,
     )
-  await waitUntil('nobody is let in', isRefused, 10_000)
+  await waitUntil('new connections are refused', isRefused, 10_000)
 
-  assert.ok(!isOver)
+  assert.ok(!isDrained)
   paid.resolve()
   assert.equal((await sale).status, 200)
   await Promise.all([stopped, again])

@@ -1,6 +1,7 @@
 /**
- * What every library keeps whose transaction a user lends to Holdfast: X1 to X3 of `packages/holdfast/src/adapters/sql-clients/external-transaction.ts`,
- * and T1 to T5 of `packages/holdfast/src/execution/external-transaction.ts`.
+ * Conformance suite for the SQL libraries whose caller-managed transactions Holdfast accepts.
+ * Covers X1 to X3 of `packages/holdfast/src/adapters/sql-clients/external-transaction.ts` and T1 to
+ * T5 of `packages/holdfast/src/execution/external-transaction.ts`.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
@@ -22,7 +23,7 @@ import { fromPostgresJs } from '../../packages/holdfast/src/adapters/sql-clients
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventSystem, manualWorld, orders } from '../support/event-world.ts'
-import { openSqlLibraries } from '../support/lending-libraries.ts'
+import { openSqlLibraries } from '../support/sql-libraries.ts'
 
 const url = await freshPostgresUrl()
 const holdfast = openDatabase(connectPostgres({ url }), {
@@ -35,18 +36,21 @@ after(() => holdfast.close())
 
 const outbox = outboxOf(orders, { system: eventSystem().system, world: manualWorld() })
 
-/** Orders that mail may owe so much, and the time that its measurements follow. */
-function bounded(backlog: BacklogOptions) {
+/**
+ * Creates an orders outbox with a backlog limit, and the world whose clock schedules its backlog
+ * measurements.
+ */
+function createBoundedOutbox(backlog: BacklogOptions) {
   const db = sql({ migrations: new URL('file:///nowhere/') })
   const { payload } = orders.placed
-  const promised = contract('orders', { placed: event({ payload, backlog }) })
+  const boundedContract = contract('orders', { placed: event({ payload, backlog }) })
   const mail = service(contract('mail', {}), db, {
     handlers: {},
-    subscriptions: [subscribe(promised.placed, () => {})],
+    subscriptions: [subscribe(boundedContract.placed, () => {})],
   })
-  const shop = system('shop', { services: [service(promised, db, { handlers: {} }), mail] })
+  const shop = system('shop', { services: [service(boundedContract, db, { handlers: {} }), mail] })
   const world = manualWorld()
-  return { world, outbox: outboxOf(promised, { system: shop, world }) }
+  return { world, outbox: outboxOf(boundedContract, { system: shop, world }) }
 }
 
 const done = async (): Promise<string> => 'done'
@@ -59,13 +63,13 @@ for (const library of await openSqlLibraries(url)) {
   const emitted = (): Promise<unknown[]> =>
     rows('select edge, key, payload as body from hf.outbox order by edge, seq')
 
-  describe(`a transaction of ${library.name}`, () => {
+  describe(`external transaction: ${library.name}`, () => {
     after(() => library.close())
     beforeEach(async () => {
       await library.transaction((tx) => tx.query('truncate hf.outbox, hf.inbox'))
     })
 
-    test('T1: what is emitted stands in the outbox once the user commits', async () => {
+    test('T1: an emitted event is in the outbox after the caller commits', async () => {
       const step = { key: 'it\'s "k" é 🙂 $1', n: 1.5 }
 
       await library.transaction((tx) => outbox.placed(tx, step))
@@ -76,12 +80,12 @@ for (const library of await openSqlLibraries(url)) {
       ])
     })
 
-    test('T1: what is emitted is gone if the user rolls back, or back to a savepoint', async () => {
-      const regret = library.transaction(async (tx) => {
+    test('T1: an emitted event is discarded if the caller rolls back, fully or to a savepoint', async () => {
+      const rolledBack = library.transaction(async (tx) => {
         await outbox.placed(tx, { key: 'a', n: 1 })
         throw new RangeError('no')
       })
-      await assert.rejects(regret, RangeError)
+      await assert.rejects(rolledBack, RangeError)
       await library.transaction(async (tx) => {
         await tx.query('savepoint mine')
         await outbox.noted(tx, { key: '', n: 2 })
@@ -94,8 +98,8 @@ for (const library of await openSqlLibraries(url)) {
       ])
     })
 
-    test('T4: where too much waits already, the transaction that emits is refused', async () => {
-      const { world, outbox: full } = bounded({ maxEvents: 2 })
+    test('T4: emitting fails when the backlog is full', async () => {
+      const { world, outbox: full } = createBoundedOutbox({ maxEvents: 2 })
       const emit = (): Promise<unknown> =>
         library.transaction((tx) => full.placed(tx, { key: 'a', n: 1 }))
       await rows(`insert into hf.outbox (edge, partition, id, payload)
@@ -104,23 +108,26 @@ for (const library of await openSqlLibraries(url)) {
       await emit()
       await assert.rejects(emit(), isFull)
       await rows('delete from hf.outbox')
-      await assert.rejects(emit(), isFull, 'it was measured a moment ago')
+      await assert.rejects(emit(), isFull, 'the previous measurement still applies')
       world.advance(60_000)
       await emit()
 
       assert.equal((await emitted()).length, 1)
     })
 
-    test('T4: where the contract says shed, it commits and says who misses the event', async () => {
-      const { outbox: full } = bounded({ maxEvents: 1, overflow: 'drop' })
+    test('T4: with overflow set to drop, the transaction commits and reports the edges that dropped the event', async () => {
+      const { outbox: full } = createBoundedOutbox({ maxEvents: 1, overflow: 'drop' })
       const emit = (): Promise<unknown> =>
         library.transaction((tx) => full.placed(tx, { key: 'a', n: 1 }))
 
-      assert.deepEqual([await emit(), await emit()], [{ shed: [] }, { shed: ['orders>mail'] }])
+      assert.deepEqual(
+        [await emit(), await emit()],
+        [{ dropped: [] }, { dropped: ['orders>mail'] }],
+      )
       assert.equal((await emitted()).length, 1)
     })
 
-    test('T2: work under a key is done once, and later runs get what it gave', async () => {
+    test('T2: work runs once per key, and later calls get the stored result', async () => {
       let runs = 0
       const work = async (): Promise<{ n: number }> => ({ n: (runs += 1) })
 
@@ -131,19 +138,21 @@ for (const library of await openSqlLibraries(url)) {
       assert.deepEqual(second, { value: { n: 1 }, isReplayed: true })
     })
 
-    test('T2: work whose transaction was rolled back was never done', async () => {
-      const regret = library.transaction(async (tx) => {
+    test('T2: work runs again if its transaction was rolled back', async () => {
+      const rolledBack = library.transaction(async (tx) => {
         await runOnce(tx, 'charge o1', async () => 'first')
         throw new RangeError('no')
       })
-      await assert.rejects(regret, RangeError)
+      await assert.rejects(rolledBack, RangeError)
 
-      const again = await library.transaction((tx) => runOnce(tx, 'charge o1', async () => 'second'))
+      const again = await library.transaction((tx) =>
+        runOnce(tx, 'charge o1', async () => 'second'),
+      )
 
       assert.deepEqual(again, { value: 'second', isReplayed: false })
     })
 
-    test('T5: a key that was given up in time does nothing, and one whose work was done stays done', async () => {
+    test('T5: canceling a key prevents its work from running, but does not undo completed work', async () => {
       await library.transaction((tx) => runOnce(tx, 'charge o1', done))
 
       const late = await library.transaction((tx) => cancelKey(tx, 'charge o1'))
@@ -157,7 +166,7 @@ for (const library of await openSqlLibraries(url)) {
       )
     })
 
-    test('X1: text, numbers, JSON, bytes, lists and nothing arrive as they were sent', async () => {
+    test('X1: text, numbers, JSON, bytes, arrays and null survive a round trip', async () => {
       const sent = ['it\'s "a" é', 7, true, '{"a":[1,{"b":null}]}', Uint8Array.of(0, 255)]
       const lists = [['a', 'b"c', 'd,{e}'], [1.5, null], null]
 
@@ -186,7 +195,7 @@ for (const library of await openSqlLibraries(url)) {
       assert.equal(new Date(String(at)).getTime(), Date.UTC(2026, 0, 2, 3, 4, 5))
     })
 
-    test('X2: the rows that were touched are counted where none is returned', async () => {
+    test('X2: rowCount counts the affected rows, even when none are returned', async () => {
       const counts = await library.transaction(async (tx) => {
         const claim = `insert into hf.inbox (scope, id) select 's', n::text
           from generate_series(1, 3) as n on conflict do nothing`
@@ -199,11 +208,11 @@ for (const library of await openSqlLibraries(url)) {
       assert.deepEqual(counts, [3, 0, 3])
     })
 
-    test('X3: inside a transaction of Holdfast it is refused by name, and sends nothing', async () => {
-      await library.transaction(async (lentTx) => {
+    test('X3: using it inside a Holdfast transaction fails with HF_DB_OUTSIDE_TRANSACTION and sends nothing', async () => {
+      await library.transaction(async (externalTx) => {
         const inside = holdfast.transaction({ timeoutMs: 5_000 }, async (tx) => {
           await tx.query('select 1')
-          await outbox.placed(lentTx, { key: 'a', n: 1 })
+          await outbox.placed(externalTx, { key: 'a', n: 1 })
         })
 
         await assert.rejects(
@@ -219,7 +228,7 @@ for (const library of await openSqlLibraries(url)) {
   })
 }
 
-test('X1: postgres.js sends lists, too, where it was told not to look up their types', async () => {
+test('X1: postgres.js sends arrays even when fetch_types is disabled', async () => {
   const client = postgres(url, { max: 1, fetch_types: false })
   const words = ['a', 'b"c', String.raw`d\e`, '{f,g}', null]
 

@@ -1,7 +1,7 @@
 /**
- * Goal: whoever floods with headers, never answers or does not stop answering costs a bounded
- * time and a bounded memory, is named for what he did, and leaves nothing behind.
- * Method: real sockets on both sides of a real service and of a real caller, each with the other end hostile.
+ * Tests a real service and a real client against hostile peers, over real sockets. A peer that
+ * sends too many headers, never responds or never stops responding must cost bounded time and
+ * memory, produce a specific error, and leak no resources.
  */
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
@@ -14,10 +14,10 @@ import { contract, edge, query, unchecked } from '../../packages/holdfast/src/mo
 import type { Listener } from '../../packages/holdfast/src/world/index.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST, startRawServer } from '../support/raw-socket.ts'
-import type { TestServer } from '../support/served.ts'
+import type { TestServer } from '../support/test-server.ts'
 
 const DEADLINE_MS = 400
-/** What a timer may be late on a machine that others use, too. */
+/** How late a timer may fire on a shared machine. */
 const SLACK_MS = 1_500
 
 const head = (...headers: readonly string[]): string =>
@@ -30,61 +30,61 @@ const head = (...headers: readonly string[]): string =>
     '',
   ].join('\r\n')
 
-/** Writes again and again, as fast as it is read, until the connection ends. */
-function endlessly(socket: Socket, piece: string): void {
-  const more = (): void => {
+/** Writes `piece` repeatedly, as fast as the peer reads it, until the connection closes. */
+function writeForever(socket: Socket, piece: string): void {
+  const writeMore = (): void => {
     while (!socket.destroyed && socket.write(piece));
   }
-  socket.on('drain', more).once('close', () => socket.off('drain', more))
-  more()
+  socket.on('drain', writeMore).once('close', () => socket.off('drain', writeMore))
+  writeMore()
 }
 
-// With the time limit a reader that is not told fails here, and does not hang for ever.
+// The timeout makes the test fail instead of hanging if the read never settles.
 test(
-  'a body that never ends is given up soon after the answer, and who reads it is told',
+  'a body that never ends is abandoned soon after the response, and the pending read fails',
   { timeout: 10_000 },
   async () => {
     const network = httpNetwork()
-    const told = Promise.withResolvers<unknown>()
+    const readResult = Promise.withResolvers<unknown>()
     const listener = await network.listen({ host: HOST, port: 0 }, async (request) => {
-      void Promise.resolve(request.readBody(1_000)).then(told.resolve, told.resolve)
+      void Promise.resolve(request.readBody(1_000)).then(readResult.resolve, readResult.resolve)
       return { status: 504, headers: {}, body: new Uint8Array() }
     })
     const socket = connect(Number(new URL(listener.origin).port), HOST)
 
     socket.resume().write(`${head('content-length: 1000')}{"a`)
 
-    // Else what the request holds of the service, a place inside among it, would never be given back.
-    assert.ok(isHoldfastError(await told.promise, 'HF_REQUEST_MALFORMED'))
+    // Otherwise the request would never release its resources, such as its in-flight slot.
+    assert.ok(isHoldfastError(await readResult.promise, 'HF_REQUEST_MALFORMED'))
     socket.destroy()
     await listener.close()
     await network.close()
   },
 )
 
-test('who reads a body behind an unanswered request is told when the connection ends', async () => {
+test('reading the body of a pipelined request fails when the connection closes', async () => {
   const network = httpNetwork()
-  const told = Promise.withResolvers<unknown>()
+  const readResult = Promise.withResolvers<unknown>()
   const first = Promise.withResolvers<void>()
   const listener = await network.listen({ host: HOST, port: 0 }, async (request) => {
     if (request.headers['content-length'] === '2') await first.promise
-    else await Promise.resolve(request.readBody(1_000)).then(told.resolve, told.resolve)
+    else await Promise.resolve(request.readBody(1_000)).then(readResult.resolve, readResult.resolve)
     return { status: 200, headers: {}, body: new Uint8Array() }
   })
   const socket = connect(Number(new URL(listener.origin).port), HOST)
 
-  // The second of two requests on one connection has no connection for its answer yet.
+  // The second pipelined request does not have a socket for its response yet.
   socket.resume().write(`${head('content-length: 2')}{}${head('content-length: 1000')}{"a`)
   await new Promise((resolve) => setTimeout(resolve, 50))
   socket.destroy()
 
-  assert.ok(isHoldfastError(await told.promise, 'HF_REQUEST_MALFORMED'))
+  assert.ok(isHoldfastError(await readResult.promise, 'HF_REQUEST_MALFORMED'))
   first.resolve()
   await listener.close()
   await network.close()
 })
 
-suite('a service among hostile callers', () => {
+suite('a service with hostile callers', () => {
   const network = httpNetwork()
   let shop: TestServer
   let listener: Listener
@@ -98,9 +98,11 @@ suite('a service among hostile callers', () => {
     await network.close()
   })
 
-  /** What one connection received until it ended, and how long that took. */
-  async function sent(write: (socket: Socket) => void): Promise<{ text: string; durationMs: number }> {
-    const beganMs = performance.now()
+  /** Returns the text that a connection received before it closed, and how long it was open. */
+  async function sendRaw(
+    write: (socket: Socket) => void,
+  ): Promise<{ text: string; durationMs: number }> {
+    const startedAtMs = performance.now()
     const socket = connect(Number(new URL(listener.origin).port), HOST)
     const { promise, resolve } = Promise.withResolvers<void>()
     let text = ''
@@ -108,17 +110,17 @@ suite('a service among hostile callers', () => {
     socket.on('error', () => undefined).on('close', () => resolve())
     socket.on('connect', () => write(socket))
     await promise
-    return { text, durationMs: performance.now() - beganMs }
+    return { text, durationMs: performance.now() - startedAtMs }
   }
 
-  test('a bomb of headers is refused, whichever of them are ours', async () => {
+  test('too many or oversized headers are rejected, including Holdfast headers', async () => {
     const many = Array.from({ length: 1_500 }, (_, index) => `x-${index}: 1`)
     const huge = Array.from(
       { length: 4 },
       (_, index) => `holdfast-x-${index}: ${'a'.repeat(8_000)}`,
     )
     for (const headers of [many, huge]) {
-      const { text } = await sent((socket) =>
+      const { text } = await sendRaw((socket) =>
         socket.write(head(...headers, 'content-length: 2') + '{}'),
       )
       assert.match(text, /^HTTP\/1\.1 (431|400) /, text.slice(0, 80))
@@ -128,34 +130,34 @@ suite('a service among hostile callers', () => {
     assert.equal(shop.inFlight(), 0)
   })
 
-  test('a header that comes twice is never read as one of the two', async () => {
+  test('a duplicated header is rejected instead of using one of its values', async () => {
     for (const name of ['holdfast-deadline-ms', 'content-length']) {
-      const { text } = await sent((socket) =>
+      const { text } = await sendRaw((socket) =>
         socket.end(head(`${name}: 2`, `${name}: 100`, 'connection: close') + '{}'),
       )
       assert.match(text, /^HTTP\/1\.1 400 /, `${name}: ${text.slice(0, 80)}`)
     }
   })
 
-  test('who leaves in the middle of his body leaves nothing behind', async () => {
+  test('a client that disconnects in the middle of the body leaks no in-flight slot', async () => {
     await Promise.all(
       Array.from({ length: 20 }, async () =>
-        sent((socket) => {
+        sendRaw((socket) => {
           socket.write(head('content-length: 1000') + '{"text":"')
           setTimeout(() => socket.destroy(), 20)
         }),
       ),
     )
-    for (let turn = 0; turn < 50 && shop.inFlight() > 0; turn += 1) await sleep(20)
+    for (let attempt = 0; attempt < 50 && shop.inFlight() > 0; attempt += 1) await sleep(20)
     assert.equal(shop.inFlight(), 0)
   })
 })
 
-suite('a caller among hostile services', () => {
+suite('a caller with hostile services', () => {
   const network = httpNetwork()
   after(async () => network.close())
 
-  const hasty = edge(
+  const shortDeadlineEdge = edge(
     contract('far', { ask: query({ input: unchecked<object>(), output: unchecked<unknown>() }) }),
     {
       deadline: `${DEADLINE_MS}ms`,
@@ -163,34 +165,37 @@ suite('a caller among hostile services', () => {
       ops: { ask: { maxAttempts: 1 } },
     },
   )
-  const started = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n'
+  const responseHead = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n'
 
-  /** How a call ended, what it took, and how many connections were still open a moment later. */
-  async function asked(
+  /**
+   * Makes a call and returns its outcome, its duration and how many connections stayed open
+   * afterward.
+   */
+  async function callServer(
     serve: (socket: Socket) => void,
   ): Promise<{ code: string; kind: string; durationMs: number; open: number }> {
     const open = new Set<Socket>()
-    await using place = await startRawServer((socket) => {
+    await using server = await startRawServer((socket) => {
       open.add(socket)
       socket.once('close', () => open.delete(socket))
       serve(socket)
     })
-    const call = createClient({ world: nodeWorld(network), resolve: () => place.origin })
-    const beganMs = performance.now()
-    const outcome = await call.outcome(hasty.ask, {})
-    const durationMs = performance.now() - beganMs
-    for (let turn = 0; turn < 50 && open.size > 0; turn += 1) await sleep(20)
+    const call = createClient({ world: nodeWorld(network), resolve: () => server.origin })
+    const startedAtMs = performance.now()
+    const outcome = await call.outcome(shortDeadlineEdge.ask, {})
+    const durationMs = performance.now() - startedAtMs
+    for (let attempt = 0; attempt < 50 && open.size > 0; attempt += 1) await sleep(20)
     const code = 'error' in outcome ? outcome.error.code : outcome.kind
     return { code, kind: outcome.kind, durationMs, open: open.size }
   }
 
-  test('what an answer says twice is read as one list', async () => {
-    await using place = await startRawServer((socket) =>
+  test('repeated response headers are combined into one list', async () => {
+    await using server = await startRawServer((socket) =>
       socket.once('data', () =>
-        socket.end(`${started}vary: a\r\nvary: b\r\ncontent-length: 0\r\n\r\n`),
+        socket.end(`${responseHead}vary: a\r\nvary: b\r\ncontent-length: 0\r\n\r\n`),
       ),
     )
-    const { headers } = await network.send(place.origin, {
+    const { headers } = await network.send(server.origin, {
       method: 'GET',
       path: '/',
       headers: {},
@@ -207,54 +212,54 @@ suite('a caller among hostile services', () => {
   })
 
   const cases: readonly (readonly [string, RegExp, (socket: Socket) => void])[] = [
-    ['never answers, and ignores that it was given up', /TIMEOUT/, (socket) => socket.resume()],
+    ['never responds and ignores the abort', /TIMEOUT/, (socket) => socket.resume()],
     [
-      'sends a byte of its answer every 50 ms',
+      'sends one byte of its response every 50 ms',
       /TIMEOUT/,
       (socket) => {
-        socket.write(`${started}content-length: 1000\r\n\r\n`)
+        socket.write(`${responseHead}content-length: 1000\r\n\r\n`)
         const trickle = setInterval(() => socket.write(' '), 50)
         socket.on('close', () => clearInterval(trickle))
       },
     ],
     [
-      'sends an answer without end',
+      'sends an endless response',
       /CONNECTION_LOST|TIMEOUT/,
       (socket) => {
-        socket.write(`${started}transfer-encoding: chunked\r\n\r\n`)
-        endlessly(socket, `4000\r\n${' '.repeat(0x4000)}\r\n`)
+        socket.write(`${responseHead}transfer-encoding: chunked\r\n\r\n`)
+        writeForever(socket, `4000\r\n${' '.repeat(0x4000)}\r\n`)
       },
     ],
     [
-      'announces an answer of a gigabyte',
+      'declares a one-gigabyte response',
       /CONNECTION_LOST|TIMEOUT/,
-      (socket) => socket.write(`${started}content-length: 1000000000\r\n\r\n{`),
+      (socket) => socket.write(`${responseHead}content-length: 1000000000\r\n\r\n{`),
     ],
     [
-      'sends headers without end',
+      'sends endless headers',
       /CONNECTION_LOST|TIMEOUT/,
       (socket) => {
-        socket.write(started)
-        endlessly(socket, `x-more: ${'a'.repeat(1_000)}\r\n`)
+        socket.write(responseHead)
+        writeForever(socket, `x-more: ${'a'.repeat(1_000)}\r\n`)
       },
     ],
     [
-      'answers only with "go on"',
+      'sends only 102 Processing responses',
       /CONNECTION_LOST|TIMEOUT/,
-      (socket) => endlessly(socket, 'HTTP/1.1 102 Processing\r\n\r\n'),
+      (socket) => writeForever(socket, 'HTTP/1.1 102 Processing\r\n\r\n'),
     ],
   ]
   for (const [name, code, serve] of cases) {
-    test(`a service that ${name} costs its deadline at most, and no connection`, async () => {
+    test(`a call to a service that ${name} ends by its deadline and leaks no connection`, async () => {
       const rssBefore = process.memoryUsage().rss
-      const ended = await asked((socket) => socket.once('data', () => serve(socket)))
+      const result = await callServer((socket) => socket.once('data', () => serve(socket)))
 
-      assert.match(ended.code, code)
-      assert.equal(ended.kind, 'unknown')
-      assert.ok(ended.durationMs < DEADLINE_MS + SLACK_MS, `${Math.round(ended.durationMs)} ms`)
-      assert.equal(ended.open, 0, 'the connection was ended by the caller')
+      assert.match(result.code, code)
+      assert.equal(result.kind, 'unknown')
+      assert.ok(result.durationMs < DEADLINE_MS + SLACK_MS, `${Math.round(result.durationMs)} ms`)
+      assert.equal(result.open, 0, 'the caller must close the connection')
       const grownMb = (process.memoryUsage().rss - rssBefore) / 2 ** 20
-      assert.ok(grownMb < 200, `${Math.round(grownMb)} MB more`)
+      assert.ok(grownMb < 200, `memory grew by ${Math.round(grownMb)} MB`)
     })
   }
 })

@@ -1,5 +1,6 @@
 /**
- * The inbox on every engine. Duplicates that meet are in database-concurrency.test.ts.
+ * Tests the inbox on every engine. Concurrent duplicates are tested in
+ * `database-concurrency.test.ts`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,56 +10,64 @@ import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/ex
 import { type Database, migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { engines } from '../support/databases.ts'
-import { eventDatabase, eventSystem, manualWorld, createTestContext } from '../support/event-world.ts'
+import {
+  eventDatabase,
+  eventSystem,
+  manualWorld,
+  createTestContext,
+} from '../support/event-world.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const bounds = { timeoutMs: 5_000 }
 
 for (const engine of engines) {
-  test(`${engine.name}: I3: a reply comes back to the byte`, async () => {
+  test(`${engine.name}: I3: a stored response is returned byte for byte`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
-    const wanted = { scope: 'call:a.b:c', id: 'k', fingerprint: new Uint8Array([0, 1, 255]) }
+    const inboxKey = { scope: 'call:a.b:c', id: 'k', fingerprint: new Uint8Array([0, 1, 255]) }
     const body = '{"b":1,  "a":1.0,"b":2,"é":"🌊"}'
 
     const claimed = await database.transaction(bounds, async (tx) => {
-      const isFirst = await claim(tx, wanted)
-      await storeResponse(tx, wanted, { status: 201, body })
+      const isFirst = await claim(tx, inboxKey)
+      await storeResponse(tx, inboxKey, { status: 201, body })
       return isFirst
     })
-    const again = await database.transaction(bounds, (tx) => claim(tx, wanted))
+    const again = await database.transaction(bounds, (tx) => claim(tx, inboxKey))
 
     assert.deepEqual([claimed, again], [true, false])
-    assert.deepEqual(await findRecord(database, wanted), {
+    assert.deepEqual(await findRecord(database, inboxKey), {
       state: 'done',
       fingerprint: Buffer.from([0, 1, 255]),
       status: 201,
-      reply: body,
+      body,
     })
-    assert.equal(await findRecord(database, { ...wanted, scope: 'other' }), undefined)
+    assert.equal(await findRecord(database, { ...inboxKey, scope: 'other' }), undefined)
   })
 
-  test(`${engine.name}: I1: a claim whose transaction failed was never made`, async () => {
+  test(`${engine.name}: I1: a claim is rolled back with its transaction`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
-    const wanted = { scope: 's', id: 'k' }
+    const inboxKey = { scope: 's', id: 'k' }
 
     const failing = database.transaction(bounds, async (tx) => {
-      await claim(tx, wanted)
+      await claim(tx, inboxKey)
       throw new RangeError('crashed')
     })
 
     await assert.rejects(failing, RangeError)
-    assert.equal(await findRecord(database, wanted), undefined)
+    assert.equal(await findRecord(database, inboxKey), undefined)
   })
 
-  test(`${engine.name}: a key that was cancelled before its command came is never executed`, async () => {
+  test(`${engine.name}: a command whose key was canceled before it arrived is never executed`, async () => {
     await using fresh = await engine.fresh()
     const database = await eventDatabase(fresh)
     const { system, orders: service } = eventSystem()
-    const serviceContext = createTestContext({ system, service }, { world: manualWorld(), database })
+    const serviceContext = createTestContext(
+      { system, service },
+      { world: manualWorld(), database },
+    )
     const claimed = { scope: 'call:orders.touch:c', id: 'k' }
     let runs = 0
     await database.query(`insert into hf.inbox (scope, id, state) values ($1, $2, 'cancelled')`, [
@@ -75,28 +84,35 @@ for (const engine of engines) {
     assert.equal(runs, 0)
   })
 
-  test(`${engine.name}: I3: the reply is there with the effect, though the process dies right after the commit`, async () => {
+  test(`${engine.name}: I3: the response is stored with the effect, even if the process crashes right after the commit`, async () => {
     await using fresh = await engine.fresh()
     const database = await eventDatabase(fresh)
     const { system, orders: service } = eventSystem()
-    const dying: Database = {
+    const crashingDatabase: Database = {
       ...database,
       transaction: async (options, work) => {
         await database.transaction(options, work)
         throw new RangeError('died')
       },
     }
-    const serviceContext = createTestContext({ system, service }, { world: manualWorld(), database: dying })
-    const wanted = { scope: 'call:orders.touch:c', id: 'k' }
+    const serviceContext = createTestContext(
+      { system, service },
+      { world: manualWorld(), database: crashingDatabase },
+    )
+    const inboxKey = { scope: 'call:orders.touch:c', id: 'k' }
 
-    const first = executeCommand(serviceContext, { claim: wanted, timeoutMs: 5_000 }, async (tx) => {
-      await tx.query(`insert into seen (key, n) values ('k', 1)`)
-      return { status: 201, body: 'done', events: [], isRefused: false }
-    })
+    const first = executeCommand(
+      serviceContext,
+      { claim: inboxKey, timeoutMs: 5_000 },
+      async (tx) => {
+        await tx.query(`insert into seen (key, n) values ('k', 1)`)
+        return { status: 201, body: 'done', events: [], isRefused: false }
+      },
+    )
     await assert.rejects(first, RangeError)
 
-    const kept = await findRecord(database, wanted)
+    const record = await findRecord(database, inboxKey)
     assert.equal((await database.query('select * from seen')).rowCount, 1)
-    assert.deepEqual([kept?.status, kept?.body], [201, 'done'])
+    assert.deepEqual([record?.status, record?.body], [201, 'done'])
   })
 }

@@ -1,9 +1,10 @@
 /**
- * E2: whatever the simulation's one session shows to several transactions, PostgreSQL shows, too.
+ * Tests E2: every result that the simulator's single database session gives to interleaved
+ * transactions is one that PostgreSQL also gives.
  *
- * Method: transactions of drawn statements take turns in a drawn order. Each statement that the engine
- * executes is executed by a session of a real server, at once and with the same answer; each that has to
- * wait for a lock in the one has to wait for it in the other.
+ * Transactions of random statements are interleaved in a random order. Each statement that the
+ * interleaver executes must complete on a real server without waiting and with the same result.
+ * Each statement that waits for a lock in the interleaver must also wait on the server.
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
@@ -11,7 +12,10 @@ import pg from 'pg'
 import { openPgliteMemory, type PgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
 import { RandomStream } from '../../packages/dev/src/sim/prng.ts'
 import { DatabaseContext } from '../../packages/dev/src/sim/database/server-clock.ts'
-import { Interleaver, type AttemptOutcome } from '../../packages/dev/src/sim/database/interleaver.ts'
+import {
+  Interleaver,
+  type AttemptOutcome,
+} from '../../packages/dev/src/sim/database/interleaver.ts'
 import { type QueryRunner, createQueryRunner } from '../../packages/dev/src/sim/database/execute.ts'
 import { TransactionState } from '../../packages/dev/src/sim/database/transaction-state.ts'
 import { installGlobals } from '../../packages/dev/src/sim/patch/install.ts'
@@ -28,12 +32,15 @@ const SESSIONS = 3
 const SCHEDULES = 60
 const STEPS = 60
 
-/** How long a statement of the real server may take before it is held to wait for a lock, in ms. */
+/**
+ * A statement that is blocked on the real server for this many milliseconds counts as waiting for a
+ * lock.
+ */
 const LOCK_MS = 25
 
-type Pick = (below: number) => number
+type RandomInt = (below: number) => number
 
-/** How transactions begin: one is told its isolation only afterwards. */
+/** The ways to begin a transaction. The last variant sets the isolation level after BEGIN. */
 const BEGIN = 'begin'
 const REPEATABLE = 'isolation level repeatable read'
 const BEGINS: readonly string[] = [
@@ -42,8 +49,8 @@ const BEGINS: readonly string[] = [
   `begin; set transaction ${REPEATABLE}`,
 ]
 
-/** What people write between BEGIN and COMMIT. */
-const STATEMENTS: readonly ((pick: Pick) => string)[] = [
+/** Typical statements between BEGIN and COMMIT. */
+const STATEMENTS: readonly ((pick: RandomInt) => string)[] = [
   (pick) => `select cents from account where id = ${1 + pick(3)}`,
   () => `select sum(cents)::int, count(*)::int from entry`,
   () => `select account, cents from entry order by account, cents limit 5`,
@@ -58,58 +65,62 @@ const STATEMENTS: readonly ((pick: Pick) => string)[] = [
   () => `update entry set cents = cents + 1 where cents > 4`,
   (pick) => `delete from entry where account = ${1 + pick(3)}`,
   (pick) => `delete from account where id = ${1 + pick(3)} and cents < 20`,
-  // What no answer shows may be newer after a wait for a lock, as if the statement had come later.
+  // After a lock wait, data that no result has exposed may be newer, as if the statement had
+  // started later.
   () =>
     `insert into entry (account, cents) select id, cents from account where cents > 90 returning cents`,
 ]
 
-/** One transaction, in the engine and on the real server. */
-class Pair {
-  readonly turn = new TransactionState()
+/** A transaction that runs both in the interleaver and on the real server. */
+class MirroredTransaction {
+  readonly state = new TransactionState()
   readonly #client: pg.Client
-  readonly #pick: Pick
+  readonly #pick: RandomInt
   #isOpen = false
-  /** What comes next; the same as before if that could not be executed. */
+  /** The next statement. It stays the same until it has been executed. */
   next = BEGIN
 
-  constructor(client: pg.Client, pick: Pick) {
+  constructor(client: pg.Client, pick: RandomInt) {
     this.#client = client
     this.#pick = pick
   }
 
-  /** What the server says to the same statement. */
-  async reply(): Promise<unknown> {
-    const reply = await this.#ask(this.next)
+  /** Runs the next statement on the server and returns its rows or its error code. */
+  async runOnServer(): Promise<unknown> {
+    const runOnServer = await this.#query(this.next)
     this.#isOpen =
       this.next.startsWith(BEGIN) || (this.#isOpen && !/^(?:commit|rollback)/.test(this.next))
-    this.next = this.#drawn()
-    return reply
+    this.next = this.#pickStatement()
+    return runOnServer
   }
 
-  /** True if the statement has to wait there, too. Afterwards it is as if it had not been sent. */
-  async waits(): Promise<boolean> {
-    if (this.#isOpen) await this.#ask('savepoint before')
-    const reply = await this.#ask(this.next)
-    if (this.#isOpen) await this.#ask('rollback to before')
-    return reply === '55P03'
+  /**
+   * Returns true if the next statement also waits for a lock on the server, and then undoes the
+   * attempt.
+   */
+  async waitsOnServer(): Promise<boolean> {
+    if (this.#isOpen) await this.#query('savepoint before')
+    const runOnServer = await this.#query(this.next)
+    if (this.#isOpen) await this.#query('rollback to before')
+    return runOnServer === '55P03'
   }
 
   async rollBack(): Promise<void> {
-    await this.#ask('rollback')
+    await this.#query('rollback')
     this.#isOpen = false
     this.next = BEGIN
   }
 
-  #drawn(): string {
+  #pickStatement(): string {
     if (!this.#isOpen) return BEGINS[this.#pick(BEGINS.length)] ?? BEGIN
-    if (this.turn.isFailed) return 'rollback'
+    if (this.state.isFailed) return 'rollback'
     if (this.#pick(6) === 0) return this.#pick(4) === 0 ? 'rollback' : 'commit'
     return STATEMENTS[this.#pick(STATEMENTS.length)]?.(this.#pick) ?? 'commit'
   }
 
-  async #ask(text: string): Promise<unknown> {
+  async #query(text: string): Promise<unknown> {
     try {
-      // Of several statements there are several results, and none has any rows.
+      // A query with several statements returns an array of results, which has no `rows`.
       return (await this.#client.query(text)).rows ?? []
     } catch (error) {
       return codeOf(error)
@@ -117,9 +128,9 @@ class Pair {
   }
 }
 
-describe('transactions on one session and on many', () => {
+describe('the interleaver compared with a real server', () => {
   const time = { nowUs: 0 }
-  const seen = { answered: 0, waited: 0, deadlocks: 0, lost: 0 }
+  const counts = { completed: 0, waited: 0, deadlocks: 0, lost: 0 }
   let memory: PgliteMemory
   let run: QueryRunner
   let clients: readonly pg.Client[]
@@ -133,10 +144,11 @@ describe('transactions on one session and on many', () => {
       await client.query(`set lock_timeout = ${LOCK_MS}`)
     }
     memory = await openPgliteMemory({ isExact: false })
-    const actor = new DatabaseContext('db', 1, time, undefined, () => memory.cancel())
-    const runNow = createQueryRunner(memory, actor, 1)
+    const context = new DatabaseContext('db', 1, time, undefined, () => memory.cancel())
+    const runNow = createQueryRunner(memory, context, 1)
     run = (work, moment) => {
-      // So that PostgreSQL's own alarms, 10 s ahead, come due between statements, and during them.
+      // Advance the clock so that PostgreSQL's 10-second timers fire both between and during
+      // statements.
       time.nowUs += 137_000
       return runNow(work, moment)
     }
@@ -148,7 +160,7 @@ describe('transactions on one session and on many', () => {
     await Promise.all(clients.map((client) => client.end()))
   })
 
-  function freshEngine(): Interleaver {
+  function createInterleaver(): Interleaver {
     run({ text: SCHEMA, params: undefined })
     return new Interleaver({
       run,
@@ -159,57 +171,69 @@ describe('transactions on one session and on many', () => {
     })
   }
 
-  /** The same on the real server, where it must come to the same. */
+  /** Repeats the step on the real server and asserts that the outcome is the same. */
   async function compare(
-    engine: Interleaver,
-    pair: Pair,
+    interleaver: Interleaver,
+    transaction: MirroredTransaction,
     outcome: AttemptOutcome,
-    place: string,
+    description: string,
   ): Promise<void> {
     if ('status' in outcome) {
       if (outcome.status === 'lost') {
-        seen.lost += 1
-        engine.end(pair.turn)
-        await pair.rollBack()
-      } else if (engine.isWaiting(pair.turn)) {
-        seen.waited += 1
-        assert.ok(await pair.waits(), place)
+        counts.lost += 1
+        interleaver.end(transaction.state)
+        await transaction.rollBack()
+      } else if (interleaver.isWaiting(transaction.state)) {
+        counts.waited += 1
+        assert.ok(await transaction.waitsOnServer(), description)
       }
       return
     }
-    const ours = 'result' in outcome ? outcome.result.rows : codeOf(outcome.error)
-    const reply = await pair.reply()
-    // Of a deadlock the server hears half: the statements of the others were not sent to it.
-    seen[ours === '40P01' ? 'deadlocks' : 'answered'] += 1
-    assert.deepEqual(reply, ours === '40P01' ? '55P03' : ours, place)
+    const simulated = 'result' in outcome ? outcome.result.rows : codeOf(outcome.error)
+    const reply = await transaction.runOnServer()
+    // On a deadlock, the server reports only a lock timeout, because it never received the
+    // statements that block the other transactions.
+    counts[simulated === '40P01' ? 'deadlocks' : 'completed'] += 1
+    assert.deepEqual(reply, simulated === '40P01' ? '55P03' : simulated, description)
   }
 
-  test('E2: what the engine answers, PostgreSQL answers at the same moment', async () => {
+  test('E2: PostgreSQL returns the same result as the interleaver at every step', async () => {
     for (let schedule = 1; schedule <= SCHEDULES; schedule += 1) {
       const stream = new RandomStream(schedule, 'schedule')
-      const pick: Pick = (below) => Math.floor(stream.float() * below)
-      const engine = freshEngine()
+      const pick: RandomInt = (below) => Math.floor(stream.float() * below)
+      const interleaver = createInterleaver()
       await clients[0]?.query(SCHEMA)
-      const pairs = clients.map((client) => new Pair(client, pick))
-      const said: string[] = []
+      const transactions = clients.map((client) => new MirroredTransaction(client, pick))
+      const history: string[] = []
       for (let step = 0; step < STEPS; step += 1) {
-        const who = pick(SESSIONS)
-        const pair = pairs[who]
-        assert.ok(pair)
-        const text = pair.next
+        const sessionIndex = pick(SESSIONS)
+        const transaction = transactions[sessionIndex]
+        assert.ok(transaction)
+        const text = transaction.next
         const isControl = /^(?:begin|commit|rollback)/.test(text)
-        const outcome = engine.attempt(pair.turn, { text, params: isControl ? undefined : [] })
-        said.push(`${who}: ${text}${'status' in outcome ? ` (${outcome.status})` : ''}`)
-        await compare(engine, pair, outcome, `schedule ${schedule}: ${said.slice(-15).join('; ')}`)
+        const outcome = interleaver.attempt(transaction.state, {
+          text,
+          params: isControl ? undefined : [],
+        })
+        history.push(`${sessionIndex}: ${text}${'status' in outcome ? ` (${outcome.status})` : ''}`)
+        await compare(
+          interleaver,
+          transaction,
+          outcome,
+          `schedule ${schedule}: ${history.slice(-15).join('; ')}`,
+        )
       }
-      for (const pair of pairs) {
-        engine.end(pair.turn)
-        await pair.rollBack()
+      for (const transaction of transactions) {
+        interleaver.end(transaction.state)
+        await transaction.rollBack()
       }
     }
 
-    assert.ok(seen.answered > 1_000 && seen.waited > 50 && seen.deadlocks > 0, JSON.stringify(seen))
-    assert.ok(seen.lost < seen.answered / 50, JSON.stringify(seen))
+    assert.ok(
+      counts.completed > 1_000 && counts.waited > 50 && counts.deadlocks > 0,
+      JSON.stringify(counts),
+    )
+    assert.ok(counts.lost < counts.completed / 50, JSON.stringify(counts))
   })
 })
 

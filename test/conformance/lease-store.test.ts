@@ -1,7 +1,9 @@
 /**
- * What every lease store keeps, whoever grants: one holder at a time, tokens that only grow.
+ * Conformance suite for lease stores. A lease has one holder at a time, and its fencing token only
+ * increases.
  *
- * Two holders share one store; a lease is made to expire by the store's own clock, through SQL.
+ * Two holders share one store. The tests expire a lease by updating its row, because expiry follows
+ * the database clock.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
@@ -19,7 +21,7 @@ const TTL_MS = 5_000
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
-  const storeOf = (holder: string, world: ManualWorld = manualWorld()): LeaseStore =>
+  const createStore = (holder: string, world: ManualWorld = manualWorld()): LeaseStore =>
     createLeaseStore({ database, clock: world.clock, holder, ttlMs: TTL_MS })
 
   describe(`leases on ${engine.name}`, () => {
@@ -29,8 +31,8 @@ for (const engine of engines) {
       await database.query(`update hf.lease set expires_at = 'epoch'`)
     }
 
-    test('a name has one holder', async () => {
-      const [first, second] = [storeOf('a'), storeOf('b')]
+    test('a lease has one holder at a time', async () => {
+      const [first, second] = [createStore('a'), createStore('b')]
 
       const won = await first.acquire(['x', 'y'])
       const lost = await second.acquire(['y', 'z'])
@@ -39,8 +41,8 @@ for (const engine of engines) {
       assert.deepEqual(names(lost), ['z'])
     })
 
-    test('L3: a renewal keeps the token and lengthens the lease', async () => {
-      const store = storeOf('a')
+    test('L3: a renewal keeps the token and extends the lease', async () => {
+      const store = createStore('a')
       const [before] = await store.acquire(['x'])
       await database.query(`update hf.lease set expires_at = clock_timestamp() + interval '1 s'`)
 
@@ -53,8 +55,8 @@ for (const engine of engines) {
       assert.deepEqual(rows, [{ longer: true }])
     })
 
-    test('L3: an expired lease is taken with a higher token, by anybody', async () => {
-      const [first, second] = [storeOf('a'), storeOf('b')]
+    test('L3: any holder can acquire an expired lease, and gets a higher token', async () => {
+      const [first, second] = [createStore('a'), createStore('b')]
       const [before] = await first.acquire(['x'])
       await expire()
 
@@ -68,8 +70,8 @@ for (const engine of engines) {
       assert.deepEqual(await first.acquire(['x']), [])
     })
 
-    test('L4: a released lease is free at once, and its token goes on growing', async () => {
-      const [first, second] = [storeOf('a'), storeOf('b')]
+    test('L4: a released lease is available immediately, and its token keeps increasing', async () => {
+      const [first, second] = [createStore('a'), createStore('b')]
       const leases = await first.acquire(['x'])
 
       await first.release(leases)
@@ -78,23 +80,23 @@ for (const engine of engines) {
       assert.ok(leases[0] && next && next.token > leases[0].token)
     })
 
-    test('whoever takes a lease is told if its last holder has died', async () => {
-      const [first, second] = [storeOf('a'), storeOf('b')]
-      const begun = await first.acquire(['x'])
+    test('an acquired lease reports whether its previous holder let it expire', async () => {
+      const [first, second] = [createStore('a'), createStore('b')]
+      const initial = await first.acquire(['x'])
       const renewed = await first.acquire(['x'])
       await expire()
       const inherited = await second.acquire(['x'])
       await second.release(inherited)
-      const given = await first.acquire(['x'])
+      const afterRelease = await first.acquire(['x'])
 
       assert.deepEqual(
-        [begun, renewed, inherited, given].map(([lease]) => lease?.isInherited),
+        [initial, renewed, inherited, afterRelease].map(([lease]) => lease?.isInherited),
         [false, false, true, false],
       )
     })
 
-    test('releasing a lease that was lost does not harm its new holder', async () => {
-      const [first, second] = [storeOf('a'), storeOf('b')]
+    test('releasing a lost lease does not affect its new holder', async () => {
+      const [first, second] = [createStore('a'), createStore('b')]
       const lost = await first.acquire(['x'])
       await expire()
       const [taken] = await second.acquire(['x'])
@@ -105,16 +107,16 @@ for (const engine of engines) {
       assert.equal(renewed?.token, taken?.token)
     })
 
-    test('L1: the clocks of the processes do not matter', async () => {
+    test('L1: process clocks do not affect expiry', async () => {
       const [behind, ahead] = [manualWorld(), manualWorld()]
       ahead.advance(3_600_000)
 
-      await storeOf('a', behind).acquire(['x'])
+      await createStore('a', behind).acquire(['x'])
 
-      assert.deepEqual(await storeOf('b', ahead).acquire(['x']), [])
+      assert.deepEqual(await createStore('b', ahead).acquire(['x']), [])
     })
 
-    test('L2: a holder counts from before it asked, and stops before the lease does', async () => {
+    test('L2: a holder measures its deadline from before the request and stops before the lease expires', async () => {
       const world = manualWorld()
       const slow = createLeaseStore({
         database: {
@@ -134,13 +136,13 @@ for (const engine of engines) {
       assert.equal(lease?.deadline.remainingMs(), 2_500)
     })
 
-    test('L5: a token carries the timeline of the log in its high bits', async () => {
-      const [lease] = await storeOf('a').acquire(['x'])
+    test('L5: the high bits of a token contain the WAL timeline', async () => {
+      const [lease] = await createStore('a').acquire(['x'])
 
       assert.equal(lease?.token, (1n << 32n) + 1n)
     })
 
-    test('(name, token) is unique, so that a takeover waits for whoever holds the row', async () => {
+    test('(name, token) is unique, so a takeover waits for transactions that have locked the row', async () => {
       const { rows } = await database.query<{ columns: string }>(
         `select pg_get_constraintdef(oid) as columns from pg_constraint
          where conrelid = 'hf.lease'::regclass and contype = 'u'`,
@@ -153,40 +155,40 @@ for (const engine of engines) {
     })
 
     if (database.exclusive) {
-      test('vacate expires what earlier processes held', async () => {
-        const [before] = await storeOf('a').acquire(['x', 'y'])
+      test('expireAllLeases expires the leases of earlier processes', async () => {
+        const [before] = await createStore('a').acquire(['x', 'y'])
 
-        const vacated = await expireAllLeases(database)
-        const [taken] = await storeOf('b').acquire(['x'])
+        const expiredCount = await expireAllLeases(database)
+        const [taken] = await createStore('b').acquire(['x'])
 
-        assert.equal(vacated, 2)
+        assert.equal(expiredCount, 2)
         assert.equal(taken?.isInherited, true)
         assert.ok(before && taken && taken.token > before.token)
       })
       return
     }
 
-    test('vacate is refused where other processes may be alive', async () => {
+    test('expireAllLeases fails if other processes may be using the database', async () => {
       await assert.rejects(expireAllLeases(database), /exclusive/)
     })
 
-    test('of ten holders that saw a lease expired at once, one gets it', async () => {
-      await storeOf('old').acquire(['x'])
+    test('exactly one of ten concurrent holders acquires an expired lease', async () => {
+      await createStore('old').acquire(['x'])
       await expire()
-      const gate = Promise.withResolvers<void>()
+      const release = Promise.withResolvers<void>()
       const locked = Promise.withResolvers<void>()
       const lock = database.transaction({ timeoutMs: 9_000 }, async (tx) => {
         await tx.query('select 1 from hf.lease for update')
         locked.resolve()
-        await gate.promise
+        await release.promise
       })
       await locked.promise
 
-      const asked = Array.from({ length: 10 }, (_, n) => storeOf(`h${n}`).acquire(['x']))
-      await locksAreAwaited(10)
-      gate.resolve()
+      const acquisitions = Array.from({ length: 10 }, (_, n) => createStore(`h${n}`).acquire(['x']))
+      await waitForBlockedLocks(10)
+      release.resolve()
       await lock
-      const granted = (await Promise.all(asked)).flat()
+      const granted = (await Promise.all(acquisitions)).flat()
 
       assert.deepEqual(
         granted.map((each) => each.token),
@@ -194,16 +196,16 @@ for (const engine of engines) {
       )
     })
 
-    test('L6: a renewal does not wait for a fence, a takeover does', async () => {
-      const [first, second] = [storeOf('a'), storeOf('b')]
+    test('L6: a takeover waits for a fenced transaction, but a renewal does not', async () => {
+      const [first, second] = [createStore('a'), createStore('b')]
       await first.acquire(['x'])
       const events: string[] = []
-      const gate = Promise.withResolvers<void>()
+      const release = Promise.withResolvers<void>()
       const fenced = Promise.withResolvers<void>()
       const fence = database.transaction({ timeoutMs: 9_000 }, async (tx) => {
         await tx.query(`select 1 from hf.lease where name = 'x' for key share`)
         fenced.resolve()
-        await gate.promise
+        await release.promise
         events.push('fenced work ends')
       })
       await fenced.promise
@@ -212,8 +214,8 @@ for (const engine of engines) {
       events.push('renewed')
       await expire()
       const takeover = second.acquire(['x']).finally(() => events.push('taken'))
-      await locksAreAwaited(1)
-      gate.resolve()
+      await waitForBlockedLocks(1)
+      release.resolve()
       await fence
       const leases = await takeover
 
@@ -221,12 +223,12 @@ for (const engine of engines) {
       assert.equal(leases.length, 1)
     })
 
-    async function locksAreAwaited(many: number): Promise<void> {
-      for (let turns = 0; turns < 2_000; turns += 1) {
+    async function waitForBlockedLocks(count: number): Promise<void> {
+      for (let polls = 0; polls < 2_000; polls += 1) {
         const { rows } = await database.query('select 1 from pg_locks where not granted')
-        if (rows.length >= many) return
+        if (rows.length >= count) return
       }
-      assert.fail(`fewer than ${many} wait`)
+      assert.fail(`fewer than ${count} lock requests are waiting`)
     }
   })
 }

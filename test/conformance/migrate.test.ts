@@ -1,5 +1,6 @@
 /**
- * Migrations on every engine: what is applied once, what is refused, and several processes at once.
+ * Tests migrations on every engine: applying each file once, rejecting invalid files, and running
+ * in several processes concurrently.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -23,14 +24,14 @@ const first: Migration = { number: 1, name: 'orders', sql: 'create table orders 
 const second: Migration = { number: 2, name: 'cents', sql: 'alter table orders add cents int' }
 const HF = [{ scope: 'hf', fileName: '0001_initial.sql' }]
 
-const failsWith = (code: string, words: RegExp) => (error: unknown) => {
+const failsWith = (code: string, pattern: RegExp) => (error: unknown) => {
   assert.ok(isHoldfastError(error), String(error))
   assert.equal(error.code, code)
-  assert.match(error.message, words)
+  assert.match(error.message, pattern)
   return true
 }
 
-function onEach(name: string, check: (database: Database) => Promise<void>): void {
+function testOnEachEngine(name: string, check: (database: Database) => Promise<void>): void {
   for (const engine of engines) {
     test(`${engine.name}: ${name}`, async () => {
       await using fresh = await engine.fresh()
@@ -39,7 +40,7 @@ function onEach(name: string, check: (database: Database) => Promise<void>): voi
   }
 }
 
-async function tables(database: Database): Promise<string[]> {
+async function listTables(database: Database): Promise<string[]> {
   const { rows } = await database.query<{ name: string }>(
     `select table_schema || '.' || table_name as name from information_schema.tables
       where table_schema in ('hf', 'public') order by 1`,
@@ -47,54 +48,63 @@ async function tables(database: Database): Promise<string[]> {
   return rows.map(({ name }) => name)
 }
 
-onEach("the framework's tables come first, each file is applied once", async (database) => {
-  const { applied } = await migrate(database, [first])
-  const { applied: again } = await migrate(database, [first, second])
+testOnEachEngine(
+  "the framework's migrations run first, and each file is applied once",
+  async (database) => {
+    const { applied } = await migrate(database, [first])
+    const { applied: again } = await migrate(database, [first, second])
 
-  assert.deepEqual(applied, [...HF, { scope: 'service', fileName: '0001_orders.sql' }])
-  assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
-  assert.deepEqual(await tables(database), [
-    'hf.active_subscription',
-    'hf.inbox',
-    'hf.lease',
-    'hf.migration',
-    'hf.outbox',
-    'hf.quota',
-    'hf.subscription',
-    'public.orders',
-  ])
-})
+    assert.deepEqual(applied, [...HF, { scope: 'service', fileName: '0001_orders.sql' }])
+    assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
+    assert.deepEqual(await listTables(database), [
+      'hf.active_subscription',
+      'hf.inbox',
+      'hf.lease',
+      'hf.migration',
+      'hf.outbox',
+      'hf.quota',
+      'hf.subscription',
+      'public.orders',
+    ])
+  },
+)
 
-onEach('the status changes nothing and tells what would be applied', async (database) => {
-  const before = await migrationStatus(database, [first])
-  assert.deepEqual(await tables(database), [])
-  await migrate(database, [first])
-  const after = await migrationStatus(database, [first, second])
+testOnEachEngine(
+  'migrationStatus lists pending migrations without changing the database',
+  async (database) => {
+    const before = await migrationStatus(database, [first])
+    assert.deepEqual(await listTables(database), [])
+    await migrate(database, [first])
+    const after = await migrationStatus(database, [first, second])
 
-  assert.deepEqual(before, {
-    applied: [],
-    pending: [...HF, { scope: 'service', fileName: '0001_orders.sql' }],
-  })
-  assert.deepEqual(after.pending, [{ scope: 'service', fileName: '0002_cents.sql' }])
-  assert.equal(after.applied.length, HF.length + 1)
-})
+    assert.deepEqual(before, {
+      applied: [],
+      pending: [...HF, { scope: 'service', fileName: '0001_orders.sql' }],
+    })
+    assert.deepEqual(after.pending, [{ scope: 'service', fileName: '0002_cents.sql' }])
+    assert.equal(after.applied.length, HF.length + 1)
+  },
+)
 
-onEach('M2: an applied file that changed is refused by name', async (database) => {
-  await migrate(database, [first])
-  const changed = { ...first, sql: 'create table orders (id uuid);\n' }
+testOnEachEngine(
+  'M2: an applied file that has changed is rejected, and the error names it',
+  async (database) => {
+    await migrate(database, [first])
+    const changed = { ...first, sql: 'create table orders (id uuid);\n' }
 
-  await assert.rejects(
-    migrate(database, [changed]),
-    failsWith('HF_MIGRATION_CHANGED', /0001_orders\.sql/),
-  )
-  await assert.rejects(
-    migrationStatus(database, [changed]),
-    failsWith('HF_MIGRATION_CHANGED', /0001/),
-  )
-})
+    await assert.rejects(
+      migrate(database, [changed]),
+      failsWith('HF_MIGRATION_CHANGED', /0001_orders\.sql/),
+    )
+    await assert.rejects(
+      migrationStatus(database, [changed]),
+      failsWith('HF_MIGRATION_CHANGED', /0001/),
+    )
+  },
+)
 
-onEach(
-  'M5: an older release starts on the tables of a newer one, and names them',
+testOnEachEngine(
+  'M5: an older release starts on a newer schema and reports the newer migrations',
   async (database) => {
     await migrate(database, [first, second])
     await database.query(
@@ -117,11 +127,11 @@ onEach(
 )
 
 if (engines.includes(postgres)) {
-  test('M5: a host that is older than its tables says so when it is ready', async () => {
+  test('M5: a host that is older than its schema reports this in its ready event', async () => {
     await using fresh = await postgres.fresh()
     await migrate(openDatabase(fresh, world), [first, second])
     const service = paymentsService()
-    const facts: TelemetryEvent[] = []
+    const telemetryEvents: TelemetryEvent[] = []
     const host = createServiceHost({
       service,
       system: paymentsSystem(service),
@@ -129,13 +139,15 @@ if (engines.includes(postgres)) {
       connections: fresh,
       migrations: [first],
       resolve: (target) => `http://${target}:1`,
-      onTelemetry: (fact) => facts.push(fact),
+      onTelemetry: (event) => telemetryEvents.push(event),
     })
 
     await host.start()
     await host.drain()
 
-    const ready = facts.find((each) => each.type === 'lifecycle' && each.phase === 'ready')
+    const ready = telemetryEvents.find(
+      (each) => each.type === 'lifecycle' && each.phase === 'ready',
+    )
     assert.ok(ready?.type === 'lifecycle')
     assert.equal(
       ready.detail,
@@ -144,8 +156,8 @@ if (engines.includes(postgres)) {
   })
 }
 
-onEach(
-  'M2: an applied file that is missing, and one that comes too late, are refused',
+testOnEachEngine(
+  'M2: a missing applied file and an out-of-order file are both rejected',
   async (database) => {
     const third: Migration = { number: 3, name: 'third', sql: 'select 1' }
     await migrate(
@@ -168,23 +180,29 @@ onEach(
   },
 )
 
-onEach('M3: a failing file names its line and leaves nothing behind', async (database) => {
-  const broken: Migration = {
-    number: 2,
-    name: 'broken',
-    sql: '-- 漢字 🌊\ncreate table half (a int);\n\nselect *\n  form orders;\n',
-  }
+testOnEachEngine(
+  'M3: a failing file is rolled back, and the error gives the line number',
+  async (database) => {
+    const broken: Migration = {
+      number: 2,
+      name: 'broken',
+      sql: '-- 漢字 🌊\ncreate table half (a int);\n\nselect *\n  form orders;\n',
+    }
 
-  await assert.rejects(
-    migrate(database, [first, broken]),
-    failsWith('HF_MIGRATION_FAILED', /0002_broken\.sql, line 5: syntax error.*SQLSTATE 42601/),
-  )
-  assert.ok(!(await tables(database)).includes('public.half'))
-  assert.ok((await tables(database)).includes('public.orders'), 'what came before stays')
-})
+    await assert.rejects(
+      migrate(database, [first, broken]),
+      failsWith('HF_MIGRATION_FAILED', /0002_broken\.sql, line 5: syntax error.*SQLSTATE 42601/),
+    )
+    assert.ok(!(await listTables(database)).includes('public.half'))
+    assert.ok(
+      (await listTables(database)).includes('public.orders'),
+      'earlier migrations must stay applied',
+    )
+  },
+)
 
-onEach(
-  'M3: a file that commits by itself is refused, and says that it had an effect',
+testOnEachEngine(
+  'M3: a file that contains COMMIT fails with an unknown effect',
   async (database) => {
     const committing = { ...first, sql: 'create table orders (id text); commit; select 1' }
 
@@ -195,8 +213,8 @@ onEach(
   },
 )
 
-onEach(
-  'M4: what a file sets ends with it, for the next file and for handlers',
+testOnEachEngine(
+  'M4: settings that a file changes do not affect the next file or handlers',
   async (database) => {
     const settings = async (): Promise<unknown[]> => {
       const { rows } = await database.query(
@@ -207,7 +225,8 @@ onEach(
     }
     const dumped: Migration = {
       ...first,
-      // As `pg_dump` begins, and as a file that is to load data without its triggers.
+      // Typical settings from `pg_dump` output and from a file that loads data with triggers
+      // disabled.
       sql: `select pg_catalog.set_config('search_path', '', false); set statement_timeout = 0;
       set session_replication_role = replica; create table public.orders (id text);
       set role pg_monitor`,
@@ -221,7 +240,7 @@ onEach(
 )
 
 if (engines.includes(postgres)) {
-  test('postgres: M1: eight processes at once apply each file once', async () => {
+  test('postgres: M1: eight concurrent processes apply each file once', async () => {
     await using fresh = await postgres.fresh()
     const database = openDatabase(fresh, world)
 
@@ -234,10 +253,13 @@ if (engines.includes(postgres)) {
   })
 }
 
-onEach('a database with pre-release tables is rejected with instructions', async (database) => {
-  await migrate(database, [])
-  await database.query(`update hf.migration set name = 'lease_outbox_inbox' where scope = 'hf'`)
-  const isExplained = failsWith('HF_MIGRATION_CHANGED', /pre-release/)
-  await assert.rejects(migrate(database, []), isExplained)
-  await assert.rejects(migrationStatus(database, []), { fix: /delete the \.holdfast directory/ })
-})
+testOnEachEngine(
+  'a database with pre-release tables is rejected with instructions',
+  async (database) => {
+    await migrate(database, [])
+    await database.query(`update hf.migration set name = 'lease_outbox_inbox' where scope = 'hf'`)
+    const isExplained = failsWith('HF_MIGRATION_CHANGED', /pre-release/)
+    await assert.rejects(migrate(database, []), isExplained)
+    await assert.rejects(migrationStatus(database, []), { fix: /delete the \.holdfast directory/ })
+  },
+)

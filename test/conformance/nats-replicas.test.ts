@@ -1,9 +1,10 @@
 /**
- * Three NATS servers keep the same of each edge, whatever one of them has forgotten.
+ * Tests that three NATS replicas store the same messages for an edge, even after one of them
+ * restarts and loses its in-memory state.
  *
- * Goal: what one replica throws away and another keeps would come late, or never, once that one leads.
- * Method: the queues are used as the relay uses them, and then each server leads the stream in turn and says
- * what it has.
+ * If one replica discarded a message that another stored, the message would be delivered late or
+ * never after a leader change. The tests use the queues as the relay does, then make each server
+ * the stream leader in turn and compare what they store.
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
@@ -18,20 +19,23 @@ import { EDGE, waitUntil } from '../support/broker-rig.ts'
 import { eventSystem } from '../support/event-world.ts'
 import { NatsCluster } from '../support/nats-server.ts'
 
-const nowhere = {
-  send: () => Promise.reject(new Error('there is no network')),
-  listen: () => Promise.reject(new Error('there is no network')),
+const noNetwork = {
+  send: () => Promise.reject(new Error('this test has no network')),
+  listen: () => Promise.reject(new Error('this test has no network')),
 }
-const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: nowhere }
+const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
 const { signal } = new AbortController()
-/** So long a put may last, in ms: a cluster one of whose servers was killed elects leaders first. */
+/**
+ * The timeout for a put. It is long because the cluster must elect leaders after a server is
+ * killed.
+ */
 const PUT_MS_MAX = 30_000
-/** So long a take waits for something, in ms. */
+/** How long a take waits for a message. */
 const TAKE_MS_MAX = 5_000
 
 let cluster: NatsCluster | undefined
 
-async function opened(prefix: string, messagesMax: number): Promise<NatsQueues> {
+async function openQueues(prefix: string, messagesMax: number): Promise<NatsQueues> {
   const layout = { prefix, replicas: 3, messagesMax, bytesMax: 16_777_216 }
   const address = { servers: cluster?.urls ?? [], name: prefix, connection: {} }
   const queues = new NatsQueues(world, layout, address)
@@ -40,26 +44,26 @@ async function opened(prefix: string, messagesMax: number): Promise<NatsQueues> 
 }
 
 /**
- * Does this with a connection of its own. Whether there is JetStream is not asked first: while the servers
- * elect a leader, nobody answers that.
+ * Runs `action` on a new connection. The JetStream availability check is skipped, because it gets
+ * no response during a leader election.
  */
-async function asking<T>(
-  ask: (manager: JetStreamManager, connection: NatsConnection) => Promise<T>,
+async function withManager<T>(
+  action: (manager: JetStreamManager, connection: NatsConnection) => Promise<T>,
 ): Promise<T> {
   const servers = (cluster?.urls ?? []).map((each) => each.slice(7))
   const connection = await connect({ servers })
   try {
-    return await ask(await jetstreamManager(connection, { checkAPI: false }), connection)
+    return await action(await jetstreamManager(connection, { checkAPI: false }), connection)
   } finally {
     await connection.close()
   }
 }
 
-/** What each server says that it keeps of a stream, once it leads it. */
-async function keptByEach(stream: string): Promise<Readonly<Record<string, string>>> {
+/** Makes each server the stream leader in turn and returns the stream state that it reports. */
+async function readStateByServer(stream: string): Promise<Readonly<Record<string, string>>> {
   const found: Record<string, string> = {}
-  await asking(async (manager, connection) => {
-    await waitUntil('each server has led', async () => {
+  await withManager(async (manager, connection) => {
+    await waitUntil('each server has been the leader', async () => {
       const info = await manager.streams.info(stream).catch(() => undefined)
       const leader = info?.cluster?.leader
       if (info === undefined || leader === undefined) return false
@@ -71,11 +75,11 @@ async function keptByEach(stream: string): Promise<Readonly<Record<string, strin
   return found
 }
 
-/** A server that has the stream and does not lead it. */
-async function followerOf(stream: string): Promise<string> {
+/** Returns the name of a server that is a follower for the stream. */
+async function findFollower(stream: string): Promise<string> {
   let found: string | undefined
-  await asking(async (manager) =>
-    waitUntil('the stream says who follows', async () => {
+  await withManager(async (manager) =>
+    waitUntil('the stream reports a follower', async () => {
       const info = await manager.streams.info(stream).catch(() => undefined)
       found = info?.cluster?.replicas?.[0]?.name
       return found !== undefined
@@ -84,10 +88,13 @@ async function followerOf(stream: string): Promise<string> {
   return found ?? assert.fail()
 }
 
-/** The next of a partition, done; a consumer whose server was killed needs a moment. */
-async function nextOf(queues: NatsQueues, partition: number): Promise<string> {
+/**
+ * Takes and acknowledges a partition's next message. Retries, because a consumer needs time to
+ * recover after its server is killed.
+ */
+async function consumeNext(queues: NatsQueues, partition: number): Promise<string> {
   let taken: ReceivedMessage | undefined
-  await waitUntil(`partition ${partition} gives something`, async () => {
+  await waitUntil(`partition ${partition} returns a message`, async () => {
     taken = await queues.take({ edge: EDGE, partition }, TAKE_MS_MAX, signal).catch(() => undefined)
     return taken !== undefined
   })
@@ -95,23 +102,23 @@ async function nextOf(queues: NatsQueues, partition: number): Promise<string> {
   return String(Buffer.from(taken?.body ?? []))
 }
 
-describe('replicas of a stream', () => {
+describe('stream replicas', () => {
   before(async () => {
     cluster = await NatsCluster.start(3)
   })
 
   after(async () => cluster?.stop())
 
-  test('S5: a parcel that is put twice is the same for each, though one was killed in between', async () => {
-    const queues = await opened('twice', 1_000)
+  test('S5: replicas agree on a message that is put twice, even if one was killed in between', async () => {
+    const queues = await openQueues('twice', 1_000)
     const queue = { edge: EDGE, partition: 0 }
     const put = async (id: string): Promise<void> =>
       queues.put(queue, { id, type: 'text/plain', body: Buffer.from(id) }, PUT_MS_MAX)
-    const next = async (): Promise<string> => nextOf(queues, 0)
+    const next = async (): Promise<string> => consumeNext(queues, 0)
     try {
       await put('a')
       assert.equal(await next(), 'a')
-      const follower = cluster?.server(await followerOf('twice-orders-inventory'))
+      const follower = cluster?.server(await findFollower('twice-orders-inventory'))
       await follower?.kill()
       follower?.start()
       await follower?.ready()
@@ -122,38 +129,38 @@ describe('replicas of a stream', () => {
 
       const seen = [await next()]
       while (seen.at(-1) !== 'c') {
-        // oxlint-disable-next-line no-await-in-loop -- one after the other.
+        // oxlint-disable-next-line no-await-in-loop -- messages are read in order.
         seen.push(await next())
       }
       assert.deepEqual(
         seen.filter((each) => each !== 'a'),
         ['b', 'c'],
       )
-      const kept = await keptByEach('twice-orders-inventory')
-      assert.equal(new Set(Object.values(kept)).size, 1, JSON.stringify(kept))
-      assert.match(Object.values(kept)[0] ?? '', /^0 messages/)
+      const states = await readStateByServer('twice-orders-inventory')
+      assert.equal(new Set(Object.values(states)).size, 1, JSON.stringify(states))
+      assert.match(Object.values(states)[0] ?? '', /^0 messages/)
     } finally {
       await queues.close()
     }
   })
 
-  test('S5: a stream that is as full as it may be goes on, and loses nothing', async () => {
-    const queues = await opened('full', 20)
-    const many = 150
+  test('S5: a full stream keeps making progress and loses no messages', async () => {
+    const queues = await openQueues('full', 20)
+    const messageCount = 150
     const parts = Array.from({ length: PARTITIONS }, (_, part) => part)
-    const ids = Array.from({ length: many }, (_, n) => String(n))
-    let refusals = 0
+    const ids = Array.from({ length: messageCount }, (_, n) => String(n))
+    let rejections = 0
     const write = async (partition: number): Promise<void> => {
       for (const id of ids) {
-        const parcel = { id, type: 'text/plain', body: Buffer.from(id) }
-        // oxlint-disable-next-line no-await-in-loop -- one after the other.
-        await waitUntil(`${id} has room`, async () => {
+        const message = { id, type: 'text/plain', body: Buffer.from(id) }
+        // oxlint-disable-next-line no-await-in-loop -- messages are written in order.
+        await waitUntil(`the stream accepts message ${id}`, async () => {
           try {
-            await queues.put({ edge: EDGE, partition }, parcel, PUT_MS_MAX)
+            await queues.put({ edge: EDGE, partition }, message, PUT_MS_MAX)
             return true
           } catch (error) {
             if (!isHoldfastError(error, 'HF_BROKER_FULL')) throw error
-            refusals += 1
+            rejections += 1
             return false
           }
         })
@@ -161,8 +168,8 @@ describe('replicas of a stream', () => {
     }
     const read = async (part: number): Promise<string[]> => {
       const seen: string[] = []
-      // oxlint-disable-next-line no-await-in-loop -- one after the other.
-      while (seen.length < many) seen.push(await nextOf(queues, part))
+      // oxlint-disable-next-line no-await-in-loop -- messages are read in order.
+      while (seen.length < messageCount) seen.push(await consumeNext(queues, part))
       return seen
     }
     try {
@@ -170,10 +177,10 @@ describe('replicas of a stream', () => {
       const seen = await Promise.all(parts.map(read))
       await writing
 
-      assert.ok(refusals > 0, 'the stream was never full')
+      assert.ok(rejections > 0, 'the stream was never full')
       for (const each of seen) assert.deepEqual(each, ids)
-      const kept = await keptByEach('full-orders-inventory')
-      assert.equal(new Set(Object.values(kept)).size, 1, JSON.stringify(kept))
+      const states = await readStateByServer('full-orders-inventory')
+      assert.equal(new Set(Object.values(states)).size, 1, JSON.stringify(states))
     } finally {
       await queues.close()
     }

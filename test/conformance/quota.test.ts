@@ -1,5 +1,6 @@
 /**
- * The quota that instances share, on every engine: what one caller gets of all of them together.
+ * Tests the global quota on every engine. It limits a caller's requests across all instances of a
+ * service.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,21 +16,21 @@ import { engines, postgres } from '../support/databases.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
 for (const engine of engines) {
-  test(`${engine.name}: R1: a caller gets his burst and no more, and is told when to come again`, async () => {
+  test(`${engine.name}: R1: a caller is limited to its burst, and a rejection includes the time to wait`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
-    // One request in a hundred seconds, so that no time of this test is worth one.
-    const asked = { caller: 'crawler', perSecond: 0.01, burst: 3 }
+    // The quota refills one token every 100 seconds, so no token is added during the test.
+    const request = { caller: 'crawler', perSecond: 0.01, burst: 3 }
     const waits: number[] = []
 
     for (let count = 0; count < 5; count += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- one after the other.
-      waits.push(await takeQuota(database, asked, 5_000))
+      // oxlint-disable-next-line no-await-in-loop -- the requests must be sequential.
+      waits.push(await takeQuota(database, request, 5_000))
     }
-    const other = await takeQuota(database, { ...asked, caller: 'shop' }, 5_000)
+    const other = await takeQuota(database, { ...request, caller: 'shop' }, 5_000)
     await purgeQuotas(database)
-    const later = await takeQuota(database, asked, 5_000)
+    const later = await takeQuota(database, request, 5_000)
 
     assert.deepEqual(waits.slice(0, 3), [0, 0, 0])
     for (const waitMs of [...waits.slice(3), later]) {
@@ -40,14 +41,14 @@ for (const engine of engines) {
 }
 
 if (engines.includes(postgres)) {
-  test('R1: a hundred requests that meet at several instances are one burst, whoever is asked', async () => {
+  test('R1: a hundred concurrent requests share one burst across all instances', async () => {
     await using fresh = await postgres.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
-    const asked = { caller: 'crawler', perSecond: 0.01, burst: 10 }
+    const request = { caller: 'crawler', perSecond: 0.01, burst: 10 }
 
     const waits = await Promise.all(
-      Array.from({ length: 100 }, async () => takeQuota(database, asked, 20_000)),
+      Array.from({ length: 100 }, async () => takeQuota(database, request, 20_000)),
     )
 
     assert.equal(waits.filter((waitMs) => waitMs === 0).length, 10)

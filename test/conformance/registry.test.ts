@@ -1,6 +1,6 @@
 /**
- * The registry on a real PostgreSQL: who announces itself is found, who stops is not, and who dies is
- * forgotten by the database's clock.
+ * Tests the service registry on a real PostgreSQL server. A registered instance can be discovered
+ * until it stops. A crashed instance expires according to the database clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/w
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const { signal } = new AbortController()
 
-test('instances that announce themselves are found, also when many begin at once', async () => {
+test('registered instances are discovered, even when many start concurrently', async () => {
   const url = await freshPostgresUrl()
   const registries = Array.from({ length: 5 }, () => new Registry(connectPostgres({ url }), world))
 
@@ -31,12 +31,12 @@ test('instances that announce themselves are found, also when many begin at once
   await Promise.all(registries.map((each) => each.close()))
 })
 
-test('an instance that died is forgotten fifteen seconds after it was last heard of', async () => {
+test('a crashed instance expires fifteen seconds after its last heartbeat', async () => {
   const url = await freshPostgresUrl()
   const connections = connectPostgres({ url })
   const registry = new Registry(connections, world)
   const announced = await registry.announce('payments', 'http://10.0.0.1:80')
-  const age = async (seconds: number): Promise<void> => {
+  const setHeartbeatAge = async (seconds: number): Promise<void> => {
     const connection = await connections.acquire(1_000)
     await connection.query(
       `update hf_registry.instance set seen_at = now() - make_interval(secs => ${seconds})`,
@@ -44,9 +44,9 @@ test('an instance that died is forgotten fifteen seconds after it was last heard
     connection.release({ broken: false })
   }
 
-  await age(14)
+  await setHeartbeatAge(14)
   const before = await registry.lookup('payments')(signal)
-  await age(16)
+  await setHeartbeatAge(16)
   const after = await registry.lookup('payments')(signal)
 
   assert.equal(before.origins.length, 1)
@@ -55,8 +55,8 @@ test('an instance that died is forgotten fifteen seconds after it was last heard
   await registry.close()
 })
 
-test('a registry that cannot be reached keeps nobody from starting', async () => {
-  const registry = new Registry(connectPostgres({ url: 'postgres://nobody@127.0.0.1:1/x' }), world)
+test('an unreachable registry does not prevent a service from starting', async () => {
+  const registry = new Registry(connectPostgres({ url: 'postgres://user@127.0.0.1:1/x' }), world)
 
   const announced = await registry.announce('payments', 'http://10.0.0.1:80')
 

@@ -1,6 +1,6 @@
 /**
- * Goal: the timers of the real world are fair to who answers in time. Method: a socket of this process,
- * to which an answer is written just before the process computes until after the deadline.
+ * Tests that real timers do not time out a response that arrived in time. The test writes a
+ * response to a local socket and then blocks the event loop until after the deadline.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,22 +8,22 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { nodeClock, createNodeTimerWheel } from '../../packages/holdfast/src/world/index.ts'
 
-test('an answer that arrived while the process computed is heard before its deadline', async () => {
+test('a response that arrives while the event loop is blocked is handled before the deadline timer', async () => {
   const callee = createServer().listen(0, '127.0.0.1')
   await once(callee, 'listening')
-  // A server that listens on a port has an address of this kind.
+  // A server that listens on a TCP port always has an `AddressInfo`.
   const caller = connect((callee.address() as AddressInfo).port, '127.0.0.1')
-  const [[answering]] = await Promise.all([once(callee, 'connection'), once(caller, 'connect')])
-  const heard: string[] = []
-  caller.once('data', () => heard.push('answer'))
+  const [[serverSocket]] = await Promise.all([once(callee, 'connection'), once(caller, 'connect')])
+  const order: string[] = []
+  caller.once('data', () => order.push('response'))
 
   await new Promise<void>((resolve) => {
     setImmediate(() => {
       createNodeTimerWheel().after(5, () => {
-        heard.push('deadline')
+        order.push('deadline')
         resolve()
       })
-      answering.write('x')
+      serverSocket.write('x')
       const untilMs = nodeClock.monotonicMs() + 20
       while (nodeClock.monotonicMs() < untilMs);
     })
@@ -31,5 +31,5 @@ test('an answer that arrived while the process computed is heard before its dead
   caller.destroy()
   callee.close()
 
-  assert.deepEqual(heard, ['answer', 'deadline'])
+  assert.deepEqual(order, ['response', 'deadline'])
 })

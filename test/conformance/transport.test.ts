@@ -1,8 +1,9 @@
 /**
- * The conformance suite of the `Network` port, passed by HTTP on loopback and by the network in memory;
- * and what only HTTP can meet: slow, broken and oversized bytes.
+ * Conformance suite for the `Network` interface, run against HTTP and mux on loopback and against
+ * the in-memory network. It also covers cases that are specific to HTTP: slow, malformed and
+ * oversized input.
  *
- * The only tests beside the chaos ones that open ports. No test waits for time to pass.
+ * These tests open real ports, but none of them waits for time to pass.
  */
 import assert from 'node:assert/strict'
 import { createServer as createHttpServer } from 'node:http'
@@ -23,24 +24,24 @@ import { sendRaw, HOST, startRawServer } from '../support/raw-socket.ts'
 const http = httpNetwork()
 after(() => http.close())
 
-const overSession: Network = {
-  send: (origin, asked) => http.send(origin, { ...asked, transport: 'mux' }),
+const muxNetwork: Network = {
+  send: (origin, outgoing) => http.send(origin, { ...outgoing, transport: 'mux' }),
   listen: (address, handler) => http.listen(address, handler),
 }
 
 const networks: readonly (readonly [string, Network])[] = [
   ['http', http],
-  ['mux', overSession],
+  ['mux', muxNetwork],
   ['memory', new ManualNetwork()],
 ]
 
-/** Answers with what it received. */
+/** Responds with the request that it received. */
 const echo: WireHandler = async ({ method, path, headers, readBody }) => {
   const body = text(await readBody(1_000_000))
-  return answer(200, JSON.stringify({ method, path, header: headers['x-mine'], body }))
+  return buildResponse(200, JSON.stringify({ method, path, header: headers['x-mine'], body }))
 }
 
-function answer(status: number, body: string | Uint8Array): WireResponse {
+function buildResponse(status: number, body: string | Uint8Array): WireResponse {
   const bytes = typeof body === 'string' ? new TextEncoder().encode(body) : body
   return { status, headers: { 'content-type': 'application/json' }, body: bytes }
 }
@@ -49,7 +50,7 @@ function text(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes)
 }
 
-function request(over: Partial<OutgoingRequest> = {}): OutgoingRequest {
+function request(overrides: Partial<OutgoingRequest> = {}): OutgoingRequest {
   return {
     method: 'POST',
     path: '/orders/place?x=1',
@@ -57,11 +58,11 @@ function request(over: Partial<OutgoingRequest> = {}): OutgoingRequest {
     body: new TextEncoder().encode('{"é":"😀"}'),
     signal: new AbortController().signal,
     responseBytesMax: 1_000_000,
-    ...over,
+    ...overrides,
   }
 }
 
-async function listening(
+async function startListener(
   network: Network,
   handler: WireHandler,
 ): Promise<AsyncDisposable & { readonly origin: string }> {
@@ -70,14 +71,14 @@ async function listening(
 }
 
 for (const [name, network] of networks) {
-  test(`${name}: method, path, headers and body arrive as they were sent, and so does the answer`, async () => {
-    await using place = await listening(network, echo)
+  test(`${name}: the method, path, headers, body and response arrive unchanged`, async () => {
+    await using peer = await startListener(network, echo)
 
-    const got = await network.send(place.origin, request({ headers: { 'x-mine': 'a b' } }))
+    const actual = await network.send(peer.origin, request({ headers: { 'x-mine': 'a b' } }))
 
-    assert.equal(got.status, 200)
-    assert.equal(got.headers['content-type'], 'application/json')
-    assert.deepEqual(JSON.parse(text(got.body)), {
+    assert.equal(actual.status, 200)
+    assert.equal(actual.headers['content-type'], 'application/json')
+    assert.deepEqual(JSON.parse(text(actual.body)), {
       method: 'POST',
       path: '/orders/place?x=1',
       header: 'a b',
@@ -85,33 +86,33 @@ for (const [name, network] of networks) {
     })
   })
 
-  test(`${name}: a request without a body has an empty one`, async () => {
-    await using place = await listening(network, echo)
+  test(`${name}: a request without a body is read as an empty body`, async () => {
+    await using peer = await startListener(network, echo)
 
-    const got = await network.send(place.origin, request({ method: 'GET', body: undefined }))
+    const actual = await network.send(peer.origin, request({ method: 'GET', body: undefined }))
 
-    assert.equal(JSON.parse(text(got.body)).body, '')
+    assert.equal(JSON.parse(text(actual.body)).body, '')
   })
 
-  test(`${name}: where nobody listens, nothing was sent`, async () => {
-    const place = await network.listen({ host: HOST, port: 0 }, echo)
-    await place.close()
+  test(`${name}: a call to a closed port is reported as not sent`, async () => {
+    const peer = await network.listen({ host: HOST, port: 0 }, echo)
+    await peer.close()
 
-    await assert.rejects(network.send(place.origin, request()), (error) => {
+    await assert.rejects(network.send(peer.origin, request()), (error) => {
       assert.ok(isHoldfastError(error, 'HF_CALL_NOT_SENT'))
       return error.effect === 'none'
     })
   })
 
-  test(`${name}: a signal that had aborted before sends nothing`, async () => {
+  test(`${name}: a request whose signal is already aborted is not sent`, async () => {
     let seen = 0
-    await using place = await listening(network, async () => {
+    await using peer = await startListener(network, async () => {
       seen += 1
-      return answer(200, '')
+      return buildResponse(200, '')
     })
 
     const sent = network.send(
-      place.origin,
+      peer.origin,
       request({ signal: AbortSignal.abort(new Error('late')) }),
     )
 
@@ -119,51 +120,56 @@ for (const [name, network] of networks) {
     assert.equal(seen, 0)
   })
 
-  test(`${name}: an abort while the callee works is lost, with unknown effect, and the callee is told`, async () => {
-    const { promise: told, resolve } = Promise.withResolvers<void>()
-    const away = new AbortController()
-    await using place = await listening(network, async ({ signal }) => {
+  test(`${name}: aborting during the handler fails the call with an unknown effect and aborts the handler's signal`, async () => {
+    const { promise: aborted, resolve } = Promise.withResolvers<void>()
+    const controller = new AbortController()
+    await using peer = await startListener(network, async ({ signal }) => {
       signal.addEventListener('abort', () => resolve())
-      away.abort(new Error('enough'))
-      await told
-      return answer(200, '')
+      controller.abort(new Error('enough'))
+      await aborted
+      return buildResponse(200, '')
     })
-
-    await assert.rejects(network.send(place.origin, request({ signal: away.signal })), (error) => {
-      assert.ok(isHoldfastError(error, 'HF_CONNECTION_LOST'))
-      return error.effect === 'unknown'
-    })
-    await told
-  })
-
-  test(`${name}: an answer over the limit is refused`, async () => {
-    await using place = await listening(network, async () => answer(200, 'x'.repeat(100_001)))
 
     await assert.rejects(
-      network.send(place.origin, request({ responseBytesMax: 100_000 })),
+      network.send(peer.origin, request({ signal: controller.signal })),
+      (error) => {
+        assert.ok(isHoldfastError(error, 'HF_CONNECTION_LOST'))
+        return error.effect === 'unknown'
+      },
+    )
+    await aborted
+  })
+
+  test(`${name}: a response over the size limit is rejected`, async () => {
+    await using peer = await startListener(network, async () =>
+      buildResponse(200, 'x'.repeat(100_001)),
+    )
+
+    await assert.rejects(
+      network.send(peer.origin, request({ responseBytesMax: 100_000 })),
       (error) => isHoldfastError(error, 'HF_CONNECTION_LOST') && /100000 bytes/.test(error.message),
     )
-    const allowed = await network.send(place.origin, request({ responseBytesMax: 100_001 }))
+    const allowed = await network.send(peer.origin, request({ responseBytesMax: 100_001 }))
     assert.equal(allowed.body.length, 100_001)
   })
 
-  test(`${name}: a body over the limit is refused without being read to its end`, async () => {
-    await using place = await listening(network, async ({ readBody }) => {
+  test(`${name}: a request body over the size limit is rejected without being read completely`, async () => {
+    await using peer = await startListener(network, async ({ readBody }) => {
       try {
-        return answer(200, await readBody(1_000))
+        return buildResponse(200, await readBody(1_000))
       } catch (error) {
-        return answer(413, isHoldfastError(error) ? error.code : 'something else')
+        return buildResponse(413, isHoldfastError(error) ? error.code : 'something else')
       }
     })
 
-    const got = await network.send(place.origin, request({ body: new Uint8Array(1_001) }))
+    const actual = await network.send(peer.origin, request({ body: new Uint8Array(1_001) }))
 
-    assert.deepEqual([got.status, text(got.body)], [413, 'HF_BODY_TOO_LARGE'])
+    assert.deepEqual([actual.status, text(actual.body)], [413, 'HF_BODY_TOO_LARGE'])
   })
 
-  test(`${name}: a port that is taken is named`, async () => {
-    await using place = await listening(network, echo)
-    const port = Number(new URL(place.origin).port)
+  test(`${name}: the error for a port that is in use includes the port number`, async () => {
+    await using peer = await startListener(network, echo)
+    const port = Number(new URL(peer.origin).port)
 
     await assert.rejects(
       network.listen({ host: HOST, port }, echo),
@@ -171,89 +177,89 @@ for (const [name, network] of networks) {
     )
   })
 
-  test(`${name}: closing lets the open exchange end, and accepts none after it`, async () => {
+  test(`${name}: closing a listener completes in-flight requests and accepts no new ones`, async () => {
     const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
     const { promise: isOpen, resolve: open } = Promise.withResolvers<void>()
-    const place = await network.listen({ host: HOST, port: 0 }, async () => {
+    const peer = await network.listen({ host: HOST, port: 0 }, async () => {
       open()
       await mayEnd
-      return answer(200, 'late')
+      return buildResponse(200, 'late')
     })
-    const sent = network.send(place.origin, request())
+    const sent = network.send(peer.origin, request())
     await isOpen
 
-    const closing = place.close()
+    const closing = peer.close()
     end()
 
     assert.equal(text((await sent).body), 'late')
     await closing
-    await assert.rejects(network.send(place.origin, request()), (error) =>
+    await assert.rejects(network.send(peer.origin, request()), (error) =>
       isHoldfastError(error, 'HF_CALL_NOT_SENT'),
     )
   })
 
-  test(`${name}: a hundred calls at once all get their own answer`, async () => {
-    await using place = await listening(network, echo)
+  test(`${name}: a hundred concurrent calls each get their own response`, async () => {
+    await using peer = await startListener(network, echo)
 
     const bodies = Array.from({ length: 100 }, (_, n) => `"${n}"`)
-    const got = await Promise.all(
+    const actual = await Promise.all(
       bodies.map((body) =>
-        network.send(place.origin, request({ body: new TextEncoder().encode(body) })),
+        network.send(peer.origin, request({ body: new TextEncoder().encode(body) })),
       ),
     )
 
     assert.deepEqual(
-      got.map((each) => JSON.parse(text(each.body)).body),
+      actual.map((each) => JSON.parse(text(each.body)).body),
       bodies,
     )
   })
 }
 
-const endings: readonly (readonly [string, (socket: Socket) => void])[] = [
+const connectionFailures: readonly (readonly [string, (socket: Socket) => void])[] = [
   [
     'is reset when the request arrives',
     (socket) => socket.once('data', () => socket.resetAndDestroy()),
   ],
   ['is closed when the request arrives', (socket) => socket.once('data', () => socket.end())],
   [
-    'is closed within the answer',
+    'is closed in the middle of the response',
     (socket) =>
       socket.once('data', () => socket.end('HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhalf')),
   ],
   [
-    'carries something that is not HTTP',
+    'returns data that is not HTTP',
     (socket) => socket.once('data', () => socket.end('220 smtp ready\r\n\r\n')),
   ],
 ]
-for (const [name, serve] of endings) {
-  test(`http: a connection that ${name} is lost, with unknown effect`, async () => {
-    await using place = await startRawServer(serve)
+for (const [name, serve] of connectionFailures) {
+  test(`http: a connection that ${name} fails the call with an unknown effect`, async () => {
+    await using peer = await startRawServer(serve)
 
-    await assert.rejects(http.send(place.origin, request()), (error) => {
+    await assert.rejects(http.send(peer.origin, request()), (error) => {
       assert.ok(isHoldfastError(error, 'HF_CONNECTION_LOST'), String(error))
       return error.effect === 'unknown'
     })
   })
 }
 
-test('http: a kept connection that dies unnoticed makes the next call unknown, never falsely unsent', async () => {
+test('http: a call on a dead keep-alive connection has an unknown effect and is never reported as not sent', async () => {
   let requests = 0
-  await using place = await startRawServer((socket) =>
+  await using peer = await startRawServer((socket) =>
     socket.on('data', () => {
       requests += 1
       if (requests > 1) socket.resetAndDestroy()
       else socket.write('HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n')
     }),
   )
-  await http.send(place.origin, request())
+  await http.send(peer.origin, request())
 
-  await assert.rejects(http.send(place.origin, request()), (error) =>
+  await assert.rejects(http.send(peer.origin, request()), (error) =>
     isHoldfastError(error, 'HF_CONNECTION_LOST'),
   )
   assert.equal(requests, 2)
 })
 
-test('http: a name that no one resolves and an origin that is none were not sent', async () => {
+test('http: calls to an unresolvable host or an invalid origin are reported as not sent', async () => {
   for (const origin of ['http://no-such-host.invalid:1', 'payments', 'ftp://x']) {
     await assert.rejects(http.send(origin, request()), (error) =>
       isHoldfastError(error, 'HF_CALL_NOT_SENT'),
@@ -261,75 +267,72 @@ test('http: a name that no one resolves and an origin that is none were not sent
   }
 })
 
-test('http: what waits for a connection and is given up is unsent, and is never sent later', async () => {
+test('http: a call that is aborted while it waits for a connection is never sent', async () => {
   const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
   const seen: string[] = []
-  await using place = await listening(http, async ({ path }) => {
+  await using peer = await startListener(http, async ({ path }) => {
     seen.push(path)
     await mayEnd
-    return answer(200, '')
+    return buildResponse(200, '')
   })
-  const busy = Array.from({ length: 64 }, () => http.send(place.origin, request({ path: '/busy' })))
-  const away = new AbortController()
-  const waiting = http.send(place.origin, request({ path: '/waiting', signal: away.signal }))
+  const busy = Array.from({ length: 64 }, () => http.send(peer.origin, request({ path: '/busy' })))
+  const controller = new AbortController()
+  const waiting = http.send(peer.origin, request({ path: '/waiting', signal: controller.signal }))
 
-  away.abort(new Error('enough'))
+  controller.abort(new Error('enough'))
 
   await assert.rejects(waiting, (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT'))
   end()
   await Promise.all(busy)
-  await http.send(place.origin, request({ path: '/after' }))
+  await http.send(peer.origin, request({ path: '/after' }))
   assert.ok(!seen.includes('/waiting'))
   assert.ok(seen.includes('/after'))
 })
 
-test('http: calls over the limit of an origin are refused at once and not queued', async () => {
+test('http: calls over the per-origin limit are rejected immediately instead of queued', async () => {
   const { promise: mayEnd, resolve: end } = Promise.withResolvers<void>()
-  await using place = await listening(http, async () => {
+  await using peer = await startListener(http, async () => {
     await mayEnd
-    return answer(200, '')
+    return buildResponse(200, '')
   })
-  const busy = Array.from({ length: 1_024 }, () => http.send(place.origin, request()))
+  const busy = Array.from({ length: 1_024 }, () => http.send(peer.origin, request()))
 
   await assert.rejects(
-    http.send(place.origin, request()),
-    (error) => isHoldfastError(error, 'HF_CALL_NOT_SENT') && /1024 concurrent requests/.test(error.message),
+    http.send(peer.origin, request()),
+    (error) =>
+      isHoldfastError(error, 'HF_CALL_NOT_SENT') && /1024 concurrent requests/.test(error.message),
   )
   end()
   await Promise.all(busy)
 })
 
-const refusing: WireHandler = async ({ readBody }) => {
+const limitedEcho: WireHandler = async ({ readBody }) => {
   try {
-    return answer(200, await readBody(1_000))
+    return buildResponse(200, await readBody(1_000))
   } catch (error) {
-    return answer(413, isHoldfastError(error) ? error.message : '')
+    return buildResponse(413, isHoldfastError(error) ? error.message : '')
   }
 }
 
 for (const [name, bytes, status] of [
   ['nonsense', 'HELO you\r\n\r\n', 400],
+  ['a header without a colon', 'GET / HTTP/1.1\r\nhost: a\r\nbroken header\r\n\r\n', 400],
   [
-    'a header without an end of the name',
-    'GET / HTTP/1.1\r\nhost: a\r\nbroken header\r\n\r\n',
-    400,
-  ],
-  [
-    'two lengths',
+    'a duplicated content-length',
     'POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nab',
     400,
   ],
   [
-    'a length and chunks',
+    'content-length combined with chunked encoding',
     'POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 1\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n',
     400,
   ],
-  ['headers of 20 kB', `GET / HTTP/1.1\r\nhost: a\r\nx: ${'x'.repeat(20_000)}\r\n\r\n`, 431],
+  ['a 20 kB header', `GET / HTTP/1.1\r\nhost: a\r\nx: ${'x'.repeat(20_000)}\r\n\r\n`, 431],
 ] as const) {
-  test(`http: ${name} is answered with a problem document, and the connection ends`, async () => {
-    await using place = await listening(http, echo)
+  test(`http: ${name} gets a problem document, and the connection is closed`, async () => {
+    await using peer = await startListener(http, echo)
 
-    const received = await sendRaw(place.origin, bytes)
+    const received = await sendRaw(peer.origin, bytes)
 
     assert.match(received, new RegExp(`^HTTP/1\\.1 ${status} `))
     assert.match(received, /content-type: application\/problem\+json/)
@@ -337,11 +340,11 @@ for (const [name, bytes, status] of [
   })
 }
 
-test('http: a body that announces 10 MB is refused before it is read, and the connection ends', async () => {
-  await using place = await listening(http, refusing)
+test('http: a body that declares 10 MB is rejected before it is read, and the connection is closed', async () => {
+  await using peer = await startListener(http, limitedEcho)
 
   const received = await sendRaw(
-    place.origin,
+    peer.origin,
     'POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 10000000\r\n\r\n',
   )
 
@@ -350,12 +353,12 @@ test('http: a body that announces 10 MB is refused before it is read, and the co
   assert.match(received, /the request declares 10000000 bytes, but the limit is 1000/)
 })
 
-test('http: a body of chunks without end is refused when the limit is passed', async () => {
-  await using place = await listening(http, refusing)
+test('http: an endless chunked body is rejected once it exceeds the limit', async () => {
+  await using peer = await startListener(http, limitedEcho)
   const chunk = `3e8\r\n${'x'.repeat(1_000)}\r\n`
 
   const received = await sendRaw(
-    place.origin,
+    peer.origin,
     'POST / HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n',
     chunk,
     chunk,
@@ -364,15 +367,15 @@ test('http: a body of chunks without end is refused when the limit is passed', a
   assert.match(received, /^HTTP\/1\.1 413 /)
 })
 
-test('http: 10 MB from a real client are answered with 413, not with a broken connection', async () => {
-  await using place = await listening(http, refusing)
+test('http: a real client that sends 10 MB gets a 413 response instead of a broken connection', async () => {
+  await using peer = await startListener(http, limitedEcho)
 
-  const got = await http.send(place.origin, request({ body: new Uint8Array(10_000_000) }))
+  const actual = await http.send(peer.origin, request({ body: new Uint8Array(10_000_000) }))
 
-  assert.equal(got.status, 413)
+  assert.equal(actual.status, 413)
 })
 
-test('a service can be mounted in a server of node:http and in a fetch handler', async () => {
+test('a service can be mounted in a node:http server and in a fetch handler', async () => {
   const server = createHttpServer(nodeListener(echo))
   await new Promise<void>((resolve) => server.listen(0, HOST, resolve))
   const address = server.address()
@@ -389,12 +392,14 @@ test('a service can be mounted in a server of node:http and in a fetch handler',
   server.close()
 })
 
-test('a fetch handler refuses a body over the limit, and sends no body where none may be', async () => {
-  const tooMuch = new Request('http://any/', { method: 'POST', body: new Uint8Array(1_001) })
+test('a fetch handler rejects a body over the limit and omits the body of a 204 response', async () => {
+  const oversized = new Request('http://any/', { method: 'POST', body: new Uint8Array(1_001) })
 
-  const refused = await fetchHandler(refusing)(tooMuch)
-  const empty = await fetchHandler(async () => answer(204, 'null'))(new Request('http://any/'))
+  const rejected = await fetchHandler(limitedEcho)(oversized)
+  const empty = await fetchHandler(async () => buildResponse(204, 'null'))(
+    new Request('http://any/'),
+  )
 
-  assert.equal(refused.status, 413)
+  assert.equal(rejected.status, 413)
   assert.deepEqual([empty.status, await empty.text()], [204, ''])
 })

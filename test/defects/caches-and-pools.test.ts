@@ -1,8 +1,9 @@
 /**
- * What users of caches and pools suffered elsewhere, and what an edge does instead.
+ * Tests that edges do not have the cache and pool defects that are found in other libraries. The
+ * first comment in each test describes the original defect.
  *
- * The defects of this folder, twenty-two with their numbers, were measured in November 2026 in opossum,
- * cockatiel, undici, rate-limiter-flexible and p-limit.
+ * The 22 numbered defects in this folder were measured in November 2026 in opossum, cockatiel,
+ * undici, rate-limiter-flexible and p-limit.
  */
 import assert from 'node:assert/strict'
 import dns from 'node:dns'
@@ -19,50 +20,50 @@ import { RateLimiter } from '../../packages/holdfast/src/policy/index.ts'
 import { createSharedLookup } from '../../packages/holdfast/src/adapters/http/dns-lookup.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
-import { json, notSent, startScripted, neverRespond } from '../support/scripted.ts'
+import { json, notSent, startScripted, neverRespond } from '../support/scripted-server.ts'
 import {
   account,
-  askOften,
-  balanced,
+  callRepeatedly,
+  balanceHandler,
   codeOf,
-  instances,
-  leavable,
-  working,
-} from './support/asking.ts'
+  startInstances,
+  createAbortableEdge,
+  createSlowUpstream,
+} from './support/fixtures.ts'
 
-test('15: the first caller who leaves does not take the answer from those who wait with it', async () => {
-  // Callers who asked the same were cancelled with the one whose request they shared.
-  const set: { world?: ManualWorld } = {}
-  const slow = working(() => set.world ?? assert.fail('no world'), 100)
-  const { world, ask } = await leavable(slow.handler, {
+test('15: aborting the first caller does not cancel a request that other callers share', async () => {
+  // Coalesced callers were canceled together with the caller whose request they shared.
+  const ref: { world?: ManualWorld } = {}
+  const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 100)
+  const { world, callBalance } = await createAbortableEdge(slow.handler, {
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '1s' } } },
   })
-  set.world = world
-  const leaving = new AbortController()
-  const first = ask(leaving.signal)
+  ref.world = world
+  const controller = new AbortController()
+  const first = callBalance(controller.signal)
   await world.advance(0)
-  const second = ask()
+  const second = callBalance()
   await world.advance(10)
 
-  leaving.abort()
+  controller.abort()
 
-  const endings = await world.run(Promise.all([first, second]))
+  const results = await world.run(Promise.all([first, second]))
   assert.deepEqual(
-    endings.map(({ kind }) => kind),
+    results.map(({ kind }) => kind),
     ['unknown', 'ok'],
   )
-  assert.equal(slow.counts.asked, 1)
+  assert.equal(slow.counts.requests, 1)
 })
 
-test('16: fifty callers of a name that nobody has looked up yet are one lookup', async () => {
-  // Each of fifty cold requests asked the name server, in a pool of four threads.
-  const asked: (() => void)[] = []
+test('16: fifty callers of an unresolved host name share one DNS lookup', async () => {
+  // Each of fifty concurrent requests ran its own DNS lookup on a pool of four threads.
+  const pendingLookups: (() => void)[] = []
   const lookups = mock.method(
     dns,
     'lookup',
-    (...[, , told]: Parameters<ReturnType<typeof createSharedLookup>>) => {
-      asked.push(() => told(null, '127.0.0.1', 4))
+    (...[, , callback]: Parameters<ReturnType<typeof createSharedLookup>>) => {
+      pendingLookups.push(() => callback(null, '127.0.0.1', 4))
     },
   )
   syncBuiltinESMExports()
@@ -70,28 +71,35 @@ test('16: fifty callers of a name that nobody has looked up yet are one lookup',
   const found: unknown[] = []
 
   for (let n = 0; n < 50; n += 1) lookup('payments', {}, (_, address) => found.push(address))
-  for (const tell of asked) tell()
+  for (const complete of pendingLookups) complete()
   lookup('payments', {}, () => undefined)
 
   lookups.mock.restore()
   syncBuiltinESMExports()
-  assert.deepEqual([asked.length, found.length], [2, 50], 'one for all, and a new one later')
+  assert.deepEqual(
+    [pendingLookups.length, found.length],
+    [2, 50],
+    'expected one shared lookup and one later lookup',
+  )
 })
 
-test('17: an address that refuses connections is left alone', async () => {
-  // A dead address stayed in the rotation: of two, every second request failed until somebody restarted.
-  const { world, call } = await instances(notSent, balanced)
-  const often = edge(payments, { deadline: '1s', ops: { balance: { breaker: false } } })
+test('17: an address that refuses connections is avoided', async () => {
+  // A dead address stayed in rotation. With two addresses, every second request failed until a
+  // restart.
+  const { world, call } = await startInstances(notSent, balanceHandler)
+  const paymentsEdge = edge(payments, { deadline: '1s', ops: { balance: { breaker: false } } })
 
-  const codes = await askOften(world, 100, async () => call.outcome(often.balance, account))
+  const codes = await callRepeatedly(world, 100, async () =>
+    call.outcome(paymentsEdge.balance, account),
+  )
 
   const toDead = world.network.sent.filter(({ origin }) => origin.endsWith(':1')).length
   assert.deepEqual(new Set(codes), new Set(['ok']))
-  assert.ok(toDead <= 10, `${toDead} of 100 to the dead one`)
+  assert.ok(toDead <= 10, `${toDead} of 100 requests went to the dead address`)
 })
 
-test('18: what waits for a connection is bounded, in number and in time', async () => {
-  // The queue of the pool had no bound: a callee that hung took the memory of its callers.
+test('18: the queue for a connection is bounded in length and in time', async () => {
+  // The pool's queue was unbounded, so a hung upstream exhausted the memory of its callers.
   const { world, call } = await startScripted(neverRespond)
   const bounded = edge(payments, {
     deadline: '1s',
@@ -108,36 +116,40 @@ test('18: what waits for a connection is bounded, in number and in time', async 
   assert.equal(codes.filter((code) => code === 'HF_BULKHEAD_FULL').length, 992)
 })
 
-test('19: a crowd that finds an old answer asks for a new one once', async () => {
-  // Each caller of an expired entry asked the origin, also while it was being refreshed.
-  const set: { world?: ManualWorld } = {}
-  const slow = working(() => set.world ?? assert.fail('no world'), 100)
+test('19: concurrent callers refresh an expired cache entry once', async () => {
+  // Every caller of an expired entry sent a request to the origin, even during a refresh.
+  const ref: { world?: ManualWorld } = {}
+  const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 100)
   const { world, call } = await startScripted(slow.handler)
-  set.world = world
-  const kept = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '1s' } } } })
-  await world.run(call.outcome(kept.balance, account))
+  ref.world = world
+  const cached = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '1s' } } } })
+  await world.run(call.outcome(cached.balance, account))
   await world.advance(2_000)
 
-  const crowd = Array.from({ length: 100 }, async () => call.outcome(kept.balance, account))
-  await world.run(Promise.all(crowd))
+  const calls = Array.from({ length: 100 }, async () => call.outcome(cached.balance, account))
+  await world.run(Promise.all(calls))
   await world.advance(1_000)
 
-  assert.equal(slow.counts.asked, 2)
+  assert.equal(slow.counts.requests, 2)
 })
 
-test('20: an answer that is garbage does not take the place of a good one, which is served instead', async () => {
-  // A proxy's error page with status 200 went into the cache; and a caller's own time-out got nothing,
-  // though there was an old answer.
-  const { world, call } = await startScripted(balanced, json(200, { cents: 'many' }), neverRespond)
-  const kept = edge(payments, {
+test('20: an invalid response does not replace a valid cached response, which is served instead', async () => {
+  // A proxy's error page with status 200 was cached. Also, a caller that timed out got nothing even
+  // though a stale response was available.
+  const { world, call } = await startScripted(
+    balanceHandler,
+    json(200, { cents: 'many' }),
+    neverRespond,
+  )
+  const cached = edge(payments, {
     deadline: '200ms',
     ops: { balance: { maxAttempts: 1, cache: { maxAge: '1s', staleWhileRevalidate: '1ms' } } },
   })
-  await world.run(call.outcome(kept.balance, account))
+  await world.run(call.outcome(cached.balance, account))
   await world.advance(5_000)
 
-  const garbage = await world.run(call.outcome(kept.balance, account))
-  const late = await world.run(call.outcome(kept.balance, account))
+  const garbage = await world.run(call.outcome(cached.balance, account))
+  const late = await world.run(call.outcome(cached.balance, account))
 
   for (const outcome of [garbage, late]) {
     assert.ok(outcome.kind === 'ok' && outcome.degraded, outcome.kind)
@@ -145,8 +157,11 @@ test('20: an answer that is garbage does not take the place of a good one, which
   }
 })
 
-/** How many of too many are let through in the busiest second. */
-function mostOf(quota: Required<Quota>): number {
+/**
+ * Offers more requests than the quota allows and returns the most that are admitted in any one
+ * second.
+ */
+function measurePeakRate(quota: Required<Quota>): number {
   const limit = new RateLimiter(quota)
   const accepted: number[] = []
   for (let atMs = 0; atMs < 3_000; atMs += 1)
@@ -156,35 +171,35 @@ function mostOf(quota: Required<Quota>): number {
   )
 }
 
-test('21: no window of one second lets more than the burst and the rate through', () => {
-  // A counter for each calendar second let 199 of 100 through, around its turn.
-  const nowhere = sql({ migrations: new URL('file:///nowhere/') })
-  const { quota } = service(contract('shop', {}), nowhere, {
+test('21: no one-second window admits more than the burst plus the rate', () => {
+  // A fixed one-second window admitted 199 requests around its boundary, with a limit of 100.
+  const database = sql({ migrations: new URL('file:///nowhere/') })
+  const { quota } = service(contract('shop', {}), database, {
     handlers: {},
     quota: { perSecond: 100 },
   })
-  assert.ok(mostOf({ perSecond: 100, burst: 1, scope: 'instance' }) <= 101)
-  assert.ok(quota !== undefined && mostOf(quota) <= quota.burst + 100)
+  assert.ok(measurePeakRate({ perSecond: 100, burst: 1, scope: 'instance' }) <= 101)
+  assert.ok(quota !== undefined && measurePeakRate(quota) <= quota.burst + 100)
 })
 
-test('22: work whose caller left while it waited is not begun', async () => {
-  // Cancelled entries of a queue were run all the same when their turn came.
-  const set: { world?: ManualWorld } = {}
-  const slow = working(() => set.world ?? assert.fail('no world'), 30)
-  const { world, ask } = await leavable(slow.handler, {
+test('22: a queued call is not started if its caller has aborted', async () => {
+  // Canceled queue entries still ran when they reached the front of the queue.
+  const ref: { world?: ManualWorld } = {}
+  const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 30)
+  const { world, callBalance } = await createAbortableEdge(slow.handler, {
     deadline: '1s',
     concurrency: { inFlight: 1, queue: 5, queueTimeout: '100ms' },
   })
-  set.world = world
-  const leaving = new AbortController()
-  const first = ask()
+  ref.world = world
+  const controller = new AbortController()
+  const first = callBalance()
   await world.advance(0)
-  const waiting = [ask(leaving.signal), ask(leaving.signal)]
+  const waiting = [callBalance(controller.signal), callBalance(controller.signal)]
   await world.advance(0)
 
-  leaving.abort()
+  controller.abort()
   await world.run(Promise.all([first, ...waiting]))
   await world.advance(1_000)
 
-  assert.equal(slow.counts.asked, 1)
+  assert.equal(slow.counts.requests, 1)
 })

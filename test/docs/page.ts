@@ -59,7 +59,9 @@ export function sectionsOf(page: string): ReadonlyMap<string, string> {
 export function rowsOf(page: string): readonly (readonly string[])[] {
   const lines = page.split('\n')
   return lines
-    .filter((line, index) => line.startsWith('|') && !isSeparator(line) && !isSeparator(lines[index + 1]))
+    .filter(
+      (line, index) => line.startsWith('|') && !isSeparator(line) && !isSeparator(lines[index + 1]),
+    )
     .map((line) =>
       line
         .slice(1, -1)

@@ -42,7 +42,11 @@ for (const engine of engines) {
    * transaction.
    */
   const setUp = (backlog: BacklogOptions, subscription: SubscriptionOptions = {}) => {
-    const placed = event({ payload: orders.placed.payload, orderingKey: (step) => step.key, backlog })
+    const placed = event({
+      payload: orders.placed.payload,
+      orderingKey: (step) => step.key,
+      backlog,
+    })
     const limitedContract = contract('orders', { placed })
     const source = service(limitedContract, db, { handlers: {} })
     const mail = service(contract('mail', {}), db, {
@@ -63,7 +67,11 @@ for (const engine of engines) {
       )
       flushed.afterCommit()
     }
-    const gauge = new BacklogGauge({ database, clock: world.clock }, shop.eventEdges, limitedContract)
+    const gauge = new BacklogGauge(
+      { database, clock: world.clock },
+      shop.eventEdges,
+      limitedContract,
+    )
     return { serviceContext, world, gauge, emit }
   }
 
@@ -146,7 +154,9 @@ for (const engine of engines) {
         `update hf.outbox set created_at = created_at - interval '2 days', due_at = 'infinity', last_error = 'dead'
          where seq = (select min(seq) from hf.outbox)`,
       )
-      await database.query(`update hf.outbox set created_at = created_at - interval '2 days' where last_error is null`)
+      await database.query(
+        `update hf.outbox set created_at = created_at - interval '2 days' where last_error is null`,
+      )
 
       await redrive(database)
       await measure()
@@ -188,7 +198,9 @@ for (const engine of engines) {
 
       assert.equal(await outboxSize(database), 1)
       assert.ok(
-        serviceContext.telemetry.some((each) => each.type === 'error' && each.operation === 'shed orders>mail'),
+        serviceContext.telemetry.some(
+          (each) => each.type === 'error' && each.operation === 'drop orders>mail',
+        ),
       )
     })
 

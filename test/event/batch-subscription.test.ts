@@ -87,9 +87,15 @@ for (const engine of engines) {
       subscriptions: [subscribe(inventory.counted, () => {})],
     })
     const shop = system('shop', { services: [producer, subscriber, mail] })
-    const serviceContext = createTestContext({ system: shop, service: subscriber }, { world: manualWorld(), database })
+    const serviceContext = createTestContext(
+      { system: shop, service: subscriber },
+      { world: manualWorld(), database },
+    )
     const deliver = (messages: readonly Message[]) =>
-      receive(serviceContext, incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': CLOUD_EVENTS }))
+      receive(
+        serviceContext,
+        incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': CLOUD_EVENTS }),
+      )
     return { batches, deliver, shop, serviceContext }
   }
 
@@ -137,10 +143,13 @@ for (const engine of engines) {
     })
 
     test('a failing event is isolated, and blocks only its own key', async () => {
-      const { shop, serviceContext } = createConsumer(100, (steps) => assert.ok(steps.every(({ n }) => n !== 2)))
+      const { shop, serviceContext } = createConsumer(100, (steps) =>
+        assert.ok(steps.every(({ n }) => n !== 2)),
+      )
       const world = manualWorld({
         float: 0.9,
-        send: (_, { headers, body }) => receive(serviceContext, incomingRequest(body ?? '', headers)),
+        send: (_, { headers, body }) =>
+          receive(serviceContext, incomingRequest(body ?? '', headers)),
       })
       const source = createTestContext(
         { system: shop, service: producer },

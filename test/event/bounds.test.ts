@@ -99,7 +99,8 @@ for (const engine of engines) {
 
     test('a payload of 1,000,000 bytes is delivered, and a larger one is rejected at emit', async () => {
       const { serviceContext, world } = startEdge()
-      const availableBytes = 1_000_000 - new TextEncoder().encode(JSON.stringify(stepWithNote(0))).length
+      const availableBytes =
+        1_000_000 - new TextEncoder().encode(JSON.stringify(stepWithNote(0))).length
 
       await assert.rejects(
         emitSteps(serviceContext, 'placed', [{ key: 'é', n: 0 }, stepWithNote(availableBytes + 1)]),
@@ -133,7 +134,10 @@ for (const engine of engines) {
       const edge = startEdge()
       const { serviceContext, world } = edge
 
-      await assert.rejects(emitSteps(serviceContext, 'placed', [step(9, 64)]), /nests more than 64 levels/)
+      await assert.rejects(
+        emitSteps(serviceContext, 'placed', [step(9, 64)]),
+        /nests more than 64 levels/,
+      )
       await emitSteps(serviceContext, 'placed', [step(1, 63), step(2, 63)])
       await until(world, async () => (await seen()).length === 2)
       await emitSteps(serviceContext, 'placed', [step(3, 63)])
@@ -166,10 +170,14 @@ for (const engine of engines) {
 
     test('an event that fails validation is dead-lettered after its attempts, and does not block other keys', async () => {
       const { system, orders: service } = eventSystem()
-      await emitSteps(createTestContext({ system, service }, { world: manualWorld(), database }), 'placed', [
-        { key: 'bad', n: 1 },
-        { key: 'good', n: 2 },
-      ])
+      await emitSteps(
+        createTestContext({ system, service }, { world: manualWorld(), database }),
+        'placed',
+        [
+          { key: 'bad', n: 1 },
+          { key: 'good', n: 2 },
+        ],
+      )
       await database.query(`update hf.outbox set payload = '{"order":null}' where key = 'bad'`)
       await database.query(`delete from hf.outbox where edge <> 'orders>inventory'`)
 

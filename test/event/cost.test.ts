@@ -28,7 +28,8 @@ const COUNT_OUTBOX = 'select count(*)::int as n from hf.outbox'
 const sent: string[] = []
 
 /** Returns the first words of a statement. */
-const statementPrefix = (text: string): string => /^\s*(\w+(?: \w+ [\w.]+)?)/.exec(text)?.[1] ?? text
+const statementPrefix = (text: string): string =>
+  /^\s*(\w+(?: \w+ [\w.]+)?)/.exec(text)?.[1] ?? text
 
 /** Separates statements that are pipelined together. */
 const AND = ' & '
@@ -76,7 +77,10 @@ after(() => Promise.all([source.close(), target.close()]))
 /** Starts a relay that pushes from `orders` to `inventory`. */
 function startEdge(database = target) {
   const { system, orders, inventory } = eventSystem()
-  const consumer = createTestContext({ system, service: inventory }, { world: manualWorld(), database })
+  const consumer = createTestContext(
+    { system, service: inventory },
+    { world: manualWorld(), database },
+  )
   const world = manualWorld({
     send: (_, { headers, body }) => receive(consumer, incomingRequest(body ?? '', headers)),
   })
@@ -86,7 +90,10 @@ function startEdge(database = target) {
   const emit = async (count = 1): Promise<void> => {
     const steps = Array.from({ length: count }, (_, n) => ({ key: '', n }))
     await emitSteps({ ...serviceContext, wake: (edges) => relay.wake(edges) }, 'noted', steps)
-    await until(world, async () => (await source.query<{ n: number }>(COUNT_OUTBOX)).rows[0]?.n === 0)
+    await until(
+      world,
+      async () => (await source.query<{ n: number }>(COUNT_OUTBOX)).rows[0]?.n === 0,
+    )
   }
   return { world, running: relay, emit }
 }

@@ -164,14 +164,20 @@ for (const engine of engines) {
         const world = manualWorld()
         const broker = recordingBroker()
         const { system, orders: service } = eventSystem(() => {}, { onDeadLetter })
-        const relay = createRelay(createTestContext({ system, service }, { world, database }), broker)
+        const relay = createRelay(
+          createTestContext({ system, service }, { world, database }),
+          broker,
+        )
 
         relay.start()
         await emitSteps(createTestContext({ system, service }, { world, database }), 'noted', [
           { key: '', n: 9 },
         ])
         await until(world, () => broker.sent.some(({ event }) => event === 'orders.noted'))
-        await until(world, async () => (await outboxSize(database)) === (onDeadLetter === 'block' ? 3 : 1))
+        await until(
+          world,
+          async () => (await outboxSize(database)) === (onDeadLetter === 'block' ? 3 : 1),
+        )
         await relay.stop()
 
         const placed = sentSteps(broker, EDGE).filter(({ n }) => n < 9)

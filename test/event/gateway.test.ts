@@ -84,7 +84,10 @@ describe('behind a gateway', () => {
       return htmlResponse(502)
     }
 
-    await deliverUntil(send, async () => (await listDeadLetters(database)).length > 0 || crashes > 50)
+    await deliverUntil(
+      send,
+      async () => (await listDeadLetters(database)).length > 0 || crashes > 50,
+    )
 
     const [dead] = await listDeadLetters(database)
     assert.equal(dead?.attempts, 12)
@@ -104,7 +107,10 @@ describe('a consumer that times out', () => {
         attempts += 1
         return problemReply(new HoldfastError(code, { detail: 'late' }), 'trace')
       }
-      await deliverUntil(send, async () => attempts >= 20 || (await listDeadLetters(database)).length > 0)
+      await deliverUntil(
+        send,
+        async () => attempts >= 20 || (await listDeadLetters(database)).length > 0,
+      )
       return listDeadLetters(database)
     }
 

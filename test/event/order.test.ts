@@ -88,7 +88,9 @@ for (const engine of engines) {
       const mayContinue = Promise.withResolvers<void>()
       const inserted = Promise.withResolvers<void>()
       const late = database.transaction({ timeoutMs: HELD_OPEN_TIMEOUT_MS }, async (tx) => {
-        await writeEvents(serviceContext, tx, [{ event: 'placed', key: 'a', payload: { key: 'a', n: 1 } }])
+        await writeEvents(serviceContext, tx, [
+          { event: 'placed', key: 'a', payload: { key: 'a', n: 1 } },
+        ])
         inserted.resolve()
         await mayContinue.promise
       })
@@ -117,10 +119,14 @@ for (const engine of engines) {
       const mayContinue = Promise.withResolvers<void>()
       const late = database.transaction({ timeoutMs: HELD_OPEN_TIMEOUT_MS }, async (tx) => {
         // Assigns the transaction ID, and any sequence values that the connection caches.
-        await writeEvents(serviceContext, tx, [{ event: 'placed', key: 'other', payload: { key: 'other', n: 1 } }])
+        await writeEvents(serviceContext, tx, [
+          { event: 'placed', key: 'other', payload: { key: 'other', n: 1 } },
+        ])
         begun.resolve()
         await mayContinue.promise
-        await writeEvents(serviceContext, tx, [{ event: 'placed', key: 'k', payload: { key: 'k', n: 2 } }])
+        await writeEvents(serviceContext, tx, [
+          { event: 'placed', key: 'k', payload: { key: 'k', n: 2 } },
+        ])
       })
       await begun.promise
       await emitSteps(serviceContext, 'placed', [{ key: 'k', n: 1 }])

@@ -20,7 +20,8 @@ for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())
   after(() => database.close())
   const { system, orders: service } = eventSystem()
-  const serviceContext = () => createTestContext({ system, service }, { world: manualWorld(), database })
+  const serviceContext = () =>
+    createTestContext({ system, service }, { world: manualWorld(), database })
 
   async function waitForLockWaiter(shouldStop: () => boolean): Promise<void> {
     for (let polls = 0; polls < 2_000; polls += 1) {
@@ -124,10 +125,14 @@ for (const engine of engines) {
       const watched = { ...orders, wake: () => (wakes += 1) }
 
       await assert.rejects(
-        executeCommand(watched, { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 }, async (tx) => {
-          await writeEvents(watched, tx, [placed('a', 1)])
-          throw new Error('the handler failed')
-        }),
+        executeCommand(
+          watched,
+          { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 },
+          async (tx) => {
+            await writeEvents(watched, tx, [placed('a', 1)])
+            throw new Error('the handler failed')
+          },
+        ),
         /the handler failed/,
       )
 
@@ -137,12 +142,16 @@ for (const engine of engines) {
     })
 
     test('X1: one transaction writes both the inbox row and the outbox row', async () => {
-      await executeCommand(serviceContext(), { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 }, async () => ({
-        status: 200,
-        body: '',
-        events: [placed('a', 1)],
-        isRefused: false,
-      }))
+      await executeCommand(
+        serviceContext(),
+        { claim: { scope: 's', id: '1' }, timeoutMs: 5_000 },
+        async () => ({
+          status: 200,
+          body: '',
+          events: [placed('a', 1)],
+          isRefused: false,
+        }),
+      )
 
       const { rows } = await database.query(
         `select distinct inbox.xmin = outbox.xmin as one from hf.inbox, hf.outbox`,

@@ -7,7 +7,13 @@ import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { Parking } from '../../packages/holdfast/src/messaging/broker/parking.ts'
 import { engines } from '../support/databases.ts'
 import { EDGE } from '../support/event-relays.ts'
-import { clear, eventDatabase, eventSystem, manualWorld, createTestContext } from '../support/event-world.ts'
+import {
+  clear,
+  eventDatabase,
+  eventSystem,
+  manualWorld,
+  createTestContext,
+} from '../support/event-world.ts'
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh())

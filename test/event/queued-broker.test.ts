@@ -4,7 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createQueuedBroker, type Queues, createRelay } from '../../packages/holdfast/src/messaging/index.ts'
+import {
+  createQueuedBroker,
+  type Queues,
+  createRelay,
+} from '../../packages/holdfast/src/messaging/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
@@ -95,7 +99,10 @@ async function withBroker(
   }
 }
 
-async function startService(serviceContext: ServiceContext, queues: Queues): Promise<() => Promise<void>> {
+async function startService(
+  serviceContext: ServiceContext,
+  queues: Queues,
+): Promise<() => Promise<void>> {
   const queuedBroker = createQueuedBroker(serviceContext, queues)
   const inbox = createServiceServer(serviceContext)
   const relay = createRelay(serviceContext, queuedBroker)
@@ -133,7 +140,10 @@ test('with broker acknowledgment, a broker that loses acknowledged messages lose
   await withBroker({ ack: 'broker', outcomeOf: faulty }, async (all) => {
     await all.emit(steps)
 
-    await until(all.world, async () => (await countOutbox(all.emitter)) === 0 && all.broker.storedCount === 0)
+    await until(
+      all.world,
+      async () => (await countOutbox(all.emitter)) === 0 && all.broker.storedCount === 0,
+    )
     assert.ok(all.broker.lost > 0)
     assert.ok((await readSeen(all.consumer)).length < steps.length)
   })
@@ -169,7 +179,11 @@ test('E1: with end-to-end acknowledgment, the outbox keeps an event until its co
 
     await until(all.world, async () => all.telemetry.some(({ type }) => type === 'error'))
     assert.equal(await countOutbox(all.emitter), 1)
-    assert.equal(await countOutbox(all.consumer), 0, 'a consumer that acknowledges end to end parks nothing')
+    assert.equal(
+      await countOutbox(all.consumer),
+      0,
+      'a consumer that acknowledges end to end parks nothing',
+    )
 
     isReady = true
     await all.emitter.query(
@@ -185,7 +199,10 @@ test('E2: with broker acknowledgment, the broker deduplicates a message that is 
   const { system, orders: service } = eventSystem()
   const broker = new MemoryBroker(world)
   // This test runs no SQL.
-  const serviceContext = createTestContext({ system, service }, { world, database: undefined as never })
+  const serviceContext = createTestContext(
+    { system, service },
+    { world, database: undefined as never },
+  )
   const sender = createQueuedBroker(serviceContext, broker.queues())
   const messages = [1, 2, 3].map((n) => createMessage(n, 'a'))
 
@@ -224,14 +241,17 @@ test('I3: while the consumer cannot write, its queue waits and nothing is parked
     await all.consumer.query('set default_transaction_read_only = on')
     await all.emit([{ key: 'a', n: 1 }])
     await until(all.world, () =>
-      all.telemetry.some((each) => each.type === 'error' && each.operation === 'intake'),
+      all.telemetry.some((each) => each.type === 'error' && each.operation === 'broker consumer'),
     )
     assert.equal(all.broker.storedCount, 1)
 
     await all.consumer.query('set default_transaction_read_only = off')
 
     await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
-    assert.ok(!all.telemetry.some(({ type }) => type === 'event.delivery_failed'), 'nothing was parked')
+    assert.ok(
+      !all.telemetry.some(({ type }) => type === 'event.delivery_failed'),
+      'nothing was parked',
+    )
   })
 })
 
@@ -254,7 +274,10 @@ test('I4: a message that repeatedly crashed its consumer is parked immediately a
 
     await until(all.world, async () => (await countOutbox(all.consumer)) === 1)
     const parked = all.telemetry.find((each) => each.type === 'event.delivery_failed')
-    assert.match(String(parked?.error), /HF_CONNECTION_LOST: the consumer stopped responding 9 times/)
+    assert.match(
+      String(parked?.error),
+      /HF_CONNECTION_LOST: the consumer stopped responding 9 times/,
+    )
 
     await until(all.world, async () => (await readSeen(all.consumer)).length === 1)
   })
@@ -268,7 +291,10 @@ test('I4: with end-to-end acknowledgment, the emitter learns that a message repe
     await until(all.world, async () => (await all.emitter.query(text)).rowCount === 1)
 
     const { rows } = await all.emitter.query<{ error: string }>(text)
-    assert.match(rows[0]?.error ?? '', /HF_CONNECTION_LOST: the consumer stopped responding 3 times/)
+    assert.match(
+      rows[0]?.error ?? '',
+      /HF_CONNECTION_LOST: the consumer stopped responding 3 times/,
+    )
     assert.deepEqual(await readSeen(all.consumer), [])
   })
 })

@@ -60,7 +60,10 @@ for (const engine of engines) {
         await relays.makeDue()
         return (await listDeadLetters(database, { edge: EDGE })).length === 1
       })
-      await until(world, () => sentSteps(broker, EDGE).filter(({ key }) => key === 'good').length === 3)
+      await until(
+        world,
+        () => sentSteps(broker, EDGE).filter(({ key }) => key === 'good').length === 3,
+      )
 
       const sent = sentSteps(broker, EDGE)
       assert.deepEqual(
@@ -77,8 +80,14 @@ for (const engine of engines) {
 
     test('V5: a message that crashes the relay is dead-lettered after twelve crashes', async () => {
       const { system, orders: service } = eventSystem()
-      const serviceContext = createTestContext({ system, service }, { world: manualWorld(), database })
-      await emitSteps(serviceContext, 'placed', [{ key: 'bad', n: -1 }, ...numberedSteps('good', 3)])
+      const serviceContext = createTestContext(
+        { system, service },
+        { world: manualWorld(), database },
+      )
+      await emitSteps(serviceContext, 'placed', [
+        { key: 'bad', n: -1 },
+        ...numberedSteps('good', 3),
+      ])
 
       // The first crash is not counted, because the relay records attempts in advance only after a
       // crash.
@@ -190,13 +199,16 @@ for (const engine of engines) {
       let isUnreachable = true
       const broker = recordingBroker(() => {
         attempts += 1
-        if (isUnreachable) throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'connection refused' })
+        if (isUnreachable)
+          throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'connection refused' })
       })
       const { serviceContext } = relays.start(broker, world)
       await emitSteps(serviceContext, 'noted', [{ key: '', n: 1 }])
       await until(world, () => attempts >= 20)
 
-      const { rows } = await database.query('select attempts, last_error as error, due_at from hf.outbox')
+      const { rows } = await database.query(
+        'select attempts, last_error as error, due_at from hf.outbox',
+      )
       isUnreachable = false
       await until(world, async () => (await outboxSize(database)) === 0)
 
@@ -209,7 +221,10 @@ for (const engine of engines) {
         throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'no address' })
       })
       const { serviceContext } = relays.start(unreachable, world)
-      await emitSteps(serviceContext, 'placed', [...numberedSteps('a', 3), ...numberedSteps('b', 3)])
+      await emitSteps(serviceContext, 'placed', [
+        ...numberedSteps('a', 3),
+        ...numberedSteps('b', 3),
+      ])
       await until(world, () => unreachable.sent.length > 0)
 
       const reachable = recordingBroker()
@@ -228,7 +243,10 @@ for (const engine of engines) {
       const unreachable = recordingBroker(() => {
         throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'no address' })
       })
-      const contexts = [relays.start(unreachable, world).serviceContext, relays.start(unreachable, world).serviceContext]
+      const contexts = [
+        relays.start(unreachable, world).serviceContext,
+        relays.start(unreachable, world).serviceContext,
+      ]
       await emitSteps(contexts[0] ?? assert.fail(), 'noted', [{ key: '', n: 1 }])
 
       await until(world, () => world.clock.monotonicMs() >= 60_000)
@@ -250,5 +268,6 @@ function isPoison(payload: unknown): boolean {
 function sendToConsumer(database: Database, consume?: Consume): ManualWorld['network']['send'] {
   const { system, inventory: service } = eventSystem(consume)
   const serviceContext = createTestContext({ system, service }, { world: manualWorld(), database })
-  return (_, { body, headers }) => receive(serviceContext, incomingRequest(body ?? new Uint8Array(), headers))
+  return (_, { body, headers }) =>
+    receive(serviceContext, incomingRequest(body ?? new Uint8Array(), headers))
 }

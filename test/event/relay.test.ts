@@ -95,7 +95,9 @@ for (const engine of engines) {
 
       await assert.rejects(
         database.transaction({ timeoutMs: 5_000 }, async (tx) => {
-          await writeEvents(serviceContext, tx, [{ event: 'placed', key: 'a', payload: { key: 'a', n: 1 } }])
+          await writeEvents(serviceContext, tx, [
+            { event: 'placed', key: 'a', payload: { key: 'a', n: 1 } },
+          ])
           throw new Error('no')
         }),
       )
@@ -110,7 +112,9 @@ for (const engine of engines) {
       const broker = recordingBroker()
       const { serviceContext } = relays.start(broker, world)
       await database.transaction({ timeoutMs: 5_000 }, async (tx) => {
-        await writeEvents(serviceContext, tx, [{ event: 'noted', key: '', payload: { key: '', n: 1 } }])
+        await writeEvents(serviceContext, tx, [
+          { event: 'noted', key: '', payload: { key: '', n: 1 } },
+        ])
         await tx.query(`update hf.outbox set due_at = clock_timestamp() + interval '1 hour'`)
       })
 
@@ -189,7 +193,9 @@ for (const engine of engines) {
       await until(world, () => isHanging)
 
       await emitSteps(serviceContext, 'noted', [{ key: '', n: 1 }])
-      await until(world, async () => (await outboxSize(database)) === 0).finally(() => release.resolve())
+      await until(world, async () => (await outboxSize(database)) === 0).finally(() =>
+        release.resolve(),
+      )
 
       assert.equal(sentSteps(broker, EDGE).length, 1)
     })
@@ -224,7 +230,9 @@ for (const engine of engines) {
       const broker = recordingBroker(() => release.promise)
       const { serviceContext } = relays.start(broker, world)
       const acquired = () =>
-        serviceContext.telemetry.filter((each) => each.type === 'lease' && each.change === 'acquired').length
+        serviceContext.telemetry.filter(
+          (each) => each.type === 'lease' && each.change === 'acquired',
+        ).length
       await emitSteps(serviceContext, 'placed', numberedSteps('k', 5))
       await until(world, () => broker.sent.length === 2)
       const before = acquired()

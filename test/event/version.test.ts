@@ -161,7 +161,11 @@ for (const engine of engines) {
     test('an upcaster that throws is not reported as a handler failure', async () => {
       const serviceContext = consumer(
         contract('orders', {
-          placed: event({ payload: orders.placed.payload, version: 2, upcast: { 1: throwingUpcaster } }),
+          placed: event({
+            payload: orders.placed.payload,
+            version: 2,
+            upcast: { 1: throwingUpcaster },
+          }),
         }),
       )
 
@@ -172,7 +176,10 @@ for (const engine of engines) {
     })
 
     test('G1: events expire earlier than inbox rows are purged, by more than the allowed clock skew', async () => {
-      const young = await post(consumer(), { version: 3, time: formatTimestamp(nowMs - 6.9 * DAY_MS) })
+      const young = await post(consumer(), {
+        version: 3,
+        time: formatTimestamp(nowMs - 6.9 * DAY_MS),
+      })
       const old = await post(consumer(), {
         id: 'another',
         version: 3,
@@ -228,7 +235,11 @@ for (const engine of engines) {
       const response = await post(serviceContext, { version: 3, hlc })
 
       assert.deepEqual(codeOf(response), [503, 'HF_CLOCK_SKEW'])
-      assert.ok(serviceContext.telemetry.some((each) => each.type === 'error' && each.code === 'HF_CLOCK_SKEW'))
+      assert.ok(
+        serviceContext.telemetry.some(
+          (each) => each.type === 'error' && each.code === 'HF_CLOCK_SKEW',
+        ),
+      )
     })
   })
 }
@@ -241,7 +252,8 @@ test('J1: an event that its consumer reports as expired is dead-lettered immedia
   assert.equal(decision.kind, 'dead')
 })
 
-const declare = (version: number, upcast: Upcasters) => event({ payload: voidSchema, version, upcast })
+const declare = (version: number, upcast: Upcasters) =>
+  event({ payload: voidSchema, version, upcast })
 
 const isInvalid = (error: unknown): boolean => isHoldfastError(error, 'HF_DECLARATION_INVALID')
 

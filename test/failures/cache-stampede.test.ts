@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { type CallMode, pageWithNaiveCache, buildLayers } from './support/layers.ts'
-import { createStockStub } from './support/stocks.ts'
+import { createStockStub } from './support/stock-stub.ts'
 
 const CLIENTS = 100
 const WAVES = 3
@@ -17,7 +17,7 @@ const WAVES = 3
  * Sends three waves. Returns the upstream request count and the highest latency after the first
  * wave.
  */
-async function sendWaves(mode: CallMode | 'kept by hand'): Promise<{
+async function sendWaves(mode: CallMode | 'naive cache'): Promise<{
   readonly requestCount: number
   readonly slowestMs: number
 }> {
@@ -26,7 +26,7 @@ async function sendWaves(mode: CallMode | 'kept by hand'): Promise<{
     return 200
   })
   const durationsMs: number[] = []
-  const system = mode === 'kept by hand' ? pageWithNaiveCache() : buildLayers(1, mode)
+  const system = mode === 'naive cache' ? pageWithNaiveCache() : buildLayers(1, mode)
   const { violations } = await simulate(system, {
     seeds: 1,
     faults: [],
@@ -34,10 +34,10 @@ async function sendWaves(mode: CallMode | 'kept by hand'): Promise<{
     workload: async (world) => {
       for (let wave = 0; wave < WAVES; wave += 1) {
         const send = async (): Promise<void> => {
-          const beganMs = performance.now()
+          const startMs = performance.now()
           const body = { sku: 'popular' }
           await world.request('page', { method: 'POST', path: '/page/count', body })
-          if (wave > 0) durationsMs.push(performance.now() - beganMs)
+          if (wave > 0) durationsMs.push(performance.now() - startMs)
         }
         // oxlint-disable-next-line no-await-in-loop -- waves are sequential.
         await Promise.all(Array.from({ length: CLIENTS }, send))
@@ -51,7 +51,7 @@ async function sendWaves(mode: CallMode | 'kept by hand'): Promise<{
 }
 
 test('with a naive cache, every client calls the upstream after the entry expires', async () => {
-  const { requestCount, slowestMs } = await sendWaves('kept by hand')
+  const { requestCount, slowestMs } = await sendWaves('naive cache')
 
   assert.equal(requestCount, WAVES * CLIENTS)
   assert.ok(slowestMs > 400)

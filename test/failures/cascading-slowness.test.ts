@@ -8,11 +8,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { System } from 'holdfast'
 import { type Stub, simulate } from 'holdfast-dev/sim'
-import { percentile } from '../support/queueing.ts'
+import { percentile } from '../support/queue-simulator.ts'
 import { naiveSystem, holdfastSystem, naiveSite } from './support/site.ts'
-import { createStockStub } from './support/stocks.ts'
+import { createStockStub } from './support/stock-stub.ts'
 
-const VISITS = 200
+const REQUESTS = 200
 
 /** The success rate and latency of the page that does not need the stock service. */
 interface PageStats {
@@ -36,8 +36,8 @@ async function measurePage(
     allow: { noResult: ['site.count'] },
     stubs: { ...stubs, stock: slow.stub },
     workload: async (world) =>
-      world.concurrently(VISITS, async (n) => {
-        const beganMs = performance.now()
+      world.concurrently(REQUESTS, async (n) => {
+        const startMs = performance.now()
         const page = n % 2 === 0 ? 'count' : 'about'
         const request = { method: 'POST', path: `/site/${page}`, body: { sku: `s${n}` } }
         const response = await world
@@ -45,11 +45,11 @@ async function measurePage(
           .catch(() => undefined)
         if (page === 'count') return
         if (response?.status === 200) successes += 1
-        durationsMs.push(performance.now() - beganMs)
+        durationsMs.push(performance.now() - startMs)
       }),
   })
   assert.deepEqual(violations, [])
-  return { successRate: successes / (VISITS / 2), p99Ms: percentile(durationsMs, 0.99) }
+  return { successRate: successes / (REQUESTS / 2), p99Ms: percentile(durationsMs, 0.99) }
 }
 
 test('with a shared pool, the page that does not need the slow dependency also fails', async () => {

@@ -52,7 +52,7 @@ const listService = service(list, tablesOf('list'), {
       emit.priced(input)
     },
     price: async ({ tx, input }) => {
-      if (isStopped) throw new Error('the list has stopped')
+      if (isStopped) throw new Error('the price list is down')
       return requireRow((await tx.query<PriceRow>(SELECT_PRICE, [input.sku])).rows)
     },
   },
@@ -64,7 +64,7 @@ const SELECT_PRICE = 'select cents from price where sku = $1'
 
 function requireRow(rows: readonly PriceRow[]): PriceRow {
   const [found] = rows
-  if (found === undefined) throw new Error('no price is known')
+  if (found === undefined) throw new Error('No price is stored for this SKU.')
   return found
 }
 
@@ -90,7 +90,8 @@ function shopWithCall(name: string): Service {
 function shopWithCopy(name: string): Service {
   return service(shopContract(name), tablesOf(name), {
     handlers: {
-      sell: async ({ tx, input }) => requireRow((await tx.query<PriceRow>(SELECT_PRICE, [input.sku])).rows),
+      sell: async ({ tx, input }) =>
+        requireRow((await tx.query<PriceRow>(SELECT_PRICE, [input.sku])).rows),
     },
     subscriptions: [
       subscribe(list.priced, async ({ tx, event: { sku, cents } }) => {
@@ -112,7 +113,7 @@ async function countSales(shop: (name: string) => Service): Promise<readonly [nu
     postgres: openPgliteMemory,
     seeds: 1,
     faults: [],
-    allow: { errors: [{ operation: 'list.price', error: /the list has stopped/ }] },
+    allow: { errors: [{ operation: 'list.price', error: /the price list is down/ }] },
     workload: async (world) => {
       await world.client(list).set({ sku: 'plum', cents: 30 })
       await world.sleep('5s')
@@ -135,7 +136,9 @@ async function countSales(shop: (name: string) => Service): Promise<readonly [nu
 
 function findSinglePoints(shop: (name: string) => Service): readonly string[] {
   const { findings } = buildMap(buildMarket(shop))
-  return findings.filter(({ code }) => code === 'single-point-of-failure').map(({ location }) => location)
+  return findings
+    .filter(({ code }) => code === 'single-point-of-failure')
+    .map(({ location }) => location)
 }
 
 test('shops that call the price list for every sale cannot sell once it stops', async () => {

@@ -11,7 +11,11 @@ import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import type { Clock } from '../../packages/holdfast/src/world/index.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { pay } from '../support/payments.ts'
-import { createJumpingClock, createClockWithOneJump, waitByWallClock } from './support/leaping-clock.ts'
+import {
+  createJumpingClock,
+  createClockWithOneJump,
+  waitByWallClock,
+} from './support/jumping-clock.ts'
 
 const SEEDS = Array.from({ length: 50 }, (_, index) => index + 1)
 
@@ -21,7 +25,10 @@ test('a two-second wait on the wall clock ends early or never when the clock jum
 
   assert.equal(waitByWallClock(createClockWithOneJump(0), { waitMs }), waitMs)
   assert.ok(waitByWallClock(createClockWithOneJump(hourMs), { waitMs }) < 600)
-  assert.equal(waitByWallClock(createClockWithOneJump(-hourMs), { waitMs }), Number.POSITIVE_INFINITY)
+  assert.equal(
+    waitByWallClock(createClockWithOneJump(-hourMs), { waitMs }),
+    Number.POSITIVE_INFINITY,
+  )
 })
 
 test('calls through an edge have the same outcomes and timing when the wall clock jumps', async () => {
@@ -40,7 +47,10 @@ interface CallResult {
 }
 
 /** Makes ten calls while every third response is lost. Returns each outcome and its time. */
-async function runCalls(seed: number, createClock: (world: ManualWorld) => Clock): Promise<CallResult[]> {
+async function runCalls(
+  seed: number,
+  createClock: (world: ManualWorld) => Clock,
+): Promise<CallResult[]> {
   const world = new ManualWorld({ seed })
   let requests = 0
   await world.network.listen({ host: 'payments', port: 1 }, async () => {

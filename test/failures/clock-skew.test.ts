@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
-import { buildBadgeSystem, type Ordering, writeAndCorrect } from './support/names.ts'
+import { buildBadgeSystem, type Ordering, writeAndCorrect } from './support/name-badge.ts'
 
 const CUSTOMERS = 5
 
@@ -20,7 +20,7 @@ function simulateCorrections(ordering: Ordering): Promise<SimulationResult> {
       await world.concurrently(CUSTOMERS, (n) => writeAndCorrect(world, `c${n}`))
     },
     finally: {
-      'the badge bears the correction': async ({ sql }) => {
+      'the badge shows the corrected name': async ({ sql }) => {
         const rows = await sql('badge')`select name from badge`
         return rows.length === CUSTOMERS && rows.every((row) => row['name'] === 'Ada')
       },
@@ -29,15 +29,15 @@ function simulateCorrections(ordering: Ordering): Promise<SimulationResult> {
 }
 
 test('ordering by wall clock loses a correction from a service whose clock is behind', async () => {
-  const { violations } = await simulateCorrections('by wall clock')
+  const { violations } = await simulateCorrections('wall-clock')
 
   assert.ok(violations.length > 0)
-  assert.equal(violations[0]?.check, 'the badge bears the correction')
+  assert.equal(violations[0]?.check, 'the badge shows the corrected name')
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('clock-skew:')))
 })
 
 test('ordering by HLC timestamp preserves the correction under the same clock skew', async () => {
-  const { violations, faultsFired } = await simulateCorrections('by stamp')
+  const { violations, faultsFired } = await simulateCorrections('hlc')
 
   assert.deepEqual(violations, [])
   assert.ok((faultsFired['clock-skew'] ?? 0) >= 3)

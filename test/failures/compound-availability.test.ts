@@ -31,7 +31,7 @@ const Down = z.object({ down: z.coerce.number() })
 
 function chainContract(index: number) {
   const http = { route: `GET /s${index}` } as const
-  return contract(`s${index}`, { ask: query({ input: Down, output: z.object({}), http }) })
+  return contract(`s${index}`, { get: query({ input: Down, output: z.object({}), http }) })
 }
 
 const tables = sql({ migrations: new URL('./support/layer/', import.meta.url) })
@@ -42,23 +42,23 @@ function buildChain(hasFallback: boolean): System {
   const services = contracts.map((own, index): Service => {
     const next = contracts[index + 1]
     const fallbackOption = hasFallback ? { fallback: {} } : {}
-    const ops = { ask: { breaker: false, ...fallbackOption } }
+    const ops = { get: { breaker: false, ...fallbackOption } }
     const uses = next === undefined ? [] : [edge(next, { deadline: '1s', ops })]
     return service(own, tables, {
       uses,
       handlers: {
-        ask: withPrepare(
+        get: withPrepare(
           async ({ input, call }) => {
             if ((input.down & (1 << index)) !== 0) throw new Error('this service is down')
             const [below] = uses
-            if (below !== undefined) await call(below.ask, input)
+            if (below !== undefined) await call(below.get, input)
           },
           () => ({}),
         ),
       },
     })
   })
-  return system('row', { services })
+  return system('chain', { services })
 }
 
 /** Returns the fraction of time in which the first service responds successfully. */
@@ -70,7 +70,7 @@ async function measureAvailability(chain: System): Promise<number> {
     faults: [],
     allow: {
       errors: chain.services.map(({ name }) => ({
-        operation: `${name}.ask`,
+        operation: `${name}.get`,
         error: /this service is down/,
       })),
     },
@@ -98,7 +98,7 @@ function probabilityOf(down: number): number {
 function predictAvailability(chain: System): number | undefined {
   const stores = Object.fromEntries(buildMap(chain).graph.stores.map(({ name }) => [name, 1]))
   const map = buildMap(chain, { availability: stores, availabilityDefault: UP })
-  return map.paths.find(({ name }) => name === 's0.ask')?.availability.withFallbacks.low
+  return map.paths.find(({ name }) => name === 's0.get')?.availability.withFallbacks.low
 }
 
 function round(ratio: number | undefined): string {

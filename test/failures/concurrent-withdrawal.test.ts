@@ -11,8 +11,12 @@ import { test } from 'node:test'
 import type { TransactionIsolation } from 'holdfast'
 import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { postgres } from '../support/databases.ts'
-import { createTestServer, createDatabaseWithTables, type TestServer } from '../support/served.ts'
-import { createBarrier } from './support/racing.ts'
+import {
+  createTestServer,
+  createDatabaseWithTables,
+  type TestServer,
+} from '../support/test-server.ts'
+import { createBarrier } from './support/racing-consumers.ts'
 import { buildAccounts, accountTables } from './support/withdrawal.ts'
 
 const ROUNDS = 10
@@ -40,7 +44,11 @@ async function raceWithdrawals(isolation: TransactionIsolation): Promise<{
   const responses = await Promise.all([withdraw(account, 'one'), withdraw(account, 'two')])
   const balance = await account.queryNumber("select cents from account where id = 'a0'")
   await database.close()
-  return { statuses: responses.map(({ status }) => status).toSorted((a, b) => a - b), balance, runs }
+  return {
+    statuses: responses.map(({ status }) => status).toSorted((a, b) => a - b),
+    balance,
+    runs,
+  }
 }
 
 async function withdraw(account: TestServer, id: string): ReturnType<TestServer['send']> {
@@ -52,7 +60,9 @@ async function simulateWithdrawals(isolation: TransactionIsolation): Promise<Sim
     seeds: SEEDS,
     faults: ['crash', 'sql-error', 'response-loss'],
     workload: async (world) =>
-      world.concurrently(10, async (n) => Promise.all([withdrawUntilResolved(world, n, 1), withdrawUntilResolved(world, n, 2)])),
+      world.concurrently(10, async (n) =>
+        Promise.all([withdrawUntilResolved(world, n, 1), withdrawUntilResolved(world, n, 2)]),
+      ),
     always: {
       'no account is overdrawn': async ({ sql }) => {
         const overdrawn = await sql('accounts')`select id from account where cents < 0`
@@ -63,7 +73,11 @@ async function simulateWithdrawals(isolation: TransactionIsolation): Promise<Sim
 }
 
 /** Retries a withdrawal for one of the account's two owners until it succeeds or is refused. */
-async function withdrawUntilResolved(world: WorkloadContext, n: number, owner: 1 | 2): Promise<void> {
+async function withdrawUntilResolved(
+  world: WorkloadContext,
+  n: number,
+  owner: 1 | 2,
+): Promise<void> {
   const request = {
     method: 'POST',
     path: '/accounts/withdraw',

@@ -11,14 +11,18 @@ import { simulateShop } from './support/shop.ts'
 const faults = ['crash'] as const
 
 test('a message sent after the commit is lost when the process crashes', async () => {
-  const { violations } = await simulateShop('by hand', { seeds: 20, faults, invariant: 'no line is lost' })
+  const { violations } = await simulateShop('naive', {
+    seeds: 20,
+    faults,
+    invariant: 'no line is lost',
+  })
 
   assert.ok(violations.length > 0)
   assert.ok(violations[0]?.faults.some((name) => name.startsWith('crash:')))
 })
 
 test('with the outbox, no accepted line is lost, duplicated or reordered', async () => {
-  const { violations, faultsFired } = await simulateShop('declared', { seeds: 20, faults })
+  const { violations, faultsFired } = await simulateShop('holdfast', { seeds: 20, faults })
 
   assert.deepEqual(violations, [])
   assert.ok((faultsFired['crash'] ?? 0) >= 5)

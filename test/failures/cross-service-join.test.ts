@@ -8,15 +8,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { bookshop, catalog, disk, orders } from './support/titles.ts'
+import { bookshop, catalog, disk, orders } from './support/bookshop.ts'
 
-const VISITORS = 20
+const CLIENTS = 20
 const BOOKS = 4
 
 /**
  * Returns the distinct results while the catalog hangs: the page's titles, or the kind of failure.
  */
-async function loadWhileCatalogHangs(page: 'joined' | 'kept'): Promise<ReadonlySet<string>> {
+async function loadWhileCatalogHangs(
+  page: 'joined' | 'fromReadModel',
+): Promise<ReadonlySet<string>> {
   const seen = new Set<string>()
   disk.hangs = false
   const { violations } = await simulate(bookshop, {
@@ -33,7 +35,7 @@ async function loadWhileCatalogHangs(page: 'joined' | 'kept'): Promise<ReadonlyS
       }
       await world.sleep('1s')
       disk.hangs = true
-      await world.concurrently(VISITORS, async () => {
+      await world.concurrently(CLIENTS, async () => {
         const outcome = await show.outcome({ customer: 'c' })
         seen.add(outcome.kind === 'ok' ? outcome.value.titles.join() : outcome.kind)
       })
@@ -55,7 +57,7 @@ test('a page that joins over the network always fails while the other service is
 })
 
 test('a page that uses a read model always works while the other service is down', async () => {
-  const seen = await loadWhileCatalogHangs('kept')
+  const seen = await loadWhileCatalogHangs('fromReadModel')
 
   assert.deepEqual([...seen], ['title 0,title 1,title 2,title 3'])
 })

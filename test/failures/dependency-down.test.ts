@@ -7,10 +7,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { type CallMode, buildLayers, page, pageWithFallback, whileStockIsDown } from './support/layers.ts'
-import { createStockStub } from './support/stocks.ts'
+import {
+  type CallMode,
+  buildLayers,
+  page,
+  pageWithFallback,
+  whileStockIsDown,
+} from './support/layers.ts'
+import { createStockStub } from './support/stock-stub.ts'
 
-const VISITORS = 60
+const CLIENTS = 60
 
 /** The results of all page requests. */
 interface PageStats {
@@ -30,27 +36,27 @@ async function measurePage(mode: CallMode): Promise<PageStats> {
     faults: [],
     stubs: { stock: hanging.stub },
     workload: async (world) => {
-      for (let n = 0; n < VISITORS; n += 1) {
-        const beganMs = performance.now()
+      for (let n = 0; n < CLIENTS; n += 1) {
+        const startMs = performance.now()
         const body = { sku: `s${n}` }
         // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         const response = await world.request('page', { method: 'POST', path: '/page/count', body })
         if (response.status === 200) successes += 1
-        durationsMs.push(performance.now() - beganMs)
+        durationsMs.push(performance.now() - startMs)
       }
     },
   })
   assert.deepEqual(violations, [])
-  const p75Ms = durationsMs.toSorted((a, b) => a - b)[Math.floor(0.75 * VISITORS)] ?? Infinity
+  const p75Ms = durationsMs.toSorted((a, b) => a - b)[Math.floor(0.75 * CLIENTS)] ?? Infinity
   return { successes, p75Ms, requestCount: hanging.requestCount }
 }
 
 test('with naive retries, every request fails after waiting for all attempts', async () => {
-  const { successes, p75Ms, requestCount } = await measurePage('by hand')
+  const { successes, p75Ms, requestCount } = await measurePage('naive')
 
   assert.equal(successes, 0)
   assert.ok(p75Ms >= 1_500, `${p75Ms} ms`)
-  assert.equal(requestCount, 3 * VISITORS)
+  assert.equal(requestCount, 3 * CLIENTS)
 })
 
 test('with a fallback every request succeeds, without waiting once the circuit is open', async () => {
@@ -59,9 +65,9 @@ test('with a fallback every request succeeds, without waiting once the circuit i
     ops: { count: { maxAttempts: 1, fallback: { count: 0 }, breaker: { minCalls: 5 } } },
   })
 
-  assert.equal(successes, VISITORS)
+  assert.equal(successes, CLIENTS)
   assert.ok(p75Ms < 50, `${p75Ms} ms`)
-  assert.ok(requestCount < VISITORS / 2, `${requestCount} requests`)
+  assert.ok(requestCount < CLIENTS / 2, `${requestCount} requests`)
 })
 
 test("the fallback is returned in time when the caller's deadline is shorter than the edge's", async () => {
@@ -95,7 +101,7 @@ test('a fallback response is marked as degraded', async () => {
   })
 
   assert.deepEqual(responses, [
-    { count: 7, isGuess: false },
-    { count: 0, isGuess: true },
+    { count: 7, isDegraded: false },
+    { count: 0, isDegraded: true },
   ])
 })

@@ -20,7 +20,7 @@ async function simulateOrders(system: System, seeds: number): Promise<Simulation
     // damage.
     allow: {
       errors: [
-        { operation: 'orders.add', error: /inside a transaction|the warehouse cannot be told/ },
+        { operation: 'orders.add', error: /inside a transaction|the warehouse call failed/ },
       ],
     },
     faults: ['crash', 'db-connection-lost'],
@@ -48,7 +48,9 @@ async function simulateOrders(system: System, seeds: number): Promise<Simulation
   })
 }
 
-async function readBothTables({ sql }: CheckContext): Promise<Record<'packed' | 'ordered', readonly unknown[]>> {
+async function readBothTables({
+  sql,
+}: CheckContext): Promise<Record<'packed' | 'ordered', readonly unknown[]>> {
   const packed = await sql('warehouse')`select order_id from packed`
   const ordered = await sql('orders')`select order_id from line`
   return {
@@ -64,8 +66,8 @@ test('a message sent before the commit can describe a line that was never commit
 })
 
 test('a message sent after the commit can be lost', async () => {
-  const options = { seeds: 20, faults: ['crash'], asked: 'no line is lost' } as const
-  const { violations } = await simulateShop('by hand', options)
+  const options = { seeds: 20, faults: ['crash'], invariant: 'no line is lost' } as const
+  const { violations } = await simulateShop('naive', options)
 
   assert.ok(violations.length > 0)
 })

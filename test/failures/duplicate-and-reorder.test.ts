@@ -10,7 +10,7 @@ import { simulateShop } from './support/shop.ts'
 
 test('without deduplication, a duplicated message is packed twice', async () => {
   const faults = ['duplicate'] as const
-  const { violations } = await simulateShop('by hand', {
+  const { violations } = await simulateShop('naive', {
     seeds: 10,
     faults,
     invariant: 'no line is packed twice',
@@ -21,10 +21,10 @@ test('without deduplication, a duplicated message is packed twice', async () => 
 })
 
 test('without ordering, a delayed message is overtaken by the next one', async () => {
-  const { violations } = await simulateShop('by hand', {
+  const { violations } = await simulateShop('naive', {
     seeds: 20,
     faults: ['delay'],
-    invariant: 'the lines of an order are packed in their order',
+    invariant: 'the lines of an order are packed in order',
   })
 
   assert.ok(violations.length > 0)
@@ -33,7 +33,7 @@ test('without ordering, a delayed message is overtaken by the next one', async (
 
 test('an event edge packs each line once and in order', async () => {
   const faults = ['duplicate', 'delay', 'response-loss'] as const
-  const { violations, faultsFired } = await simulateShop('declared', { seeds: 25, faults })
+  const { violations, faultsFired } = await simulateShop('holdfast', { seeds: 25, faults })
 
   assert.deepEqual(violations, [])
   for (const fault of faults) assert.ok((faultsFired[fault] ?? 0) >= 3, fault)

@@ -8,9 +8,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { type CallMode, buildLayers, whileStockIsDown } from './support/layers.ts'
-import { type StockStub, createStockStub } from './support/stocks.ts'
+import { type StockStub, createStockStub } from './support/stock-stub.ts'
 
-const VISITORS = 100
+const CLIENTS = 100
 
 /** Returns the success rate and the number of upstream requests per client request. */
 async function measurePage(
@@ -25,7 +25,7 @@ async function measurePage(
     faults: [],
     stubs: { stock: upstream.stub },
     workload: async (world) => {
-      for (let n = 0; n < VISITORS; n += 1) {
+      for (let n = 0; n < CLIENTS; n += 1) {
         const body = { sku: `s${n}` }
         // oxlint-disable-next-line no-await-in-loop -- requests are sequential.
         const { status } = await world.request('page', {
@@ -40,7 +40,7 @@ async function measurePage(
     },
   })
   assert.deepEqual(violations, [])
-  return { successRate: successes / VISITORS, requests: upstream.requestCount / VISITORS }
+  return { successRate: successes / CLIENTS, requests: upstream.requestCount / CLIENTS }
 }
 
 /** Rejects three of every ten requests, evenly spread. */
@@ -58,8 +58,8 @@ test('without retries, three of ten requests fail', async () => {
 })
 
 test('three naive attempts hide the errors but triple the load on an upstream that is down', async () => {
-  assert.equal((await measurePage('by hand', flaky())).successRate, 1)
-  assert.equal((await measurePage('by hand', down())).requests, 3)
+  assert.equal((await measurePage('naive', flaky())).successRate, 1)
+  assert.equal((await measurePage('naive', down())).requests, 3)
 })
 
 test('an edge hides half of the errors with at most 25% more load, whether the upstream is flaky or down', async () => {
@@ -68,5 +68,8 @@ test('an edge hides half of the errors with at most 25% more load, whether the u
 
   assert.ok(stats.successRate >= 0.85, `success rate ${stats.successRate}`)
   assert.ok(stats.requests <= 1.25, `${stats.requests} upstream requests per client request`)
-  assert.ok(requests <= 1.25, `${requests} upstream requests per client request while the upstream is down`)
+  assert.ok(
+    requests <= 1.25,
+    `${requests} upstream requests per client request while the upstream is down`,
+  )
 })

@@ -8,10 +8,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { RequestOptions } from '../support/served.ts'
+import type { RequestOptions } from '../support/test-server.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
-import { sendUntilAdmitted } from './support/admitted.ts'
-import { handleNaively, type ChargeRow } from './support/plain.ts'
+import { sendUntilAdmitted } from './support/send-until-admitted.ts'
+import { handleNaively, type ChargeRow } from './support/naive-handler.ts'
 
 const VALID_BODY = '{"orderId":"o1","cents":500}'
 
@@ -55,12 +55,19 @@ test('each attack is rejected with an error code, writes nothing and leaks no st
     const preview = JSON.stringify(body).slice(0, 60)
     assert.ok(status === 400 || status === 413, `${status} for ${preview}`)
     assert.equal(headers['content-type'], 'application/problem+json')
-    assert.match(String(json['code']), /^HF_(INPUT_INVALID|REQUEST_MALFORMED|BODY_TOO_LARGE|IDEMPOTENCY_KEY_)/)
+    assert.match(
+      String(json['code']),
+      /^HF_(INPUT_INVALID|REQUEST_MALFORMED|BODY_TOO_LARGE|IDEMPOTENCY_KEY_)/,
+    )
     assert.equal(json['effect'], 'none')
     assert.doesNotMatch(text, /^\s+at /m)
   }
   assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
-  assert.equal((await sendUntilAdmitted(shop, authorizeRequest(VALID_BODY))).status, 201, 'a valid request still succeeds')
+  assert.equal(
+    (await sendUntilAdmitted(shop, authorizeRequest(VALID_BODY))).status,
+    201,
+    'a valid request still succeeds',
+  )
 })
 
 test('each of 300 random requests gets an expected status', async () => {

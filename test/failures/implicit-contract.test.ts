@@ -13,8 +13,8 @@ import { z } from 'zod'
 import { createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
 import { pglite } from '../support/databases.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
-import { sendUntilAdmitted } from './support/admitted.ts'
-import { handleNaively, type ChargeRow } from './support/plain.ts'
+import { sendUntilAdmitted } from './support/send-until-admitted.ts'
+import { handleNaively, type ChargeRow } from './support/naive-handler.ts'
 
 /** What an older or newer caller might send instead of `{ orderId: string, cents: integer }`. */
 const drifted = [
@@ -40,7 +40,10 @@ test('a request that violates the contract is rejected with the field name and w
   const shop = await paymentsShop()
 
   for (const body of drifted) {
-    const { status, json, text } = await sendUntilAdmitted(shop, { path: '/payments/authorize', body })
+    const { status, json, text } = await sendUntilAdmitted(shop, {
+      path: '/payments/authorize',
+      body,
+    })
     assert.deepEqual([status, json['code']], [400, 'HF_INPUT_INVALID'])
     assert.match(text, /orderId|cents/)
   }

@@ -26,7 +26,7 @@ const invalid: readonly ListResponse[] = [
 ]
 
 test('without validation, invalid responses are stored as prices such as NaN', async () => {
-  const { stored } = await importPrices('learnByHand', [valid, ...invalid])
+  const { stored } = await importPrices('importNaively', [valid, ...invalid])
 
   assert.deepEqual(stored, {
     0: '500',
@@ -40,7 +40,7 @@ test('without validation, invalid responses are stored as prices such as NaN', a
 })
 
 test('an edge rejects every invalid response, and none is stored', async () => {
-  const { stored, outcomes } = await importPrices('learn', [valid, ...invalid])
+  const { stored, outcomes } = await importPrices('importPrice', [valid, ...invalid])
 
   assert.deepEqual(stored, { 0: '500' })
   assert.deepEqual(outcomes, ['ok', ...invalid.map(() => 'unknown HF_RESPONSE_INVALID')])
@@ -54,7 +54,7 @@ test('of 200 random responses and one valid response, only the valid one is stor
   const bodies = [...fc.sample(arbitraryBody, { numRuns: 200, seed: 1 }), '{"cents":7}']
 
   const { stored } = await importPrices(
-    'learn',
+    'importPrice',
     bodies.map((body) => [200, body]),
   )
 

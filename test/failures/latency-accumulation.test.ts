@@ -8,11 +8,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildMap } from '../../packages/dev/src/map/index.ts'
-import { withPrepare, contract, edge, external, query, service, sql, system, type System } from 'holdfast'
+import {
+  withPrepare,
+  contract,
+  edge,
+  external,
+  query,
+  service,
+  sql,
+  system,
+  type System,
+} from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { type GetCount, fetchCount, Count } from './support/counting.ts'
-import { createStockStub } from './support/stocks.ts'
+import { type GetCount, fetchCount, Count } from './support/naive-stock-client.ts'
+import { createStockStub } from './support/stock-stub.ts'
 
 const CALLS = 10
 const CALL_DURATION_MS = 1_000
@@ -44,7 +54,8 @@ function buildShop(countAll: typeof countSequentially, isNaive: boolean): System
     uses: isNaive ? [] : [toStock],
     handlers: {
       show: withPrepare(
-        async ({ call }) => countAll(isNaive ? fetchCount : async (sku) => call(toStock.count, { sku })),
+        async ({ call }) =>
+          countAll(isNaive ? fetchCount : async (sku) => call(toStock.count, { sku })),
         ({ prepared }) => ({ count: prepared }),
       ),
     },
@@ -55,7 +66,11 @@ function buildShop(countAll: typeof countSequentially, isNaive: boolean): System
 /** Sends one page request. Returns its status, its duration and the number of upstream requests. */
 async function requestPage(
   target: System,
-): Promise<{ readonly status: number; readonly durationMs: number; readonly requestCount: number }> {
+): Promise<{
+  readonly status: number
+  readonly durationMs: number
+  readonly requestCount: number
+}> {
   const slow = createStockStub(async (_, sleep) => {
     await sleep(CALL_DURATION_MS)
     return 200
@@ -67,11 +82,11 @@ async function requestPage(
     allow: { noResult: ['page.show'] },
     stubs: { stock: slow.stub },
     workload: async (world) => {
-      const beganMs = performance.now()
+      const startMs = performance.now()
       const headers = { 'holdfast-deadline-ms': String(DEADLINE_MS) }
       const request = { method: 'POST', path: '/page/show', headers, body: { sku: 's' } } as const
       ;({ status } = await world.request('page', { ...request, deadline: '60s' }))
-      durationMs = performance.now() - beganMs
+      durationMs = performance.now() - startMs
       await world.sleep('30s')
     },
   })
@@ -82,11 +97,17 @@ async function requestPage(
 test('ten naive calls with a 2 s timeout each keep the upstream busy for 10 s', async () => {
   const { requestCount } = await requestPage(buildShop(countSequentially, true))
 
-  assert.equal(requestCount, CALLS, 'all ten calls are made, although the deadline expired after three')
+  assert.equal(
+    requestCount,
+    CALLS,
+    'all ten calls are made, although the deadline expired after three',
+  )
 })
 
 test("calls through an edge share the client's deadline, and none is sent after it expires", async () => {
-  const { status, durationMs, requestCount } = await requestPage(buildShop(countSequentially, false))
+  const { status, durationMs, requestCount } = await requestPage(
+    buildShop(countSequentially, false),
+  )
 
   assert.equal(status, 504)
   assert.ok(durationMs <= DEADLINE_MS + 50, `${durationMs} ms`)

@@ -7,11 +7,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { percentile } from '../support/queueing.ts'
+import { percentile } from '../support/queue-simulator.ts'
 import { type CallMode, buildLayers } from './support/layers.ts'
-import { type StockStub, createStockStub } from './support/stocks.ts'
+import { type StockStub, createStockStub } from './support/stock-stub.ts'
 
-const VISITORS = 400
+const CLIENTS = 400
 
 /** The latency percentiles and success rate that clients saw. */
 interface PageStats {
@@ -34,8 +34,8 @@ async function measurePage(mode: CallMode): Promise<PageStats> {
     faults: [],
     stubs: { stock: spiky().stub },
     workload: async (world) =>
-      world.concurrently(VISITORS, async (n) => {
-        const beganMs = performance.now()
+      world.concurrently(CLIENTS, async (n) => {
+        const startMs = performance.now()
         const body = { sku: `s${n}` }
         const { status } = await world.request('page', {
           method: 'POST',
@@ -43,16 +43,19 @@ async function measurePage(mode: CallMode): Promise<PageStats> {
           body,
         })
         if (status === 200) successes += 1
-        durationsMs.push(performance.now() - beganMs)
+        durationsMs.push(performance.now() - startMs)
       }),
   })
   assert.deepEqual(violations, [])
   const [p50Ms, p99Ms] = [percentile(durationsMs, 0.5), percentile(durationsMs, 0.99)]
-  return { p50Ms, p99Ms, successRate: successes / VISITORS }
+  return { p50Ms, p99Ms, successRate: successes / CLIENTS }
 }
 
 test('with a 10 s deadline and no retries, one request in twenty takes 3 s', async () => {
-  const { p50Ms, p99Ms } = await measurePage({ deadline: '10s', ops: { count: { maxAttempts: 1 } } })
+  const { p50Ms, p99Ms } = await measurePage({
+    deadline: '10s',
+    ops: { count: { maxAttempts: 1 } },
+  })
 
   assert.ok(p50Ms < 100, `p50 ${p50Ms} ms`)
   assert.ok(p99Ms > 3_000, `p99 ${p99Ms} ms`)

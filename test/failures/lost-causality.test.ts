@@ -16,7 +16,7 @@ test('showing messages on arrival shows a reply before its question', async () =
   const { found, check } = await hunted('shown-at-once')
 
   assert.ok(found)
-  assert.equal(check, 'a reply is never shown before what it answers')
+  assert.equal(check, 'a reply is never shown before its parent')
 })
 
 test('a chat keeps causal order across partitions, and every message reaches every site', async () => {

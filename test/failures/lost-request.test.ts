@@ -23,10 +23,10 @@ test('without a deadline, a lost request blocks for five minutes until `fetch` t
     stubs: { till: tillWithoutDeadline },
     workload: async (world) =>
       world.concurrently(20, async (n) => {
-        const beganMs = performance.now()
+        const startMs = performance.now()
         const request = { method: 'POST', path: '/till/pay', body: { orderId: `o${n}` } }
         await world.request('till', { ...request, deadline: '10m' }).catch(() => undefined)
-        longestMs = Math.max(longestMs, performance.now() - beganMs)
+        longestMs = Math.max(longestMs, performance.now() - startMs)
       }),
   })
 
@@ -42,9 +42,9 @@ test('through an edge, no call outlasts its deadline and nearly all calls succee
     workload: async (world) => {
       const client = world.client(till, { deadline: `${DEADLINE_MS}ms` })
       await world.concurrently(20, async (n) => {
-        const beganMs = performance.now()
+        const startMs = performance.now()
         kinds.push((await client.pay.outcome({ orderId: `o${n}` })).kind)
-        longestMs = Math.max(longestMs, performance.now() - beganMs)
+        longestMs = Math.max(longestMs, performance.now() - startMs)
       })
     },
   })

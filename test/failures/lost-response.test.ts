@@ -34,7 +34,15 @@ test('with an idempotency key, each card is charged once despite lost responses'
 test('with an idempotency key, each card is charged once despite network faults and crashes', async () => {
   const { violations, faultsFired } = await simulatePayments('pay', {
     seeds: 20,
-    faults: ['response-loss', 'request-loss', 'duplicate', 'delay', 'crash', 'partition', 'db-connection-lost'],
+    faults: [
+      'response-loss',
+      'request-loss',
+      'duplicate',
+      'delay',
+      'crash',
+      'partition',
+      'db-connection-lost',
+    ],
   })
 
   assert.deepEqual(violations, [])

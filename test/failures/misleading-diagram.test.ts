@@ -11,7 +11,7 @@ import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { buildMap, type SystemMap } from '../../packages/dev/src/map/index.ts'
 import { observeSimulation } from '../../packages/dev/src/sim/index.ts'
 import { buildLayers, type CallMode, NAIVE_ATTEMPTS, whileStockIsDown } from './support/layers.ts'
-import { createStockStub } from './support/stocks.ts'
+import { createStockStub } from './support/stock-stub.ts'
 
 /** A typical hand-drawn architecture diagram. */
 const manualDiagram = 'page > shelves > depot > stock'
@@ -42,21 +42,20 @@ async function observeOneRequest(
 const withRetries: CallMode = { deadline: '5s', ops: { count: { maxAttempts: NAIVE_ATTEMPTS } } }
 
 test('a hand-drawn diagram does not show that three attempts per layer cause 27 requests', async () => {
-  const { requests } = await observeOneRequest('by hand')
+  const { requests } = await observeOneRequest('naive')
 
   assert.equal(requests, NAIVE_ATTEMPTS ** 3)
   assert.doesNotMatch(manualDiagram, /27|tries|ms/)
 })
 
 test('the map reports each undeclared edge as an error', async () => {
-  const { map } = await observeOneRequest('by hand')
+  const { map } = await observeOneRequest('naive')
   const undeclared = map.findings.filter(({ code }) => code === 'undeclared-edge')
 
-  assert.deepEqual(undeclared.map(({ severity, location }) => `${severity} ${location}`).toSorted(), [
-    'error depot>stock',
-    'error page>shelves',
-    'error shelves>depot',
-  ])
+  assert.deepEqual(
+    undeclared.map(({ severity, location }) => `${severity} ${location}`).toSorted(),
+    ['error depot>stock', 'error page>shelves', 'error shelves>depot'],
+  )
 })
 
 test('the map predicts retry amplification, and the observed requests stay within the prediction', async () => {
@@ -72,7 +71,9 @@ test('the map predicts retry amplification, and the observed requests stay withi
     'depot.count',
     'stock.count',
   ])
-  assert.ok(map.findings.every(({ code }) => code !== 'undeclared-edge' && code !== 'limit-exceeded'))
+  assert.ok(
+    map.findings.every(({ code }) => code !== 'undeclared-edge' && code !== 'limit-exceeded'),
+  )
 })
 
 test('changing maxAttempts changes the map', () => {

@@ -9,18 +9,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { pageWithQuota } from './support/layers.ts'
-import { createStockStub } from './support/stocks.ts'
+import { createStockStub } from './support/stock-stub.ts'
 
 const CRAWL_REQUESTS = 300
 const CRAWLERS = 5
-const VISITS = 15
+const REQUESTS = 15
 const WORK_MS = 10
 
 type RawResponse = Awaited<ReturnType<WorkloadContext['request']>>
 
 /** The shop's success rate and the crawler's responses. */
 interface CrawlResult {
-  readonly shopServed: number
+  readonly shopSuccessRate: number
   readonly crawler: readonly RawResponse[]
 }
 
@@ -41,7 +41,7 @@ async function simulateCrawl(quota?: Parameters<typeof pageWithQuota>[0]): Promi
     await Promise.all(Array.from({ length: CRAWLERS }, one))
   }
   const visit = async (world: WorkloadContext): Promise<void> => {
-    for (let n = 0; n < VISITS; n += 1) {
+    for (let n = 0; n < REQUESTS; n += 1) {
       // oxlint-disable-next-line no-await-in-loop -- the shop sends one request at a time.
       if ((await send(world, 'shop', `s${n}`)).status === 200) shopServed += 1
       // oxlint-disable-next-line no-await-in-loop -- spreads the requests over the crawl.
@@ -55,7 +55,7 @@ async function simulateCrawl(quota?: Parameters<typeof pageWithQuota>[0]): Promi
     workload: async (world) => Promise.all([crawl(world), visit(world)]),
   })
   assert.deepEqual(violations, [])
-  return { shopServed: shopServed / VISITS, crawler }
+  return { shopSuccessRate: shopServed / REQUESTS, crawler }
 }
 
 async function send(world: WorkloadContext, caller: string, sku: string): Promise<RawResponse> {
@@ -66,17 +66,23 @@ const withStatus = (responses: readonly RawResponse[], status: number): readonly
   responses.filter((response) => response.status === status)
 
 test("without a quota, about half of the shop's requests fail during the crawl", async () => {
-  const { shopServed, crawler } = await simulateCrawl()
+  const { shopSuccessRate, crawler } = await simulateCrawl()
 
-  assert.ok(shopServed < 0.6, `success rate ${shopServed}`)
-  assert.ok(withStatus(crawler, 200).length < CRAWL_REQUESTS / 4, "most of the crawler's requests also fail")
+  assert.ok(shopSuccessRate < 0.6, `success rate ${shopSuccessRate}`)
+  assert.ok(
+    withStatus(crawler, 200).length < CRAWL_REQUESTS / 4,
+    "most of the crawler's requests also fail",
+  )
 })
 
 test('with a quota, the crawler gets 429 with Retry-After and the shop is unaffected', async () => {
-  const { shopServed, crawler } = await simulateCrawl({ perSecond: 20 })
+  const { shopSuccessRate, crawler } = await simulateCrawl({ perSecond: 20 })
 
-  assert.equal(shopServed, 1)
-  assert.ok(withStatus(crawler, 200).length >= 40, 'the crawler gets its burst plus 20 requests per second')
+  assert.equal(shopSuccessRate, 1)
+  assert.ok(
+    withStatus(crawler, 200).length >= 40,
+    'the crawler gets its burst plus 20 requests per second',
+  )
   assert.ok(withStatus(crawler, 429).length > CRAWL_REQUESTS / 2)
   assert.ok(withStatus(crawler, 429).every(({ headers }) => Number(headers['retry-after']) >= 1))
 })

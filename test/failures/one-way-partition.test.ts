@@ -20,7 +20,9 @@ type Charge = (world: WorkloadContext) => (orderId: string) => Promise<Conclusio
 
 const chargeNaively: Charge = (world) => async (orderId) => {
   const request = { method: 'POST', path: '/card/swipe', body: { orderId } }
-  const response = await world.request('card', { ...request, deadline: '400ms' }).catch(() => undefined)
+  const response = await world
+    .request('card', { ...request, deadline: '400ms' })
+    .catch(() => undefined)
   return response?.status === 200 ? 'charged' : 'not charged'
 }
 
@@ -52,9 +54,7 @@ async function simulateCharges(
       })
     },
     finally: {
-      'every definite conclusion matches the charges in the database': async ({
-        sql,
-      }) => {
+      'every definite conclusion matches the charges in the database': async ({ sql }) => {
         const rows = await sql('card')`select order_id from charged`
         const done = new Set(rows.map((row) => String(row['order_id'])))
         return [...conclusions].every(([orderId, conclusion]) =>

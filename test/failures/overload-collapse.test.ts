@@ -9,23 +9,23 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { possible, steady } from '../papers/overload.ts'
+import { maxGoodput, measureSteadyState } from '../papers/overload.ts'
 
 test('without admission control, goodput collapses at twice the capacity', () => {
-  const { goodPerSecond } = steady(2, { hasDoor: false, refusesBelow: 'never' })
+  const { goodPerSecond } = measureSteadyState(2, { hasDoor: false, refusesBelow: 'never' })
 
   assert.ok(goodPerSecond < 10, `${goodPerSecond} per second`)
 })
 
 for (const times of [1.2, 2, 4, 10])
   test(`with admission control, goodput at ${times} times the capacity is at least 85% of the maximum`, () => {
-    const { goodPerSecond } = steady(times)
+    const { goodPerSecond } = measureSteadyState(times)
 
-    assert.ok(goodPerSecond > 0.85 * possible(times), `${goodPerSecond} per second`)
+    assert.ok(goodPerSecond > 0.85 * maxGoodput(times), `${goodPerSecond} per second`)
   })
 
 test('at twice the capacity, the least critical requests are shed first', () => {
-  const { served } = steady(2)
+  const { served } = measureSteadyState(2)
 
   assert.ok(served['critical-plus'] > 0.99)
   assert.ok(served.critical > 0.7)

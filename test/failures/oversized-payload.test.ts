@@ -16,7 +16,9 @@ const KIB = 1_024
 const SIZES = [1, 100, 900, 1_025, 2_048, 4_096].map((size) => size * KIB)
 
 /** Sends one line of each size and returns the responses. */
-async function sendAll(world: WorkloadContext): Promise<readonly Awaited<ReturnType<WorkloadContext['request']>>[]> {
+async function sendAll(
+  world: WorkloadContext,
+): Promise<readonly Awaited<ReturnType<WorkloadContext['request']>>[]> {
   return Promise.all(
     SIZES.map(async (size) => {
       const body = { orderId: `o${size}`, n: 1, note: 'x'.repeat(size) }
@@ -72,7 +74,7 @@ test('with a size limit, large lines are rejected with the limit and small lines
 
 test('an oversized response fails the call with an error that states the limit', async () => {
   const album = contract('album', {
-    picture: query({ input: z.object({ n: z.int() }), output: z.object({ bytes: z.string() }) }),
+    photo: query({ input: z.object({ n: z.int() }), output: z.object({ bytes: z.string() }) }),
   })
   const messages: string[] = []
   const { violations } = await simulate(
@@ -80,12 +82,12 @@ test('an oversized response fails the call with an error that states the limit',
     {
       seeds: 1,
       faults: [],
-      allow: { noResult: ['album.picture'] },
+      allow: { noResult: ['album.photo'] },
       stubs: {
         album: () => ({ fetch: () => Response.json({ bytes: 'x'.repeat(9_000 * KIB) }) }),
       },
       workload: async (world) => {
-        const outcome = await world.client(album).picture.outcome({ n: 1 })
+        const outcome = await world.client(album).photo.outcome({ n: 1 })
         messages.push('error' in outcome ? outcome.error.message : outcome.kind)
       },
     },

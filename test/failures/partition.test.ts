@@ -12,14 +12,18 @@ import { holdfastShop, orders, simulateShop } from './support/shop.ts'
 const faults = ['partition'] as const
 
 test('three naive attempts run out during the partition, and the line is lost', async () => {
-  const { violations } = await simulateShop('by hand', { seeds: 40, faults, invariant: 'no line is lost' })
+  const { violations } = await simulateShop('naive', {
+    seeds: 40,
+    faults,
+    invariant: 'no line is lost',
+  })
 
   assert.ok(violations.length > 0)
   assert.ok(violations.every(({ faults: fired }) => fired.length > 0))
 })
 
 test('events wait in the outbox and arrive once and in order after the partition heals', async () => {
-  const { violations, faultsFired } = await simulateShop('declared', { seeds: 20, faults })
+  const { violations, faultsFired } = await simulateShop('holdfast', { seeds: 20, faults })
 
   assert.deepEqual(violations, [])
   assert.ok((faultsFired['partition'] ?? 0) >= 5)
@@ -33,9 +37,9 @@ test('a call across a cut link ends within its deadline with an unknown outcome'
     workload: async (world) => {
       const { add } = world.client(orders, { deadline: '500ms' })
       await world.concurrently(60, async (n) => {
-        const beganMs = performance.now()
+        const startMs = performance.now()
         const { kind } = await add.outcome({ orderId: `o${n}`, n: 1 })
-        waits.push({ durationMs: performance.now() - beganMs, kind })
+        waits.push({ durationMs: performance.now() - startMs, kind })
       })
     },
   })

@@ -7,9 +7,21 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type WorkloadContext, simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
-import { ordersInOneQueue } from './support/pump.ts'
-import { naiveShop, holdfastShop, ORDERS, invariants, sixOrders, warehouse } from './support/shop.ts'
+import {
+  type WorkloadContext,
+  simulate,
+  type SimulateOptions,
+  type SimulationResult,
+} from 'holdfast-dev/sim'
+import { ordersInOneQueue } from './support/single-queue.ts'
+import {
+  naiveShop,
+  holdfastShop,
+  ORDERS,
+  invariants,
+  sixOrders,
+  warehouse,
+} from './support/shop.ts'
 
 /** The lines of each order that were packed before the warehouse was fixed. */
 type Parcels = Readonly<Record<string, readonly number[]>>
@@ -28,7 +40,7 @@ async function simulatePoison(
   const before: Parcels[] = []
   let isFixed = false
   const system = buildShop(({ orderId, n }) => {
-    if (orderId === 'o0' && n === poison && !isFixed) throw new Error('it cannot be packed')
+    if (orderId === 'o0' && n === poison && !isFixed) throw new Error('the line cannot be packed')
   })
   const workload = async (world: WorkloadContext): Promise<void> => {
     isFixed = false
@@ -40,9 +52,15 @@ async function simulatePoison(
   // Faults end after five seconds, so that they do not affect reading the parcels.
   const faultDuration = '5s'
   const operation = system.eventEdges.length > 0 ? 'warehouse<orders.added' : 'warehouse.pack'
-  const allow = { errors: [{ operation, error: /it cannot be packed/ }] }
+  const allow = { errors: [{ operation, error: /the line cannot be packed/ }] }
   return {
-    result: await simulate(system, { ...rest, allow, faultDuration, workload, finally: invariants }),
+    result: await simulate(system, {
+      ...rest,
+      allow,
+      faultDuration,
+      workload,
+      finally: invariants,
+    }),
     before,
   }
 }
@@ -73,7 +91,12 @@ test('with a single queue, other orders wait behind the poison message', async (
 test('with an event edge, only the affected order waits, and it completes in order after the fix', async () => {
   const faults = ['duplicate', 'delay', 'response-loss'] as const
 
-  const { before, result } = await simulatePoison(holdfastShop, { seeds: 10, faults, poison: 2, appliesFix: true })
+  const { before, result } = await simulatePoison(holdfastShop, {
+    seeds: 10,
+    faults,
+    poison: 2,
+    appliesFix: true,
+  })
 
   for (const { o0, ...others } of before) {
     assert.deepEqual(o0, [1])

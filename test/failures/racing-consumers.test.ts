@@ -10,7 +10,12 @@ import { after, beforeEach, describe, test } from 'node:test'
 import type { SqlExecutor } from '../../packages/holdfast/src/model/index.ts'
 import { postgres } from '../support/databases.ts'
 import { clear, eventDatabase } from '../support/event-world.ts'
-import { createBarrier, deliver, waitForBlockedPeer, consumeNaively } from './support/racing.ts'
+import {
+  createBarrier,
+  deliver,
+  waitForBlockedPeer,
+  consumeNaively,
+} from './support/racing-consumers.ts'
 
 const MESSAGES = Array.from({ length: 30 }, (_, n) => n)
 
@@ -32,7 +37,10 @@ describe('two concurrent consumers', () => {
   test('two instances that check and then act both apply the message', async () => {
     for (const n of MESSAGES) {
       const barrier = createBarrier()
-      await Promise.all([consumeNaively(database, n, barrier), consumeNaively(database, n, barrier)])
+      await Promise.all([
+        consumeNaively(database, n, barrier),
+        consumeNaively(database, n, barrier),
+      ])
     }
 
     assert.deepEqual(
@@ -43,7 +51,10 @@ describe('two concurrent consumers', () => {
 
   test('the second instance waits on the unique constraint and does nothing once the first commits', async () => {
     for (const n of MESSAGES) {
-      const responses = await Promise.all([deliver(database, n, waitForBlockedPeer), deliver(database, n, waitForBlockedPeer)])
+      const responses = await Promise.all([
+        deliver(database, n, waitForBlockedPeer),
+        deliver(database, n, waitForBlockedPeer),
+      ])
 
       assert.deepEqual(
         responses.map(({ status }) => status),

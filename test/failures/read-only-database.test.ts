@@ -23,7 +23,9 @@ describe('a database that becomes read-only', () => {
     host.send('POST', '/payments/authorize', order)
 
   /** Retries on 503, because a failover terminates pooled connections. */
-  const authorizeWithRetries = async (order: (typeof ORDERS)[number]): ReturnType<TestHost['send']> => {
+  const authorizeWithRetries = async (
+    order: (typeof ORDERS)[number],
+  ): ReturnType<TestHost['send']> => {
     let response = await authorize(order)
     // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     for (let attempt = 1; response.status === 503 && attempt < 5; attempt += 1)

@@ -9,7 +9,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { type CallMode, buildLayers, NAIVE_ATTEMPTS, whileStockIsDown } from './support/layers.ts'
-import { type Responder, createStockStub } from './support/stocks.ts'
+import { type Responder, createStockStub } from './support/stock-stub.ts'
 
 const rejectAll: Responder = () => 503
 const neverRespond: Responder = () => new Promise(() => {})
@@ -42,7 +42,7 @@ async function countUpstreamRequests(
 const withRetries: CallMode = { deadline: '5s', ops: { count: { maxAttempts: NAIVE_ATTEMPTS } } }
 
 test('three layers of three naive attempts turn one request into 27', async () => {
-  assert.equal(await countUpstreamRequests('by hand', 1), 27)
+  assert.equal(await countUpstreamRequests('naive', 1), 27)
 })
 
 test('with edges only one layer retries, so one request becomes three', async () => {
@@ -50,11 +50,11 @@ test('with edges only one layer retries, so one request becomes three', async ()
 })
 
 test('when the upstream hangs, the do-not-retry hint arrives before the outer layers time out', async () => {
-  assert.equal(await countUpstreamRequests('by hand', 1, neverRespond), 27)
+  assert.equal(await countUpstreamRequests('naive', 1, neverRespond), 27)
   assert.equal(await countUpstreamRequests(withRetries, 1, neverRespond), 2)
 })
 
 test('with edges, 100 requests become at most 120 while the upstream stays down', async () => {
-  assert.equal(await countUpstreamRequests('by hand', 100), 2_700)
+  assert.equal(await countUpstreamRequests('naive', 100), 2_700)
   assert.ok((await countUpstreamRequests(withRetries, 100)) <= 120)
 })

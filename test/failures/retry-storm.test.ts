@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import { external, system } from 'holdfast'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { stock } from './support/layers.ts'
-import { type StockStub, createStockStub } from './support/stocks.ts'
+import { type StockStub, createStockStub } from './support/stock-stub.ts'
 
 const WORK_MS = 10
 const INTERVAL_MS = 14
@@ -22,10 +22,10 @@ const TIMEOUT_MS = 200
 /** One worker with an unbounded queue. It also processes requests whose callers have timed out. */
 function createSingleWorker(): StockStub {
   let free = Promise.resolve()
-  let beganMs: number | undefined
+  let startMs: number | undefined
   return createStockStub(async (_n, sleep) => {
-    beganMs ??= performance.now()
-    const sinceMs = beganMs
+    startMs ??= performance.now()
+    const sinceMs = startMs
     const before = free
     free = (async () => {
       await before
@@ -38,15 +38,15 @@ function createSingleWorker(): StockStub {
   })
 }
 
-/** A way to ask: gives what asks once, and tells whether there was an answer in time. */
+/** Creates a function that makes one call and returns whether it succeeded in time. */
 type CreateCall = (world: WorkloadContext) => () => Promise<boolean>
 
-/** The share of the callers of each second who were answered. */
+/** Returns the success rate of the calls that start in each second. */
 async function measureSuccessRates(createCall: CreateCall): Promise<readonly number[]> {
   const good: number[] = []
   const all: number[] = []
   const { violations } = await simulate(
-    system('asking', { services: [], external: [external(stock)] }),
+    system('layers', { services: [], external: [external(stock)] }),
     {
       seeds: 1,
       faults: [],

@@ -42,8 +42,16 @@ type Run = (text: string, params?: unknown[]) => Promise<readonly unknown[]>
 
 test('on a shared database, two services that each follow their own rule break the invariant', async () => {
   await withSharedDatabase(async (run) => {
-    assert.equal((await run(RESERVE, ['a1', 80])).length, 1, 'the reservation passes the check in accounts')
-    assert.equal((await run(TAKE, ['a1', 50])).length, 1, 'the withdrawal passes the check in billing')
+    assert.equal(
+      (await run(RESERVE, ['a1', 80])).length,
+      1,
+      'the reservation passes the check in accounts',
+    )
+    assert.equal(
+      (await run(TAKE, ['a1', 50])).length,
+      1,
+      'the withdrawal passes the check in billing',
+    )
 
     assert.deepEqual(await run('select cents, reserved from account'), [
       { cents: 50, reserved: 80 },
@@ -60,26 +68,38 @@ test('on a shared database, a column rename by one service breaks the other', as
 })
 
 const accounts = contract('accounts', {
-  reserve: command({ input: Money, idempotencyKey: ({ id }) => `reserve ${id}`, refuses: { short: Money } }),
-  take: command({ input: Money, idempotencyKey: ({ id }) => `take ${id}`, refuses: { short: Money } }),
+  reserve: command({
+    input: Money,
+    idempotencyKey: ({ id }) => `reserve ${id}`,
+    refuses: { insufficientFunds: Money },
+  }),
+  take: command({
+    input: Money,
+    idempotencyKey: ({ id }) => `take ${id}`,
+    refuses: { insufficientFunds: Money },
+  }),
 })
 
 const accountsService = service(accounts, tables('credit'), {
   handlers: {
     reserve: async ({ tx, input, refuse }) => {
       const { rows } = await tx.query(RESERVE, [input.id, input.cents])
-      return rows.length === 0 ? refuse.short(input) : undefined
+      return rows.length === 0 ? refuse.insufficientFunds(input) : undefined
     },
     take: async ({ tx, input, refuse }) => {
       const { rows } = await tx.query(TAKE_UNRESERVED, [input.id, input.cents])
-      return rows.length === 0 ? refuse.short(input) : undefined
+      return rows.length === 0 ? refuse.insufficientFunds(input) : undefined
     },
   },
 })
 
 const billing = contract('billing', {
-  reachOver: command({ input: Money, idempotencyKey: ({ id }) => id }),
-  bill: command({ input: Money, idempotencyKey: ({ id }) => id, output: z.object({ isPaid: z.boolean() }) }),
+  writeDirectly: command({ input: Money, idempotencyKey: ({ id }) => id }),
+  bill: command({
+    input: Money,
+    idempotencyKey: ({ id }) => id,
+    output: z.object({ isPaid: z.boolean() }),
+  }),
 })
 
 const toAccounts = edge(accounts, { deadline: '1s' })
@@ -88,7 +108,7 @@ function billingService(database: string) {
   return service(billing, tables(database), {
     uses: [toAccounts],
     handlers: {
-      reachOver: async ({ tx, input }) => {
+      writeDirectly: async ({ tx, input }) => {
         await tx.query(TAKE, [input.id, input.cents])
       },
       bill: withPrepare(
@@ -109,15 +129,15 @@ test("with separate databases, a service cannot reach another's rows and the inv
   const results: unknown[] = []
   const { violations } = await simulate(separateSystem, {
     allow: {
-      errors: [{ operation: 'billing.reachOver', error: /does not exist/ }],
-      noResult: ['billing.reachOver'],
+      errors: [{ operation: 'billing.writeDirectly', error: /does not exist/ }],
+      noResult: ['billing.writeDirectly'],
     },
     seeds: 1,
     faults: [],
     workload: async (world) => {
       await world.client(accounts).reserve({ id: 'a1', cents: 80 })
-      const { reachOver, bill } = world.client(billing)
-      results.push((await reachOver.outcome({ id: 'a1', cents: 50 })).kind)
+      const { writeDirectly, bill } = world.client(billing)
+      results.push((await writeDirectly.outcome({ id: 'a1', cents: 50 })).kind)
       results.push(await bill({ id: 'a1', cents: 50 }))
     },
     finally: {

@@ -14,7 +14,7 @@ import { edge } from '../../packages/holdfast/src/model/index.ts'
 import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
-import { json, notSent, neverRespond } from '../support/scripted.ts'
+import { json, notSent, neverRespond } from '../support/scripted-server.ts'
 
 const OLD = 'http://payments:1'
 const NEW = 'http://payments:2'
@@ -26,7 +26,10 @@ const INTERVAL_MS = 100
 const toPayments = edge(payments, { deadline: '300ms', ops: { balance: { maxAttempts: 2 } } })
 
 /** Returns the success rate for each ten-second interval. */
-async function measureSuccessRates(resolution: 'once' | 'followed', dead: WireHandler): Promise<readonly number[]> {
+async function measureSuccessRates(
+  resolution: 'cached' | 'discovery',
+  dead: WireHandler,
+): Promise<readonly number[]> {
   const world = new ManualWorld()
   const nowMs = (): number => world.clock.monotonicMs()
   const healthy = json(200, { cents: 5 })
@@ -42,7 +45,7 @@ async function measureSuccessRates(resolution: 'once' | 'followed', dead: WireHa
   const [found] = discovery.resolve('payments')
   const call = createClient({
     world,
-    resolve: resolution === 'once' ? () => found ?? '' : (target) => discovery.resolve(target),
+    resolve: resolution === 'cached' ? () => found ?? '' : (target) => discovery.resolve(target),
     unreachable: (target) => discovery.reportUnreachable(target),
   })
   const successes: number[] = []
@@ -66,13 +69,13 @@ for (const [behavior, dead] of [
   ['drops requests', neverRespond],
 ] as const)
   test(`with a cached address, every call fails once the old instance ${behavior}`, async () => {
-    const rates = await measureSuccessRates('once', dead)
+    const rates = await measureSuccessRates('cached', dead)
 
     assert.deepEqual(rates.slice(1), [0, 0, 0, 0, 0])
   })
 
 test('with service discovery, a refused connection triggers a lookup that finds the new address', async () => {
-  const rates = await measureSuccessRates('followed', notSent)
+  const rates = await measureSuccessRates('discovery', notSent)
 
   assert.ok(
     (rates[0] ?? 0) >= 0.78,
@@ -82,7 +85,7 @@ test('with service discovery, a refused connection triggers a lookup that finds 
 })
 
 test('with service discovery, an address that drops requests is replaced at the next refresh', async () => {
-  const rates = await measureSuccessRates('followed', neverRespond)
+  const rates = await measureSuccessRates('discovery', neverRespond)
 
   assert.ok((rates[1] ?? 0) >= 0.8)
   assert.deepEqual(rates.slice(2), [1, 1, 1, 1])

@@ -6,20 +6,25 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { balanced, inTurn, shareOfFailing, withinASecond } from '../papers/endpoints.ts'
+import {
+  peakEwma,
+  roundRobin,
+  percentToFailingServer,
+  percentWithinOneSecond,
+} from '../papers/endpoints.ts'
 
 test('round robin keeps sending requests to an instance that hangs', () => {
-  assert.ok(withinASecond(inTurn()) < 96)
+  assert.ok(percentWithinOneSecond(roundRobin()) < 96)
 })
 
 test('power-of-two-choices avoids an instance that hangs, so 99.6% of calls end within a second', () => {
-  assert.ok(withinASecond(balanced) > 99.6)
+  assert.ok(percentWithinOneSecond(peakEwma) > 99.6)
 })
 
 test('without a failure penalty, an instance that fails in 0.5 ms attracts traffic', () => {
-  assert.ok(shareOfFailing(0, balanced) > 12)
+  assert.ok(percentToFailingServer(0, peakEwma) > 12)
 })
 
 test('with a failure penalty, a failing instance receives almost no traffic', () => {
-  assert.ok(shareOfFailing(5_000, balanced) < 0.1)
+  assert.ok(percentToFailingServer(5_000, peakEwma) < 0.1)
 })

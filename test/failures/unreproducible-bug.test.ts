@@ -16,11 +16,18 @@ async function simulateTripleCharge(
   options: Pick<SimulateOptions, 'seeds' | 'onlyFaults'>,
 ): Promise<SimulationResult> {
   const faults = ['response-loss', 'duplicate', 'delay', 'request-loss'] as const
-  return simulatePayments('paySwiping', { ...options, faults, invariant: 'no order is charged three times' })
+  return simulatePayments('paySwiping', {
+    ...options,
+    faults,
+    invariant: 'no order is charged three times',
+  })
 }
 
 /** Returns the first seed that charges a card three times, and the faults injected up to then. */
-async function findFailingSeed(): Promise<{ readonly seed: number; readonly faults: readonly string[] }> {
+async function findFailingSeed(): Promise<{
+  readonly seed: number
+  readonly faults: readonly string[]
+}> {
   const { violations } = await simulateTripleCharge({ seeds })
   assert.ok(violations[0], 'at least one seed charges a card three times')
   return violations[0]

@@ -68,7 +68,12 @@ async function hunt(name: string): Promise<Found> {
   if (shrunk !== undefined) {
     mkdirSync(PICTURES, { recursive: true })
     const replayCommand = `holdfast replay ${shrunk.token} ${bug.folder}`
-    const html = renderReport({ title: `${name}: ${first.check}`, summary, replayCommand, ...selectDiagramSteps(shrunk) })
+    const html = renderReport({
+      title: `${name}: ${first.check}`,
+      summary,
+      replayCommand,
+      ...selectDiagramSteps(shrunk),
+    })
     writeFileSync(join(PICTURES, `${name}.html`), html)
   }
   return {

@@ -157,7 +157,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/conformance/broker.test.ts',
-      test: 'R1: a handler that throws is not acknowledged, and leaves nothing behind',
+      test: 'R1: a handler that throws is rolled back and its message is not acknowledged',
     },
   },
   {
@@ -287,7 +287,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/conformance/inbox.test.ts',
-      test: 'I3: the reply is there with the effect, though the process dies right after the commit',
+      test: 'I3: the response is stored with the effect, even if the process crashes right after the commit',
     },
   },
   {
@@ -348,7 +348,7 @@ export const mutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: 'test/conformance/inbox.test.ts',
-      test: 'a key that was cancelled before its command came is never executed',
+      test: 'a command whose key was canceled before it arrived is never executed',
     },
   },
   {

@@ -1,5 +1,5 @@
 /**
- * A weaker broker visibly weakens the arrow: what it promises stands on every event arrow of the map.
+ * Tests that the map shows the guarantees of the broker on every event edge.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,20 +10,20 @@ import { eventSystem } from '../support/event-world.ts'
 
 const NATS = natsGuarantees(3)
 
-function drawn(ack: Acknowledgement): string {
+function renderMap(ack: Acknowledgement): string {
   const { system } = eventSystem(undefined, { ack })
   const map = buildMap(system, { broker: NATS })
   return [...renderText(map), renderSvg(map)].join('\n')
 }
 
-test('without a broker the map says nothing about one', () => {
+test('a map without a broker does not mention one', () => {
   const { system } = eventSystem()
 
   assert.doesNotMatch(renderText(buildMap(system)).join('\n'), /NATS|LOST/)
 })
 
-test('where the word of the broker counts, the map says what may be lost', () => {
-  const text = drawn('broker')
+test('with broker acknowledgements, the map shows when events can be lost', () => {
+  const text = renderMap('broker')
 
   assert.match(
     text,
@@ -32,19 +32,21 @@ test('where the word of the broker counts, the map says what may be lost', () =>
   assert.match(text, /NATS JetStream R3 · broker ack/)
 })
 
-test('one event that is acknowledged end to end makes its whole edge so, and no other', () => {
-  const text = drawn('end-to-end')
+test('end-to-end acknowledgement of one event applies to its whole edge and to no other edge', () => {
+  const text = renderMap('end-to-end')
 
   for (const event of ['placed', 'noted'])
     assert.match(
       text,
-      new RegExp(`orders +~~${event}~~> +inventory .*via NATS JetStream R3, acknowledged by the consumer`),
+      new RegExp(
+        `orders +~~${event}~~> +inventory .*via NATS JetStream R3, acknowledged by the consumer`,
+      ),
     )
   assert.match(text, /orders +~~placed~~> +mail .*LOST/)
   assert.match(text, /NATS JetStream R3 · end-to-end ack/)
 })
 
-test('for programs, the promise table is data', () => {
+test("the JSON output includes the broker's guarantees", () => {
   const { system } = eventSystem(undefined, { ack: 'end-to-end' })
   const json = Object(toJson(buildMap(system, { broker: NATS })))
 

@@ -1,7 +1,7 @@
 /**
- * Goal: a generated client is typed, and what it says of a call is true.
- * Method: it is compiled with a program that uses it, and talks to a real service without a network,
- * or to scripted answers.
+ * Tests that a generated client is correctly typed and reports accurate outcomes. The client is
+ * compiled with a program that uses it, and runs against an in-process service or scripted
+ * responses.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -16,23 +16,23 @@ import { findCompileErrors } from '../support/compile.ts'
 import { payments } from '../support/payments.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 
-interface Ended {
+interface Outcome {
   readonly kind: string
   readonly value?: unknown
   readonly refusal?: unknown
   readonly idempotencyKey?: string
   readonly failure?: { readonly detail: string; readonly code?: string; readonly status?: number }
 }
-type Calls = Readonly<Record<string, (input: object, options?: object) => Promise<Ended>>>
-type Sends = (url: string, init: RequestInit) => Promise<Response>
+type Calls = Readonly<Record<string, (input: object, options?: object) => Promise<Outcome>>>
+type Fetch = (url: string, init: RequestInit) => Promise<Response>
 
-/** The generated client of a contract, loaded as a program would load it. */
-async function clientFor(promised: Contract, options: object): Promise<Calls> {
+/** Generates the client for a contract and imports it as an application would. */
+async function clientFor(source: Contract, options: object): Promise<Calls> {
   const folder = join('.holdfast', 'client')
-  const { name } = promised['~contract']
+  const { name } = source['~contract']
   mkdirSync(folder, { recursive: true })
   const file = join(folder, `${name}.ts`)
-  writeFileSync(file, generateClient(promised))
+  writeFileSync(file, generateClient(source))
   const loaded: Readonly<Record<string, (options: object) => Calls>> = await import(
     pathToFileURL(file).href
   )
@@ -41,18 +41,21 @@ async function clientFor(promised: Contract, options: object): Promise<Calls> {
   return make({ origin: 'http://shop', ...options })
 }
 
-/** Answers one after the other; what was sent is kept. An `Error` is a network that fails. */
+/**
+ * Returns a `fetch` that records requests and returns the responses in order. An `Error` simulates
+ * a network failure.
+ */
 function scripted(
   t: TestContext,
-  ...answers: readonly (Response | Error)[]
-): { readonly fetch: Sends; readonly sent: Request[] } {
+  ...responses: readonly (Response | Error)[]
+): { readonly fetch: Fetch; readonly sent: Request[] } {
   t.mock.method(Math, 'random', () => 0)
   const sent: Request[] = []
-  const fetch: Sends = async (url, init) => {
-    const answer = answers[sent.length]
+  const fetch: Fetch = async (url, init) => {
+    const response = responses[sent.length]
     sent.push(new Request(url, init))
-    if (answer instanceof Response) return answer
-    throw answer ?? new Error('nobody is there')
+    if (response instanceof Response) return response
+    throw response ?? new Error('no scripted response is left')
   }
   return { fetch, sent }
 }
@@ -78,15 +81,18 @@ test('the client compiles, and its types are those of the contract', () => {
     await client.place({ sku: 'apple', quantity: 'two' })
     // @ts-expect-error a query has no key
     await client.get({ orderId: '1' }, { idempotencyKey: 'k' })
-    // @ts-expect-error an event cannot be asked for
+    // @ts-expect-error an event cannot be called
     client.placed`
 
-  const found = findCompileErrors('client', { 'orders.ts': generateClient(orders), 'program.ts': program })
+  const found = findCompileErrors('client', {
+    'orders.ts': generateClient(orders),
+    'program.ts': program,
+  })
 
   assert.deepEqual(found, [])
 })
 
-test('a route that would end a comment or a text does neither', () => {
+test('a route that contains a comment terminator or a quote is escaped', () => {
   const odd = contract('odd', {
     part: query({ input: z.object({}), output: z.object({}), http: { route: "GET /*/it's" } }),
   })
@@ -94,72 +100,77 @@ test('a route that would end a comment or a text does neither', () => {
   assert.deepEqual(findCompileErrors('client-odd', { 'odd.ts': generateClient(odd) }), [])
 })
 
-test('against a real service: done, refused, unsent, and a query from its path', async () => {
+test('a real service gives ok, refused and failed outcomes, and a query sends its input in the path', async () => {
   const shop = await paymentsShop()
   const client = await clientFor(payments, {
     fetch: async (url: string, init: RequestInit) => {
       const { method, headers, body } = new Request(url, init)
-      const { status, text, ...answer } = await shop.send({
+      const { status, text, ...response } = await shop.send({
         method,
         path: new URL(url).pathname,
         headers: Object.fromEntries(headers),
         body: body === null ? undefined : await new Response(body).text(),
       })
-      return new Response(text, { status, headers: answer.headers })
+      return new Response(text, { status, headers: response.headers })
     },
   })
 
   const done = await client['authorize']?.({ orderId: 'o 1', cents: 500 })
   const again = await client['authorize']?.({ orderId: 'o 1', cents: 500 })
   const refused = await client['authorize']?.({ orderId: 'o2', cents: 200_000 })
-  const unsent = await client['authorize']?.({ orderId: 'o3', cents: 'many' })
+  const failed = await client['authorize']?.({ orderId: 'o3', cents: 'many' })
   const read = await client['balance']?.({ account: 'o 1' })
 
   assert.deepEqual(done, { kind: 'ok', value: { authId: 'a1' } })
   assert.deepEqual(again, done)
   assert.deepEqual(refused?.refusal, { code: 'declined', data: { reason: 'over the limit' } })
-  assert.deepEqual([unsent?.kind, unsent?.failure?.code], ['failed', 'HF_INPUT_INVALID'])
+  assert.deepEqual([failed?.kind, failed?.failure?.code], ['failed', 'HF_INPUT_INVALID'])
   assert.deepEqual(read, { kind: 'ok', value: { cents: 500 } })
   assert.equal(client['pay'], undefined, 'L1: an operation without a route is not public')
 })
 
-test('R2: a lost answer is asked for again with the same key', async (t) => {
+test('R2: a lost response is retried with the same idempotency key', async (t) => {
   const { fetch, sent } = scripted(t, new Error('reset'), Response.json(placed, { status: 202 }))
   const client = await clientFor(orders, { fetch })
 
-  const ended = await client['place']?.(basket)
+  const outcome = await client['place']?.(basket)
 
-  assert.deepEqual(ended, { kind: 'ok', value: placed })
+  assert.deepEqual(outcome, { kind: 'ok', value: placed })
   const keys = sent.map(({ headers }) => headers.get('idempotency-key'))
   assert.equal(keys.length, 2)
   assert.equal(new Set(keys).size, 1)
   assert.ok(Number(sent[0]?.headers.get('holdfast-deadline-ms')) <= 3_000)
 })
 
-test('R3: after an attempt that may have acted, a refusal at the door is no "unsent"', async (t) => {
+test('R3: after an attempt with an unknown effect, a rejected retry leaves the outcome unknown', async (t) => {
   const lost = scripted(t, new Error('reset'), busy(), busy())
-  const shut = scripted(t, busy(), busy(), busy())
+  const overloaded = scripted(t, busy(), busy(), busy())
 
   const unknown = await (await clientFor(orders, lost))['place']?.(basket, { idempotencyKey: 'k' })
-  const unsent = await (await clientFor(orders, shut))['place']?.(basket, { idempotencyKey: 'k' })
+  const failed = await (
+    await clientFor(orders, overloaded)
+  )['place']?.(basket, { idempotencyKey: 'k' })
 
   assert.deepEqual([unknown?.kind, unknown?.idempotencyKey, lost.sent.length], ['unknown', 'k', 3])
-  assert.deepEqual([unsent?.kind, unsent?.failure?.code], ['failed', 'HF_OVERLOADED'])
+  assert.deepEqual([failed?.kind, failed?.failure?.code], ['failed', 'HF_OVERLOADED'])
 })
 
-test('R3: a status that somebody on the way may have written proves nothing', async (t) => {
+test('R3: a status that a proxy may have generated gives an unknown outcome', async (t) => {
   const ping = command({ input: z.object({}), http: { route: 'POST /ping' } })
-  const endedWith = async (status: number, body: object = {}): Promise<string | undefined> => {
+  const outcomeForStatus = async (
+    status: number,
+    body: object = {},
+  ): Promise<string | undefined> => {
     const { fetch } = scripted(t, Response.json(body, { status }))
     return (await (await clientFor(contract('once', { ping }), { fetch }))['ping']?.({}))?.kind
   }
 
-  const [broken, running] = [await endedWith(503), await endedWith(409)]
-  const [limited, unheard] = [await endedWith(429), await endedWith(404)]
-  const shut = await endedWith(503, { effect: 'none' })
+  const [broken, running] = [await outcomeForStatus(503), await outcomeForStatus(409)]
+  const [limited, notFound] = [await outcomeForStatus(429), await outcomeForStatus(404)]
+  const overloaded = await outcomeForStatus(503, { effect: 'none' })
 
   assert.deepEqual([broken, running], ['unknown', 'unknown'])
-  assert.deepEqual([limited, unheard, shut], ['failed', 'failed', 'failed'])
+  assert.deepEqual([limited, notFound, overloaded], ['failed', 'failed', 'failed'])
 })
 
 test('each field of the input is sent once: in the path, in the query or in the body', async (t) => {
@@ -179,23 +190,23 @@ test('each field of the input is sent once: in the path, in the query or in the 
   assert.deepEqual(await sent[1]?.json(), { page: '2' })
 })
 
-test('R4: a command without a key is sent once, whatever becomes of it', async (t) => {
+test('R4: a command without an idempotency key is never retried', async (t) => {
   const { fetch, sent } = scripted(t)
   const ping = command({ input: z.object({}), http: { route: 'POST /ping' } })
   const client = await clientFor(contract('once', { ping }), { fetch })
 
-  const ended = await client['ping']?.({})
+  const outcome = await client['ping']?.({})
 
-  assert.deepEqual([ended?.kind, sent.length], ['unknown', 1])
+  assert.deepEqual([outcome?.kind, sent.length], ['unknown', 1])
 })
 
 const BOUNDED = { timeout: 10_000 }
 
 test(
-  'R4: who says never is not asked again, nor for longer than the deadline',
+  'R4: the client does not retry if the server forbids it or Retry-After exceeds the deadline',
   BOUNDED,
   async (t) => {
-    // A pause would never end.
+    // With mocked timers, any backoff would hang the test.
     t.mock.timers.enable({ apis: ['setTimeout'] })
     const never = scripted(t, busy({ 'holdfast-retry': 'never' }))
     const late = scripted(t, busy({ 'retry-after': '60' }))
@@ -207,27 +218,33 @@ test(
   },
 )
 
-test('R1: a service that does not answer is left when the time is over', async (t) => {
+test('R1: a request without a response is aborted at the deadline', async (t) => {
   let nowMs = 0
   t.mock.method(Math, 'random', () => 0)
   t.mock.method(performance, 'now', () => nowMs)
   t.mock.timers.enable({ apis: ['setTimeout'] })
-  const pass = (ms: number): void => {
+  const advance = (ms: number): void => {
     nowMs += ms
     t.mock.timers.tick(ms)
   }
-  const client = await clientFor(orders, { maxAttempts: 1, fetch: silent(() => pass(20)) })
+  const client = await clientFor(orders, {
+    maxAttempts: 1,
+    fetch: unresponsiveFetch(() => advance(20)),
+  })
 
-  const ended = await client['get']?.({ orderId: '1' }, { deadlineMs: 20 })
+  const outcome = await client['get']?.({ orderId: '1' }, { deadlineMs: 20 })
 
-  assert.deepEqual([ended?.kind, ended?.failure?.detail], ['unknown', 'no response before the deadline'])
+  assert.deepEqual(
+    [outcome?.kind, outcome?.failure?.detail],
+    ['unknown', 'no response before the deadline'],
+  )
   assert.equal(nowMs, 20)
 })
 
-/** A network that swallows what is sent, while time passes. */
-function silent(pass: () => void): Sends {
+/** Returns a `fetch` that advances the clock and never responds. */
+function unresponsiveFetch(advance: () => void): Fetch {
   return (_url, { signal }) => {
-    queueMicrotask(pass)
+    queueMicrotask(advance)
     return new Promise((_, reject) =>
       signal?.addEventListener('abort', () => reject(new Error('left'))),
     )

@@ -1,6 +1,6 @@
 /**
- * Goal: what is wrong is named, with its place and a way out, and never with a stack. Method: the
- * program itself, on folders each of which has one thing wrong with it.
+ * Tests that `holdfast map` reports each problem with its location and a fix, and never with a
+ * stack trace. The CLI runs on projects that each have one problem.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -18,13 +18,13 @@ writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
 
 const main = join(process.cwd(), 'packages/holdfast/src/cli/main.ts')
 
-interface Ended {
+interface CliResult {
   readonly code: number | null
   readonly out: string
   readonly errors: string
 }
 
-function holdfast(...args: readonly string[]): Ended {
+function holdfast(...args: readonly string[]): CliResult {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
     ['--conditions=holdfast-src', main, ...args],
@@ -34,21 +34,21 @@ function holdfast(...args: readonly string[]): Ended {
   return { code: status, out: stdout, errors: stderr }
 }
 
-/** A folder with a system of the contracts a, b and c, and of these services. */
-function folder(name: string, services: string): string {
+/** Writes a project with the contracts a, b and c and the given services. */
+function writeProject(name: string, services: string): string {
   mkdirSync(join(root, name), { recursive: true })
   writeFileSync(
     join(root, name, 'system.ts'),
     `import { contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
      import { z } from 'zod'
      const one = z.object({})
-     const ask = (of: string) =>
-       contract(of, { ask: query({ input: one, output: one, http: { route: \`GET /\${of}\` } }) })
-     const [a, b, c] = ['a', 'b', 'c'].map(ask)
+     const get = (of: string) =>
+       contract(of, { get: query({ input: one, output: one, http: { route: \`GET /\${of}\` } }) })
+     const [a, b, c] = ['a', 'b', 'c'].map(get)
      const db = (of: string) => sql({ migrations: new URL(of, 'file:///') })
      const calls = (...to: object[]) => ({
        uses: to.map((each) => edge(each, { deadline: '1s' })),
-       handlers: { ask: withPrepare(async () => {}, () => ({})) },
+       handlers: { get: withPrepare(async () => {}, () => ({})) },
      })
      export const shop = system('shop', { services: [${services}] })`,
   )
@@ -57,17 +57,17 @@ function folder(name: string, services: string): string {
 
 const chain = `service(a, db('a'), calls(b)), service(b, db('b'), calls(c)), service(c, db('c'), calls())`
 
-test('a chain within its limits is drawn, and the exit code says so', () => {
-  const { code, out } = holdfast('map', folder('chain', chain), '--max-depth', '2')
+test('a chain within its limits is printed, with exit code 0', () => {
+  const { code, out } = holdfast('map', writeProject('chain', chain), '--max-depth', '2')
 
   assert.equal(code, 0)
-  assert.match(out, /a +==ask==> +b +deadline 1 s, up to 3 attempts/)
+  assert.match(out, /a +==get==> +b +deadline 1 s, up to 3 attempts/)
 })
 
-test('a limit that is broken is told with the path at fault', () => {
+test('an exceeded limit is reported with the offending path', () => {
   const { code, errors } = holdfast(
     'map',
-    folder('chain', chain),
+    writeProject('chain', chain),
     '--max-amplification=3',
     '--max-latency=500ms',
     '--max-depth=1',
@@ -75,72 +75,87 @@ test('a limit that is broken is told with the path at fault', () => {
   )
 
   assert.equal(code, 1)
-  assert.match(errors, /amplification {2}a\.ask: one request becomes 9, at most 3 may be: a\.ask >/)
-  assert.match(errors, /latency {2}a\.ask: it may wait 1 s, at most 500 ms is allowed: a\.ask >/)
-  assert.match(errors, /depth {2}a\.ask: it is 2 calls deep, at most 1 is allowed: a\.ask > b\.ask/)
-  assert.match(errors, /availability {2}a\.ask: it is available 99\.40 %/)
+  assert.match(
+    errors,
+    /amplification {2}a\.get: one request can become 9 requests \(limit 3\): a\.get >/,
+  )
+  assert.match(errors, /latency {2}a\.get: worst-case latency is 1 s \(limit 500 ms\): a\.get >/)
+  assert.match(errors, /depth {2}a\.get: call depth is 2 calls \(limit 1\): a\.get > b\.get/)
+  assert.match(errors, /availability {2}a\.get: availability is 99\.40 %/)
 })
 
-test('a cycle is named with its way around', () => {
+test('a cycle is reported with its path', () => {
   const loop = `service(a, db('a'), calls(b)), service(b, db('b'), calls(a))`
-  const { code, out } = holdfast('map', folder('loop', loop))
+  const { code, out } = holdfast('map', writeProject('loop', loop))
 
   assert.equal(code, 1)
-  assert.match(out, /error cycle {2}a\.ask > b\.ask > a\.ask: each can wait for itself/)
+  assert.match(out, /error cycle {2}a\.get > b\.get > a\.get is a cycle of synchronous calls/)
 })
 
-test('an edge to a contract that is not in the system is named, and nothing is drawn', () => {
-  const { code, out, errors } = holdfast('map', folder('lost', `service(a, db('a'), calls(b))`))
+test('an edge to a contract outside the system is reported, and no map is printed', () => {
+  const { code, out, errors } = holdfast(
+    'map',
+    writeProject('lost', `service(a, db('a'), calls(b))`),
+  )
 
   assert.deepEqual([code, out], [2, ''])
   assert.match(errors, /HF_DECLARATION_INVALID .*'a' .*'b'/)
   assert.match(errors, /fix/)
 })
 
-test('two services that own one database are named', () => {
+test('two services that share a database are reported', () => {
   const shared = `service(a, db('main'), calls()), service(b, db('main'), calls())`
-  const { code, out } = holdfast('map', folder('shared', shared))
+  const { code, out } = holdfast('map', writeProject('shared', shared))
 
   assert.equal(code, 1)
-  assert.match(out, /error shared-database {2}db\(a\+b\): a and b declare one database/)
+  assert.match(out, /error shared-database {2}db\(a\+b\): a and b share a database/)
 })
 
-test('a trace file that is cut off is named with its line; so is one that is no trace', () => {
+test('a truncated trace file is reported with its line, and a log without telemetry events is rejected', () => {
   writeFileSync(join(root, 'cut.json'), '{"resourceSpans":[]}\n{"resourceSpans":[{"scope')
   const { code, out, errors } = holdfast('map', '--from-otlp', 'cut.json', '--svg', 'seen.svg')
 
   assert.deepEqual([code, out], [3, ''])
   assert.match(errors, /HF_TRACES_INVALID .*cut\.json, line 2: .*truncated JSON/)
-  const logs = holdfast('map', folder('chain', chain), '--observed', 'cut.json')
+  const logs = holdfast('map', writeProject('chain', chain), '--observed', 'cut.json')
   assert.equal(logs.code, 2)
   assert.match(logs.errors, /cut\.json has 2 lines, but none of them is a Holdfast telemetry event/)
 })
 
-test('a ghost in the log of a running system is drawn, and exits with 1', () => {
-  const fact = { type: 'call.completed', edge: 'c>a.ask', outcome: 'ok', attempts: 1, durationMs: 5 }
-  // The last line was torn by a crash.
-  writeFileSync(join(root, 'c.jsonl'), `${JSON.stringify(fact)}\n{"type":"cal`)
-  const { code, out } = holdfast('map', folder('chain', chain), '--observed', 'c.jsonl')
+test('an undeclared edge in the log of a running system is shown, with exit code 1', () => {
+  const event = {
+    type: 'call.completed',
+    edge: 'c>a.get',
+    outcome: 'ok',
+    attempts: 1,
+    durationMs: 5,
+  }
+  // The last line was truncated by a crash.
+  writeFileSync(join(root, 'c.jsonl'), `${JSON.stringify(event)}\n{"type":"cal`)
+  const { code, out } = holdfast('map', writeProject('chain', chain), '--observed', 'c.jsonl')
 
   assert.equal(code, 1)
-  assert.match(out, /c +\.\.ask\.\.> +a +UNDECLARED; observed: p50 5 ms/)
-  assert.match(out, /error undeclared-edge {2}c>a\.ask was taken 1 time and is declared nowhere/)
+  assert.match(out, /c +\.\.get\.\.> +a +UNDECLARED; observed: p50 5 ms/)
+  assert.match(out, /error undeclared-edge {2}c>a\.get was used 1 time but is not declared/)
 })
 
-test('a team, a number, a capacity or a gate that would mean nothing is refused by name', () => {
-  const at = folder('chain', chain)
+test('an invalid team, number, capacity or combination of flags is rejected by name', () => {
+  const at = writeProject('chain', chain)
   const wrong = [
     [['--svg', 'map.svg', '--team', 'sales'], /shop has no team 'sales'/],
     [['--team', 'sales'], /--team applies only to the SVG diagram.*\n.*--svg/],
     [['--from-otlp', 'no.json', '--max-depth', '3'], /--max-depth cannot be used with --from-otlp/],
-    [['--diff', 'HEAD', '--svg', 'map.svg'], /--svg cannot be used with --diff.*\n.*once with --diff/],
+    [
+      ['--diff', 'HEAD', '--svg', 'map.svg'],
+      /--svg cannot be used with --diff.*\n.*once with --diff/,
+    ],
     [['--rate', 'often'], /--rate must be a number/],
     [['--capacity', '90'], /--capacity 90 is missing a service name/],
-    [['--rate', '1', '--capacity', 'd=90'], /'d' is no service of it/],
+    [['--rate', '1', '--capacity', 'd=90'], /'d' is not a service in this system/],
   ] as const
 
-  for (const [options, says] of wrong) {
+  for (const [options, pattern] of wrong) {
     const { code, errors } = holdfast('map', at, ...options)
-    assert.deepEqual([code, says.test(errors)], [2, true], errors)
+    assert.deepEqual([code, pattern.test(errors)], [2, true], errors)
   }
 })

@@ -1,9 +1,11 @@
 /**
- * Goal: what the map declares is never exceeded by what happens. Method: twenty systems by dice, each
- * drawn and then run for real in the simulation, SQL included. In hostile worlds the worst wait, the
- * requests that one request became, and the retries of each edge are held against the numbers of the
- * map. In a quiet world every combination of services that are down is tried out, each weighed with
- * its probability: the sum of those that were answered is the availability.
+ * Tests that observed behavior never exceeds the bounds that the map declares.
+ *
+ * Twenty random systems are mapped and then simulated, including their SQL. With injected faults,
+ * the longest wait, the request amplification and the retries on each edge are compared with the
+ * map. Without faults, every combination of unavailable services is tried and weighted by its
+ * probability. The total weight of the successful combinations must equal the declared
+ * availability.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, mkdirSync, rmSync } from 'node:fs'
@@ -26,53 +28,55 @@ import {
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
 import { type SimulateOptions, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
-import { diceFrom } from '../../packages/dev/src/map/prng.ts'
+import { createPrng } from '../../packages/dev/src/map/prng.ts'
 import { buildLayers } from '../failures/support/layers.ts'
-import { createStockStub } from '../failures/support/stocks.ts'
+import { createStockStub } from '../failures/support/stock-stub.ts'
 
 const SYSTEMS = 20
 const SERVICES_MAX = 4
 
-/** One call of one service, and who is down meanwhile: a bit for each service. */
-const Ask = z.object({ down: z.coerce.number() })
+/** The input of every query: a bit mask of the services that are down. */
+const OutageInput = z.object({ down: z.coerce.number() })
 
-interface Arrow {
+interface RandomEdge {
   readonly target: number
   readonly deadlineMs: number
   readonly retry: 1 | 2 | 3
   readonly hasFallback: boolean
 }
 
-/** How long the `ask` part of a handler took, in ms of simulated time. */
-type Waited = (service: string, durationMs: number) => void
+/** Receives the duration of a handler's prepare step, in simulated milliseconds. */
+type WaitListener = (service: string, durationMs: number) => void
 
 const folder = mkdtempSync(join(tmpdir(), 'holdfast-random-systems-'))
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-function contractOf(index: number) {
+function createContract(index: number) {
   const http = { route: `GET /s${index}` } as const
-  return contract(`s${index}`, { ask: query({ input: Ask, output: z.object({}), http }) })
+  return contract(`s${index}`, { get: query({ input: OutageInput, output: z.object({}), http }) })
 }
 
-/** A system whose services call only those after them, and what each thing is up. */
-function randomSystem(seed: number, waited: Waited): System {
-  const dice = diceFrom(seed)
-  const pick = (below: number): number => Math.floor(dice() * below)
+/** Generates a system in which each service calls only the services after it. */
+function randomSystem(seed: number, onWait: WaitListener): System {
+  const random = createPrng(seed)
+  const pick = (below: number): number => Math.floor(random() * below)
   const count = 3 + pick(SERVICES_MAX - 2)
-  const contracts = Array.from({ length: count }, (_, index) => contractOf(index))
+  const contracts = Array.from({ length: count }, (_, index) => createContract(index))
   const services = contracts.map((own, index) => {
     const name = `s${index}`
-    const arrows = contracts.slice(index + 1).flatMap((__, below): Arrow[] => {
-      if (dice() < 0.35) return []
+    const randomEdges = contracts.slice(index + 1).flatMap((__, below): RandomEdge[] => {
+      if (random() < 0.35) return []
       const retry = ([1, 2, 3] as const)[pick(3)] ?? 1
       const deadlineMs = 50 * (1 + pick(40))
-      return [{ target: index + 1 + below, deadlineMs, retry, hasFallback: dice() < 0.2 }]
+      return [{ target: index + 1 + below, deadlineMs, retry, hasFallback: random() < 0.2 }]
     })
-    const edges = arrows.map(({ target, deadlineMs, retry, hasFallback }) =>
+    const edges = randomEdges.map(({ target, deadlineMs, retry, hasFallback }) =>
       edge(contracts[target] ?? own, {
         deadline: `${deadlineMs}ms`,
-        // A breaker remembers the combination before this one.
-        ops: { ask: { maxAttempts: retry, breaker: false, ...(hasFallback ? { fallback: {} } : {}) } },
+        // A circuit breaker would carry state over from the previous combination.
+        ops: {
+          get: { maxAttempts: retry, breaker: false, ...(hasFallback ? { fallback: {} } : {}) },
+        },
       }),
     )
     const migrations = join(folder, `${seed}-${index}`)
@@ -80,18 +84,18 @@ function randomSystem(seed: number, waited: Waited): System {
     return service(own, sql({ migrations: pathToFileURL(`${migrations}/`) }), {
       uses: edges,
       handlers: {
-        ask: withPrepare(
+        get: withPrepare(
           async ({ input, call }) => {
             if ((input.down & (1 << index)) !== 0) throw new Error('this service is down')
             const startedMs = performance.now()
             try {
               for (const each of edges) {
-                // One after the other, as the map takes it.
+                // The map assumes that calls are sequential.
                 // oxlint-disable-next-line no-await-in-loop
-                await call(each.ask, input)
+                await call(each.get, input)
               }
             } finally {
-              waited(name, performance.now() - startedMs)
+              onWait(name, performance.now() - startedMs)
             }
           },
           () => ({}),
@@ -102,110 +106,140 @@ function randomSystem(seed: number, waited: Waited): System {
   return system(`random${seed}`, { services })
 }
 
-/** Everything that was stated in one world, and how long that lasted. */
-interface World {
-  readonly facts: readonly TelemetryEvent[]
+/** The telemetry events of one run, and its simulated duration. */
+interface RunResult {
+  readonly events: readonly TelemetryEvent[]
   readonly simulatedMs: number
 }
 
-async function run(drawn: System, options: Omit<SimulateOptions, 'onTelemetry'>): Promise<World> {
-  const facts: TelemetryEvent[] = []
-  const results = await simulateEach(drawn, {
+async function run(
+  generated: System,
+  options: Omit<SimulateOptions, 'onTelemetry'>,
+): Promise<RunResult> {
+  const events: TelemetryEvent[] = []
+  const results = await simulateEach(generated, {
     ...options,
     postgres: openPgliteMemory,
-    onTelemetry: (fact) => facts.push(fact),
+    onTelemetry: (event) => events.push(event),
   })
   assert.deepEqual(
     results.flatMap(({ violations }) => violations.map(({ detail }) => detail)),
     [],
   )
-  return { facts, simulatedMs: results.reduce((sum, each) => sum + each.simulatedMs, 0) }
+  return { events, simulatedMs: results.reduce((sum, each) => sum + each.simulatedMs, 0) }
 }
 
-/** Plain requests, so that nobody but the system itself tries anything twice. */
-function load(count: number): SimulateOptions['workload'] {
+/** Sends raw requests, so that all retries come from the system itself. */
+function createWorkload(count: number): SimulateOptions['workload'] {
   return async (w) => {
     await w.concurrently(count, () => w.request('s0', { path: '/s0?down=0', deadline: '60s' }))
   }
 }
 
-/** Requests that reached each operation for one request from outside, at most. */
-function mostRequests({ facts }: World): ReadonlyMap<string, number> {
+/** Returns, for each operation, the most requests that it received for one external request. */
+function mostRequests({ events }: RunResult): ReadonlyMap<string, number> {
   const most = new Map<string, number>()
-  const served = facts.filter((each) => each.type === 'request.completed')
+  const served = events.filter((each) => each.type === 'request.completed')
   for (const one of Map.groupBy(served, ({ traceId }) => traceId).values())
     for (const [operation, all] of Map.groupBy(one, (each) => each.operation))
       most.set(operation, Math.max(most.get(operation) ?? 0, all.length))
   return most
 }
 
-/** Messages that are doubled were not sent twice, and a process that stands still is not bounded. */
-const faults = ['request-loss', 'response-loss', 'delay', 'partition', 'one-way-partition', 'crash'] as const
+/**
+ * Excludes duplication, which adds requests that no edge sent, and process pauses, which are
+ * unbounded.
+ */
+const faults = [
+  'request-loss',
+  'response-loss',
+  'delay',
+  'partition',
+  'one-way-partition',
+  'crash',
+] as const
 
-/** A timer of a microsecond. */
+/** Tolerance for the microsecond resolution of timers. */
 const SLACK_MS = 0.01
 
-test('in hostile worlds no wait, no request and no retry exceeds what the map of the system says', async (t) => {
-  let broken = 0
+test('with injected faults, waits, requests and retries stay within the bounds on the map', async (t) => {
+  let retried = 0
   for (let seed = 1; seed <= SYSTEMS; seed += 1) {
     const waits = new Map<string, number>()
-    const drawn = randomSystem(seed, (name, durationMs) =>
+    const generated = randomSystem(seed, (name, durationMs) =>
       waits.set(name, Math.max(waits.get(name) ?? 0, durationMs)),
     )
-    const map = buildMap(drawn)
+    const map = buildMap(generated)
     // oxlint-disable-next-line no-await-in-loop -- one simulation at a time in one process.
-    const world = await run(drawn, { seeds: [seed], faults, workload: load(40) })
+    const result = await run(generated, { seeds: [seed], faults, workload: createWorkload(40) })
 
-    broken += retriesIn(world)
+    retried += countRetried(result)
     for (const { name, waits: declared } of map.paths) {
       const seenMs = waits.get(name.slice(0, name.indexOf('.'))) ?? 0
       assert.ok(seenMs <= declared.enforcedMs + SLACK_MS, `${seed} ${name}: waited ${seenMs} ms`)
     }
-    const root = map.paths.find(({ name }) => name === 's0.ask')
-    for (const [operation, seen] of mostRequests(world)) {
+    const root = map.paths.find(({ name }) => name === 's0.get')
+    for (const [operation, seen] of mostRequests(result)) {
       const most = root?.amplification.product ?? 0
       assert.ok(seen <= most, `${seed}: ${seen} requests at ${operation}, declared ${most}`)
     }
-    assertCallsKept(map, world, seed)
+    assertCallsWithinBounds(map, result, seed)
   }
-  t.diagnostic(`${broken} calls were tried more than once`)
-  assert.ok(broken > 100, 'the worlds were hostile enough for retries')
+  t.diagnostic(`${retried} calls were retried`)
+  assert.ok(retried > 100, 'the faults caused enough retries')
 })
 
-function retriesIn({ facts }: World): number {
-  return facts.filter((each) => each.type === 'call.completed' && each.attempts > 1).length
+function countRetried({ events }: RunResult): number {
+  return events.filter((each) => each.type === 'call.completed' && each.attempts > 1).length
 }
 
-/** Each call within its deadline and attempts; all calls of an edge within its budget. */
-function assertCallsKept(map: SystemMap, { facts, simulatedMs }: World, seed: number): void {
-  const called = facts.filter((each) => each.type === 'call.completed')
-  const starts = facts.filter((each) => each.type === 'lifecycle' && each.phase === 'starting')
-  for (const { arrow, enforcedMs } of map.calls) {
-    const own = called.filter((each) => each.edge === arrow.name)
+/**
+ * Asserts that each call stays within its deadline and attempts, and each edge within its retry
+ * budget.
+ */
+function assertCallsWithinBounds(
+  map: SystemMap,
+  { events, simulatedMs }: RunResult,
+  seed: number,
+): void {
+  const called = events.filter((each) => each.type === 'call.completed')
+  const starts = events.filter((each) => each.type === 'lifecycle' && each.phase === 'starting')
+  for (const { edge: callEdge, enforcedMs } of map.calls) {
+    const own = called.filter((each) => each.edge === callEdge.name)
     for (const { durationMs, attempts } of own) {
-      assert.ok(durationMs <= enforcedMs + SLACK_MS, `${seed} ${arrow.name}: ${durationMs} ms`)
-      assert.ok(attempts <= arrow.policy.attemptsMax, `${seed} ${arrow.name}: ${attempts} attempts`)
+      assert.ok(durationMs <= enforcedMs + SLACK_MS, `${seed} ${callEdge.name}: ${durationMs} ms`)
+      assert.ok(
+        attempts <= callEdge.policy.attemptsMax,
+        `${seed} ${callEdge.name}: ${attempts} attempts`,
+      )
     }
-    const { retriesMax, refillIntervalMs } = arrow.resolved.edge.budget
-    // Counted where they arrive: an attempt that never left is no load, and its repeat costs nothing.
-    const reached = facts.filter(
+    const { retriesMax, refillIntervalMs } = callEdge.resolved.edge.budget
+    // Count requests at the callee, because an attempt that was never sent adds no load and is
+    // retried for free.
+    const reached = events.filter(
       (each) =>
         each.type === 'request.completed' &&
-        each.caller === arrow.source &&
-        each.operation === `${arrow.target}.${arrow.operation}`,
+        each.caller === callEdge.source &&
+        each.operation === `${callEdge.target}.${callEdge.operation}`,
     ).length
-    const lives = starts.filter((each) => each.service === arrow.source).length
-    const jars = lives * retriesMax + simulatedMs / refillIntervalMs
-    const allowed = own.length * (1 + (arrow.policy.budgetRatio ?? Infinity)) + jars
-    assert.ok(reached <= allowed, `${seed} ${arrow.name}: ${reached} reached, ${allowed} allowed`)
+    const incarnations = starts.filter((each) => each.service === callEdge.source).length
+    const budgetReserve = incarnations * retriesMax + simulatedMs / refillIntervalMs
+    const allowed = own.length * (1 + (callEdge.policy.budgetRatio ?? Infinity)) + budgetReserve
+    assert.ok(
+      reached <= allowed,
+      `${seed} ${callEdge.name}: ${reached} reached, ${allowed} allowed`,
+    )
   }
 }
 
-test('while the lowest layer is down, many requests become what the budgets on the map allow', async () => {
+test('while the lowest layer is down, amplification stays within the retry budgets on the map', async () => {
   const customers = 200
-  const drawn = buildLayers(3, { deadline: '5s', ops: { count: { maxAttempts: 3, breaker: false } } })
+  const generated = buildLayers(3, {
+    deadline: '5s',
+    ops: { count: { maxAttempts: 3, breaker: false } },
+  })
   const down = createStockStub(() => 503)
-  const { simulatedMs } = await run(drawn, {
+  const { simulatedMs } = await run(generated, {
     seeds: [1],
     faults: [],
     stubs: { stock: down.stub },
@@ -215,55 +249,62 @@ test('while the lowest layer is down, many requests become what the budgets on t
     },
   })
 
-  const map = buildMap(drawn)
+  const map = buildMap(generated)
   const each = map.paths.find(({ name }) => name === 'page.count')?.amplification.bounded ?? 0
-  const jars = map.calls.reduce((sum, { arrow }) => {
-    const { retriesMax, refillIntervalMs } = arrow.resolved.edge.budget
+  const budgetReserve = map.calls.reduce((sum, { edge: callEdge }) => {
+    const { retriesMax, refillIntervalMs } = callEdge.resolved.edge.budget
     return sum + retriesMax + simulatedMs / refillIntervalMs
   }, 0)
-  assert.ok(down.requestCount <= customers * each + jars, `${down.requestCount} requests, ${each} each declared`)
+  assert.ok(
+    down.requestCount <= customers * each + budgetReserve,
+    `${down.requestCount} requests, ${each} each declared`,
+  )
   assert.ok(down.requestCount > customers)
 })
 
-test('the availability on the map is that of every combination of services that are down', async () => {
+test('the availability on the map matches the result of trying every combination of outages', async () => {
   for (let seed = 1; seed <= SYSTEMS; seed += 1) {
-    const drawn = randomSystem(seed, () => undefined)
-    const dice = diceFrom(1_000 + seed)
-    const up = new Map(drawn.services.map(({ name }) => [name, 0.5 + dice() / 2]))
-    const stores = drawn.services.map(({ name }) => [`db(${name})`, 1] as const)
-    const map = buildMap(drawn, { availability: Object.fromEntries([...up, ...stores]) })
-    let answered = 0
+    const generated = randomSystem(seed, () => undefined)
+    const random = createPrng(1_000 + seed)
+    const up = new Map(generated.services.map(({ name }) => [name, 0.5 + random() / 2]))
+    const stores = generated.services.map(({ name }) => [`db(${name})`, 1] as const)
+    const map = buildMap(generated, { availability: Object.fromEntries([...up, ...stores]) })
+    let successRate = 0
     // oxlint-disable-next-line no-await-in-loop -- one simulation at a time in one process.
-    await run(drawn, {
+    await run(generated, {
       seeds: [seed],
       faults: [],
       allow: {
-        errors: drawn.services.map(({ name }) => ({
-          operation: `${name}.ask`,
+        errors: generated.services.map(({ name }) => ({
+          operation: `${name}.get`,
           error: /this service is down/,
         })),
       },
       workload: async (w) => {
         for (let down = 0; down < 2 ** up.size; down += 1) {
-          // One after the other, so that no request meets the load of another.
+          // Sequential, so that the requests do not add load to each other.
           // oxlint-disable-next-line no-await-in-loop
           const { status } = await w.request('s0', { path: `/s0?down=${down}`, deadline: '60s' })
-          if (status === 200) answered += chanceOf([...up.values()], down)
+          if (status === 200) successRate += outageProbability([...up.values()], down)
         }
       },
     })
 
-    const { low, high } = map.paths.find(({ name }) => name === 's0.ask')?.availability
+    const { low, high } = map.paths.find(({ name }) => name === 's0.get')?.availability
       .withFallbacks ?? { low: 0, high: 0 }
     assert.equal(low, high)
-    assert.ok(Math.abs(answered - low) < 1e-9, `${seed}: declared ${low}, observed ${answered}`)
+    assert.ok(
+      Math.abs(successRate - low) < 1e-9,
+      `${seed}: declared ${low}, observed ${successRate}`,
+    )
   }
 })
 
-/** The probability that exactly those services are down. */
-function chanceOf(up: readonly number[], down: number): number {
+/** Returns the probability that exactly the services in the mask `down` are down. */
+function outageProbability(up: readonly number[], down: number): number {
   return up.reduce(
-    (product, share, index) => product * ((down & (1 << index)) === 0 ? share : 1 - share),
+    (product, availability, index) =>
+      product * ((down & (1 << index)) === 0 ? availability : 1 - availability),
     1,
   )
 }

@@ -1,12 +1,16 @@
 /**
- * Goal: the exported documents are what their specifications ask for, and true.
- * Method: what the official schemas (`official-schemas.test.ts`) cannot know is checked one by one, and
- * answers of a real service are held against the exported shapes.
+ * Tests that the exported OpenAPI and AsyncAPI documents are accurate. It checks the rules that the
+ * official schemas (`official-schemas.test.ts`) cannot express, and validates the responses of a
+ * real service against the exported schemas.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { generateAsyncApi, importOpenApi, generateOpenApi } from '../../packages/dev/src/codegen/index.ts'
+import {
+  generateAsyncApi,
+  importOpenApi,
+  generateOpenApi,
+} from '../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../packages/dev/src/map/index.ts'
 import {
   command,
@@ -23,7 +27,7 @@ import { paymentsService, paymentsSystem } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
 import { findBrokenReferences } from '../support/references.ts'
 
-/** What stands at a place of a document, as an object. */
+/** Returns the object at a path in a document. */
 function at(document: unknown, ...keys: readonly (string | number)[]): JsonObject {
   let found: unknown = document
   for (const key of keys) {
@@ -34,37 +38,41 @@ function at(document: unknown, ...keys: readonly (string | number)[]): JsonObjec
   return { ...found }
 }
 
-function lone(operations: Operations): ReturnType<typeof system> {
+function singleServiceSystem(operations: Operations): ReturnType<typeof system> {
   const handle = Object.entries(operations).flatMap(([name, { kind }]) =>
     kind === 'event' ? [] : [[name, () => undefined]],
   )
   const database = sql({ migrations: new URL('file:///nowhere/') })
   const options = { handlers: Object.fromEntries(handle) }
-  // The operations are made up for each test, so no handler can be typed for them.
+  // Each test defines its own operations, so the handlers cannot be typed.
   return system('lone', {
     services: [service(contract('lone', operations), database, options as never)],
   })
 }
 
-/** The shape of a media type as a schema that can check; the one shape that is shared is put in. */
-function shapeIn(document: JsonObject, media: JsonObject): z.ZodType {
+/** Converts the schema of a media type to a Zod schema, inlining the shared failure schema. */
+function toZodSchema(document: JsonObject, media: JsonObject): z.ZodType {
   const shared = JSON.stringify(at(document, 'components', 'schemas', 'failure'))
   const reference = JSON.stringify({ $ref: '#/components/schemas/failure' })
   return z.fromJSONSchema(JSON.parse(JSON.stringify(media['schema']).replaceAll(reference, shared)))
 }
 
-const open = generateOpenApi(market)
-const operations = Object.entries(at(open, 'paths')).flatMap(([path, item]) =>
+const openApi = generateOpenApi(market)
+const operations = Object.entries(at(openApi, 'paths')).flatMap(([path, item]) =>
   Object.entries(at(item)).map(([method, each]) => ({ path, method, operation: at(each) })),
 )
 
-test('OpenAPI: version, title, paths, and no reference that leads nowhere', () => {
-  assert.equal(open['openapi'], '3.1.1')
-  assert.deepEqual(Object.keys(at(open, 'info')).toSorted(), ['title', 'version'])
-  assert.deepEqual(findBrokenReferences(open), [])
-  assert.deepEqual(findBrokenReferences({ a: { $ref: '#/b' } }), ['#/b'], 'a dead one is found')
+test('OpenAPI: the document has a version, a title, paths and no dangling references', () => {
+  assert.equal(openApi['openapi'], '3.1.1')
+  assert.deepEqual(Object.keys(at(openApi, 'info')).toSorted(), ['title', 'version'])
+  assert.deepEqual(findBrokenReferences(openApi), [])
+  assert.deepEqual(
+    findBrokenReferences({ a: { $ref: '#/b' } }),
+    ['#/b'],
+    'a dangling reference is detected',
+  )
   const known = /^(openapi|info|jsonSchemaDialect|tags|paths|components|x-.+)$/
-  assert.ok(Object.keys(open).every((each) => known.test(each)))
+  assert.ok(Object.keys(openApi).every((each) => known.test(each)))
 })
 
 test('OpenAPI: every public route of the market is one operation with its own id', () => {
@@ -82,7 +90,7 @@ test('OpenAPI: every public route of the market is one operation with its own id
   assert.equal(new Set(ids).size, operations.length)
 })
 
-test('OpenAPI: what stands in a path is a required parameter, and nothing else is one', () => {
+test('OpenAPI: the path parameters match the path template and are required', () => {
   for (const { path, operation } of operations) {
     const templated = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name)
     const parameters = Object.values(at(operation, 'parameters')).map((each) => at(each))
@@ -98,32 +106,35 @@ test('OpenAPI: what stands in a path is a required parameter, and nothing else i
   }
 })
 
-test('OpenAPI: every answer has a description, and every shape can be read by a library', () => {
+test('OpenAPI: every response has a description, and every schema can be parsed by Zod', () => {
   for (const { operation } of operations) {
     const responses = at(operation, 'responses')
     for (const [status, each] of Object.entries(responses)) {
       assert.match(status, /^(default|[1-5]\d\d)$/)
       if (status === 'default') continue
       assert.equal(typeof at(each)['description'], 'string')
-      for (const media of Object.values(at(each, 'content'))) shapeIn(open, at(media))
+      for (const media of Object.values(at(each, 'content'))) toZodSchema(openApi, at(media))
     }
   }
 })
 
-test('OpenAPI: a command whose key comes from its caller asks for it, and says how it behaves', () => {
-  const place = at(open, 'paths', '/orders', 'post')
+test('OpenAPI: a command with a caller-supplied idempotency key requires the header and documents its behavior', () => {
+  const place = at(openApi, 'paths', '/orders', 'post')
 
   assert.deepEqual(place['x-holdfast-key'], { from: 'header', header: 'idempotency-key' })
   assert.match(JSON.stringify(place['parameters']), /#\/components\/parameters\/key/)
-  assert.match(String(place['x-holdfast-effect']), /once per idempotency key, while the key is retained/)
+  assert.match(
+    String(place['x-holdfast-effect']),
+    /once per idempotency key, while the key is retained/,
+  )
   assert.deepEqual(place['x-holdfast-refusals'], ['unknownSku'])
   assert.ok('202' in at(place, 'responses'))
-  const get = at(open, 'paths', '/orders/{orderId}', 'get')
+  const get = at(openApi, 'paths', '/orders/{orderId}', 'get')
   assert.equal(get['x-holdfast-freshness'], 'read-your-writes')
   assert.doesNotMatch(JSON.stringify(get['parameters']), /parameters\/key/)
 })
 
-test('OpenAPI: who calls an operation stands beside it, with deadline and attempts', () => {
+test('OpenAPI: an operation lists its callers with their deadlines and attempts', () => {
   const provider = paymentsService()
   const check = at(generateOpenApi(paymentsSystem(provider)), 'paths', '/audits/check', 'post')
 
@@ -133,13 +144,18 @@ test('OpenAPI: who calls an operation stands beside it, with deadline and attemp
   ])
 })
 
-test('OpenAPI: fields of a question stand in the query, those of a path do not', () => {
+test('OpenAPI: input fields of a query that are not in the path are query parameters', () => {
   const search = query({
     input: z.object({ shop: z.string(), page: z.string().optional() }),
     output: z.object({}),
     http: { route: 'GET /shops/:shop' },
   })
-  const operation = at(generateOpenApi(lone({ search })), 'paths', '/shops/{shop}', 'get')
+  const operation = at(
+    generateOpenApi(singleServiceSystem({ search })),
+    'paths',
+    '/shops/{shop}',
+    'get',
+  )
 
   assert.deepEqual(
     Object.values(at(operation, 'parameters'))
@@ -154,7 +170,7 @@ test('OpenAPI: fields of a question stand in the query, those of a path do not',
   assert.equal(operation['requestBody'], undefined)
 })
 
-test('OpenAPI: shapes with a name are opened where their fields stand in a path or a query', () => {
+test('OpenAPI: named schemas are inlined for path and query parameters', () => {
   const OrderId = z.string().min(1).meta({ id: 'OrderId' })
   const Lines = z.array(OrderId).meta({ id: 'Lines' })
   const Search = z.object({ shop: OrderId, page: OrderId.optional(), not: Lines.optional() })
@@ -163,7 +179,7 @@ test('OpenAPI: shapes with a name are opened where their fields stand in a path 
     output: z.object({}),
     http: { route: 'GET /shops/:shop' },
   })
-  const document = generateOpenApi(lone({ search }))
+  const document = generateOpenApi(singleServiceSystem({ search }))
   const parameters = at(document, 'paths', '/shops/{shop}', 'get', 'parameters')
 
   assert.deepEqual(findBrokenReferences(document), [])
@@ -176,17 +192,17 @@ test('OpenAPI: shapes with a name are opened where their fields stand in a path 
   ])
 })
 
-test('OpenAPI: there is no body where the path took every field, and the import can read that', () => {
+test('OpenAPI: an operation with all fields in the path has no body and can be imported', () => {
   const one = z.object({ orderId: z.string() })
   const cancel = command({ input: one, http: { route: 'DELETE /orders/:orderId' } })
-  const document = generateOpenApi(lone({ cancel }))
+  const document = generateOpenApi(singleServiceSystem({ cancel }))
 
   assert.equal(at(document, 'paths', '/orders/{orderId}', 'delete')['requestBody'], undefined)
   const read = importOpenApi(document, 'lone')
   assert.deepEqual(typeof read === 'object' && read.warnings, [])
 })
 
-test('OpenAPI: routes that differ by the names of their fields are one path, named by the first', () => {
+test('OpenAPI: routes that differ only in parameter names share the path of the first route', () => {
   const show = query({
     input: z.object({ orderId: z.string() }),
     output: z.object({}),
@@ -196,7 +212,7 @@ test('OpenAPI: routes that differ by the names of their fields are one path, nam
     input: z.object({ id: z.string().min(1) }),
     http: { route: 'DELETE /orders/:id' },
   })
-  const paths = at(generateOpenApi(lone({ show, cancel })), 'paths')
+  const paths = at(generateOpenApi(singleServiceSystem({ show, cancel })), 'paths')
 
   assert.deepEqual(
     Object.keys(paths).filter((path) => path.startsWith('/orders')),
@@ -211,21 +227,21 @@ test('OpenAPI: routes that differ by the names of their fields are one path, nam
   })
 })
 
-test('a shape that refers to itself is a document of its own, and one unknown says so', () => {
+test('a recursive schema gets its own $id, and an unrepresentable schema gets a description', () => {
   const Tree = z.object({
     get children() {
       return z.array(Tree)
     },
   })
   const grow = command({ input: Tree, output: z.object({ tags: z.set(z.string()) }) })
-  const document = generateOpenApi(lone({ grow }))
+  const document = generateOpenApi(singleServiceSystem({ grow }))
   const operation = at(document, 'paths', '/lone/grow', 'post')
 
   assert.deepEqual(findBrokenReferences(document), [])
   const body = at(operation, 'requestBody', 'content', 'application/json', 'schema')
   assert.equal(body['$id'], 'urn:holdfast:shape:lone.grow:input')
   assert.deepEqual(at(operation, 'responses', '200', 'content', 'application/json', 'schema'), {
-    description: 'zod writes no JSON Schema for it',
+    description: 'zod cannot convert this schema to JSON Schema',
   })
 })
 
@@ -233,7 +249,7 @@ test('a response is described as parsed on a public route, and a date as a times
   const output = z.object({ at: z.date(), currency: z.string().default('EUR') })
   const input = z.object({})
   const document = generateOpenApi(
-    lone({
+    singleServiceSystem({
       inside: command({ input, output }),
       outside: command({ input, output, http: { route: 'POST /outside' } }),
     }),
@@ -249,53 +265,55 @@ test('a response is described as parsed on a public route, and a date as a times
   })
 })
 
-test('what a real service answers is what OpenAPI says: done, refused and failed', async () => {
+test('success, refusal and error responses of a real service match the OpenAPI document', async () => {
   const shop = await paymentsShop()
   const document = generateOpenApi(paymentsSystem(paymentsService()))
-  const said = at(document, 'paths', '/authorizations/{orderId}', 'put', 'responses')
-  const asked = (orderId: string, cents: unknown): ReturnType<typeof shop.send> =>
+  const documented = at(document, 'paths', '/authorizations/{orderId}', 'put', 'responses')
+  const authorize = (orderId: string, cents: unknown): ReturnType<typeof shop.send> =>
     shop.send({ method: 'PUT', path: `/authorizations/${orderId}`, body: { cents } })
 
-  const answers = [
-    await asked('o1', charge.cents),
-    await asked('o2', 200_000),
-    await asked('o1', charge.cents + 1),
-    await asked('o1', 'many'),
+  const responses = [
+    await authorize('o1', charge.cents),
+    await authorize('o2', 200_000),
+    await authorize('o1', charge.cents + 1),
+    await authorize('o1', 'many'),
   ]
 
   assert.deepEqual(
-    answers.map(({ status }) => status),
+    responses.map(({ status }) => status),
     [201, 422, 422, 400],
   )
-  for (const { status, headers, json } of answers) {
+  for (const { status, headers, json } of responses) {
     const failure = at(document, 'components', 'responses', 'failure')
-    const content = at(status in said ? at(said, status) : failure, 'content')
-    const shape = shapeIn(document, at(content, headers['content-type'] ?? ''))
+    const content = at(status in documented ? at(documented, status) : failure, 'content')
+    const shape = toZodSchema(document, at(content, headers['content-type'] ?? ''))
     assert.deepEqual(shape.safeParse(json).error?.issues ?? [], [], `${status}`)
     assert.ok(!shape.safeParse({}).success)
   }
 })
 
-const told = generateAsyncApi(market)
+const asyncApi = generateAsyncApi(market)
 
 test('AsyncAPI: every event is a channel with one sender, every subscription a receiver', () => {
-  const actions = Object.values(at(told, 'operations')).map((each) => String(at(each)['action']))
+  const actions = Object.values(at(asyncApi, 'operations')).map((each) =>
+    String(at(each)['action']),
+  )
 
-  assert.equal(told['asyncapi'], '3.0.0')
-  assert.deepEqual(findBrokenReferences(told), [])
-  assert.equal(Object.keys(at(told, 'channels')).length, 6)
+  assert.equal(asyncApi['asyncapi'], '3.0.0')
+  assert.deepEqual(findBrokenReferences(asyncApi), [])
+  assert.equal(Object.keys(at(asyncApi, 'channels')).length, 6)
   assert.equal(actions.filter((each) => each === 'send').length, 6)
   assert.equal(actions.filter((each) => each === 'receive').length, 8)
-  const names = ['channels', 'operations'].flatMap((each) => Object.keys(at(told, each)))
+  const names = ['channels', 'operations'].flatMap((each) => Object.keys(at(asyncApi, each)))
   assert.ok(names.every((each) => /^[\w.-]+$/.test(each)))
 })
 
-test('AsyncAPI: a receiver says order, delivery and attempts; its message is the CloudEvent sent', () => {
-  const hears = at(told, 'operations', 'inventory.receives.orders.placed')
-  const payload = at(told, 'components', 'messages', 'orders.placed', 'payload')
+test('AsyncAPI: a receiver documents ordering and delivery, and its message is the CloudEvent that is sent', () => {
+  const receiver = at(asyncApi, 'operations', 'inventory.receives.orders.placed')
+  const payload = at(asyncApi, 'components', 'messages', 'orders.placed', 'payload')
 
-  assert.deepEqual(hears['x-holdfast-order'], { scope: 'per key', key: 'orderId' })
-  assert.equal(hears['x-holdfast-delivery'], 'at least once')
+  assert.deepEqual(receiver['x-holdfast-order'], { scope: 'per key', key: 'orderId' })
+  assert.equal(receiver['x-holdfast-delivery'], 'at least once')
   assert.deepEqual(at(payload, 'properties', 'type'), { const: 'orders.placed' })
   assert.deepEqual(Object.keys(at(payload, 'properties', 'data', 'properties')), [
     'orderId',
@@ -305,9 +323,13 @@ test('AsyncAPI: a receiver says order, delivery and attempts; its message is the
   ])
 })
 
-test('AsyncAPI: an event without a key promises no order', () => {
-  const heard = event({ payload: z.object({}) })
-  const sender = at(generateAsyncApi(lone({ heard })), 'operations', 'lone.sends.heard')
+test('AsyncAPI: an event without an ordering key guarantees no order', () => {
+  const noted = event({ payload: z.object({}) })
+  const sender = at(
+    generateAsyncApi(singleServiceSystem({ noted })),
+    'operations',
+    'lone.sends.noted',
+  )
 
   assert.deepEqual(sender['x-holdfast-order'], { scope: 'none' })
 })

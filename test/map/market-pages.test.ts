@@ -1,19 +1,25 @@
 /**
- * The map that the README shows is the map of the market as it is, declared and observed.
+ * Tests that the maps of the market example in the README and the documentation are up to date.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { marketPages } from '../../tools/market-map.ts'
 
-test('the pages of the market are current, and say every arrow, declared and observed', async () => {
+test('the market pages are up to date and show every edge with declared and observed values', async () => {
   const pages = await marketPages()
 
   const { 'docs/market.md': page = '', 'README.md': readme = '' } = pages
-  assert.match(page, /payments +==charge==> +provider +deadline 2 s, up to 3 attempts.*; observed: p50 /)
+  assert.match(
+    page,
+    /payments +==charge==> +provider +deadline 2 s, up to 3 attempts.*; observed: p50 /,
+  )
   assert.equal(page.match(/~~\w+~~>.*; observed: lag p50 /g)?.length, 8)
-  assert.match(readme, /`payments ==charge==> provider` +\| deadline 2 s, up to 3 attempts +\| max /)
+  assert.match(
+    readme,
+    /`payments ==charge==> provider` +\| deadline 2 s, up to 3 attempts +\| max /,
+  )
   assert.equal(readme.match(/^\| `~~[\w, ]+~~> \w+` +\| at least once, ordered by /gm)?.length, 4)
   for (const [path, text] of Object.entries(pages))
-    assert.equal(readFileSync(path, 'utf8'), text, `${path} is old; npm run docs:map draws it anew`)
+    assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date; run npm run docs:map`)
 })

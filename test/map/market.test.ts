@@ -1,5 +1,6 @@
 /**
- * The map of the market: the numbers worked out by hand, and each language held against its rules.
+ * Tests the map of the market example against numbers calculated by hand, and checks its diagram
+ * and documentation.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -9,21 +10,21 @@ import { market } from '../../examples/market/system.ts'
 
 const map = buildMap(market)
 
-test('the market has nothing wrong', () => {
+test('the market has no findings', () => {
   assert.deepEqual(map.findings, [])
 })
 
-test('placing an order waits for nobody, and five parts work behind the outbox', () => {
+test('placing an order has no synchronous dependencies, and the other services run asynchronously', () => {
   const place = map.paths.find(({ name }) => name === 'orders.place')
 
   assert.equal(place?.waits.enforcedMs, 0)
   assert.equal(place.amplification.bounded, 1)
   assert.equal(place.availability.withFallbacks.low.toFixed(6), '0.998001')
   assert.deepEqual(place.availability.needs, ['orders', 'db(orders)'])
-  assert.deepEqual(place.behind, ['inventory', 'ledger', 'payments', 'provider'])
+  assert.deepEqual(place.asyncDependencies, ['inventory', 'ledger', 'payments', 'provider'])
 })
 
-test('charging a card waits 2 s at most, asks three times at most, and needs the provider', () => {
+test('charging a card takes at most 2 s and three attempts, and depends on the provider', () => {
   const charge = map.paths.find(({ name }) => name === 'payments<inventory.reserved')
 
   assert.deepEqual(
@@ -33,20 +34,25 @@ test('charging a card waits 2 s at most, asks three times at most, and needs the
   assert.equal(charge?.availability.withFallbacks.low.toFixed(9), '0.997002999')
 })
 
-test('no two lines of the drawing of the market cross', () => {
-  const lines = [...renderSvg(map).matchAll(/class="edge" d="([^"]+)"/g)].map(([, d = '']) => traced(d))
+test('no two edges cross in the diagram of the market', () => {
+  const lines = [...renderSvg(map).matchAll(/class="edge" d="([^"]+)"/g)].map(([, d = '']) =>
+    flattenPath(d),
+  )
 
   assert.equal(lines.length, 8)
   for (const [index, one] of lines.entries())
-    for (const other of lines.slice(index + 1)) assert.ok(!meet(one, other))
-  assert.ok(meet(traced('M0 0L9 9'), traced('M0 9L9 0')), 'lines that cross are found')
+    for (const other of lines.slice(index + 1)) assert.ok(!intersects(one, other))
+  assert.ok(
+    intersects(flattenPath('M0 0L9 9'), flattenPath('M0 9L9 0')),
+    'crossing lines are detected',
+  )
 })
 
-type Spot = readonly [x: number, y: number]
+type Point = readonly [x: number, y: number]
 
-/** The path of an SVG as many short straight pieces. */
-function traced(d: string): readonly Spot[] {
-  const line: Spot[] = []
+/** Approximates an SVG path with short straight segments. */
+function flattenPath(d: string): readonly Point[] {
+  const line: Point[] = []
   for (const [, kind, rest = ''] of d.matchAll(/([MLC])([^MLC]+)/g)) {
     const [x1 = 0, y1 = 0, x2 = 0, y2 = 0, x3 = 0, y3 = 0] = rest.trim().split(/\s+/).map(Number)
     const [x0, y0] = line.at(-1) ?? [x1, y1]
@@ -63,23 +69,23 @@ function traced(d: string): readonly Spot[] {
   return line
 }
 
-function meet(one: readonly Spot[], other: readonly Spot[]): boolean {
-  return pieces(one).some(([a, b]) =>
-    pieces(other).some(
+function intersects(one: readonly Point[], other: readonly Point[]): boolean {
+  return toSegments(one).some(([a, b]) =>
+    toSegments(other).some(
       ([c, e]) => side(a, b, c) * side(a, b, e) < 0 && side(c, e, a) * side(c, e, b) < 0,
     ),
   )
 }
 
-function pieces(line: readonly Spot[]): readonly (readonly [Spot, Spot])[] {
+function toSegments(line: readonly Point[]): readonly (readonly [Point, Point])[] {
   return line.slice(1).map((to, index) => [line[index] ?? to, to])
 }
 
-function side([ax, ay]: Spot, [bx, by]: Spot, [cx, cy]: Spot): number {
+function side([ax, ay]: Point, [bx, by]: Point, [cx, cy]: Point): number {
   return (bx - ax) * (cy - ay) - (by - ay) * (cx - ax)
 }
 
-test('every code of a finding has its row in docs/reference/findings.md, and every row a code', () => {
+test('docs/reference/findings.md has exactly one row for each finding code', () => {
   const page = readFileSync('docs/reference/findings.md', 'utf8')
   const sections = [...page.matchAll(/^\| `([a-z-]+)` +\| (?:error|warning|note)/gm)].map(
     ([, code]) => code,
@@ -92,7 +98,7 @@ test('every code of a finding has its row in docs/reference/findings.md, and eve
   assert.equal(sections.length, codes.length)
 })
 
-test('the text of the market that docs/map.md shows is the one that is printed', () => {
+test('the map of the market in docs/map.md matches the actual output', () => {
   const page = readFileSync('docs/map.md', 'utf8')
   const text = renderText(map)
 

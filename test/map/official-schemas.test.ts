@@ -1,6 +1,6 @@
 /**
- * Goal: other tools can read what is exported. Method: the validators that the standards' own tools
- * use, on the market, on a contract with everything in it, and on documents with one mistake each.
+ * Tests that other tools can read the exported documents. The official validators check the market
+ * example, a contract that uses every feature, and documents with one deliberate error each.
  */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
@@ -11,7 +11,12 @@ import { Validator } from '@seriousme/openapi-schema-validator'
 import { z } from 'zod'
 import { generateAsyncApi, generateOpenApi } from '../../packages/dev/src/codegen/index.ts'
 import type { Json } from '../../packages/dev/src/map/render/json.ts'
-import { type JsonObject, toJson, buildMap, aggregateTelemetry } from '../../packages/dev/src/map/index.ts'
+import {
+  type JsonObject,
+  toJson,
+  buildMap,
+  aggregateTelemetry,
+} from '../../packages/dev/src/map/index.ts'
 import {
   contract,
   event,
@@ -25,7 +30,8 @@ import { market } from '../../examples/market/system.ts'
 import { chain, buildSystem } from '../support/map-systems.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'
 
-// Both are CommonJS, and their types name a default export that is not there at run time.
+// Both packages are CommonJS, and their types declare a default export that does not exist at run
+// time.
 const load = createRequire(import.meta.url)
 const { Ajv }: typeof import('ajv') = load('ajv')
 const { Ajv2020 }: typeof import('ajv/dist/2020.js') = load('ajv/dist/2020.js')
@@ -33,21 +39,21 @@ const formats: (ajv: unknown) => void = load('ajv-formats')
 
 const systems: readonly System[] = [market, paymentsSystem(paymentsService())]
 
-/** A copy that another program would read. */
-function sent(document: Json | JsonObject): Record<string, unknown> {
+/** Returns the document as another program would parse it. */
+function roundTrip(document: Json | JsonObject): Record<string, unknown> {
   return JSON.parse(JSON.stringify(document))
 }
 
-test('what is exported is OpenAPI 3.1', async () => {
+test('the export is valid OpenAPI 3.1', async () => {
   for (const each of systems) {
-    const { valid, errors } = await new Validator().validate(sent(generateOpenApi(each)))
+    const { valid, errors } = await new Validator().validate(roundTrip(generateOpenApi(each)))
 
     assert.deepEqual([valid, errors], [true, undefined], each.name)
   }
 })
 
-test('the validator of OpenAPI finds an operation without answers and a parameter without a place', async () => {
-  const broken = sent(generateOpenApi(market))
+test('the OpenAPI validator rejects an operation with no responses and a parameter with no location', async () => {
+  const broken = roundTrip(generateOpenApi(market))
   broken['paths'] = {
     '/orders': { get: { parameters: [{ name: 'id' }] } },
   }
@@ -55,22 +61,29 @@ test('the validator of OpenAPI finds an operation without answers and a paramete
   assert.equal((await new Validator().validate(broken)).valid, false)
 })
 
-test('what is exported is AsyncAPI 3', () => {
-  const isValid = asyncApiCheck()
+test('the export is valid AsyncAPI 3', () => {
+  const isValid = compileAsyncApiValidator()
 
   for (const each of systems)
-    assert.ok(isValid(sent(generateAsyncApi(each))), `${each.name}: ${JSON.stringify(isValid.errors)}`)
-  assert.equal(isValid({ ...sent(generateAsyncApi(market)), channels: [] }), false, 'a mistake is found')
-  assert.equal(isValid({ ...sent(generateAsyncApi(market)), asyncapi: '2.0.0' }), false)
+    assert.ok(
+      isValid(roundTrip(generateAsyncApi(each))),
+      `${each.name}: ${JSON.stringify(isValid.errors)}`,
+    )
+  assert.equal(
+    isValid({ ...roundTrip(generateAsyncApi(market)), channels: [] }),
+    false,
+    'an invalid document is rejected',
+  )
+  assert.equal(isValid({ ...roundTrip(generateAsyncApi(market)), asyncapi: '2.0.0' }), false)
 })
 
-test('an event that leaves is what AsyncAPI says of it, with what its schema would fill in left out', () => {
+test('an emitted event matches its AsyncAPI schema, even if fields with defaults are omitted', () => {
   const Note = z.object({ id: z.string(), note: z.string().default('') })
   const shop = contract('shop', {
     noted: event({ payload: Note, version: 2, upcast: { 1: (old) => old } }),
   })
   const db = sql({ migrations: new URL('file:///nowhere/') })
-  const document = sent(
+  const document = roundTrip(
     generateAsyncApi(system('shop', { services: [service(shop, db, { handlers: {} })] })),
   )
   const { payload } = Object(document).components.messages['shop.noted']
@@ -96,21 +109,33 @@ test('an event that leaves is what AsyncAPI says of it, with what its schema wou
   assert.equal(isValid({ ...Object(written), holdfastedge: undefined }), false)
 })
 
-function asyncApiCheck() {
+function compileAsyncApiValidator() {
   const ajv = new Ajv({ strict: false, allErrors: true })
   formats(ajv)
   return ajv.compile(Object(asyncApiSpecs.schemasWithoutId['3.0.0']))
 }
 
-test('the JSON of the map is what its published schema says, declared, observed and unbounded', () => {
+test("the map's JSON matches its published schema with declared, observed and unbounded values", () => {
   const schema = JSON.parse(readFileSync('docs/reference/map.schema.json', 'utf8'))
   const isValid = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true }).compile(
     schema,
   )
   const observation = aggregateTelemetry([
-    { type: 'call.completed', edge: 'payments>provider.charge', outcome: 'ok', attempts: 1, durationMs: 9 },
+    {
+      type: 'call.completed',
+      edge: 'payments>provider.charge',
+      outcome: 'ok',
+      attempts: 1,
+      durationMs: 9,
+    },
     { type: 'event.delivered', edge: 'orders>inventory', event: 'orders.placed', lagMs: 9 },
-    { type: 'call.completed', edge: 'ledger>bank.pay', outcome: 'unknown', attempts: 1, durationMs: 9 },
+    {
+      type: 'call.completed',
+      edge: 'ledger>bank.pay',
+      outcome: 'unknown',
+      attempts: 1,
+      durationMs: 9,
+    },
   ])
   const loop = buildSystem({ ...chain(['a', 'b']), b: { calls: { a: {} }, route: 'GET /b' } })
   const busy = { ratePerSecond: 5, capacityPerSecond: { orders: 90 } }
@@ -120,10 +145,10 @@ test('the JSON of the map is what its published schema says, declared, observed 
     buildMap(market, { ...busy, availability: { provider: 0.99 }, observation }),
     buildMap(loop, { ratePerSecond: 1 }),
   ])
-    assert.ok(isValid(sent(toJson(each))), JSON.stringify(isValid.errors))
+    assert.ok(isValid(roundTrip(toJson(each))), JSON.stringify(isValid.errors))
   assert.equal(
-    isValid({ ...sent(toJson(buildMap(market))), undeclaredEdges: [1] }),
+    isValid({ ...roundTrip(toJson(buildMap(market))), undeclaredEdges: [1] }),
     false,
-    'a mistake is found',
+    'an invalid document is rejected',
   )
 })

@@ -1,14 +1,14 @@
 /**
- * The documentation of each edge option shows the line that the map draws for it.
+ * Tests that the documentation of each edge option shows the line that the map prints for it.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { optionPages, withLines } from '../../tools/option-lines.ts'
 
-test('under each example of an edge option stands the line of the map', () => {
+test('each example of an edge option is followed by its line from the map', () => {
   for (const [path, text] of Object.entries(optionPages()))
-    assert.equal(readFileSync(path, 'utf8'), text, `${path} is old; npm run docs:map draws it anew`)
+    assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date; run npm run docs:map`)
 })
 
 test('every option that can be declared has an example, and no two have the same line', () => {
@@ -27,10 +27,13 @@ test('every option that can be declared has an example, and no two have the same
   assert.ok(lines.length >= declarable.length)
 })
 
-test('a line that is old is drawn anew, and a declaration that is none is refused', () => {
-  const old = " * edge(payments, { deadline: '2s' })\n * // what somebody wrote\n */"
+test('an outdated line is regenerated, and an invalid declaration throws', () => {
+  const old = " * edge(payments, { deadline: '2s' })\n * // outdated text\n */"
 
-  assert.match(withLines(old), /\* \/\/ orders ==authorize==> payments deadline 2 s, up to 3 attempts/)
-  assert.doesNotMatch(withLines(old), /somebody/)
+  assert.match(
+    withLines(old),
+    /\* \/\/ orders ==authorize==> payments deadline 2 s, up to 3 attempts/,
+  )
+  assert.doesNotMatch(withLines(old), /outdated/)
   assert.throws(() => withLines(' * edge(payments, {})\n'), /has no deadline/)
 })

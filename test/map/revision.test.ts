@@ -1,7 +1,9 @@
 /**
- * Goal: what `map --diff` and `contracts --diff` say about a change, and that they leave no trace.
- * Method: a repository with one system and one commit is changed on disk; the commands run in a process
- * of their own, because they set the exit code of their process.
+ * Tests the output of `map --diff` and `contracts --diff`, and that they leave the repository
+ * unchanged.
+ *
+ * Each test edits the working tree of a repository with one system and one commit. The commands run
+ * in a child process, because they set the exit code.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -21,7 +23,10 @@ const git = (...args: readonly string[]): string =>
 
 const plan = { deadline: '1s', input: 'id: z.string()', refuses: '' }
 
-/** Orders call payments and hear of them; the contract of payments lies in a package of the repository itself. */
+/**
+ * Writes a system in which orders calls and subscribes to payments, whose contract is in a
+ * workspace package.
+ */
 function write({ deadline, input, refuses }: typeof plan): void {
   writeFileSync(
     join(root, 'packages/payments/index.js'),
@@ -59,7 +64,7 @@ writeFileSync(join(root, '.gitignore'), 'node_modules')
 write(plan)
 git('init', '--quiet')
 git('add', '.')
-git('commit', '--quiet', '--message', 'shop: it sells')
+git('commit', '--quiet', '--message', 'shop: initial commit')
 
 const [output, ...commands] = ['output', 'map/map', 'contracts'].map(
   (name) => new URL(`../../packages/dev/src/cli/${name}.ts`, import.meta.url).href,
@@ -86,15 +91,15 @@ function run(
   return { code: status, text: stdout, errors: stderr }
 }
 
-test('a tree that is as its revision has no difference and breaks nobody', () => {
+test('an unchanged working tree has no differences and no breaking changes', () => {
   write(plan)
 
-  assert.match(run('map', { diff: 'HEAD' }).text, /No arrow and no number differs\./)
+  assert.match(run('map', { diff: 'HEAD' }).text, /No changes\./)
   const { code, text } = run('contracts', { diff: 'HEAD' })
   assert.deepEqual([code, /still can/.test(text)], [0, true])
 })
 
-test('what is only assumed or observed is no difference', () => {
+test('assumptions and observations do not count as differences', () => {
   write(plan)
   const log = join(root, 'node_modules/log.jsonl')
   writeFileSync(log, '{"type":"call.completed","edge":"orders>bank.pay","outcome":"ok"}')
@@ -105,10 +110,10 @@ test('what is only assumed or observed is no difference', () => {
     { HOLDFAST_NATS_URL: 'nats://n0' },
   )
 
-  assert.match(text, /No arrow and no number differs\./)
+  assert.match(text, /No changes\./)
 })
 
-test('a changed arrow is a row with its numbers before and after', () => {
+test('a changed edge is shown as a row with its old and new values', () => {
   write({ ...plan, deadline: '5s' })
 
   const { code, text } = run('map', { diff: 'HEAD' })
@@ -120,30 +125,30 @@ test('a changed arrow is a row with its numbers before and after', () => {
   assert.equal(code, 0)
 })
 
-test('a changed contract names who is broken, also if it lies in a package of the repository', () => {
+test('a breaking change names the affected services, even if the contract is in a workspace package', () => {
   write({ ...plan, input: 'id: z.string(), cents: z.int()', refuses: 'broke: z.object({})' })
 
   const { code, text } = run('contracts', { diff: 'HEAD' })
 
   assert.match(
     text,
-    /\| input-narrowed \| `payments\.charge` \| the input field `cents` is required now \| orders \|/,
+    /\| input-narrowed \| `payments\.charge` \| the input field `cents` is now required \| orders \|/,
   )
   assert.match(
     text,
-    /\| refusal-added \| `payments\.charge` \| the refusal `broke` is new \| orders \|/,
+    /\| refusal-added \| `payments\.charge` \| the refusal `broke` was added \| orders \|/,
   )
   assert.equal(code, 1)
 })
 
-test('a revision that does not exist is named, with exit code 2', () => {
+test('an unknown revision is reported by name, with exit code 2', () => {
   const { code, errors } = run('contracts', { diff: 'no-such-branch' })
 
   assert.match(errors, /revision 'no-such-branch' does not exist in this repository/)
   assert.equal(code, 2)
 })
 
-test('nothing is left behind: no worktree, no branch, no change', () => {
+test('the commands leave no worktree or modified file behind', () => {
   write(plan)
 
   assert.equal(git('worktree', 'list').trim().split('\n').length, 1)

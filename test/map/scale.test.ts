@@ -1,6 +1,6 @@
 /**
- * Goal: the map of a large company is drawn while somebody waits. Method: a thousand services with
- * up to seven calls each to services after them, and an event each; every number, and the text.
+ * Tests that the map of a large system is built in seconds. The system has a thousand services,
+ * each with one event and up to seven calls to later services.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ function name(index: number): string {
   return `s${index}`
 }
 
-function large({ teams }: { readonly teams?: number } = {}): Plan {
+function createLargePlan({ teams }: { readonly teams?: number } = {}): Plan {
   const services = Array.from({ length: SERVICES }, (_, index) => {
     const targets = Array.from(
       { length: CALLS },
@@ -23,18 +23,18 @@ function large({ teams }: { readonly teams?: number } = {}): Plan {
     const calls = targets
       .filter((each) => each < SERVICES)
       .map((each) => [name(each), { maxAttempts: 2 }])
-    const hears = index === 0 ? [] : [name(index - 1)]
+    const subscribesTo = index === 0 ? [] : [name(index - 1)]
     const team = teams === undefined ? {} : { team: `t${Math.floor((index * teams) / SERVICES)}` }
     return [
       name(index),
-      { calls: Object.fromEntries(calls), hears, route: `GET /s${index}`, ...team },
+      { calls: Object.fromEntries(calls), subscribesTo, route: `GET /s${index}`, ...team },
     ]
   })
   return Object.fromEntries(services)
 }
 
-test('a thousand services and five thousand calls are worked out and printed in seconds', (context) => {
-  const system = buildSystem(large())
+test('a map of a thousand services and five thousand calls is built and printed in seconds', (context) => {
+  const system = buildSystem(createLargePlan())
   const startedMs = performance.now()
   const bytesBefore = process.memoryUsage().heapUsed
 
@@ -50,19 +50,21 @@ test('a thousand services and five thousand calls are worked out and printed in 
   assert.ok(map.calls.length >= 5_000 && map.paths.length >= SERVICES)
   assert.ok(lines.length > 6_000)
   assert.equal(JSON.stringify(toJson(map)).includes('null,null'), false)
-  // Ten times what it takes, since whoever runs this may have better things to do.
+  // The limit is ten times the usual duration, to allow for a busy machine.
   assert.ok(durationMs < 20_000, `${durationMs} ms`)
 })
 
 test('a thousand services are rendered as teams, and no nodes or labels overlap', () => {
-  const svg = renderSvg(buildMap(buildSystem(large({ teams: 24 }))))
+  const svg = renderSvg(buildMap(buildSystem(createLargePlan({ teams: 24 }))))
 
   assert.equal(svg.match(/<rect class="node"/g)?.length, 24)
   assertNothingOverlaps(svg)
 })
 
 test('a service that subscribes to its own event is rendered without the self-loop', () => {
-  const svg = renderSvg(buildMap(buildSystem({ a: { subscribesTo: ['a', 'b'] }, b: { subscribesTo: ['a'] } })))
+  const svg = renderSvg(
+    buildMap(buildSystem({ a: { subscribesTo: ['a', 'b'] }, b: { subscribesTo: ['a'] } })),
+  )
 
   assert.equal(svg.match(/<path class="edge"/g)?.length, 2)
   assertNothingOverlaps(svg)

@@ -1,7 +1,7 @@
 /**
- * Goal: a service may have two edges to one other, one for people and one for nightly work, and the map
- * mixes them up nowhere. Method: their arrows have one name, so whatever is looked up by name is held
- * against both of them, declared in either order.
+ * Tests that the map distinguishes two edges between the same pair of services, such as an
+ * interactive and a background edge. Their calls have the same name, so every lookup by name is
+ * tested with both declaration orders.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -30,18 +30,18 @@ const keyed = { input: voidSchema, output: voidSchema, key: 'from-caller' } as c
 const payments = contract('payments', { charge: command(keyed) })
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
-const nightly = edge(payments, { preset: 'background' })
-const people = edge(payments, { preset: 'interactive' })
+const background = edge(payments, { preset: 'background' })
+const interactive = edge(payments, { preset: 'interactive' })
 const orders: readonly (readonly Edge[])[] = [
-  [nightly, people],
-  [people, nightly],
+  [background, interactive],
+  [interactive, background],
 ]
 
 const causes: MapOptions['causes'] = {
   'orders.place': { calls: { 'orders>payments.charge': 1 } },
 }
 
-/** Callers that all have these edges to payments. */
+/** Builds a system in which every caller has the given edges to payments. */
 function shop(uses: readonly Edge[], callers: readonly string[] = ['orders']): System {
   return system('shop', {
     services: [
@@ -65,14 +65,17 @@ function shop(uses: readonly Edge[], callers: readonly string[] = ['orders']): S
   })
 }
 
-function says({ findings }: SystemMap, code: FindingCode): readonly string[] {
+function findingMessages({ findings }: SystemMap, code: FindingCode): readonly string[] {
   return findings.filter((each) => each.code === code).map((each) => each.message)
 }
 
-/** The map of the shop, in which one call was seen. */
-function seen(uses: readonly Edge[], call: { readonly durationMs: number; readonly attempts: number }) {
-  const fact = { type: 'call.completed', edge: 'orders>payments.charge', outcome: 'ok', ...call }
-  return buildMap(shop(uses), { observation: aggregateTelemetry([fact]) })
+/** Builds the map of the shop with one observed call. */
+function buildObservedMap(
+  uses: readonly Edge[],
+  call: { readonly durationMs: number; readonly attempts: number },
+) {
+  const event = { type: 'call.completed', edge: 'orders>payments.charge', outcome: 'ok', ...call }
+  return buildMap(shop(uses), { observation: aggregateTelemetry([event]) })
 }
 
 function changedCalls(before: readonly Edge[], now: readonly Edge[]): readonly string[] {
@@ -81,32 +84,39 @@ function changedCalls(before: readonly Edge[], now: readonly Edge[]): readonly s
     .map(({ change, name }) => `${change} ${name}`)
 }
 
-test('a call that one of two edges allows breaks no bound, and one that neither allows breaks one', () => {
+test('an observed call exceeds a limit only if neither edge allows it', () => {
   for (const uses of orders) {
-    assert.deepEqual(says(seen(uses, { durationMs: 4_000, attempts: 1 }), 'limit-exceeded'), [])
-    assert.deepEqual(says(seen(uses, { durationMs: 900, attempts: 6 }), 'limit-exceeded'), [
-      'a call took 6 attempts of 5',
-    ])
+    assert.deepEqual(
+      findingMessages(buildObservedMap(uses, { durationMs: 4_000, attempts: 1 }), 'limit-exceeded'),
+      [],
+    )
+    assert.deepEqual(
+      findingMessages(buildObservedMap(uses, { durationMs: 900, attempts: 6 }), 'limit-exceeded'),
+      ['a call made 6 attempts, but the limit is 5'],
+    )
   }
 })
 
-test('the longest deadline may be that of one edge, and the most attempts those of the other', () => {
+test('the longest deadline and the most attempts can come from different edges', () => {
   const slow = edge(payments, { preset: 'no-retry', deadline: '10s' })
 
   for (const uses of [
-    [slow, people],
-    [people, slow],
+    [slow, interactive],
+    [interactive, slow],
   ])
-    assert.deepEqual(says(seen(uses, { durationMs: 4_000, attempts: 3 }), 'limit-exceeded'), [])
+    assert.deepEqual(
+      findingMessages(buildObservedMap(uses, { durationMs: 4_000, attempts: 3 }), 'limit-exceeded'),
+      [],
+    )
 })
 
-test('an arrow that nobody took is told of once, whatever number of edges it stands for', () => {
-  const map = buildMap(shop([nightly, people]), { observation: aggregateTelemetry([]) })
+test('an unused call is reported once, even if two edges declare it', () => {
+  const map = buildMap(shop([background, interactive]), { observation: aggregateTelemetry([]) })
 
-  assert.equal(says(map, 'unused-edge').length, 1)
+  assert.equal(findingMessages(map, 'unused-edge').length, 1)
 })
 
-test('a cause that names an arrow means the looser one, whichever was declared last', () => {
+test('a cause that names a call uses the looser edge, regardless of declaration order', () => {
   for (const uses of orders) {
     const { paths } = buildMap(shop(uses), { causes })
 
@@ -117,40 +127,48 @@ test('a cause that names an arrow means the looser one, whichever was declared l
   }
 })
 
-test('a fallback of one edge is none for a call that may go over the other', () => {
-  const softened = edge(payments, { deadline: '10s', ops: { charge: { fallback: undefined } } })
-  const [path] = buildMap(shop([softened, people]), { causes }).paths
+test('a fallback on one edge does not count for a call that may use the other', () => {
+  const withFallback = edge(payments, { deadline: '10s', ops: { charge: { fallback: undefined } } })
+  const [path] = buildMap(shop([withFallback, interactive]), { causes }).paths
 
   assert.deepEqual(path?.availability.withFallbacks, path?.availability.withoutFallbacks)
 })
 
-test('calls over both edges take as long as both together', () => {
+test('the deadlines of calls over both edges add up', () => {
   const [long, short] = [edge(payments, { deadline: '4s' }), edge(payments, { deadline: '3s' })]
 
   for (const uses of [
     [long, short],
     [short, long],
   ])
-    assert.match(says(buildMap(shop(uses)), 'deadline-overcommitted').join(), /its 2 calls may take 7 s/)
+    assert.match(
+      findingMessages(buildMap(shop(uses)), 'deadline-overcommitted').join(),
+      /its 2 calls can take 7 s/,
+    )
 })
 
-test('a callee may get what both edges of its callers allow', () => {
+test('the load on a callee includes the concurrency of both edges', () => {
   const callers = ['a', 'b', 'c', 'd']
 
-  assert.deepEqual(says(buildMap(shop([people], callers)), 'callee-must-shed'), [])
-  assert.deepEqual(says(buildMap(shop([people, nightly], callers)), 'callee-must-shed'), [
-    '4 callers may have 512 requests at payments at once, and it takes in 256: the rest is refused',
-  ])
+  assert.deepEqual(findingMessages(buildMap(shop([interactive], callers)), 'callee-must-shed'), [])
+  assert.deepEqual(
+    findingMessages(buildMap(shop([interactive, background], callers)), 'callee-must-shed'),
+    [
+      '4 callers can send 512 concurrent requests to payments, which admits 256 and rejects the rest',
+    ],
+  )
 })
 
-test('what changed on either edge is a difference', () => {
+test('a change to either edge appears in the diff', () => {
   const slower = edge(payments, { preset: 'background', deadline: '20s' })
 
-  assert.deepEqual(changedCalls([nightly, people], [slower, people]), [
+  assert.deepEqual(changedCalls([background, interactive], [slower, interactive]), [
     'changed orders>payments.charge',
   ])
-  assert.deepEqual(changedCalls([people, nightly], [people, slower]), [
+  assert.deepEqual(changedCalls([interactive, background], [interactive, slower]), [
     'changed orders>payments.charge (2)',
   ])
-  assert.deepEqual(changedCalls([people], [people, nightly]), ['added orders>payments.charge (2)'])
+  assert.deepEqual(changedCalls([interactive], [interactive, background]), [
+    'added orders>payments.charge (2)',
+  ])
 })

@@ -2,7 +2,21 @@
  * Exports one value of each kind with an inferred type. `npm run pack:try` compiles this file with
  * `--declaration` against the packed packages, which fails if they do not export a type that it needs.
  */
-import { command, contract, edge, event, external, query, service, sql, subscribe, subscribeBatch, system, unchecked, withPrepare } from 'holdfast'
+import {
+  command,
+  contract,
+  edge,
+  event,
+  external,
+  query,
+  service,
+  sql,
+  subscribe,
+  subscribeBatch,
+  system,
+  unchecked,
+  withPrepare,
+} from 'holdfast'
 import { createClient, httpNetwork, nodeWorld, wrap, wrapFetch } from 'holdfast/node'
 import { z } from 'zod'
 

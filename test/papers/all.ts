@@ -1,5 +1,5 @@
 /**
- * All experiments, in the order of their numbers.
+ * The list of all reproduced experiments, sorted by ID.
  */
 import { attemptsPapers } from './attempts.ts'
 import { endpointPapers } from './endpoints.ts'
@@ -8,7 +8,6 @@ import { overloadPapers } from './overload.ts'
 import type { Paper } from './paper.ts'
 import { throttlePapers } from './throttle.ts'
 
-/** The experiments. */
 export const papers: readonly Paper[] = [
   ...attemptsPapers,
   ...endpointPapers,

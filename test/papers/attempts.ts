@@ -1,21 +1,21 @@
 /**
- * What retries and hedges do to the load and to the tail: N1, N3 and N13.
+ * Experiments on how retries and hedging affect load and tail latency (N1, N3 and N13).
  */
 import { AttemptScheduler, Hedge, RetryBudget } from '../../packages/holdfast/src/policy/index.ts'
 import type { AttemptOutcome } from '../../packages/holdfast/src/policy/attempts.ts'
 import { backoffMs } from '../../packages/holdfast/src/policy/backoff.ts'
-import { percentile, seededRandom } from '../support/queueing.ts'
-import { type Line, type Paper, seeds } from './paper.ts'
+import { percentile, seededRandom } from '../support/queue-simulator.ts'
+import { type Measurement, type Paper, seeds } from './paper.ts'
 
-/** How one hop of a chain retries. */
+/** The retry settings for the hops of a call chain. */
 interface Hop {
   readonly attemptsMax: number
   readonly budgets: readonly RetryBudget[]
-  readonly isStampKept: boolean
+  readonly propagatesSuppression: boolean
 }
 
-/** Calls at a leaf that is down, for one call at the top of `depth` hops. */
-function leafCalls({ attemptsMax, budgets, isStampKept }: Hop, nowMs: number): number {
+/** Returns how many calls reach a failing leaf service for one call at the top of the chain. */
+function leafCalls({ attemptsMax, budgets, propagatesSuppression }: Hop, nowMs: number): number {
   let calls = 0
   const call = (depth: number): Omit<AttemptOutcome, 'attempt'> => {
     const budget = budgets[depth - 1]
@@ -28,29 +28,39 @@ function leafCalls({ attemptsMax, budgets, isStampKept }: Hop, nowMs: number): n
     let step = attempts.begin(nowMs)
     while (step.step !== 'settle') {
       if (step.step === 'send')
-        step = attempts.onAttemptEnd({ attempt: step.attempt, ...call(depth - 1) }, nowMs, () => 0.5)
+        step = attempts.onAttemptEnd(
+          { attempt: step.attempt, ...call(depth - 1) },
+          nowMs,
+          () => 0.5,
+        )
       if (step.step === 'wait') step = attempts.onWaitElapsed(nowMs)
     }
-    const retryHint = isStampKept && step.suppressesRetries ? 'never' : 'elsewhere'
+    const retryHint = propagatesSuppression && step.suppressesRetries ? 'never' : 'elsewhere'
     return { class: 'rejected', retryHint }
   }
   call(budgets.length)
   return calls
 }
 
-const rich = (depth: number): RetryBudget[] =>
+const unlimitedBudgets = (depth: number): RetryBudget[] =>
   Array.from({ length: depth }, () => new RetryBudget({ retriesMax: 100_000 }, 0))
 
-function naive(depth: number, attemptsMax: number): number {
-  return leafCalls({ attemptsMax, budgets: rich(depth), isStampKept: false }, 0)
+function naiveAmplification(depth: number, attemptsMax: number): number {
+  return leafCalls(
+    { attemptsMax, budgets: unlimitedBudgets(depth), propagatesSuppression: false },
+    0,
+  )
 }
 
-/** 100 calls a second for 100 s; the first half, in which the jars empty, is not counted. */
-function budgeted(depth: number): number {
+/**
+ * Returns the amplification at 100 calls per second for 100 s. The first half, in which the budgets
+ * drain, is not counted.
+ */
+function budgetedAmplification(depth: number): number {
   const budgets = Array.from({ length: depth }, () => new RetryBudget({}, 0))
   let calls = 0
   for (let root = 0; root < 10_000; root += 1) {
-    const made = leafCalls({ attemptsMax: 3, budgets, isStampKept: false }, root * 10)
+    const made = leafCalls({ attemptsMax: 3, budgets, propagatesSuppression: false }, root * 10)
     if (root >= 5_000) calls += made
   }
   return calls / 5_000
@@ -58,75 +68,87 @@ function budgeted(depth: number): number {
 
 const amplification: Paper = {
   id: 'N1',
-  title: 'Amplification at the bottom of a chain while the bottom is down',
+  title: 'Retry amplification at a failing service at the end of a call chain',
   run: () => [
     {
-      what: '5 hops of 3 attempts, nothing against it',
-      ours: naive(5, 3),
+      what: '5 hops of 3 attempts, no protection',
+      ours: naiveAmplification(5, 3),
       published: '243 (AWS)',
       accepted: { min: 243, max: 243 },
     },
     {
-      what: '3 hops of 4 attempts, nothing against it',
-      ours: naive(3, 4),
+      what: '3 hops of 4 attempts, no protection',
+      ours: naiveAmplification(3, 4),
       published: '64 (SRE)',
       accepted: { min: 64, max: 64 },
     },
     {
-      what: '3 hops of 3 attempts with the stamp',
-      ours: leafCalls({ attemptsMax: 3, budgets: rich(3), isStampKept: true }, 0),
+      what: '3 hops of 3 attempts with retry suppression',
+      ours: leafCalls(
+        { attemptsMax: 3, budgets: unlimitedBudgets(3), propagatesSuppression: true },
+        0,
+      ),
       published: '3',
       accepted: { min: 3, max: 3 },
     },
     {
-      what: '3 hops of 3 attempts with the budget, once it is spent',
-      ours: budgeted(3),
-      published: '1.00; with a deposit for each request 1.33',
+      what: '3 hops of 3 attempts with an exhausted retry budget',
+      ours: budgetedAmplification(3),
+      published: '1.00; 1.33 with a deposit per request',
       accepted: { max: 1.01 },
     },
   ],
 }
 
-/** Not counted: the hedge still learns what is late. */
-const CALLS_FIRST = 5_000
+/**
+ * These initial calls are not counted, because the hedge is still learning the latency
+ * distribution.
+ */
+const WARM_UP_CALLS = 5_000
 const SLOW_MS = 500
 
-/** How many calls, in pages of so many at once, and how many of the answers are stragglers. */
+/**
+ * The number of calls, the fraction that are stragglers, and the number of concurrent calls per
+ * page.
+ */
 interface Workload {
   readonly calls: number
   readonly stragglers: number
   readonly callsPerPage: number
 }
 
-interface Tail {
-  readonly tooksMs: readonly number[]
-  /** Calls that hedges add, in %. */
+interface TailLatency {
+  readonly durationsMs: readonly number[]
+  /** The percentage of extra calls caused by hedging. */
   readonly extra: number
-  /** Pages that met a straggler, in %. */
+  /** The percentage of pages with at least one straggler. */
   readonly slowPages: number
 }
 
-/** Answers of about 10 ms, and stragglers of 0.5 to 1.5 s. */
-function latencyMs(stragglers: number, draw: () => number): number {
-  if (draw() < stragglers) return SLOW_MS + 1_000 * draw()
-  const normal = Math.sqrt(-2 * Math.log(1 - draw())) * Math.cos(2 * Math.PI * draw())
+/** Samples a latency: about 10 ms normally, and 0.5 to 1.5 s for a straggler. */
+function latencyMs(stragglers: number, random: () => number): number {
+  if (random() < stragglers) return SLOW_MS + 1_000 * random()
+  const normal = Math.sqrt(-2 * Math.log(1 - random())) * Math.cos(2 * Math.PI * random())
   return 10 * Math.exp(0.3 * normal)
 }
 
-/** Asks as the edge does: a hedge is paid by its own coins and by the retry budget. */
-function tail(
+/**
+ * Runs the workload as an edge would: a hedge needs a token from both the hedge budget and the
+ * retry budget.
+ */
+function measureTail(
   { calls, stragglers, callsPerPage }: Workload,
   hedge: Hedge | undefined,
   seed: number,
-): Tail {
-  const draw = seededRandom(seed)
+): TailLatency {
+  const random = seededRandom(seed)
   const budget = new RetryBudget({}, 0)
   let hedges = 0
   const pages: number[][] = []
-  const ask = (firstMs: number, afterMs: number, nowMs: number): number => {
+  const runCall = (firstMs: number, afterMs: number, nowMs: number): number => {
     const isLate = firstMs > afterMs && hedge?.isAffordable() === true
     const isHedged = isLate && budget.tryWithdraw(nowMs) && hedge.tryWithdraw()
-    const secondMs = isHedged ? afterMs + latencyMs(stragglers, draw) : Number.POSITIVE_INFINITY
+    const secondMs = isHedged ? afterMs + latencyMs(stragglers, random) : Number.POSITIVE_INFINITY
     const durationMs = Math.min(firstMs, secondMs)
     if (isHedged) hedges += 1
     if (isHedged) hedge.record({ durationMs: durationMs - afterMs, nowMs })
@@ -136,64 +158,64 @@ function tail(
   }
   for (let call = 0; call < calls; call += callsPerPage) {
     const nowMs = call * 5
-    const begun = Array.from({ length: callsPerPage }, () => ({
-      firstMs: latencyMs(stragglers, draw),
+    const started = Array.from({ length: callsPerPage }, () => ({
+      firstMs: latencyMs(stragglers, random),
       afterMs: hedge?.begin(nowMs) ?? Number.POSITIVE_INFINITY,
     }))
-    // In order of time: who is answered soon has paid for hedges before one is due.
-    const inTime = begun.filter(({ firstMs, afterMs }) => firstMs <= afterMs)
-    const late = begun.filter(({ firstMs, afterMs }) => firstMs > afterMs)
-    pages.push([...inTime, ...late].map(({ firstMs, afterMs }) => ask(firstMs, afterMs, nowMs)))
+    // Process calls in time order: fast responses deposit their tokens before any hedge is due.
+    const inTime = started.filter(({ firstMs, afterMs }) => firstMs <= afterMs)
+    const late = started.filter(({ firstMs, afterMs }) => firstMs > afterMs)
+    pages.push([...inTime, ...late].map(({ firstMs, afterMs }) => runCall(firstMs, afterMs, nowMs)))
   }
-  const settled = pages.slice(CALLS_FIRST / callsPerPage)
-  const slow = settled.filter((page) => page.some((durationMs) => durationMs >= SLOW_MS))
+  const measured = pages.slice(WARM_UP_CALLS / callsPerPage)
+  const slow = measured.filter((page) => page.some((durationMs) => durationMs >= SLOW_MS))
   return {
-    tooksMs: settled.flat(),
+    durationsMs: measured.flat(),
     extra: (100 * hedges) / calls,
-    slowPages: (100 * slow.length) / settled.length,
+    slowPages: (100 * slow.length) / measured.length,
   }
 }
 
-const p99 = ({ tooksMs }: Tail): number => percentile(tooksMs, 0.99)
-const p999 = ({ tooksMs }: Tail): number => percentile(tooksMs, 0.999)
+const p99 = ({ durationsMs }: TailLatency): number => percentile(durationsMs, 0.99)
+const p999 = ({ durationsMs }: TailLatency): number => percentile(durationsMs, 0.999)
 
 const single: Workload = { calls: 60_000, stragglers: 0.012, callsPerPage: 1 }
 const published: Workload = { ...single, stragglers: 0.01 }
 
 const hedging: Paper = {
   id: 'N3',
-  title: 'Hedging: 1.2 % of the answers are stragglers of 0.5 to 1.5 s; the worst of 9 seeds',
+  title: 'Hedging with 1.2% stragglers of 0.5 to 1.5 s (worst of 9 seeds)',
   run: () => {
-    // With 1 %, as published, the 99th percentile without a hedge is a straggler for every other seed.
-    const without = seeds.map((seed) => tail(single, undefined, seed))
-    const hedged = seeds.map((seed) => tail(single, new Hedge(), seed))
+    // With the published 1%, the unhedged p99 would be a straggler in only half of the seeds.
+    const without = seeds.map((seed) => measureTail(single, undefined, seed))
+    const hedged = seeds.map((seed) => measureTail(single, new Hedge(), seed))
     return [
       {
-        what: 'p99 without, ms',
+        what: 'p99 without hedging, ms',
         ours: Math.min(...without.map(p99)),
         published: '514',
         accepted: { min: 463 },
       },
       {
-        what: 'p99 with, ms',
+        what: 'p99 with hedging, ms',
         ours: Math.max(...hedged.map(p99)),
         published: '24',
         accepted: { max: 26.4 },
       },
       {
-        what: 'p99.9 without, ms',
+        what: 'p99.9 without hedging, ms',
         ours: Math.min(...without.map(p999)),
         published: '1406',
         accepted: { min: 1_265 },
       },
       {
-        what: 'p99.9 with, ms',
+        what: 'p99.9 with hedging, ms',
         ours: Math.max(...hedged.map(p999)),
         published: '32',
         accepted: { max: 35.2 },
       },
       {
-        what: 'more calls, %',
+        what: 'extra calls, %',
         ours: Math.max(...hedged.map(({ extra }) => extra)),
         published: '5.0',
         accepted: { max: 5.5 },
@@ -204,18 +226,20 @@ const hedging: Paper = {
   },
 }
 
-/** A hedge after the 99th percentile. It needs stragglers that are no more than the rest beyond it. */
-function hedgedAtP99(): readonly Line[] {
-  const hedged = seeds.map((seed) => tail(published, new Hedge({ quantile: 0.99 }), seed))
+/**
+ * Measures hedging at the 99th percentile, which only helps if at most 1% of calls are stragglers.
+ */
+function hedgedAtP99(): readonly Measurement[] {
+  const hedged = seeds.map((seed) => measureTail(published, new Hedge({ quantile: 0.99 }), seed))
   return [
     {
-      what: '1 % stragglers, hedged at p99: p99.9, ms',
+      what: '1% stragglers, hedged at p99: p99.9, ms',
       ours: Math.max(...hedged.map(p999)),
       published: '529',
       accepted: { max: 582 },
     },
     {
-      what: '1 % stragglers, hedged at p99: more calls, % (median)',
+      what: '1% stragglers, hedged at p99: extra calls, % (median)',
       ours: percentile(
         hedged.map(({ extra }) => extra),
         0.5,
@@ -226,20 +250,21 @@ function hedgedAtP99(): readonly Line[] {
   ]
 }
 
-/** Pages of a hundred calls at once, of which the slowest counts. */
-function fanOut(): readonly Line[] {
+/** Measures pages of 100 concurrent calls, where the slowest call determines the page's latency. */
+function fanOut(): readonly Measurement[] {
   const pages: Workload = { ...published, calls: 150_000, callsPerPage: 100 }
-  const slow = (hedgeOf: () => Hedge | undefined): number =>
-    seeds.reduce((sum, seed) => sum + tail(pages, hedgeOf(), seed).slowPages, 0) / seeds.length
+  const slow = (createHedge: () => Hedge | undefined): number =>
+    seeds.reduce((sum, seed) => sum + measureTail(pages, createHedge(), seed).slowPages, 0) /
+    seeds.length
   return [
     {
-      what: '1 % stragglers, pages of 100 calls: % slow without',
+      what: '1% stragglers, 100 calls per page: % slow, unhedged',
       ours: slow(() => undefined),
       published: '62.5; theory 63.4',
       accepted: { min: 56.3, max: 68.8 },
     },
     {
-      what: '1 % stragglers, pages of 100 calls: % slow with',
+      what: '1% stragglers, 100 calls per page: % slow, hedged',
       ours: slow(() => new Hedge()),
       published: '1.3',
       accepted: { max: 1.43 },
@@ -247,17 +272,22 @@ function fanOut(): readonly Line[] {
   ]
 }
 
-/** The wait before retry number `retry`, where the limit of the published schedule is `limitMs`. */
-type Delay = (limitMs: number, retry: number, draw: () => number) => number
+/**
+ * Returns the delay before retry number `retry`. `limitMs` is the cap in the published schedule.
+ */
+type Delay = (limitMs: number, retry: number, random: () => number) => number
 
-/** 1,000 callers fail in one moment and retry three times: the busiest 10 ms. */
+/**
+ * Returns the number of retries in the busiest 10 ms when 1,000 callers fail together and retry
+ * three times.
+ */
 function peak(delayMs: Delay, seed: number): number {
-  const draw = seededRandom(seed)
+  const random = seededRandom(seed)
   const bins = new Map<number, number>()
   for (let caller = 0; caller < 1_000; caller += 1) {
     let atMs = 0
     for (let retry = 1; retry <= 3; retry += 1) {
-      atMs += delayMs(100 * 2 ** (retry - 1), retry, draw)
+      atMs += delayMs(100 * 2 ** (retry - 1), retry, random)
       const bin = Math.floor(atMs / 10)
       bins.set(bin, (bins.get(bin) ?? 0) + 1)
     }
@@ -270,8 +300,8 @@ const peaks = (delayMs: Delay): readonly number[] => seeds.map((seed) => peak(de
 const jitter: Paper = {
   id: 'N13',
   title:
-    '1,000 callers fail together: the busiest 10 ms of their three retries, the worst of 9 seeds',
-  run: (): readonly Line[] => [
+    'Peak retries per 10 ms when 1,000 callers fail together and retry three times (worst of 9 seeds)',
+  run: (): readonly Measurement[] => [
     {
       what: 'no jitter (limits of 100, 200, 400 ms)',
       ours: Math.min(...peaks((limitMs) => limitMs)),
@@ -279,19 +309,18 @@ const jitter: Paper = {
       accepted: { min: 1_000 },
     },
     {
-      what: '± 20 % (the same limits)',
-      ours: Math.min(...peaks((limitMs, _, draw) => limitMs * (0.8 + 0.4 * draw()))),
+      what: '±20% jitter (same limits)',
+      ours: Math.min(...peaks((limitMs, _, random) => limitMs * (0.8 + 0.4 * random()))),
       published: '259',
       accepted: { min: 200 },
     },
     {
-      what: 'ours, full jitter',
-      ours: Math.max(...peaks((_, retry, draw) => backoffMs({ retry, roll: draw() }))),
+      what: 'Holdfast: full jitter',
+      ours: Math.max(...peaks((_, retry, random) => backoffMs({ retry, roll: random() }))),
       published: '161',
       accepted: { max: 200 },
     },
   ],
 }
 
-/** The experiments about attempts. */
 export const attemptsPapers: readonly Paper[] = [amplification, hedging, jitter]

@@ -1,42 +1,45 @@
 /**
- * Which endpoint a call goes to: N4, N5 and N6.
+ * Experiments on load balancing (N4, N5 and N6).
  */
 import { LoadBalancer, type Endpoint } from '../../packages/holdfast/src/policy/index.ts'
-import { QueueSimulator, seededRandom } from '../support/queueing.ts'
+import { QueueSimulator, seededRandom } from '../support/queue-simulator.ts'
 import type { Paper } from './paper.ts'
 
 /** Chooses the endpoint of one call. */
-export type Pick = (balancer: LoadBalancer, queueing: QueueSimulator) => Endpoint | undefined
+export type PickEndpoint = (
+  balancer: LoadBalancer,
+  queueing: QueueSimulator,
+) => Endpoint | undefined
 
 const names = (count: number): string[] => Array.from({ length: count }, (_, index) => `${index}`)
 
-/** As the edge chooses: the better of two, by peak EWMA. */
-export const balanced: Pick = (balancer, { nowMs, random }) => balancer.pick(nowMs, random)
-const leastLoaded: Pick = (balancer, { random }) => {
+/** The edge's strategy: the better of two random choices, by peak EWMA. */
+export const peakEwma: PickEndpoint = (balancer, { nowMs, random }) => balancer.pick(nowMs, random)
+const leastLoaded: PickEndpoint = (balancer, { random }) => {
   const all = balancer.endpoints()
   const least = Math.min(...all.map((each) => each.pending()))
   const candidates = all.filter((each) => each.pending() === least)
   return candidates[Math.floor(random() * candidates.length)]
 }
-/** The better of two by the calls that stand there, without latency. */
-const fewerPending: Pick = (balancer, { random }) => {
+/** The better of two random choices, by pending calls only. */
+const fewerPending: PickEndpoint = (balancer, { random }) => {
   const all = balancer.endpoints()
   const first = Math.floor(random() * all.length)
   const second = (first + 1 + Math.floor(random() * (all.length - 1))) % all.length
   const [one, other] = [all[first], all[second]]
   return (other?.pending() ?? 0) < (one?.pending() ?? 0) ? other : one
 }
-/** Round robin. */
-export const inTurn = (): Pick => {
-  let turn = 0
-  return (balancer) => balancer.endpoints()[(turn += 1) % balancer.endpoints().length]
+/** Creates a round-robin strategy. */
+export const roundRobin = (): PickEndpoint => {
+  let index = 0
+  return (balancer) => balancer.endpoints()[(index += 1) % balancer.endpoints().length]
 }
 
 /**
- * Eleven servers, 1,000 calls a second, 167 ± 5 ms each; one hangs at 2 s from 15 s to 45 s. The share
- * of the calls that end within a second, in %.
+ * Returns the percentage of calls that finish within one second. Eleven servers receive 1,000 calls
+ * per second and take 167 ± 5 ms each, except that one takes 2 s between 15 s and 45 s.
  */
-export function withinASecond(pick: Pick): number {
+export function percentWithinOneSecond(pick: PickEndpoint): number {
   const queueing = new QueueSimulator(4)
   const balancer = new LoadBalancer()
   balancer.update(names(11), 0)
@@ -61,35 +64,38 @@ export function withinASecond(pick: Pick): number {
 
 const hanging: Paper = {
   id: 'N4',
-  title: 'One of eleven servers answers in 2 s: % of the calls within 1 s (Buoyant, 2016)',
+  title: 'One of eleven servers takes 2 s: % of calls that finish within 1 s (Buoyant, 2016)',
   run: () => [
     {
       what: 'round robin',
-      ours: withinASecond(inTurn()),
+      ours: percentWithinOneSecond(roundRobin()),
       published: '95',
       accepted: { min: 95.16, max: 95.76 },
     },
     {
       what: 'least loaded',
-      ours: withinASecond(leastLoaded),
+      ours: percentWithinOneSecond(leastLoaded),
       published: '99',
       accepted: { min: 99 },
     },
     {
-      what: 'ours, two choices by peak EWMA',
-      ours: withinASecond(balanced),
+      what: 'Holdfast: two choices by peak EWMA',
+      ours: percentWithinOneSecond(peakEwma),
       published: '99.9',
       accepted: { min: 99.6 },
     },
   ],
 }
 
-/** Ten servers of 10 ms at 70 % load; one answers 503 in 0.5 ms. Its share after 100 s, in %. */
-export function shareOfFailing(penaltyMs: number, pick: Pick): number {
+/**
+ * Returns the percentage of traffic that a failing server receives after 100 s. Ten servers take 10
+ * ms at 70% load, and one of them returns 503 in 0.5 ms.
+ */
+export function percentToFailingServer(penaltyMs: number, pick: PickEndpoint): number {
   const queueing = new QueueSimulator(5)
   const balancer = new LoadBalancer({ penaltyMs })
   balancer.update(names(10), 0)
-  let [picks, ofFailing] = [0, 0]
+  let [picks, failingPicks] = [0, 0]
   queueing.arrivals(
     () => 0.7,
     () => {
@@ -97,43 +103,45 @@ export function shareOfFailing(penaltyMs: number, pick: Pick): number {
       endpoint?.begin()
       const isFailing = endpoint?.id === '0'
       if (queueing.nowMs > 100_000) picks += 1
-      if (queueing.nowMs > 100_000 && isFailing) ofFailing += 1
+      if (queueing.nowMs > 100_000 && isFailing) failingPicks += 1
       const durationMs = isFailing ? 0.5 : queueing.exponentialMs(10)
       const verdict = isFailing ? 'failure' : 'success'
-      queueing.after(durationMs, () => endpoint?.end({ verdict, durationMs, nowMs: queueing.nowMs }))
+      queueing.after(durationMs, () =>
+        endpoint?.end({ verdict, durationMs, nowMs: queueing.nowMs }),
+      )
     },
   )
   queueing.runUntil(130_000)
-  return (100 * ofFailing) / picks
+  return (100 * failingPicks) / picks
 }
 
 const failingFast: Paper = {
   id: 'N5',
-  title: 'One of ten replicas fails in 0.5 ms: its share of the traffic, in %',
+  title: 'One of ten replicas fails in 0.5 ms: % of traffic that it receives',
   run: () => {
-    const byPending = shareOfFailing(0, fewerPending)
+    const byPending = percentToFailingServer(0, fewerPending)
     return [
       {
         what: 'round robin',
-        ours: shareOfFailing(0, inTurn()),
+        ours: percentToFailingServer(0, roundRobin()),
         published: '10.0',
         accepted: { min: 9.5, max: 10.5 },
       },
       {
-        what: 'two choices by the fewer pending calls',
+        what: 'two choices by pending calls',
         ours: byPending,
         published: '16.0',
         accepted: { min: 10.5 },
       },
       {
         what: 'two choices by peak EWMA, no penalty',
-        ours: shareOfFailing(0, balanced),
+        ours: percentToFailingServer(0, peakEwma),
         published: '20.1',
         accepted: { min: byPending },
       },
       {
-        what: 'ours, with the penalty',
-        ours: shareOfFailing(5_000, balanced),
+        what: 'Holdfast: peak EWMA with a failure penalty',
+        ours: percentToFailingServer(5_000, peakEwma),
         published: '0.01',
         accepted: { max: 0.1 },
       },
@@ -143,7 +151,7 @@ const failingFast: Paper = {
 
 const BINS = 1_000_000
 
-function fullestOfOneChoice(): number {
+function maxLoadWithOneChoice(): number {
   const draw = seededRandom(6)
   const bins = new Uint16Array(BINS)
   for (let ball = 0; ball < BINS; ball += 1) {
@@ -153,7 +161,7 @@ function fullestOfOneChoice(): number {
   return bins.reduce((most, each) => Math.max(most, each), 0)
 }
 
-function fullestOfOurs(): number {
+function maxLoadWithTwoChoices(): number {
   const draw = seededRandom(6)
   const balancer = new LoadBalancer()
   balancer.update(names(BINS), 0)
@@ -163,23 +171,21 @@ function fullestOfOurs(): number {
 
 const ballsInBins: Paper = {
   id: 'N6',
-  title:
-    'As many calls as endpoints (1,000,000), none of which ends: the longest queue (Mitzenmacher)',
+  title: 'Longest queue after 1,000,000 unfinished calls to 1,000,000 endpoints (Mitzenmacher)',
   run: () => [
     {
       what: 'one random choice',
-      ours: fullestOfOneChoice(),
+      ours: maxLoadWithOneChoice(),
       published: '8',
       accepted: { min: 6, max: 10 },
     },
     {
-      what: 'ours, the better of two',
-      ours: fullestOfOurs(),
+      what: 'Holdfast: two random choices',
+      ours: maxLoadWithTwoChoices(),
       published: '4',
       accepted: { max: 4 },
     },
   ],
 }
 
-/** The experiments about endpoints. */
 export const endpointPapers: readonly Paper[] = [hanging, failingFast, ballsInBins]

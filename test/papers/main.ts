@@ -1,11 +1,12 @@
 /**
- * `npm run papers`: prints each published experiment beside what our machines do in it.
+ * Implements `npm run papers`, which prints Holdfast's results next to the published results of
+ * each experiment.
  *
- * `-- --json` prints `[{ id, title, what, accepted, ours, published, ok }]`. Exit code 1 if a number is
- * outside of what is accepted.
+ * With `-- --json`, it prints `[{ id, title, what, accepted, ours, published, ok }]`. It exits with
+ * code 1 if any result is outside its accepted range.
  */
 import { papers } from './all.ts'
-import { acceptedText, isAccepted, type Line, short } from './paper.ts'
+import { formatRange, isAccepted, type Measurement, formatNumber } from './paper.ts'
 
 const results = papers.map(({ id, title, run }) => ({ id, title, lines: run() }))
 if (process.argv.includes('--json')) printJson()
@@ -18,7 +19,7 @@ function printJson(): void {
       id,
       title,
       what: line.what,
-      accepted: acceptedText(line),
+      accepted: formatRange(line),
       ours: Number.isFinite(line.ours) ? line.ours : 'never',
       published: line.published,
       ok: isAccepted(line),
@@ -30,12 +31,12 @@ function printJson(): void {
 function printTables(): void {
   for (const { id, title, lines } of results) {
     console.log(`\n${id}  ${title}`)
-    for (const line of lines) console.log(rowOf(line))
+    for (const line of lines) console.log(formatRow(line))
   }
 }
 
-function rowOf(line: Line): string {
-  const ours = Number.isFinite(line.ours) ? short(line.ours) : 'never'
+function formatRow(line: Measurement): string {
+  const ours = Number.isFinite(line.ours) ? formatNumber(line.ours) : 'never'
   const verdict = isAccepted(line) ? '✓' : '✗'
-  return `  ${verdict} ${line.what.padEnd(52)} ${ours.padStart(8)}   accepted ${acceptedText(line).padEnd(14)} published ${line.published}`
+  return `  ${verdict} ${line.what.padEnd(52)} ${ours.padStart(8)}   accepted ${formatRange(line).padEnd(14)} published ${line.published}`
 }

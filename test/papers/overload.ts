@@ -1,9 +1,9 @@
 /**
- * What a service does with more work than it can finish: N7, N8, N9, N10 and N14.
+ * Experiments on admission control and load shedding under overload (N7, N8, N9, N10 and N14).
  *
- * Method: one worker whose work has a cost, because virtual time alone makes work free, and a service
- * whose work is free cannot be overloaded. A request takes 1 ms of the worker and 5 ms elsewhere, a
- * rejection 0.05 ms of the worker, and a caller gives up after 250 ms.
+ * The model is a single worker with an explicit CPU cost, because work is free in virtual time and
+ * could not otherwise overload it. A request takes 1 ms on the worker and 5 ms in a dependency, a
+ * rejection takes 0.05 ms on the worker, and callers time out after 250 ms.
  */
 import {
   AdmissionController,
@@ -12,12 +12,12 @@ import {
   LatencyHistogram,
 } from '../../packages/holdfast/src/policy/index.ts'
 import type { Criticality } from '../../packages/holdfast/src/policy/admission.ts'
-import { percentile, QueueSimulator } from '../support/queueing.ts'
-import { type Line, type Paper, seeds } from './paper.ts'
+import { percentile, QueueSimulator } from '../support/queue-simulator.ts'
+import { type Measurement, type Paper, seeds } from './paper.ts'
 
-/** What arrives, what it costs, and how the service defends itself. */
+/** The arrival rate, the cost of a request, and the service's overload protection. */
 export interface Load {
-  /** Arrivals in a millisecond; the capacity is 1 / workMs. */
+  /** Arrivals per millisecond. The capacity is 1 / workMs. */
   readonly perMs: number
   readonly seed?: number
   readonly fromMs: number
@@ -25,20 +25,22 @@ export interface Load {
   readonly workMs?: number
   readonly elsewhereMs?: (nowMs: number) => number
   readonly hasDoor?: boolean
-  /** What is refused when its turn comes: who has less left than this share of recent requests took. */
+  /**
+   * Rejects a dequeued request if its remaining time is below this quantile of recent latencies.
+   */
   readonly refusesBelow?: number | 'expired' | 'never'
 }
 
-/** What came of it. */
-export interface Measured {
+/** The results of a run. */
+export interface LoadResult {
   readonly goodPerSecond: number
-  /** Share of the arrivals of each class that were answered in time. */
+  /** The fraction of requests of each criticality that were served in time. */
   readonly served: Readonly<Record<Criticality, number>>
   readonly rejectedShare: number
   readonly tooks: readonly { readonly atMs: number; readonly durationMs: number }[]
 }
 
-const PATIENCE_MS = 250
+const TIMEOUT_MS = 250
 const REJECT_MS = 0.05
 
 const zero = (): Record<Criticality, number> => ({
@@ -50,11 +52,11 @@ const zero = (): Record<Criticality, number> => ({
 const sum = (counts: Readonly<Record<Criticality, number>>): number =>
   criticalities.reduce((total, each) => total + counts[each], 0)
 
-/** The service, its callers, and what was measured between two moments. */
+/** Simulates the service and its callers, and measures between `fromMs` and `untilMs`. */
 class Service {
   readonly #load: Required<Load>
   readonly #queueing: QueueSimulator
-  readonly #door = new AdmissionController({}, 0)
+  readonly #admission = new AdmissionController({}, 0)
   readonly #latency = new LatencyHistogram()
   readonly #queue: { sinceMs: number; class: Criticality; isAdmitted: boolean }[] = []
   readonly #arrived = zero()
@@ -76,7 +78,7 @@ class Service {
     this.#queueing = new QueueSimulator(this.#load.seed)
   }
 
-  measure(): Measured {
+  measure(): LoadResult {
     const { perMs, fromMs, untilMs } = this.#load
     this.#queueing.arrivals(
       () => perMs,
@@ -99,7 +101,7 @@ class Service {
     const criticality = criticalities[Math.floor(random() * criticalities.length)] ?? 'critical'
     const oldestWaitMs = nowMs - (this.#queue[this.#first]?.sinceMs ?? nowMs)
     const level = priorityLevel(criticality, random() * 128)
-    const isAdmitted = !hasDoor || this.#door.tryAdmit({ level, nowMs, oldestWaitMs }, random)
+    const isAdmitted = !hasDoor || this.#admission.tryAdmit({ level, nowMs, oldestWaitMs }, random)
     if (nowMs >= fromMs) {
       this.#arrived[criticality] += 1
       if (!isAdmitted) this.#rejected += 1
@@ -113,15 +115,15 @@ class Service {
     if (this.#isBusy || job === undefined) return
     this.#first += 1
     const waitedMs = this.#queueing.nowMs - job.sinceMs
-    if (job.isAdmitted) this.#door.recordDelay('loop', waitedMs)
-    const isDone = job.isAdmitted && PATIENCE_MS - waitedMs >= this.#neededMs()
+    if (job.isAdmitted) this.#admission.recordDelay('loop', waitedMs)
+    const isDone = job.isAdmitted && TIMEOUT_MS - waitedMs >= this.#neededMs()
     this.#isBusy = true
     const { workMs, elsewhereMs } = this.#load
     const spentMs = isDone ? this.#queueing.exponentialMs(workMs) : REJECT_MS
     this.#queueing.after(spentMs, () => {
       this.#isBusy = false
       const restMs = elsewhereMs(job.sinceMs)
-      if (isDone) this.#queueing.after(restMs, () => this.#answered(job, spentMs + restMs))
+      if (isDone) this.#queueing.after(restMs, () => this.#recordResponse(job, spentMs + restMs))
       this.#work()
     })
   }
@@ -133,47 +135,47 @@ class Service {
     return this.#latency.quantile({ fraction: refusesBelow, nowMs: this.#queueing.nowMs }) ?? 0
   }
 
-  #answered(job: { sinceMs: number; class: Criticality }, withoutWaitMs: number): void {
+  #recordResponse(job: { sinceMs: number; class: Criticality }, withoutWaitMs: number): void {
     const { nowMs } = this.#queueing
     const durationMs = nowMs - job.sinceMs
-    this.#door.recordCompletion({ durationMs: withoutWaitMs, nowMs })
+    this.#admission.recordCompletion({ durationMs: withoutWaitMs, nowMs })
     this.#latency.record({ durationMs: withoutWaitMs, nowMs })
     if (job.sinceMs < this.#load.fromMs) return
     this.#tooks.push({ atMs: job.sinceMs, durationMs })
-    if (durationMs <= PATIENCE_MS) this.#inTime[job.class] += 1
+    if (durationMs <= TIMEOUT_MS) this.#inTime[job.class] += 1
   }
 }
 
-/** The service at so many times its capacity, once it has settled. */
-export const steady = (times: number, more: Partial<Load> = {}): Measured =>
+/** Measures the steady state at a load of `times` the capacity. */
+export const measureSteadyState = (times: number, more: Partial<Load> = {}): LoadResult =>
   new Service({ perMs: times, fromMs: 5_000, untilMs: 15_000, ...more }).measure()
 
-/** What one worker can finish if each request that it does not serve costs a rejection. */
-export const possible = (times: number): number =>
+/** Returns the maximum goodput of one worker, given that each rejection also has a cost. */
+export const maxGoodput = (times: number): number =>
   (1_000 - REJECT_MS * 1_000 * times) / (1 - REJECT_MS)
 
 const goodput: Paper = {
   id: 'N7',
-  title: 'Goodput under overload, a second (capacity 1,000; a rejection costs a twentieth of it)',
+  title: 'Goodput per second under overload (capacity 1,000; a rejection costs 5% of a request)',
   run: () => [
     {
-      what: '2x, without door and deadline',
-      ours: steady(2, { hasDoor: false, refusesBelow: 'never' }).goodPerSecond,
+      what: '2x, no admission control or deadline',
+      ours: measureSteadyState(2, { hasDoor: false, refusesBelow: 'never' }).goodPerSecond,
       published: '0',
       accepted: { max: 10 },
     },
-    ...[1.2, 2, 4, 5, 10].map((times, index): Line => ({
-      what: `${times}x, ours; possible are ${Math.round(possible(times))}`,
-      ours: steady(times).goodPerSecond,
+    ...[1.2, 2, 4, 5, 10].map((times, index): Measurement => ({
+      what: `${times}x, Holdfast; the maximum is ${Math.round(maxGoodput(times))}`,
+      ours: measureSteadyState(times).goodPerSecond,
       published: ['941', '900', '801', '800 with a fixed limit of 50', '500'][index] ?? '',
-      accepted: { min: 0.85 * possible(times) },
+      accepted: { min: 0.85 * maxGoodput(times) },
     })),
   ],
 }
 
 const drift: Paper = {
   id: 'N8',
-  title: 'Twenty minutes of double load: the median latency, ms',
+  title: 'Median latency during 20 minutes at twice the capacity, ms',
   run: () => {
     const { tooks } = new Service({
       perMs: 0.4,
@@ -203,7 +205,7 @@ const drift: Paper = {
 
 const falseShedding: Paper = {
   id: 'N9',
-  title: 'A dependency becomes 20 times slower at 60 % load: % rejected',
+  title: 'A dependency becomes 20 times slower at 60% load: % rejected',
   run: () => {
     const { rejectedShare } = new Service({
       perMs: 0.6,
@@ -213,7 +215,7 @@ const falseShedding: Paper = {
     }).measure()
     return [
       {
-        what: 'ours',
+        what: 'Holdfast',
         ours: 100 * rejectedShare,
         published: 'Gradient2 47.3, Vegas 46.6, Envoy 3',
         accepted: { max: 2 },
@@ -222,35 +224,38 @@ const falseShedding: Paper = {
   },
 }
 
-/** The goodput at 1.2 times the capacity, if this is refused when its turn comes. */
-function refusing(refusesBelow: Required<Load>['refusesBelow']): number {
+/**
+ * Returns the goodput at 1.2 times the capacity with the given rule for rejecting dequeued
+ * requests.
+ */
+function goodputWithRule(refusesBelow: Required<Load>['refusesBelow']): number {
   const load = { hasDoor: false, refusesBelow, fromMs: 8_000, untilMs: 30_000 }
-  const all = seeds.map((seed) => steady(1.2, { ...load, seed }).goodPerSecond)
+  const all = seeds.map((seed) => measureSteadyState(1.2, { ...load, seed }).goodPerSecond)
   return percentile(all, 0.5)
 }
 
 const deadlines: Paper = {
   id: 'N10',
   title:
-    'What to refuse when its turn comes, at 1.2x without a door: goodput a second, the median of 9 seeds',
+    'Goodput per second by rejection rule, at 1.2x without admission control (median of 9 seeds)',
   run: () => {
     return [
-      { what: 'nothing', ours: refusing('never'), published: '0', accepted: { max: 10 } },
+      { what: 'nothing', ours: goodputWithRule('never'), published: '0', accepted: { max: 10 } },
       {
-        what: 'only what is expired',
-        ours: refusing('expired'),
+        what: 'only expired requests',
+        ours: goodputWithRule('expired'),
         published: '350',
         accepted: { max: 500 },
       },
       {
-        what: 'less left than the median took',
-        ours: refusing(0.5),
+        what: 'remaining time below the median latency',
+        ours: goodputWithRule(0.5),
         published: '940',
         accepted: { min: 850 },
       },
       {
-        what: 'ours: less left than p90',
-        ours: refusing(0.9),
+        what: 'Holdfast: remaining time below p90',
+        ours: goodputWithRule(0.9),
         published: '995 at p99',
         accepted: { min: 950 },
       },
@@ -260,12 +265,16 @@ const deadlines: Paper = {
 
 const priorities: Paper = {
   id: 'N14',
-  title: 'Four classes of the same size at twice the capacity: % served in time',
+  title: 'Four equally common criticalities at twice the capacity: % served in time',
   run: () => {
-    const without = steady(2, { hasDoor: false }).served
-    const { served } = steady(2)
-    const line = (each: Criticality, published: string, accepted: Line['accepted']): Line => ({
-      what: `${each}; ${Math.round(100 * without[each])} without the door`,
+    const without = measureSteadyState(2, { hasDoor: false }).served
+    const { served } = measureSteadyState(2)
+    const line = (
+      each: Criticality,
+      published: string,
+      accepted: Measurement['accepted'],
+    ): Measurement => ({
+      what: `${each}; ${Math.round(100 * without[each])} without admission control`,
       ours: 100 * served[each],
       published,
       accepted,
@@ -279,7 +288,6 @@ const priorities: Paper = {
   },
 }
 
-/** The experiments about overload. */
 export const overloadPapers: readonly Paper[] = [
   goodput,
   drift,

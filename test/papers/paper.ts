@@ -1,39 +1,46 @@
 /**
- * A published experiment, repeated with our machines: what others found, what we find, and what we
- * accept. `npm run papers` prints them, `papers.test.ts` holds us to them.
+ * Types and helpers for reproducing published experiments with Holdfast's policies. `npm run
+ * papers` prints the results, and `papers.test.ts` checks them.
  */
 
-/** One number of an experiment. `accepted` is a range; an end that is absent is not asked for. */
-export interface Line {
+/**
+ * One result of an experiment. `accepted` is an inclusive range, and either bound can be omitted.
+ */
+export interface Measurement {
   readonly what: string
   readonly ours: number
-  /** What was published or what theory says, in its own words. */
+  /** The published or theoretical value, as text. */
   readonly published: string
   readonly accepted: { readonly min?: number; readonly max?: number }
 }
 
-/** One experiment. Deterministic: its seeds are part of it. */
+/** One experiment. It uses fixed seeds, so it is deterministic. */
 export interface Paper {
   readonly id: string
   readonly title: string
-  readonly run: () => readonly Line[]
+  readonly run: () => readonly Measurement[]
 }
 
-/** What holds for one seed may be its luck; so what is not plain for each is measured with all of these. */
+/** The seeds for results that vary between runs, so that one lucky seed cannot make them pass. */
 export const seeds: readonly number[] = [1, 2, 3, 4, 5, 6, 7, 8, 9]
 
-/** True if the number is in its range. */
-export function isAccepted({ ours, accepted: { min = -Infinity, max = Infinity } }: Line): boolean {
+/** Returns whether the result is within its accepted range. */
+export function isAccepted({
+  ours,
+  accepted: { min = -Infinity, max = Infinity },
+}: Measurement): boolean {
   return ours >= min && ours <= max
 }
 
-/** The range in words. */
-export function acceptedText({ accepted: { min, max } }: Line): string {
-  if (min === undefined) return max === undefined ? 'any' : `≤ ${short(max)}`
-  return max === undefined ? `≥ ${short(min)}` : `${short(min)} to ${short(max)}`
+/** Formats the accepted range. */
+export function formatRange({ accepted: { min, max } }: Measurement): string {
+  if (min === undefined) return max === undefined ? 'any' : `≤ ${formatNumber(max)}`
+  return max === undefined
+    ? `≥ ${formatNumber(min)}`
+    : `${formatNumber(min)} to ${formatNumber(max)}`
 }
 
-/** A number as people read it. */
-export function short(value: number): string {
+/** Formats a number, rounding non-integers to four significant digits. */
+export function formatNumber(value: number): string {
   return Number.isInteger(value) ? String(value) : String(Number(value.toPrecision(4)))
 }

@@ -1,14 +1,17 @@
 /**
- * Our machines do in each published experiment what was published, or better.
+ * Tests that Holdfast's policies match or improve on the results of each published experiment.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { papers } from './all.ts'
-import { acceptedText, isAccepted, short } from './paper.ts'
+import { formatRange, isAccepted, formatNumber } from './paper.ts'
 
 for (const { id, title, run } of papers) {
-  test(`${id}: ${title}: every number is in its range`, () => {
+  test(`${id}: ${title}: every result is within its accepted range`, () => {
     for (const line of run())
-      assert.ok(isAccepted(line), `${line.what}: ${short(line.ours)}, not ${acceptedText(line)}`)
+      assert.ok(
+        isAccepted(line),
+        `${line.what}: got ${formatNumber(line.ours)}, expected ${formatRange(line)}`,
+      )
   })
 }

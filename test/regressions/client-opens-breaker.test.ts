@@ -110,7 +110,9 @@ async function start() {
   const statusOf = async (path: string): Promise<number> =>
     (await world.run(running.sendPublic({ path: `${path}?text=hello` }))).status
   const hasOpened = (): boolean =>
-    running.telemetry.some((fact) => fact.type === 'call.completed' && fact.code === 'HF_CIRCUIT_OPEN')
+    running.telemetry.some(
+      (fact) => fact.type === 'call.completed' && fact.code === 'HF_CIRCUIT_OPEN',
+    )
   return { world, state, flood, statusOf, hasOpened, ...running }
 }
 

@@ -15,7 +15,10 @@ const counter = contract('counter', {
   count: command({ input: z.object({}) }),
   echo: command({ input: Count.refine(async () => true), output: Count }),
   counted: event({ payload: Count, orderingKey: () => 'one' }),
-  checked: event({ payload: Count.refine(async ({ n }) => n > 0), orderingKey: ({ n }) => `key-${n}` }),
+  checked: event({
+    payload: Count.refine(async ({ n }) => n > 0),
+    orderingKey: ({ n }) => `key-${n}`,
+  }),
 })
 
 test('emit and call capture a value when they are called, also in a caller-managed transaction', async () => {

@@ -9,7 +9,7 @@ import { createClient } from 'holdfast/node'
 import { z } from 'zod'
 import type { HttpRoute } from '../../packages/holdfast/src/model/contract.ts'
 import { ManualWorld } from '../support/manual-world.ts'
-import { json, notSent } from '../support/scripted.ts'
+import { json, notSent } from '../support/scripted-server.ts'
 
 type Route = HttpRoute['route']
 

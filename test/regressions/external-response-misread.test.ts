@@ -7,12 +7,22 @@ import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { test } from 'node:test'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
-import { withPrepare, command, contract, edge, external, query, service, sql, system } from 'holdfast'
+import {
+  withPrepare,
+  command,
+  contract,
+  edge,
+  external,
+  query,
+  service,
+  sql,
+  system,
+} from 'holdfast'
 import { httpNetwork, nodeWorld, createClient } from 'holdfast/node'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { api, apiEdge, externalService, respond } from '../support/external-service.ts'
-import { json } from '../support/scripted.ts'
+import { json } from '../support/scripted-server.ts'
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const RECEIPT = '{"id":"ch_1"}'

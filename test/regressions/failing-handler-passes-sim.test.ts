@@ -40,7 +40,8 @@ function calling(operation: string, body: object = { n: 1 }): Workload {
 
 const idle: Workload = (w) => w.sleep('1s')
 
-const failingOnce: Workload = (w) => w.concurrently(10, (n) => w.client(reports).throwsSometimes({ n }))
+const failingOnce: Workload = (w) =>
+  w.concurrently(10, (n) => w.client(reports).throwsSometimes({ n }))
 
 const invalid: Workload = async (w) => {
   await w.client(reports).works({ n: 1 })
@@ -141,10 +142,20 @@ describe('a handler failure that no fault explains is a violation', () => {
     const errors = new Set<string>()
     const { violations } = await simulate(app, {
       seeds: 50,
-      faults: ['sql-error', 'db-connection-lost', 'connection-refused', 'crash', 'response-corruption', 'dns-misroute'],
+      faults: [
+        'sql-error',
+        'db-connection-lost',
+        'connection-refused',
+        'crash',
+        'response-corruption',
+        'dns-misroute',
+      ],
       workload: (w) =>
-        w.concurrently(40, (n) => w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n })),
-      onTelemetry: (fact) => void (fact.type === 'error' && errors.add(`${fact.operation} ${fact.code}`)),
+        w.concurrently(40, (n) =>
+          w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n }),
+        ),
+      onTelemetry: (fact) =>
+        void (fact.type === 'error' && errors.add(`${fact.operation} ${fact.code}`)),
     })
 
     assert.deepEqual(violations, [])
@@ -199,7 +210,10 @@ describe('an external response that does not match its contract', () => {
     ['addresses.add', 'labels<addresses.added'],
   ] as const) {
     test(`is reported in ${operation}`, async () => {
-      const result = await simulate(withProvider, { ...responding(null), workload: calling(request) })
+      const result = await simulate(withProvider, {
+        ...responding(null),
+        workload: calling(request),
+      })
 
       assert.deepEqual(checksOf(result), [`handler: ${operation} does not fail`])
       assert.match(result.violations[0]?.detail ?? '', /geo .*does not match the output schema/)
@@ -214,7 +228,8 @@ describe('an external response that does not match its contract', () => {
       seeds: 15,
       faults: ['response-corruption'],
       workload: (w) => w.concurrently(100, (n) => w.client(addresses).city({ n })),
-      onTelemetry: (each) => void (each.type === 'call.completed' && failures.push(`${each.edge} ${each.code}`)),
+      onTelemetry: (each) =>
+        void (each.type === 'call.completed' && failures.push(`${each.edge} ${each.code}`)),
     })
 
     assert.deepEqual(violations, [])

@@ -115,7 +115,13 @@ const ignoringErrors: SimulateOptions['workload'] = async (w) => request(w)?.cat
 
 async function violationsOf(entry: URL, workload: SimulateOptions['workload']): Promise<string[]> {
   const programs = { app: { entry } }
-  const { violations } = await simulate(plain, { programs, seeds: 1, faults: [], recoveryTimeout: '1m', workload })
+  const { violations } = await simulate(plain, {
+    programs,
+    seeds: 1,
+    faults: [],
+    recoveryTimeout: '1m',
+    workload,
+  })
   return violations.map(({ detail }) => detail)
 }
 

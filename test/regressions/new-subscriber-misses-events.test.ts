@@ -186,7 +186,9 @@ describe('a new subscriber', { concurrency: 4 }, () => {
         `update hf.outbox set attempts = 11, last_error = 'rewound', due_at = now()
          where last_error is not null and attempts < 11`,
       )
-      return (await shop.waiting(`attempts >= 11 and last_error like 'HF_EVENT_NO_SUBSCRIPTION%'`)) === 1
+      return (
+        (await shop.waiting(`attempts >= 11 and last_error like 'HF_EVENT_NO_SUBSCRIPTION%'`)) === 1
+      )
     })
     const dead = await shop.waiting(`due_at = 'infinity'`)
     await shop.start('ledger', both)
@@ -255,11 +257,15 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     const timing = { clock: nodeClock, timers: nodeTimers }
     await retireSubscriptions(shop.orders, timing, declaredRoutes(release('cancelled')))
     const decision = { by: 'ada', reason: 'removed' }
-    const skipped = await purgeOrphanedEvents(shop.orders, 'orders>ledger', decision, ['orders.placed'])
+    const skipped = await purgeOrphanedEvents(shop.orders, 'orders>ledger', decision, [
+      'orders.placed',
+    ])
     await shop.emit(none, 'cancelled', 3)
     await shop.emit(none, 'placed', 4)
 
-    const { rows } = await shop.orders.query(`select payload -> 'n' as n from hf.outbox order by seq`)
+    const { rows } = await shop.orders.query(
+      `select payload -> 'n' as n from hf.outbox order by seq`,
+    )
     assert.deepEqual([skipped, rows], [1, [{ n: 1 }, { n: 4 }]])
   })
 

@@ -67,8 +67,11 @@ test('a real failure that leaked state hides from the shrinker has a replay comm
 })
 
 test('simulate() rejects `isolated` where it would have no effect', async () => {
-  await assert.rejects(simulate(counting, { isolatedPackages: ['registry'], workload: () => undefined }), {
-    code: 'HF_CONFIG_INVALID',
-    message: /`isolated` has no effect/,
-  })
+  await assert.rejects(
+    simulate(counting, { isolatedPackages: ['registry'], workload: () => undefined }),
+    {
+      code: 'HF_CONFIG_INVALID',
+      message: /`isolated` has no effect/,
+    },
+  )
 })

@@ -79,7 +79,10 @@ after(async () => {
 await migrate(database, [
   { number: 1, name: 'item', sql: 'create table item (id text primary key)' },
 ])
-const serviceContext = createTestContext({ system: shop, service: storeService }, { world, database })
+const serviceContext = createTestContext(
+  { system: shop, service: storeService },
+  { world, database },
+)
 
 /** A new server each time, so that admission control has no history. */
 async function post(path: string, body: Uint8Array | string, type: string, timeoutMs: number) {

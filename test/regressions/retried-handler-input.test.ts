@@ -2,16 +2,34 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import { command, contract, event, query, service, sql, type SqlExecutor, subscribe, subscribeBatch, system, withPrepare } from 'holdfast'
+import {
+  command,
+  contract,
+  event,
+  query,
+  service,
+  sql,
+  type SqlExecutor,
+  subscribe,
+  subscribeBatch,
+  system,
+  withPrepare,
+} from 'holdfast'
 import { httpNetwork, nodeWorld } from 'holdfast/node'
 import { copyForAttempt } from '../../packages/holdfast/src/execution/copy-for-attempt.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import { CLOUD_EVENTS, writeEnvelopes } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import {
+  CLOUD_EVENTS,
+  writeEnvelopes,
+} from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { pglite } from '../support/databases.ts'
 import { eventDatabase, incomingRequest, createTestContext } from '../support/event-world.ts'
 
 const Items = z.object({ items: z.array(z.string()) })
-const feed = contract('feed', { single: event({ payload: Items }), batched: event({ payload: Items }) })
+const feed = contract('feed', {
+  single: event({ payload: Items }),
+  batched: event({ payload: Items }),
+})
 const store = contract('store', {
   save: command({ input: Items }),
   savePrepared: command({ input: Items }),
@@ -45,7 +63,10 @@ const storeService = service(store, db, {
 const shop = system('shop', { services: [service(feed, db, { handlers: {} }), storeService] })
 const database = await eventDatabase(await pglite.fresh())
 after(() => database.close())
-const context = createTestContext({ system: shop, service: storeService }, { world: nodeWorld(httpNetwork()), database })
+const context = createTestContext(
+  { system: shop, service: storeService },
+  { world: nodeWorld(httpNetwork()), database },
+)
 const payload = { items: ['a', 'b'] }
 
 function requestFor(name: string) {
@@ -64,7 +85,10 @@ function requestFor(name: string) {
     traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
     attempt: 1,
   }
-  return incomingRequest(writeEnvelopes([message], 'feed'), { 'content-type': CLOUD_EVENTS, ...deadline })
+  return incomingRequest(writeEnvelopes([message], 'feed'), {
+    'content-type': CLOUD_EVENTS,
+    ...deadline,
+  })
 }
 
 for (const name of ['save', 'savePrepared', 'read', 'single', 'batched']) {

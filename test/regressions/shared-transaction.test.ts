@@ -102,7 +102,10 @@ const docsService = service(docs, db, {
   ],
 })
 const shop = system('shop', { services: [service(feed, db, { handlers: {} }), docsService] })
-const serviceContext = createTestContext({ system: shop, service: docsService }, { world, database })
+const serviceContext = createTestContext(
+  { system: shop, service: docsService },
+  { world, database },
+)
 const DEADLINE = { 'holdfast-deadline-ms': '30000' }
 let ids = 0
 const newId = (): string => `id-${(ids += 1)}`
@@ -110,7 +113,10 @@ const newId = (): string => `id-${(ids += 1)}`
 /** Runs the statements as one command. Returns the last row as text, or the status of a failure. */
 async function run(statements: readonly string[], id = newId()): Promise<string | number> {
   const headers = { 'content-type': 'application/json', ...DEADLINE }
-  const request = { ...incomingRequest(JSON.stringify({ id, statements }), headers), path: '/docs/run' }
+  const request = {
+    ...incomingRequest(JSON.stringify({ id, statements }), headers),
+    path: '/docs/run',
+  }
   // A new server each time, so that admission control has no history.
   const { status, body } = await createServiceServer(serviceContext).handle(request)
   return status === 200 ? z.string().parse(JSON.parse(new TextDecoder().decode(body))) : status
@@ -135,7 +141,9 @@ async function deliver(events: readonly z.infer<typeof Statements>[]): Promise<v
     attempt: 1,
   }))
   const headers = { 'content-type': CLOUD_EVENTS, ...DEADLINE }
-  const { status } = await createServiceServer(serviceContext).handle(incomingRequest(writeEnvelopes(messages, 'feed'), headers))
+  const { status } = await createServiceServer(serviceContext).handle(
+    incomingRequest(writeEnvelopes(messages, 'feed'), headers),
+  )
   assert.equal(status, 204)
 }
 
@@ -235,10 +243,18 @@ test('SET LOCAL ROLE lasts until the commit, and does not stop the response from
       create constraint trigger as_tenant after insert on note
         deferrable initially deferred for each row execute function check_role()`),
   )
-  const statements = ['set local role tenant_user', `insert into note values ('ada')`, 'select current_user']
+  const statements = [
+    'set local role tenant_user',
+    `insert into note values ('ada')`,
+    'select current_user',
+  ]
   const id = newId()
 
-  const results = [await run(statements, id), await run(statements, id), await run(['select current_user'])]
+  const results = [
+    await run(statements, id),
+    await run(statements, id),
+    await run(['select current_user']),
+  ]
 
   assert.deepEqual(results, ['tenant_user', 'tenant_user', 'tenant_app'])
   assert.equal((await database.query('select from note')).rowCount, 1)

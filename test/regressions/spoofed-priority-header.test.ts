@@ -5,7 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import type { PublicOptions } from '../../packages/holdfast/src/context/index.ts'
-import { withPrepare, contract, edge, query, service } from '../../packages/holdfast/src/model/index.ts'
+import {
+  withPrepare,
+  contract,
+  edge,
+  query,
+  service,
+} from '../../packages/holdfast/src/model/index.ts'
 import { currentContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'

@@ -1,6 +1,6 @@
 /**
- * A broker between the services, honest or lying: who believes it loses events, who waits for the
- * consumer's own word does not.
+ * Tests event delivery through a reliable or faulty broker. A faulty broker loses events unless the
+ * edge uses end-to-end acknowledgements.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +18,7 @@ import {
 } from 'holdfast'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { takes } from './small-system.ts'
+import { sleep } from './small-system.ts'
 
 const OPERATIONS = 30
 
@@ -30,8 +30,11 @@ const bank = contract('bank', {
 
 const migrations = (of: string): URL => new URL(`./${of}/migrations/`, import.meta.url)
 
-/** A bank and an auditor, who hears of deposits by the word of the broker or of nobody but himself. */
-function audited(ack: 'broker' | 'end-to-end'): System {
+/**
+ * Builds a bank and an audit service that subscribes to deposits with the given acknowledgement
+ * mode.
+ */
+function createAuditedSystem(ack: 'broker' | 'end-to-end'): System {
   const bankService = service(bank, sql({ migrations: migrations('bank') }), {
     handlers: {
       deposit: async ({ tx, input, emit }) => {
@@ -55,18 +58,18 @@ function audited(ack: 'broker' | 'end-to-end'): System {
   return system('audited', { services: [bankService, auditService] })
 }
 
-async function deposits(
-  acknowledged: 'broker' | 'end-to-end',
+async function runDeposits(
+  ack: 'broker' | 'end-to-end',
   options: Partial<SimulateOptions>,
 ): Promise<SimulationResult> {
-  return simulate(audited(acknowledged), {
+  return simulate(createAuditedSystem(ack), {
     seeds: 6,
     workload: async (world) =>
       world.concurrently(OPERATIONS, async (index) => {
         await world.client(bank).deposit({ id: `d${index}`, cents: 5 })
       }),
     finally: {
-      'the auditor knows of every deposit once': async ({ sql: read }) => {
+      'every deposit is audited once': async ({ sql: read }) => {
         const made = await read('bank')`select id from deposit order by id`
         assert.deepEqual(await read('audit')`select id from seen order by id`, made)
       },
@@ -75,46 +78,53 @@ async function deposits(
   })
 }
 
-test('B1: an honest broker loses nothing, whoever acknowledges, and whatever else goes wrong', async () => {
-  for (const acknowledged of ['broker', 'end-to-end'] as const) {
+test('B1: a reliable broker loses no events under any fault, in either acknowledgement mode', async () => {
+  for (const ack of ['broker', 'end-to-end'] as const) {
     // oxlint-disable-next-line no-await-in-loop -- one simulation at a time.
-    const { violations } = await deposits(acknowledged, { broker: 'reliable' })
+    const { violations } = await runDeposits(ack, { broker: 'reliable' })
     assert.deepEqual(violations, [])
   }
 })
 
-test('a broker that loses what it acknowledged loses events of an edge that believes it', async () => {
-  const { violations, coverage } = await deposits('broker', {
+test('an edge that relies on broker acknowledgements loses the events that a faulty broker drops', async () => {
+  const { violations, coverage } = await runDeposits('broker', {
     broker: 'faulty',
     faults: ['broker-loss'],
   })
 
   assert.ok(violations.length > 0)
-  assert.equal(violations[0]?.check, 'the auditor knows of every deposit once')
-  const struck = coverage.find(({ target }) => target === 'broker:bank>audit')
-  assert.ok((struck?.faults['broker-loss'] ?? 0) > 0)
+  assert.equal(violations[0]?.check, 'every deposit is audited once')
+  const brokerCoverage = coverage.find(({ target }) => target === 'broker:bank>audit')
+  assert.ok((brokerCoverage?.faults['broker-loss'] ?? 0) > 0)
 })
 
-test('end to end, a broker that loses, doubles and reorders does no harm, nor with all faults', async () => {
-  const { violations, faultsFired } = await deposits('end-to-end', { broker: 'faulty', seeds: 12 })
+test('with end-to-end acknowledgements, a broker that drops, duplicates and reorders does no harm', async () => {
+  const { violations, faultsFired } = await runDeposits('end-to-end', {
+    broker: 'faulty',
+    seeds: 12,
+  })
 
   assert.deepEqual(violations, [])
-  for (const lie of ['broker-loss', 'broker-duplicate', 'broker-reorder'])
-    assert.ok((faultsFired[lie] ?? 0) > 0, lie)
+  for (const fault of ['broker-loss', 'broker-duplicate', 'broker-reorder'])
+    assert.ok((faultsFired[fault] ?? 0) > 0, fault)
 })
 
 test('with a broker the same seed has the same hash', async () => {
-  const [one, other] = [1, 2].map(async () => deposits('end-to-end', { broker: 'faulty', seeds: 3 }))
+  const [one, other] = [1, 2].map(async () =>
+    runDeposits('end-to-end', { broker: 'faulty', seeds: 3 }),
+  )
 
   assert.equal((await one)?.traceHash, (await other)?.traceHash)
 })
 
-test('who works on an event that a broker brought does not work for the caller of long ago', async () => {
+test('a handler of an event from a broker does not inherit the context of the original request', async () => {
   const Order = z.object({ id: z.string() })
   const keyed = { idempotencyKey: ({ id }: z.infer<typeof Order>) => id }
   const placed = event({ payload: Order, orderingKey: ({ id }) => id })
   const orders = contract('orders', { place: command({ input: Order, ...keyed }), placed })
-  const payments = contract('payments', { paid: event({ payload: Order, orderingKey: ({ id }) => id }) })
+  const payments = contract('payments', {
+    paid: event({ payload: Order, orderingKey: ({ id }) => id }),
+  })
   const shipping = contract('shipping', { ship: command({ input: Order, ...keyed }) })
   const shipped = edge(shipping, { deadline: '3s' })
   const database = sql({ migrations: migrations('audit') })
@@ -139,8 +149,8 @@ test('who works on an event that a broker brought does not work for the caller o
           subscribe(
             orders.placed,
             withPrepare(
-              // A bank that takes its time, but less than the client would have.
-              async () => takes(4_000),
+              // Slow, but within the deadline of the original client.
+              async () => sleep(4_000),
               ({ event: order, emit }) => emit.paid(order),
             ),
           ),

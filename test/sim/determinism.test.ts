@@ -13,48 +13,55 @@ test('the same seeds give the same hash in one process, with faults and real SQL
   assert.equal(again.events, first.events)
 })
 
-test('another process gives the same hash, in whatever order the seeds ran before', async () => {
+test('another process gives the same hash, regardless of which seeds ran earlier', async () => {
   await runForHash([3])
-  const here = await runForHash([2])
+  const local = await runForHash([2])
 
-  assert.equal(await elsewhere('2'), here.traceHash)
+  assert.equal(await hashInChild('2'), local.traceHash)
 })
 
-test('three processes agree about several instances, a processor that is busy, and every new fault', async () => {
+test('three processes give the same hash with several instances, CPU costs and connection faults', async () => {
   const seeds = Array.from({ length: 16 }, (_, index) => index + 1)
-  const here = await runForHash(seeds, { isCrowded: true })
+  const local = await runForHash(seeds, { isMultiInstance: true })
 
-  for (const kind of ['connection-refused', 'connection-reset', 'response-corruption', 'client-disconnect', 'slow-link', 'dns-misroute'])
-    assert.ok((here.faultsFired[kind] ?? 0) > 0, `${kind}: ${JSON.stringify(here.faultsFired)}`)
-  assert.equal(await elsewhere(seeds.join(), 'crowded'), here.traceHash)
-  assert.equal(await elsewhere(seeds.join(), 'crowded'), here.traceHash)
+  for (const kind of [
+    'connection-refused',
+    'connection-reset',
+    'response-corruption',
+    'client-disconnect',
+    'slow-link',
+    'dns-misroute',
+  ])
+    assert.ok((local.faultsFired[kind] ?? 0) > 0, `${kind}: ${JSON.stringify(local.faultsFired)}`)
+  assert.equal(await hashInChild(seeds.join(), 'multi-instance'), local.traceHash)
+  assert.equal(await hashInChild(seeds.join(), 'multi-instance'), local.traceHash)
 })
 
-test('a machine of another language, time zone and size of memory gives the same hash', async () => {
-  const here = await runForHash([1, 2])
-  const there = { TZ: 'Asia/Kathmandu', LANG: 'tr_TR.UTF-8', LC_ALL: 'tr_TR.UTF-8' }
-  const small = {
+test('a different locale, time zone or heap size gives the same hash', async () => {
+  const local = await runForHash([1, 2])
+  const otherLocale = { TZ: 'Asia/Kathmandu', LANG: 'tr_TR.UTF-8', LC_ALL: 'tr_TR.UTF-8' }
+  const smallHeap = {
     TZ: 'America/St_Johns',
     NODE_OPTIONS: '--max-old-space-size=700',
   }
 
-  assert.equal(await elsewhereWith(there, '1,2'), here.traceHash)
-  assert.equal(await elsewhereWith(small, '1,2'), here.traceHash)
+  assert.equal(await hashInChildWithEnv(otherLocale, '1,2'), local.traceHash)
+  assert.equal(await hashInChildWithEnv(smallHeap, '1,2'), local.traceHash)
 })
 
-/** The hash that another process prints. */
-async function elsewhere(...given: readonly string[]): Promise<string> {
-  return elsewhereWith({}, ...given)
+/** Runs the simulation in a child process and returns its trace hash. */
+async function hashInChild(...args: readonly string[]): Promise<string> {
+  return hashInChildWithEnv({}, ...args)
 }
 
-async function elsewhereWith(
+async function hashInChildWithEnv(
   settings: Readonly<Record<string, string>>,
-  ...given: readonly string[]
+  ...args: readonly string[]
 ): Promise<string> {
   const script = fileURLToPath(new URL('./run-for-hash.ts', import.meta.url))
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--conditions=holdfast-src', script, ...given],
+    ['--conditions=holdfast-src', script, ...args],
     { env: { ...process.env, ...settings } },
   )
   return stdout.trim()
@@ -65,7 +72,7 @@ test('another seed gives another hash', async () => {
 })
 
 test('a violating seed is replayed with a trace that ends at the violation', async () => {
-  const { violations } = await runForHash([4], { isImpossible: true })
+  const { violations } = await runForHash([4], { hasFailingInvariant: true })
 
   const [violation] = violations
   assert.equal(violation?.kind, 'always')

@@ -1,8 +1,9 @@
 /**
- * One statement that decides and writes is not alone in the world: two of them book one seat.
+ * Tests that a single statement that checks and writes can still race with another, so that a seat
+ * is booked twice.
  *
- * Goal: `insert … where not exists (…)`, and a trigger that looks before it lets a row in, are wrong in some world,
- * as they are on every server; what is guarded by a lock is right in all of them.
+ * As on a real server, `insert … where not exists (…)` and a trigger that checks before inserting
+ * must fail in some seed. A booking protected by a lock must be correct in every seed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -45,19 +46,21 @@ const halls = system('halls', {
   ],
 })
 
-const ways = [
+const variants = [
   ['plain', false],
   ['guarded', false],
   ['locked', true],
 ] as const
 
-for (const [way, isSafe] of ways) {
-  test(`a seat that is booked in a way that is ${way} is ${isSafe ? 'never' : 'sometimes'} booked twice`, async () => {
+for (const [variant, isSafe] of variants) {
+  test(`a ${variant} booking ${isSafe ? 'never' : 'sometimes'} books a seat twice`, async () => {
     const { violations } = await simulate(halls, {
       seeds: SEEDS,
       faults: [],
       workload: async (world) => {
-        await world.concurrently(GUESTS, async (n) => world.client(hall)[way]({ guest: `${n}` }))
+        await world.concurrently(GUESTS, async (n) =>
+          world.client(hall)[variant]({ guest: `${n}` }),
+        )
       },
       finally: {
         'a seat has one guest': async ({ sql: read }) => {

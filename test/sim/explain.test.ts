@@ -1,5 +1,6 @@
 /**
- * A violation is shrunk to what it needs, told in three sentences, and comes again from its token.
+ * Tests that a violation is shrunk to a minimal case, summarized in three lines, and reproduced
+ * from its repro token.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,53 +9,61 @@ import { simulateExhaustively, parseReproToken } from '../../packages/dev/src/si
 import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { system } from 'holdfast'
 import { scenario as ofBank } from '../../examples/bank/bank.sim.ts'
-import { bookWhatWasRead } from '../../examples/bank/booking.ts'
-import { bankThat } from '../../examples/bank/service.ts'
+import { moveWithoutLock } from '../../examples/bank/booking.ts'
+import { createBankService } from '../../examples/bank/service.ts'
 import { bank, smallSystem } from './small-system.ts'
 
-/** Clients that have begun. Each world begins with none. */
+/** The number of clients that have started in the current run. */
 let intents = 0
 
-/** Twenty clients who repeat a command without a key until they hear of it. */
-const ticking: SimulateOptions = {
+/** Twenty clients that retry a command without an idempotency key until it succeeds. */
+const retryingScenario: SimulateOptions = {
   seeds: 5,
   workload: async (world) => {
     intents = 0
     await world.concurrently(20, async () => {
       intents += 1
       for (let tries = 0; tries < 20; tries += 1) {
-        const answer = await world
+        const response = await world
           .request('bank', { method: 'POST', path: '/tick', body: {}, deadline: '1s' })
           .catch(() => undefined)
-        if (answer?.status === 200) return
+        if (response?.status === 200) return
       }
     })
   },
   always: {
-    'one intent ticks at most once': async ({ sql }) => {
+    'each intent ticks at most once': async ({ sql }) => {
       const [row] = await sql(bank['~contract'])`select ticks from meter`
       return Number(row?.['ticks']) <= intents
     },
   },
 }
 
-test('a bug that needs one fault is shrunk to one fault and one client, and the edge is named', async () => {
-  const options = { ...ticking, faults: ['request-loss', 'delay', 'duplicate', 'crash'] as const }
+test('a bug that needs one fault is shrunk to one fault and one client, and the summary names the edge', async () => {
+  const options = {
+    ...retryingScenario,
+    faults: ['request-loss', 'delay', 'duplicate', 'crash'] as const,
+  }
   const { violations } = await simulate(smallSystem, options)
-  const richest = violations.toSorted((one, other) => other.faults.length - one.faults.length)[0]
-  assert.ok(richest !== undefined && richest.faults.length > 3)
+  const withMostFaults = violations.toSorted(
+    (one, other) => other.faults.length - one.faults.length,
+  )[0]
+  assert.ok(withMostFaults !== undefined && withMostFaults.faults.length > 3)
 
-  const explained = await explain(smallSystem, options, richest)
+  const explained = await explain(smallSystem, options, withMostFaults)
 
   assert.ok(explained !== undefined)
   assert.deepEqual([explained.faults.length, explained.clients?.length], [1, 1])
-  assert.match(explained.summary[0], /“one intent ticks at most once” failed after/)
+  assert.match(explained.summary[0], /“each intent ticks at most once” failed after/)
   assert.match(explained.summary[1], /^The failure needs 1 of \d+ injected fault/)
-  assert.match(explained.summary[2], /client>bank: bank handled the same POST \/tick request \d+ times/)
+  assert.match(
+    explained.summary[2],
+    /client>bank: bank handled the same POST \/tick request \d+ times/,
+  )
 })
 
-test('a token runs what it was made of', async () => {
-  const options = { ...ticking, faults: ['duplicate', 'delay'] as const }
+test('a repro token replays the faults of the shrunk run', async () => {
+  const options = { ...retryingScenario, faults: ['duplicate', 'delay'] as const }
   const { violations } = await simulate(smallSystem, options)
   assert.ok(violations[0])
   const explained = await explain(smallSystem, options, violations[0])
@@ -62,7 +71,7 @@ test('a token runs what it was made of', async () => {
   assert.ok(repro !== undefined)
 
   const { seed, onlyFaults, plan, onlyClients } = repro
-  const again = await simulate(smallSystem, {
+  const replayed = await simulate(smallSystem, {
     ...options,
     seeds: [seed],
     onlyFaults,
@@ -70,17 +79,17 @@ test('a token runs what it was made of', async () => {
     ...(onlyClients && { onlyClients }),
   })
 
-  assert.deepEqual(again.violations[0]?.faults, explained?.faults)
+  assert.deepEqual(replayed.violations[0]?.faults, explained?.faults)
 })
 
-test('a token of a planned fault runs it, however short it became', async () => {
+test('a repro token replays a planned fault, even after shrinking has shortened its duration', async () => {
   const repeated = {
     workload: async (world) => {
       const tick = () => world.request('bank', { method: 'POST', path: '/tick', body: {} })
       await tick().catch(async () => world.sleep('3s').then(tick))
     },
     always: {
-      'it ticks once': async ({ sql }) =>
+      'the meter ticks at most once': async ({ sql }) =>
         (await sql(bank['~contract'])`select from meter where ticks > 1`).length === 0,
     },
   } satisfies SimulateOptions
@@ -95,13 +104,13 @@ test('a token of a planned fault runs it, however short it became', async () => 
 
   const { seed, onlyFaults, plan: planned } = repro
   const options = { ...repeated, seeds: [seed], onlyFaults, plan: planned }
-  const again = await simulate(smallSystem, options)
+  const replayed = await simulate(smallSystem, options)
 
-  assert.deepEqual(again.violations[0]?.faults, plan)
+  assert.deepEqual(replayed.violations[0]?.faults, plan)
 })
 
-test('a lost update needs no fault, and few clients', async () => {
-  const banking = system('banking', { services: [bankThat(bookWhatWasRead)] })
+test('a lost update reproduces with few clients and no faults', async () => {
+  const banking = system('banking', { services: [createBankService(moveWithoutLock)] })
   const { violations } = await simulate(banking, { ...ofBank, seeds: [10], faults: [] })
   assert.ok(violations[0])
 
@@ -113,7 +122,7 @@ test('a lost update needs no fault, and few clients', async () => {
   assert.match(explained?.summary[2] ?? '', /db:bank/)
 })
 
-test('what is not a token is refused', () => {
+test('readToken parses a repro token and returns undefined for malformed input', () => {
   for (const text of ['', '12', 'hf1', 'hf1.zz.none', 'hf2.1.none', 'hf1.1.abc']) {
     assert.equal(parseReproToken(text), undefined, text)
   }

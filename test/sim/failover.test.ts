@@ -1,9 +1,10 @@
 /**
- * Asynchronous replication: the standby that takes over has not heard of the last commits.
+ * Tests failover with asynchronous replication, where the promoted standby lacks the latest
+ * commits.
  *
- * Goal: what is lost is what an operator would lose, a few acknowledged commits at the end, and only where
- * the scenario says that a database is replicated so. Method: one deposit after another, each acknowledged
- * before the next, so that the bank's rows are a prefix of them up to each failover.
+ * As in production, only the last few acknowledged commits may be lost, and only if the scenario
+ * declares a standby. Deposits are made sequentially, so at each failover the bank's rows are a
+ * prefix of the acknowledged deposits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,13 +15,13 @@ import { bank, smallSystem } from './small-system.ts'
 const SEEDS = 4
 const DEPOSITS = 40
 
-interface Seen {
+interface DepositRun {
   readonly result: SimulationResult
-  /** Of each seed: acknowledged deposits that are not there in the end, by their number. */
+  /** For each seed, the indexes of the acknowledged deposits that are missing at the end. */
   readonly lost: readonly (readonly number[])[]
 }
 
-async function deposits(options: Partial<SimulateOptions>): Promise<Seen> {
+async function runDeposits(options: Partial<SimulateOptions>): Promise<DepositRun> {
   const lost: number[][] = []
   const done: number[] = []
   const result = await simulate(smallSystem, {
@@ -29,7 +30,7 @@ async function deposits(options: Partial<SimulateOptions>): Promise<Seen> {
     workload: async (world) => {
       done.length = 0
       for (let index = 0; index < DEPOSITS; index += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- one after another is the point.
+        // oxlint-disable-next-line no-await-in-loop -- the deposits must be sequential.
         const { kind } = await world.client(bank).deposit.outcome({ id: `d${index}`, cents: 5 })
         if (kind === 'ok') done.push(index)
         // oxlint-disable-next-line no-await-in-loop -- as above.
@@ -37,7 +38,7 @@ async function deposits(options: Partial<SimulateOptions>): Promise<Seen> {
       }
     },
     finally: {
-      'is looked at': async ({ sql }) => {
+      'records the lost deposits': async ({ sql }) => {
         const rows = await sql('bank')`select id from deposit`
         const made = new Set(rows.map(({ id }) => Number(String(id).slice(1))))
         lost.push(done.filter((index) => !made.has(index)))
@@ -48,42 +49,42 @@ async function deposits(options: Partial<SimulateOptions>): Promise<Seen> {
   return { result, lost }
 }
 
-test('A1: where a standby lags, a failover loses the last commits that were acknowledged', async () => {
-  const { result, lost } = await deposits({ standby: { bank: '300ms' } })
+test('A1: a failover to a lagging standby loses the last acknowledged commits', async () => {
+  const { result, lost } = await runDeposits({ standby: { bank: '300ms' } })
 
   assert.deepEqual(result.violations, [])
   assert.ok((result.faultsFired['failover'] ?? 0) > 0)
   assert.ok(
     lost.some((some) => some.length > 0),
-    'some seed lost something',
+    'at least one seed lost a deposit',
   )
   const most = Math.max(...lost.map((some) => some.length))
   assert.ok(most <= (result.faultsFired['failover'] ?? 0) * 6, `${most} lost`)
   assert.equal(lost.length, SEEDS)
 })
 
-test('where no standby is declared, no commit is ever lost', async () => {
-  const { result, lost } = await deposits({})
+test('no commit is lost if no standby is declared', async () => {
+  const { result, lost } = await runDeposits({})
 
   assert.equal(result.faultsFired['failover'], undefined)
   assert.ok(lost.every((some) => some.length === 0))
 })
 
-test('what a failover loses is the same each time, and is listed among what struck the database', async () => {
+test('a failover is deterministic and appears in the fault coverage of the database', async () => {
   const standby = { bank: '300ms' } as const
   const [one, other] = [
-    await deposits({ standby, seeds: 2 }),
-    await deposits({ standby, seeds: 2 }),
+    await runDeposits({ standby, seeds: 2 }),
+    await runDeposits({ standby, seeds: 2 }),
   ]
 
   assert.equal(one.result.traceHash, other.result.traceHash)
   assert.deepEqual(one.lost, other.lost)
-  const struck = one.result.coverage.find(({ target }) => target === 'db:bank')
-  assert.ok((struck?.faults['failover'] ?? 0) > 0)
+  const databaseCoverage = one.result.coverage.find(({ target }) => target === 'db:bank')
+  assert.ok((databaseCoverage?.faults['failover'] ?? 0) > 0)
 })
 
-test('under all faults together a failover leaves nothing stuck', async () => {
-  const { result } = await deposits({
+test('a failover combined with other faults leaves nothing stuck', async () => {
+  const { result } = await runDeposits({
     standby: { bank: '300ms', audit: '50ms' },
     faults: ['failover', 'crash', 'db-connection-lost', 'sql-error', 'response-loss', 'duplicate'],
     seeds: 5,
@@ -95,17 +96,17 @@ test('under all faults together a failover leaves nothing stuck', async () => {
   )
 })
 
-test('a standby of a database that nobody has is refused by name', async () => {
-  await assert.rejects(deposits({ standby: { banc: '1s' }, seeds: 1 }), (error) => {
+test('a standby of an unknown database is rejected with its name', async () => {
+  await assert.rejects(runDeposits({ standby: { banc: '1s' }, seeds: 1 }), (error) => {
     assert.ok(isHoldfastError(error, 'HF_CONFIG_INVALID'))
     assert.match(error.message, /'banc'.*there are bank, audit/)
     return true
   })
 })
 
-test('A3: a failover that outlasts the load is over before anything is judged', async () => {
-  const struck: string[] = []
-  const judged: string[] = []
+test('A3: a failover that outlasts the workload completes before the final checks', async () => {
+  const failedOver: string[] = []
+  const promoted: string[] = []
   for (let seed = 1; seed <= 12; seed += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one simulation at a time.
     const { trace = [] } = await simulate(smallSystem, {
@@ -115,11 +116,11 @@ test('A3: a failover that outlasts the load is over before anything is judged', 
       keepTrace: true,
       workload: async (world) => world.sleep('3s'),
     })
-    if (trace.some((line) => line.includes('failover:bank#'))) struck.push(`seed ${seed}`)
+    if (trace.some((line) => line.includes('failover:bank#'))) failedOver.push(`seed ${seed}`)
     if (trace.some((line) => line.includes('the standby is the primary bank')))
-      judged.push(`seed ${seed}`)
+      promoted.push(`seed ${seed}`)
   }
 
-  assert.ok(struck.length > 0)
-  assert.deepEqual(judged, struck)
+  assert.ok(failedOver.length > 0)
+  assert.deepEqual(promoted, failedOver)
 })

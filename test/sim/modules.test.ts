@@ -1,5 +1,5 @@
 /**
- * What services keep in the variables of their modules.
+ * Tests the isolation of module-level state between simulated processes.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -11,7 +11,7 @@ import { simulate } from 'holdfast-dev/sim'
 import { loadTarget } from '../../packages/dev/src/cli/sim/load-target.ts'
 import { counter, counting } from './counter/system.ts'
 
-async function countsOf(options: {
+async function collectCounts(options: {
   readonly modules?: URL | 'shared'
 }): Promise<readonly number[]> {
   const counts: number[] = []
@@ -28,10 +28,10 @@ async function countsOf(options: {
   return counts
 }
 
-test('with modules of its own, each process begins anew and counts for itself', async () => {
+test('with isolated modules, each process has its own fresh module state', async () => {
   const modules = new URL('counter/system.ts', import.meta.url)
 
-  const counts = await countsOf({ modules })
+  const counts = await collectCounts({ modules })
 
   assert.equal(
     counts.filter((count) => count === 1).length,
@@ -40,8 +40,8 @@ test('with modules of its own, each process begins anew and counts for itself', 
   )
 })
 
-test('without, all share what the module keeps, and a seed remembers the one before it', async () => {
-  assert.deepEqual(await countsOf({}), [1, 2, 3, 4, 5, 6, 7, 8])
+test('without isolation, module state is shared between processes and carries over between seeds', async () => {
+  assert.deepEqual(await collectCounts({}), [1, 2, 3, 4, 5, 6, 7, 8])
 })
 
 test('the CLI isolates modules, even if they appear to hold no state, unless the scenario opts out', async (t) => {
@@ -53,7 +53,7 @@ test('the CLI isolates modules, even if they appear to hold no state, unless the
     const file = join(folder, `${name}.sim.mjs`)
     await writeFile(file, `export const scenario = { workload: async () => {}, ${options} }`)
     const { scenario } = await loadTarget(file)
-    return countsOf(scenario.modules === undefined ? {} : { modules: scenario.modules })
+    return collectCounts(scenario.modules === undefined ? {} : { modules: scenario.modules })
   }
 
   const isolated = await countsWith('isolated', '')
@@ -65,11 +65,14 @@ test('the CLI isolates modules, even if they appear to hold no state, unless the
 
 test('an unsupported value of modules is rejected', async () => {
   // @ts-expect-error -- JavaScript scenarios are not type-checked.
-  await assert.rejects(countsOf({ modules: false }), /modules must be a URL or 'shared'; got false/)
+  await assert.rejects(
+    collectCounts({ modules: false }),
+    /modules must be a URL or 'shared'; got false/,
+  )
 })
 
-test('P1: modules of CommonJS and isolated packages belong to one process, also those loaded late', async () => {
-  const lazy = { entry: new URL('plain/lazy.cjs', import.meta.url) }
+test('P1: CommonJS modules and isolated packages belong to one process, even if they are loaded lazily', async () => {
+  const lazy = { entry: new URL('programs/lazy.cjs', import.meta.url) }
   const seen: unknown[] = []
 
   await simulate(system('plain', { services: [] }), {

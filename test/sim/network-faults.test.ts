@@ -1,46 +1,52 @@
 /**
- * What a network does beside losing things: it refuses, resets, spoils, slows down and leads astray,
- * and clients leave.
+ * Tests network faults other than loss: refused and reset connections, corrupted responses, slow
+ * links, misrouting and client disconnects.
  *
- * Goal: each of these faults brings a weakness to light, and does no harm over an edge. Method: two weak
- * systems, one whose clients repeat a command that has no key, and one that does not look at what it was
- * answered; and a sound one; each under one kind of fault at a time.
+ * Each fault must expose a bug in a fragile system and do no harm over an edge. One fragile system
+ * ignores the responses that it gets, and the clients of the other retry a command without an
+ * idempotency key. Each test enables one kind of fault.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast'
-import { type FaultKind, type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
+import {
+  type FaultKind,
+  type WorkloadContext,
+  simulate,
+  type SimulationResult,
+} from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
-const here = (file: string): URL => new URL(`plain/${file}`, import.meta.url)
+const programUrl = (file: string): URL => new URL(`programs/${file}`, import.meta.url)
 
 const SEEDS = 6
 const ORDERS = 30
 
-/** What each kind brings to light, and in which of the weak systems. */
-const HARM: readonly (readonly [FaultKind, 'hastes' | 'repeats', string])[] = [
-  ['connection-refused', 'hastes', 'what is acknowledged is paid'],
-  ['dns-misroute', 'hastes', 'what is acknowledged is paid'],
-  ['slow-link', 'hastes', 'nobody pays twice'],
-  ['client-disconnect', 'hastes', 'what is ordered is sent'],
-  ['connection-reset', 'repeats', 'one intent ticks once'],
-  ['response-corruption', 'repeats', 'one intent ticks once'],
-]
+/** For each fault, the weakness that it exposes and the invariant that fails. */
+const CASES: readonly (readonly [FaultKind, 'naive error handling' | 'unsafe retries', string])[] =
+  [
+    ['connection-refused', 'naive error handling', 'every acknowledged order is paid'],
+    ['dns-misroute', 'naive error handling', 'every acknowledged order is paid'],
+    ['slow-link', 'naive error handling', 'no order is paid twice'],
+    ['client-disconnect', 'naive error handling', 'every order is shipped'],
+    ['connection-reset', 'unsafe retries', 'each intent ticks once'],
+    ['response-corruption', 'unsafe retries', 'each intent ticks once'],
+  ]
 
-for (const [kind, weakness, sentence] of HARM) {
-  test(`'${kind}' harms a service that ${weakness}, and nothing else does`, async () => {
-    const weak = weakness === 'hastes' ? hasty : repeating
+for (const [kind, weakness, invariant] of CASES) {
+  test(`'${kind}' breaks a system with ${weakness}, which passes without faults`, async () => {
+    const runFragile = weakness === 'naive error handling' ? runNaiveOrders : runUnsafeRetries
 
-    const { violations } = await weak([kind])
+    const { violations } = await runFragile([kind])
 
     assert.ok(violations.length > 0)
-    assert.ok(violations.some(({ check }) => check === sentence))
+    assert.ok(violations.some(({ check }) => check === invariant))
     assert.ok(violations.every(({ faults }) => faults.every((name) => name.startsWith(kind))))
-    assert.deepEqual((await weak([])).violations, [])
+    assert.deepEqual((await runFragile([])).violations, [])
   })
 
-  test(`'${kind}' does no harm over edges, to a command with a key and to an event`, async () => {
-    const { violations, faultsFired, coverage } = await sound([kind])
+  test(`'${kind}' does not harm an idempotent command or an event sent over an edge`, async () => {
+    const { violations, faultsFired, coverage } = await runIdempotent([kind])
 
     assert.deepEqual(violations, [])
     assert.ok((faultsFired[kind] ?? 0) > 0)
@@ -48,71 +54,76 @@ for (const [kind, weakness, sentence] of HARM) {
   })
 }
 
-/** Clients who come over eight seconds, so that links have time to fail. */
-async function spread(world: WorkloadContext, work: (n: number) => Promise<unknown>): Promise<void> {
+/** Starts the clients over eight seconds, so that links have time to fail. */
+async function staggerClients(
+  world: WorkloadContext,
+  work: (n: number) => Promise<unknown>,
+): Promise<void> {
   await world.concurrently(ORDERS, async (n) => {
     await world.sleep(`${1 + 250 * n}ms`)
     await work(n)
   })
 }
 
-/** Orders at a plain service that does not look at what it was answered. */
-async function hasty(faults: readonly FaultKind[]): Promise<SimulationResult> {
+/** Places orders with an unmodified program that ignores the responses of its dependency. */
+async function runNaiveOrders(faults: readonly FaultKind[]): Promise<SimulationResult> {
   const env = { PAYMENTS_URL: 'http://payments' }
   const acknowledged = new Set<string>()
   return simulate(system('plain', { services: [] }), {
     seeds: SEEDS,
     faults,
-    // Long enough for somebody to leave meanwhile.
+    // Long enough for a client to disconnect during the request.
     cpu: { payments: '20ms' },
     programs: {
-      orders: { entry: here('hasty.ts'), schema: here('hasty.sql'), env },
-      payments: { entry: here('memory.ts'), schema: here('memory-and-key.sql') },
+      orders: { entry: programUrl('naive-orders.ts'), schema: programUrl('naive-orders.sql'), env },
+      payments: { entry: programUrl('memory.ts'), schema: programUrl('memory-and-key.sql') },
     },
     workload: async (world) => {
       acknowledged.clear()
-      await spread(world, async (n) => {
+      await staggerClients(world, async (n) => {
         const { status } = await world.request('orders', { method: 'POST', path: `/${n}` })
         if (status === 200) acknowledged.add(`/${n}`)
       })
     },
     finally: {
-      'what is acknowledged is paid': async ({ sql }) => {
+      'every acknowledged order is paid': async ({ sql }) => {
         const paid = await sql('payments')`select split_part(id, '?', 1) as id from charges`
         const ids = new Set(paid.map(({ id }) => id))
         return [...acknowledged].every((id) => ids.has(id))
       },
-      'nobody pays twice': async ({ sql }) => {
+      'no order is paid twice': async ({ sql }) => {
         const [row] = await sql('payments')`
           select count(*) - count(distinct split_part(id, '?', 1)) as more from charges`
         return Number(row?.['more']) === 0
       },
-      'what is ordered is sent': async ({ sql }) => {
+      'every order is shipped': async ({ sql }) => {
         const late = await sql(
           'orders',
-        )`select from orders where id not in (select id from parcels)`
+        )`select from orders where id not in (select id from shipments)`
         return late.length === 0
       },
     },
   })
 }
 
-/** Clients who insist on an answer that they can read, of a command without a key. */
-async function repeating(faults: readonly FaultKind[]): Promise<SimulationResult> {
+/**
+ * Runs clients that retry a command without an idempotency key until they get a parsable response.
+ */
+async function runUnsafeRetries(faults: readonly FaultKind[]): Promise<SimulationResult> {
   const tick = { method: 'POST', path: '/tick', body: {} }
   return simulate(smallSystem, {
     seeds: SEEDS,
     faults,
     workload: async (world) =>
-      spread(world, async () => {
+      staggerClients(world, async () => {
         for (let tries = 0; tries < 5; tries += 1) {
-          // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
-          const answer = await world.request('bank', tick).catch(() => undefined)
-          if (answer?.status === 200 && isReadable(answer.text)) return
+          // oxlint-disable-next-line no-await-in-loop -- each retry follows a failed attempt.
+          const response = await world.request('bank', tick).catch(() => undefined)
+          if (response?.status === 200 && isReadable(response.text)) return
         }
       }),
     finally: {
-      'one intent ticks once': async ({ sql }) => {
+      'each intent ticks once': async ({ sql }) => {
         const [row] = await sql('bank')`select ticks from meter`
         return row?.['ticks'] === ORDERS
       },
@@ -128,21 +139,21 @@ function isReadable(text: string): boolean {
   }
 }
 
-/** The same intents with a key, and an event for each. */
-async function sound(faults: readonly FaultKind[]): Promise<SimulationResult> {
+/** Runs the same number of commands with idempotency keys, each of which emits an event. */
+async function runIdempotent(faults: readonly FaultKind[]): Promise<SimulationResult> {
   const made = new Set<string>()
   return simulate(smallSystem, {
     seeds: SEEDS,
     faults,
     workload: async (world) => {
       made.clear()
-      await spread(world, async (n) => {
+      await staggerClients(world, async (n) => {
         const { kind } = await world.client(bank).deposit.outcome({ id: `d${n}`, cents: 5 })
         if (kind === 'ok') made.add(`d${n}`)
       })
     },
     finally: {
-      'what was acknowledged was made, and heard of once': async ({ sql }) => {
+      'every acknowledged deposit is stored and audited once': async ({ sql }) => {
         const deposits = await sql('bank')`select id from deposit order by id`
         assert.deepEqual(await sql('audit')`select id from seen order by id`, deposits)
         const ids = new Set(deposits.map(({ id }) => id))

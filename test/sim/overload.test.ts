@@ -1,11 +1,9 @@
 /**
- * A processor that can do so much and no more: what is too much for it waits, and whoever waits too long
- * leaves and asks again.
+ * Tests overload under the CPU model: excess requests queue, and clients time out and retry.
  *
- * Goal: the metastable failure happens to the user's own service in the simulation, and not behind the
- * incoming pipeline of Holdfast. Method: a shelf that needs 10 ms for each look, and callers at 70 % of
- * what it can do. For two seconds three times as many come. Callers give up after 200 ms and try three
- * times. One shelf is a plain service; the other is a declared one, asked over an edge.
+ * The metastable failure must occur in an unmodified program, and must not occur behind Holdfast's
+ * server pipeline. A service needs 10 ms per request and receives 70% of its capacity, except for a
+ * two-second spike at three times that rate. Clients time out after 200 ms and make three attempts.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,10 +12,10 @@ import { type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-d
 import { z } from 'zod'
 
 const EVERY_MS = 14
-const CROWD = { fromMs: 3_000, untilMs: 5_000, everyMs: 14 / 3 }
+const SPIKE = { fromMs: 3_000, untilMs: 5_000, everyMs: 14 / 3 }
 const END_MS = 14_000
-const PATIENCE_MS = 200
-const TRIES = 3
+const TIMEOUT_MS = 200
+const ATTEMPTS = 3
 
 const look = query({ input: z.object({ sku: z.string() }), output: z.object({ left: z.int() }) })
 const shelf = contract('shelf', { look })
@@ -30,137 +28,161 @@ const declared = system('shelves', {
   ],
 })
 
-/** What became of the callers of each second. */
-interface Seen {
-  /** The share that was answered in time. */
-  readonly shares: readonly number[]
-  /** Requests that the service refused because it was overloaded, or could not have answered in time. */
-  readonly refused: readonly number[]
+/** Results for each second of the run. */
+interface LoadResult {
+  /** The fraction of clients that got a successful response in time. */
+  readonly successRatios: readonly number[]
+  /**
+   * The number of requests that the service rejected because of overload or an expired deadline.
+   */
+  readonly rejected: readonly number[]
 }
 
-async function seen(
-  world: System,
+async function runLoad(
+  target: System,
   options: Partial<SimulateOptions>,
-  ask: (load: WorkloadContext) => Promise<boolean>,
-): Promise<Seen> {
+  send: (context: WorkloadContext) => Promise<boolean>,
+): Promise<LoadResult> {
   const [good, all]: [number[], number[]] = [[], []]
-  const refused = Array.from({ length: Math.ceil(END_MS / 1_000) }, () => 0)
+  const rejected = Array.from({ length: Math.ceil(END_MS / 1_000) }, () => 0)
   let second = 0
-  const one = async (load: WorkloadContext, begun: number): Promise<void> => {
-    all[begun] = (all[begun] ?? 0) + 1
-    if (await ask(load)) good[begun] = (good[begun] ?? 0) + 1
+  const one = async (context: WorkloadContext, startSecond: number): Promise<void> => {
+    all[startSecond] = (all[startSecond] ?? 0) + 1
+    if (await send(context)) good[startSecond] = (good[startSecond] ?? 0) + 1
   }
-  const { violations } = await simulate(world, {
+  const { violations } = await simulate(target, {
     seeds: [1],
     faults: [],
     cpu: { shelf: '10ms' },
-    onTelemetry: (fact) => {
+    onTelemetry: (telemetry) => {
       if (
-        fact.type === 'request.completed' &&
-        (fact.code === 'HF_OVERLOADED' || fact.code === 'HF_DEADLINE_EXPIRED')
+        telemetry.type === 'request.completed' &&
+        (telemetry.code === 'HF_OVERLOADED' || telemetry.code === 'HF_DEADLINE_EXPIRED')
       )
-        refused[second] = (refused[second] ?? 0) + 1
+        rejected[second] = (rejected[second] ?? 0) + 1
     },
-    workload: async (load) => {
+    workload: async (context) => {
       const callers: Promise<void>[] = []
       let atMs = 0
       while (atMs < END_MS) {
         second = Math.floor(atMs / 1_000)
-        callers.push(one(load, second))
-        const isCrowd = atMs >= CROWD.fromMs && atMs < CROWD.untilMs
-        const gapMs = isCrowd ? CROWD.everyMs : EVERY_MS
+        callers.push(one(context, second))
+        const isSpike = atMs >= SPIKE.fromMs && atMs < SPIKE.untilMs
+        const gapMs = isSpike ? SPIKE.everyMs : EVERY_MS
         atMs += gapMs
-        // oxlint-disable-next-line no-await-in-loop -- callers come at a steady rate.
-        await load.sleep(`${gapMs}ms`)
+        // oxlint-disable-next-line no-await-in-loop -- clients arrive at a steady rate.
+        await context.sleep(`${gapMs}ms`)
       }
       await Promise.all(callers)
     },
     ...options,
   })
   assert.deepEqual(violations, [])
-  return { shares: all.map((count, begun) => (good[begun] ?? 0) / count), refused }
+  return {
+    successRatios: all.map((count, startSecond) => (good[startSecond] ?? 0) / count),
+    rejected,
+  }
 }
 
-/** As everybody has written it once. */
-async function byHand(load: WorkloadContext): Promise<boolean> {
-  for (let tries = 1; tries <= TRIES; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- asked again because the last time failed.
-    const answer = await load
-      .request('shelf', { path: '/', deadline: `${PATIENCE_MS}ms` })
+/** A typical handwritten retry loop, without backoff or a budget. */
+async function callWithRetryLoop(context: WorkloadContext): Promise<boolean> {
+  for (let tries = 1; tries <= ATTEMPTS; tries += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- each retry follows a failed attempt.
+    const response = await context
+      .request('shelf', { path: '/', deadline: `${TIMEOUT_MS}ms` })
       .catch(() => undefined)
-    if (answer?.status === 200) return true
+    if (response?.status === 200) return true
   }
   return false
 }
 
-async function overAnEdge(load: WorkloadContext): Promise<boolean> {
-  const { look: asked } = load.client(shelf, { deadline: `${TRIES * PATIENCE_MS}ms` })
-  return (await asked.outcome({ sku: 's' })).kind === 'ok'
+async function callOverEdge(context: WorkloadContext): Promise<boolean> {
+  const { look: operation } = context.client(shelf, { deadline: `${ATTEMPTS * TIMEOUT_MS}ms` })
+  return (await operation.outcome({ sku: 's' })).kind === 'ok'
 }
 
-const plain = { programs: { shelf: { entry: new URL('plain/shelf.ts', import.meta.url) } } }
+const programOptions = {
+  programs: { shelf: { entry: new URL('programs/shelf.ts', import.meta.url) } },
+}
 
-const before = (shares: readonly number[]): readonly number[] => shares.slice(0, 3)
-const after = (shares: readonly number[]): readonly number[] => shares.slice(8)
+const before = (successRatios: readonly number[]): readonly number[] => successRatios.slice(0, 3)
+const after = (successRatios: readonly number[]): readonly number[] => successRatios.slice(8)
 
-test('a plain service is busy with those who have left, long after the crowd has gone', async () => {
-  const { shares } = await seen(system('plain', { services: [] }), plain, byHand)
+test('an unmodified program stays busy with abandoned requests long after the spike', async () => {
+  const { successRatios } = await runLoad(
+    system('plain', { services: [] }),
+    programOptions,
+    callWithRetryLoop,
+  )
 
-  assert.ok(before(shares).every((share) => share === 1))
-  assert.ok(after(shares).every((share) => share < 0.1))
+  assert.ok(before(successRatios).every((ratio) => ratio === 1))
+  assert.ok(after(successRatios).every((ratio) => ratio < 0.1))
 })
 
-test('behind the incoming pipeline the same service serves everybody again', async () => {
-  const crowd: number[] = []
+test('behind the server pipeline, the same service recovers after the spike', async () => {
+  const spikeRatios: number[] = []
   for (const seed of [1, 2, 3, 4]) {
-    // oxlint-disable-next-line no-await-in-loop -- one world after the other.
-    const { shares, refused } = await seen(declared, { seeds: [seed] }, overAnEdge)
-    crowd.push(...shares.slice(3, 5))
+    // oxlint-disable-next-line no-await-in-loop -- one simulation at a time.
+    const { successRatios, rejected } = await runLoad(declared, { seeds: [seed] }, callOverEdge)
+    spikeRatios.push(...successRatios.slice(3, 5))
 
-    assert.ok(before(shares).every((share) => share === 1))
-    assert.ok(after(shares).every((share) => share > 0.95))
-    // It sees how long work waits for the processor: it refuses in the crowd, and only then.
-    assert.ok(before(refused).every((count) => count === 0))
-    assert.ok(refused.slice(3, 7).reduce((sum, count) => sum + count) > 100)
-    assert.ok(after(refused).every((count) => count === 0))
+    assert.ok(before(successRatios).every((ratio) => ratio === 1))
+    assert.ok(after(successRatios).every((ratio) => ratio > 0.95))
+    // Admission control measures CPU queueing delay, so it rejects requests only during the spike.
+    assert.ok(before(rejected).every((count) => count === 0))
+    assert.ok(rejected.slice(3, 7).reduce((sum, count) => sum + count) > 100)
+    assert.ok(after(rejected).every((count) => count === 0))
   }
-  // Three times 71 come in a second, and a hundred can be served: 0.47 of them, and nine tenths of that are.
-  assert.ok(crowd.reduce((sum, share) => sum + share) / crowd.length > 0.42, crowd.join(' '))
+  // About 3 × 71 requests arrive per second and 100 can be served, a ratio of 0.47. Expect 90% of
+  // that.
+  assert.ok(
+    spikeRatios.reduce((sum, ratio) => sum + ratio) / spikeRatios.length > 0.42,
+    spikeRatios.join(' '),
+  )
 })
 
-test('C2: who comes too fast is served one after the other, in the order of arrival', async () => {
-  const answeredMs: number[] = []
+test('C2: requests that arrive too fast are served sequentially, in order of arrival', async () => {
+  const respondedMs: number[] = []
   const { violations } = await simulate(system('plain', { services: [] }), {
-    ...plain,
+    ...programOptions,
     seeds: [1],
     faults: [],
     cpu: { shelf: { request: '1ms', handler: '9ms' } },
-    workload: async (load) => {
+    workload: async (context) => {
       const sinceMs = performance.now()
       const one = async (_: unknown, n: number): Promise<void> => {
-        await load.sleep(`${1 + 5 * n}ms`)
-        await load.request('shelf', { path: '/' })
-        answeredMs[n] = performance.now() - sinceMs
+        await context.sleep(`${1 + 5 * n}ms`)
+        await context.request('shelf', { path: '/' })
+        respondedMs[n] = performance.now() - sinceMs
       }
       await Promise.all(Array.from({ length: 50 }, one))
     },
   })
 
   assert.deepEqual(violations, [])
-  // Twenty later is 100 ms later, which no latency of at most 40 ms each way makes up for.
-  assert.ok(answeredMs.slice(20).every((atMs, n) => atMs > (answeredMs[n] ?? 0)))
-  assert.ok(Math.max(...answeredMs) > 500 && Math.max(...answeredMs) < 580)
+  // Requests 20 apart are sent 100 ms apart, which a latency of at most 40 ms each way cannot
+  // reorder.
+  assert.ok(respondedMs.slice(20).every((atMs, n) => atMs > (respondedMs[n] ?? 0)))
+  assert.ok(Math.max(...respondedMs) > 500 && Math.max(...respondedMs) < 580)
 })
 
-test('two instances do twice as much', async () => {
-  const twice = { ...plain, instances: { shelf: 2 }, cpu: { shelf: '20ms' } } as const
-  const { shares } = await seen(system('plain', { services: [] }), twice, byHand)
+test('two instances have twice the capacity', async () => {
+  const twice = { ...programOptions, instances: { shelf: 2 }, cpu: { shelf: '20ms' } } as const
+  const { successRatios } = await runLoad(
+    system('plain', { services: [] }),
+    twice,
+    callWithRetryLoop,
+  )
 
-  assert.ok(before(shares).every((share) => share > 0.95))
+  assert.ok(before(successRatios).every((ratio) => ratio > 0.95))
 })
 
-test('C1: work that costs nothing takes no time: without a crowd nobody notices the price', async () => {
-  const { shares } = await seen(system('plain', { services: [] }), { ...plain, cpu: {} }, byHand)
+test('C1: without a CPU cost, work takes no time and every request succeeds', async () => {
+  const { successRatios } = await runLoad(
+    system('plain', { services: [] }),
+    { ...programOptions, cpu: {} },
+    callWithRetryLoop,
+  )
 
-  assert.ok(shares.every((share) => share === 1))
+  assert.ok(successRatios.every((ratio) => ratio === 1))
 })

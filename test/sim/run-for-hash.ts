@@ -1,36 +1,39 @@
 /**
- * Simulates the small system with some seeds; as a program it prints the hash of those it is given.
+ * Simulates the small system with given seeds. When run as a script, it prints the trace hash.
  */
 import { argv } from 'node:process'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { bank, smallSystem } from './small-system.ts'
 
-/** What is added to the ten deposits. */
+/** Optional additions to the scenario. */
 interface Variant {
-  /** A sentence that cannot be true. */
-  readonly isImpossible?: boolean
-  /** Several instances, whose work takes time. */
-  readonly isCrowded?: boolean
+  /** Adds an invariant that is certain to fail. */
+  readonly hasFailingInvariant?: boolean
+  /** Runs several instances of each service, with CPU costs. */
+  readonly isMultiInstance?: boolean
 }
 
-const CROWDED = { instances: { bank: 3, audit: 2 }, cpu: { bank: '5ms', audit: '20ms' } } as const
+const MULTI_INSTANCE = {
+  instances: { bank: 3, audit: 2 },
+  cpu: { bank: '5ms', audit: '20ms' },
+} as const
 
-/** Ten deposits with every kind of fault. */
+/** Simulates ten deposits with every kind of fault enabled. */
 export async function runForHash(
   seeds: readonly number[],
-  { isImpossible = false, isCrowded = false }: Variant = {},
+  { hasFailingInvariant = false, isMultiInstance = false }: Variant = {},
 ): Promise<SimulationResult> {
   return simulate(smallSystem, {
     seeds,
-    keepTrace: isImpossible,
-    ...(isCrowded && CROWDED),
+    keepTrace: hasFailingInvariant,
+    ...(isMultiInstance && MULTI_INSTANCE),
     workload: async (world) => {
       const client = world.client(bank)
       await world.concurrently(10, async (index) => {
         await client.deposit({ id: `d${index}`, cents: 1 + world.random.integer(100) })
       })
     },
-    always: isImpossible
+    always: hasFailingInvariant
       ? {
           'nothing is ever deposited': async ({ sql }) =>
             (await sql('bank')`select 1 from deposit`).length === 0,
@@ -41,6 +44,6 @@ export async function runForHash(
 
 if (import.meta.main) {
   const [, , seeds = '', variant] = argv
-  const isCrowded = variant === 'crowded'
-  console.log((await runForHash(seeds.split(',').map(Number), { isCrowded })).traceHash)
+  const isMultiInstance = variant === 'multi-instance'
+  console.log((await runForHash(seeds.split(',').map(Number), { isMultiInstance })).traceHash)
 }

@@ -1,8 +1,9 @@
 /**
- * The system that the simulation's own tests simulate: a bank, and an auditor who hears of deposits.
+ * The system used by the simulator's own tests: a bank, and an audit service that subscribes to
+ * deposits.
  *
- * `deposit` is keyed and therefore safe to repeat. `tick` is not: it stands for every handler that
- * somebody wrote without thinking of a lost answer.
+ * `deposit` has an idempotency key and is safe to retry. `tick` has none, and represents a handler
+ * that was written without considering a lost response.
  */
 import { command, contract, event, service, sql, system, type System, subscribe } from 'holdfast'
 import { z } from 'zod'
@@ -16,7 +17,7 @@ export const bank = contract('bank', {
   deposited: event({ payload: Deposit, orderingKey: (deposit) => deposit.id }),
 })
 
-/** The auditor's contract: it only listens. */
+/** The audit service's contract, which is empty because the service only consumes events. */
 export const audit = contract('audit', {})
 
 const bankService = service(
@@ -48,10 +49,10 @@ const auditService = service(
   },
 )
 
-/** Both. */
+/** The bank and the audit service. */
 export const smallSystem: System = system('small', { services: [bankService, auditService] })
 
-/** Work that takes so long, by the clock of the simulated process that does it. */
-export async function takes(ms: number): Promise<void> {
+/** Waits for `ms` milliseconds on the clock of the calling simulated process. */
+export async function sleep(ms: number): Promise<void> {
   await new Promise<void>((resolve) => void setTimeout(resolve, ms))
 }

@@ -48,11 +48,14 @@ function release(...events: readonly ('ticked' | 'noted')[]): System {
   const consumer = service(contract('audit', {}), migrations('audit'), {
     handlers: {},
     subscriptions: events.map((name) =>
-      subscribe(bank[name], async ({ tx, event: { n } }: { tx: SqlExecutor; event: { n: number } }) => {
-        const { rows } = await tx.query('select from seen')
-        const id = `${name} ${String(rows.length).padStart(3, '0')}`
-        await tx.query('insert into seen (id, cents) values ($1, $2)', [id, n])
-      }),
+      subscribe(
+        bank[name],
+        async ({ tx, event: { n } }: { tx: SqlExecutor; event: { n: number } }) => {
+          const { rows } = await tx.query('select from seen')
+          const id = `${name} ${String(rows.length).padStart(3, '0')}`
+          await tx.query('insert into seen (id, cents) values ($1, $2)', [id, n])
+        },
+      ),
     ),
   })
   return system('small', { services: [producer, consumer] })
@@ -72,11 +75,11 @@ const addition = {
   ...rollingDeploy,
   finally: {
     'every tick since the activation arrived, in order': async ({ sql: of }) => {
-      const owed = await of('bank')`select cents from deposit order by cents`
+      const expected = await of('bank')`select cents from deposit order by cents`
       const seen = await of('audit')`select cents from seen where id like 'ticked%' order by id`
       const numbers = seen.map(({ cents }) => Number(cents))
       const hasNoGap = numbers.every((n, index) => n === (numbers[0] ?? 0) + index)
-      return hasNoGap && owed.every(({ cents }) => numbers.includes(Number(cents)))
+      return hasNoGap && expected.every(({ cents }) => numbers.includes(Number(cents)))
     },
   },
 } satisfies SimulateOptions

@@ -1,7 +1,10 @@
 /**
- * Goal: `holdfast sim --previous-version git:REV` finds what breaks only while two versions of a system run together.
- * Method: a repository with two services and one commit is changed on disk. The same seeds pass alone;
- * beside the committed version, the change that both versions understand passes, the other one fails.
+ * Tests that `holdfast sim --previous-version git:REV` finds failures that occur only while two
+ * versions of a system run together.
+ *
+ * Each test edits the working tree of a repository with two services and one commit. A
+ * backward-compatible change passes next to the committed version. An incompatible change fails
+ * there, although the same seeds pass with one version.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -10,15 +13,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 
-/** The command that payments understands, and what orders sends. */
-interface Plan {
+/** The input schema of the payments command, and the input that orders sends. */
+interface Version {
   readonly input: string
   readonly sent: string
 }
 
-const COMMITTED: Plan = { input: 'id: z.string()', sent: 'id: input.id' }
-const RENAMED: Plan = { input: 'orderId: z.string()', sent: 'orderId: input.id' }
-const WIDENED: Plan = {
+const COMMITTED: Version = { input: 'id: z.string()', sent: 'id: input.id' }
+const RENAMED: Version = { input: 'orderId: z.string()', sent: 'orderId: input.id' }
+const WIDENED: Version = {
   input: 'id: z.string(), note: z.string().optional()',
   sent: `id: input.id, note: 'x'`,
 }
@@ -26,8 +29,8 @@ const WIDENED: Plan = {
 suite('two versions of a system together', () => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-versions-')))
   const git = (...args: readonly string[]): void => {
-    const who = ['-c', 'user.name=a', '-c', 'user.email=a@b']
-    execFileSync('git', ['-C', root, ...who, ...args], { stdio: 'ignore' })
+    const identity = ['-c', 'user.name=a', '-c', 'user.email=a@b']
+    execFileSync('git', ['-C', root, ...identity, ...args], { stdio: 'ignore' })
   }
 
   before(() => {
@@ -41,23 +44,23 @@ suite('two versions of a system together', () => {
     write(root, COMMITTED)
     git('init', '--quiet')
     git('add', '.')
-    git('commit', '--quiet', '--message', 'shop: it sells')
+    git('commit', '--quiet', '--message', 'shop: initial commit')
   })
 
   after(() => rmSync(root, { recursive: true }))
 
-  test('a renamed field fails beside the version that has the old name, and not alone', () => {
+  test('a renamed field passes alone but fails next to the previous version', () => {
     write(root, RENAMED)
 
     const alone = sim(root, [])
-    const together = sim(root, ['--previous-version', 'git:HEAD'])
+    const mixed = sim(root, ['--previous-version', 'git:HEAD'])
 
     assert.equal(alone.status, 0, alone.text)
-    assert.equal(together.status, 1, together.text)
-    assert.match(together.text, /orders>payments\.charge: HF_INPUT_INVALID/)
+    assert.equal(mixed.status, 1, mixed.text)
+    assert.match(mixed.text, /orders>payments\.charge: HF_INPUT_INVALID/)
   })
 
-  test('a new optional field passes beside the version that does not know it', () => {
+  test('a new optional field passes next to the previous version', () => {
     write(root, WIDENED)
 
     const { status, text } = sim(root, ['--previous-version', 'git:HEAD'])
@@ -65,22 +68,25 @@ suite('two versions of a system together', () => {
     assert.equal(status, 0, text)
   })
 
-  test('a revision that is not there is named', () => {
+  test('an unknown revision is reported by name', () => {
     const { status, text } = sim(root, ['--previous-version', 'git:v9'])
 
     assert.equal(status, 2)
     assert.match(text, /revision 'v9' does not exist in this repository/)
   })
 
-  test('a version that is not of git is refused with an example', () => {
+  test('a version without the git: prefix is rejected with an example', () => {
     const { status, text } = sim(root, ['--previous-version', 'v9'])
 
     assert.equal(status, 2)
-    assert.match(text, /--previous-version must be git: followed by a branch, tag or commit, such as git:main, not 'v9'/)
+    assert.match(
+      text,
+      /--previous-version must be git: followed by a branch, tag or commit, such as git:main, not 'v9'/,
+    )
   })
 })
 
-function write(root: string, { input, sent }: Plan): void {
+function write(root: string, { input, sent }: Version): void {
   writeFileSync(
     join(root, 'system.ts'),
     `import { command, contract, edge, service, sql, system, withPrepare } from 'holdfast'
@@ -122,7 +128,8 @@ function sim(
   options: readonly string[],
 ): { readonly status: number | null; readonly text: string } {
   const main = new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url).pathname
-  // In seed 4 payments is old for seven seconds and orders is new, in seed 5 it is the other way round.
+  // In seed 4, payments runs the old version and orders the new one for seven seconds. Seed 5 is
+  // the reverse.
   const seeds = ['--seed', '4', '--seeds', '2', '--workers', '1']
   const flags = ['--conditions=holdfast-src', main, 'sim', '.', ...seeds]
   const { status, stdout, stderr } = spawnSync(process.execPath, [...flags, ...options], {

@@ -1,5 +1,5 @@
 /**
- * Seeds over two processes give what one process gives.
+ * Tests running seeds in worker processes, which must give the same results as a single process.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,24 +14,24 @@ const SEEDS = [1, 2, 3, 4, 5, 6]
 const folder = fileURLToPath(new URL('../../examples/bank', import.meta.url))
 
 test('R1: the trace hash does not depend on the number of processes', async () => {
-  const heard: SeedResult[] = []
-  const here = await simulate(banking, { ...scenario, seeds: SEEDS })
+  const reported: SeedResult[] = []
+  const local = await simulate(banking, { ...scenario, seeds: SEEDS })
 
   const finished = await runInWorkers({
     path: folder,
     seeds: SEEDS,
     workers: 2,
     signal: new AbortController().signal,
-    onProgress: (some) => void heard.push(...some),
+    onProgress: (some) => void reported.push(...some),
   })
 
-  assert.equal(summarize(resultsOf(finished), scenario, 0).traceHash, here.traceHash)
-  assert.equal(heard.length, SEEDS.length)
+  assert.equal(summarize(resultsOf(finished), scenario, 0).traceHash, local.traceHash)
+  assert.equal(reported.length, SEEDS.length)
 })
 
-test('a few seeds go to all workers: --check-determinism compares processes', async () => {
+test('a few seeds are spread over all workers, so that --check-determinism compares processes', async () => {
   const finished = await runInWorkers({
-    path: fileURLToPath(new URL('./hoarder/hoarder.sim.ts', import.meta.url)),
+    path: fileURLToPath(new URL('./memory-leak/memory-leak.sim.ts', import.meta.url)),
     seeds: [1, 1, 1],
     workers: 2,
     signal: new AbortController().signal,
@@ -42,9 +42,9 @@ test('a few seeds go to all workers: --check-determinism compares processes', as
   assert.equal(new Set(processes).size, 2)
 })
 
-test('R2: a worker is replaced where user code has kept much, and not before', async () => {
+test('R2: a worker is replaced only after user code has leaked a lot of memory', async () => {
   const finished = await runInWorkers({
-    path: fileURLToPath(new URL('./hoarder/hoarder.sim.ts', import.meta.url)),
+    path: fileURLToPath(new URL('./memory-leak/memory-leak.sim.ts', import.meta.url)),
     seeds: Array.from({ length: 15 }, (_, index) => index + 1),
     workers: 1,
     signal: new AbortController().signal,
@@ -59,7 +59,7 @@ test('R2: a worker is replaced where user code has kept much, and not before', a
   assert.deepEqual(processes, [...Array(10).fill(first), ...Array(5).fill(last)])
 })
 
-test('R3: what was stopped before it began is an empty result', async () => {
+test('R3: a run that is aborted before it starts has an empty result', async () => {
   const { each, failure } = await runInWorkers({
     path: folder,
     seeds: SEEDS,

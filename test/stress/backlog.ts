@@ -1,35 +1,36 @@
 /**
- * The backlog run: is a long backlog worked off as fast as a short one, and in the same memory?
+ * Stress test that checks that a long outbox backlog drains as fast as a short one, with the same
+ * memory use.
  *
- * Method: the same process empties a backlog of 50,000 events twice, first to warm up, and then a part of the long
- * one, in databases of their own. That part takes a minute or more, because what a long backlog does to a relay (what
- * was delivered piles up, and what waits is counted) it does slowly.
+ * One process drains a backlog of 50,000 events twice, the first time as a warm-up, and then part
+ * of the long backlog. Each uses its own databases. The long part takes a minute or more, because
+ * the costs of a long backlog (accumulating dead rows and counting pending ones) appear gradually.
  */
-import { openAt, startStressed } from './system.ts'
-import { countOf, fill, takes } from './drain.ts'
+import { openAt, startStressSystem } from './system.ts'
+import { countOutboxRows, fill, timeUntil } from './drain.ts'
 
-/** What is compared with. */
+/** The size of the baseline backlog. */
 const SHORT = 50_000
 
-/** Of the long one, so many are delivered. */
+/** The maximum number of events to deliver from the long backlog. */
 const MEASURED = 1_000_000
 
-/** Events that are delivered before the time is taken. */
+/** The number of events delivered before timing starts. */
 const WARM = 1_000
 
-/** What was found. */
+/** The results of the backlog test. */
 export interface BacklogReport {
   readonly events: number
   readonly eventsPerSecond: number
   readonly eventsPerSecondShort: number
-  /** Of the two rates: 1 is the same, less is slower. */
+  /** The long backlog's rate divided by the short backlog's rate. */
   readonly ratio: number
-  /** Memory in use after a collection of garbage, at the start and at the end of the long run, in MB. */
+  /** Heap usage after garbage collection at the start and end of the long run, in MB. */
   readonly heapMb: readonly [number, number]
   readonly left: number
 }
 
-/** Runs once. `collect` collects garbage, so that the memory is that of what is held. */
+/** Runs the test. `collect` forces garbage collection, so that only retained memory is measured. */
 export async function stressBacklog(
   url: string,
   events: number,
@@ -52,7 +53,7 @@ export async function stressBacklog(
   }
 }
 
-/** Fills an outbox and delivers what is measured of it. */
+/** Fills an outbox and measures the delivery of up to `MEASURED` events. */
 async function drain(
   url: string,
   name: string,
@@ -60,7 +61,7 @@ async function drain(
   heapMb: () => number,
 ): Promise<{ rate: number; heapMb: readonly [number, number]; left: number }> {
   let delivered = 0
-  const running = await startStressed({
+  const running = await startStressSystem({
     url,
     name,
     poolSize: 12,
@@ -71,14 +72,14 @@ async function drain(
     },
   })
   try {
-    await takes(() => delivered >= WARM)
+    await timeUntil(() => delivered >= WARM)
     const [from, atStart] = [delivered, heapMb()]
-    const durationMs = await takes(() => delivered >= Math.min(events, MEASURED) - 1_000)
+    const durationMs = await timeUntil(() => delivered >= Math.min(events, MEASURED) - 1_000)
     const rate = Math.round(((delivered - from) * 1_000) / durationMs)
     const atEnd = heapMb()
     await running.stop()
     const counting = openAt(running.sourceUrl, 1)
-    const left = await countOf(counting)
+    const left = await countOutboxRows(counting)
     await counting.close()
     return { rate, heapMb: [atStart, atEnd], left }
   } catch (error) {

@@ -1,25 +1,25 @@
 /**
- * How fast an outbox is emptied, whatever stands behind or in the way: events that are written by SQL,
- * so that the time is that of the relay and of its consumer alone.
+ * Helpers for measuring how fast an outbox drains. Events are inserted directly with SQL, so the
+ * measurement covers only the relay and the consumer.
  */
 import type { Database } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeTimers, sleep } from '../../packages/holdfast/src/world/index.ts'
 
-/** Rows that one statement writes. */
+/** The number of rows per insert statement. */
 const CHUNK = 100_000
 
-/** Nothing that moves takes so long. */
+/** A run that takes longer than this is assumed to be stuck. */
 const WAIT_MS_MAX = 900_000
 
-/** Puts events without a key into the outbox, in all partitions, as an emitter would have. */
+/** Inserts events without an ordering key into all partitions of the outbox. */
 export async function fill(source: Database, events: number): Promise<void> {
   for (let from = 0; from < events; from += CHUNK) {
     await source.query(FILL, [Math.min(CHUNK, events - from)], { timeoutMs: 60_000 })
   }
 }
 
-/** Rows of the outbox. */
-export async function countOf(source: Database): Promise<number> {
+/** Returns the number of rows in the outbox. */
+export async function countOutboxRows(source: Database): Promise<number> {
   const { rows } = await source.query<{ n: number }>(
     'select count(*)::int as n from hf.outbox',
     [],
@@ -28,12 +28,12 @@ export async function countOf(source: Database): Promise<number> {
   return rows[0]?.n ?? 0
 }
 
-/** Waits until `isDone`, and gives the time that it took, in ms. */
-export async function takes(isDone: () => boolean): Promise<number> {
+/** Waits until `isDone` returns true, and returns the elapsed time in milliseconds. */
+export async function timeUntil(isDone: () => boolean): Promise<number> {
   const startedMs = nodeClock.monotonicMs()
   while (!isDone()) {
     const waitedMs = nodeClock.monotonicMs() - startedMs
-    if (waitedMs > WAIT_MS_MAX) throw new Error(`not done after ${Math.round(waitedMs)} ms`)
+    if (waitedMs > WAIT_MS_MAX) throw new Error(`timed out after ${Math.round(waitedMs)} ms`)
     await sleep(nodeTimers, 5)
   }
   return nodeClock.monotonicMs() - startedMs

@@ -4,9 +4,9 @@ import { simulate } from 'holdfast-dev/sim'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { stressEvents } from './events.ts'
 import { scenario } from './world/events.sim.ts'
-import { stressed } from './world/system.ts'
+import { stressSystem } from './world/system.ts'
 
-test('S1 to S4: under stress no event is lost, doubled, made up or out of order', async () => {
+test('S1 to S4: under stress, no event is lost, duplicated, delivered after a rollback or reordered', async () => {
   const { lost, twice, ghosts, inversions, rolledBack } = await stressEvents({
     url: await freshPostgresUrl(),
     name: 'short_stress',
@@ -28,9 +28,9 @@ test('S1 to S4: under stress no event is lost, doubled, made up or out of order'
   assert.ok(rolledBack > 0, 'some transactions were rolled back')
 })
 
-test('S1 to S4: nor are they in a hostile world, with two relays and two consumers', async () => {
-  const { violations, faultsFired } = await simulate(stressed, { ...scenario, seeds: 4 })
+test('S1 to S4: the invariants hold under injected faults with two relays and two consumers', async () => {
+  const { violations, faultsFired } = await simulate(stressSystem, { ...scenario, seeds: 4 })
 
   assert.deepEqual(violations, [])
-  assert.ok((faultsFired['crash'] ?? 0) > 0, 'somebody was killed')
+  assert.ok((faultsFired['crash'] ?? 0) > 0, 'at least one crash was injected')
 })

@@ -1,14 +1,16 @@
 /**
- * The run of all kills: does an embedded database open again, with all that it acknowledged, wherever its process ended?
+ * Crash-consistency test: checks that an embedded database reopens with all acknowledged data,
+ * wherever its process was killed.
  *
- * Intuition: `kill -9` leaves the files as they were after some call of the system. A kill at a random moment seldom
- * meets the gap between two calls that follow each other closely, so here each gap is tried.
+ * `kill -9` leaves the files as they were after some system call. A kill at a random time rarely
+ * falls between two closely spaced calls, so this test tries every such point.
  *
- * Method: a database that was killed recovers, commits, tidies and shuts down, and each change of its files is written
- * down. The changes are made again, one by one, and after each a copy is opened. Not tried: half of one write, and a
- * loss of power, after which later changes may be there and earlier ones not.
+ * It records each file change while a previously killed database recovers, commits, vacuums and
+ * shuts down. It then replays the changes one at a time and opens a copy after each. It does not
+ * cover torn writes or power loss, which can persist later changes without earlier ones.
  *
- * Source: Pillai et al., All file systems are not created equal (OSDI 2014), of which these are the prefixes.
+ * These are the prefix crash states of Pillai et al., "All File Systems Are Not Created Equal"
+ * (OSDI 2014).
  */
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -18,25 +20,28 @@ import { connectPglite } from '../../packages/holdfast/src/adapters/index.ts'
 import { type Database, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 
-/** What was found. */
+/** The results of the crash-consistency test. */
 export interface KillsReport {
   readonly kills: number
-  /** Each kill that did harm: after which change, and what came of it. */
-  readonly harms: readonly string[]
+  /** One entry for each kill that caused damage, with the preceding file change and the error. */
+  readonly failures: readonly string[]
 }
 
-/** What one call of the system made of some files; `undefined` where one is gone. */
+/** The contents of the files that one system call changed. A deleted file is `undefined`. */
 interface Change {
   readonly call: string
   readonly files: ReadonlyMap<string, Buffer | undefined>
-  /** Rows that were acknowledged before the next change. */
+  /** The number of rows acknowledged before the next change. */
   acknowledged: number
 }
 
 const INSERT = 'insert into orders default values'
-const LIFE = [INSERT, 'create index on orders (id)', 'vacuum orders', 'checkpoint', INSERT]
+const WORKLOAD = [INSERT, 'create index on orders (id)', 'vacuum orders', 'checkpoint', INSERT]
 
-/** By which PGlite changes a file. Each names it first, by its path or its descriptor. */
+/**
+ * The `fs` functions that PGlite uses to change files. The first argument of each is a path or a
+ * descriptor.
+ */
 const CALLS = [
   'writeFileSync',
   'writeSync',
@@ -46,40 +51,39 @@ const CALLS = [
   'unlinkSync',
 ] as const
 
-/** Runs once. */
 export async function stressKills(): Promise<KillsReport> {
   using folder = fs.mkdtempDisposableSync(join(tmpdir(), 'holdfast-kills-'))
   const killed = join(folder.path, 'killed')
-  await within(join(folder.path, 'new'), async (database) => {
+  await withDatabase(join(folder.path, 'new'), async (database) => {
     await database.query('create table orders (id serial primary key)')
     await database.query(INSERT)
     fs.cpSync(join(folder.path, 'new'), killed, { recursive: true })
   })
-  const changes = await changesOfALife(copyOf(killed))
-  const harms: string[] = []
+  const changes = await recordChanges(copyDirectory(killed))
+  const failures: string[] = []
   for (const { call, files, acknowledged } of changes) {
     for (const [name, bytes] of files) {
       if (bytes === undefined) fs.rmSync(join(killed, name), { force: true })
       else fs.writeFileSync(join(killed, name), bytes)
     }
-    const harm = await harmIn(copyOf(killed), acknowledged).catch(String)
-    if (harm !== undefined) harms.push(`${call} ${[...files.keys()].join(' ')}: ${harm}`)
+    const failure = await checkRecovery(copyDirectory(killed), acknowledged).catch(String)
+    if (failure !== undefined) failures.push(`${call} ${[...files.keys()].join(' ')}: ${failure}`)
   }
-  return { kills: changes.length, harms }
+  return { kills: changes.length, failures }
 }
 
-async function changesOfALife(directory: string): Promise<readonly Change[]> {
+async function recordChanges(directory: string): Promise<readonly Change[]> {
   let last: Change = { call: 'nothing', files: new Map(), acknowledged: 1 }
   const changes = [last]
   watchFiles((call, paths) => {
-    const ours = paths.filter((path) => path.startsWith(directory))
-    if (ours.length === 0) return
-    const files = new Map(ours.map((path) => [relative(directory, path), contentOf(path)]))
+    const watched = paths.filter((path) => path.startsWith(directory))
+    if (watched.length === 0) return
+    const files = new Map(watched.map((path) => [relative(directory, path), readIfExists(path)]))
     last = { ...last, call, files }
     changes.push(last)
   })
-  await within(directory, async (database) => {
-    for (const statement of LIFE) {
+  await withDatabase(directory, async (database) => {
+    for (const statement of WORKLOAD) {
       await database.query(statement)
       if (statement === INSERT) last.acknowledged += 1
     }
@@ -87,12 +91,12 @@ async function changesOfALife(directory: string): Promise<readonly Change[]> {
   return changes
 }
 
-/** Until the mocks are reset. */
+/** Reports every file change until the mocks are reset. */
 function watchFiles(onChange: (call: string, paths: readonly string[]) => void): void {
   const opened = new Map<unknown, string>()
-  after('openSync', ([path], descriptor) => opened.set(descriptor, String(path)))
+  spyOn('openSync', ([path], descriptor) => opened.set(descriptor, String(path)))
   for (const call of CALLS) {
-    after(call, (args) => {
+    spyOn(call, (args) => {
       const named = args.slice(0, call === 'renameSync' ? 2 : 1)
       const paths = named.map((each) => opened.get(each) ?? String(each))
       onChange(call, paths)
@@ -100,29 +104,32 @@ function watchFiles(onChange: (call: string, paths: readonly string[]) => void):
   }
 }
 
-function after(
+function spyOn(
   call: 'openSync' | (typeof CALLS)[number],
-  hear: (args: readonly unknown[], result: unknown) => void,
+  onCall: (args: readonly unknown[], result: unknown) => void,
 ): void {
   const real = fs[call]
   mock.method(fs, call, (...args: unknown[]): unknown => {
     const result: unknown = Reflect.apply(real, fs, args)
-    hear(args, result)
+    onCall(args, result)
     return result
   })
 }
 
-async function harmIn(directory: string, acknowledged: number): Promise<string | undefined> {
-  return within(directory, async (database) => {
+async function checkRecovery(directory: string, acknowledged: number): Promise<string | undefined> {
+  return withDatabase(directory, async (database) => {
     const { rowCount } = await database.query('select id from orders')
     await database.query(INSERT)
-    // One more may have been committed, of which nobody heard.
-    const isWhole = rowCount === acknowledged || rowCount === acknowledged + 1
-    return isWhole ? undefined : `${rowCount} rows, and ${acknowledged} were acknowledged`
+    // One more row may have committed without being acknowledged.
+    const isIntact = rowCount === acknowledged || rowCount === acknowledged + 1
+    return isIntact ? undefined : `found ${rowCount} rows, but ${acknowledged} were acknowledged`
   })
 }
 
-async function within<T>(directory: string, work: (database: Database) => Promise<T>): Promise<T> {
+async function withDatabase<T>(
+  directory: string,
+  work: (database: Database) => Promise<T>,
+): Promise<T> {
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const database = openDatabase(await connectPglite({ directory, thread: 'main' }), world)
   try {
@@ -132,13 +139,13 @@ async function within<T>(directory: string, work: (database: Database) => Promis
   }
 }
 
-function copyOf(directory: string): string {
+function copyDirectory(directory: string): string {
   const copy = `${directory}-copy`
   fs.rmSync(copy, { recursive: true, force: true })
   fs.cpSync(directory, copy, { recursive: true })
   return copy
 }
 
-function contentOf(path: string): Buffer | undefined {
+function readIfExists(path: string): Buffer | undefined {
   return fs.existsSync(path) ? fs.readFileSync(path) : undefined
 }

@@ -1,17 +1,19 @@
 /**
- * `npm run stress -- events|backlog|snapshot|kills`: the event edge on a real PostgreSQL, or an embedded database,
- * until it breaks or is believed. Prints one line of JSON; exit code 1 if a claim is refuted.
+ * Implements `npm run stress -- events|backlog|snapshot|kills`, which stress-tests event delivery
+ * on a real PostgreSQL server, or crash recovery of the embedded database. It prints one line of
+ * JSON and exits with code 1 if a check fails.
  *
- * `events`: nothing is lost, doubled or out of order. `--events N` (100,000), `--keys N` keys (200),
- * `--writers N` (32). `--calm` leaves out what hurts (pauses, failures, lost answers, restarts, open
- * transactions), to measure instead of to break.
+ * `events`: no event is lost, duplicated or reordered. The options are `--events N` (100,000),
+ * `--keys N` (200) and `--writers N` (32). `--no-faults` disables pauses, failures, lost responses,
+ * restarts and open transactions, to measure throughput.
  *
- * `backlog`: a backlog of `--events N` is worked off at 80 % of the rate of 50,000, or faster.
+ * `backlog`: a backlog of `--events N` drains at 80% or more of the rate of a backlog of 50,000.
  *
- * `snapshot`: a transaction that is forgotten for `--minutes N` (10) makes the relay at most twice as
- * slow, is reported by name, and leaves nothing behind.
+ * `snapshot`: a transaction left open for `--minutes N` (10) slows the relay by at most a factor of
+ * two, is reported by name, and has no lasting effect.
  *
- * `kills`: an embedded database has all that it acknowledged, after whichever change of its files it was killed.
+ * `kills`: an embedded database keeps all acknowledged data when it is killed after any file
+ * change.
  */
 import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
@@ -29,7 +31,7 @@ const { values, positionals } = parseArgs({
     keys: { type: 'string', default: '200' },
     writers: { type: 'string', default: '32' },
     minutes: { type: 'string', default: '10' },
-    calm: { type: 'boolean', default: false },
+    'no-faults': { type: 'boolean', default: false },
   },
 })
 
@@ -43,7 +45,7 @@ const run = runs[positionals[0] ?? '']
 
 if (run === undefined) {
   process.stderr.write(
-    'usage: npm run stress -- events [--events N] [--keys N] [--writers N] [--calm]\n' +
+    'usage: npm run stress -- events [--events N] [--keys N] [--writers N] [--no-faults]\n' +
       '       npm run stress -- backlog [--events N]\n' +
       '       npm run stress -- snapshot [--minutes N]\n' +
       '       npm run stress -- kills\n',
@@ -53,18 +55,18 @@ if (run === undefined) {
 
 if (!(await run())) process.exitCode = 1
 
-async function onPostgres(holds: (url: string) => Promise<boolean>): Promise<boolean> {
+async function onPostgres(check: (url: string) => Promise<boolean>): Promise<boolean> {
   const server = await startPostgres()
   try {
-    return await holds(server.url)
+    return await check(server.url)
   } finally {
     await server.stop()
   }
 }
 
-/** True if every claim of `events.ts` held. */
+/** Returns whether all invariants of `events.ts` held. */
 async function events(url: string): Promise<boolean> {
-  const harm = values.calm
+  const faults = values['no-faults']
     ? {
         pauseMsMax: 0,
         failShare: 0,
@@ -82,7 +84,7 @@ async function events(url: string): Promise<boolean> {
         heldOpen: true,
       }
   const report = await stressEvents({
-    ...harm,
+    ...faults,
     url,
     name: 'stress',
     events: Number(values.events),
@@ -93,17 +95,20 @@ async function events(url: string): Promise<boolean> {
   return report.stuck + report.lost + report.twice + report.ghosts + report.inversions === 0
 }
 
-/** True if the long backlog was worked off nearly as fast as the short one. */
+/** Returns whether the long backlog drained nearly as fast as the short one. */
 async function backlog(url: string): Promise<boolean> {
   setFlagsFromString('--expose-gc')
-  // The function that the flag adds, which the types do not know.
+  // The flag adds a global `gc` function, which has no type declaration.
   const collect = runInNewContext('gc') as () => void
   const report = await stressBacklog(url, Number(values.events), collect)
   print(report)
   return report.ratio >= 0.8
 }
 
-/** True if the relay was slowed down by no more than it may, said why, and recovered. */
+/**
+ * Returns whether the slowdown was within the limit, the transaction was reported, and the relay
+ * recovered.
+ */
 async function snapshot(url: string): Promise<boolean> {
   const report = await stressSnapshot(url, Number(values.minutes))
   print(report)
@@ -111,11 +116,11 @@ async function snapshot(url: string): Promise<boolean> {
   return report.slowdown <= 2 && hasRecovered && report.report.includes('forgotten')
 }
 
-/** True if no kill did harm. */
+/** Returns whether the database recovered from every kill. */
 async function kills(): Promise<boolean> {
   const report = await stressKills()
   print(report)
-  return report.kills > 1 && report.harms.length === 0
+  return report.kills > 1 && report.failures.length === 0
 }
 
 function print(report: object): void {

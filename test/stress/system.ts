@@ -1,8 +1,9 @@
 /**
- * The system under stress: `writers` emits ordered and unordered events, `readers` writes them down.
+ * The system for the stress tests. `writers` emits ordered (`kept`) and unordered (`loose`) events,
+ * and `readers` records them.
  *
- * The two have a database each on one real PostgreSQL; between them is a network of this process that
- * loses answers, so that deliveries happen twice.
+ * Each service has its own database on one real PostgreSQL server. They communicate through an
+ * in-process network that drops some responses, which causes redeliveries.
  */
 import {
   command,
@@ -36,99 +37,104 @@ import {
   ensureDatabase,
 } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 
-/** What an event of the run carries. */
-export interface Mark {
+/** The payload of every event. */
+export interface Payload {
   readonly id: string
   readonly key: string
 }
 
-const Mark: Schema<Mark> = {
+const Payload: Schema<Payload> = {
   '~standard': {
     version: 1,
     vendor: 'stress',
     validate: (value) =>
       typeof value === 'object' && value !== null && 'id' in value && 'key' in value
-        ? { value: value as Mark }
-        : { issues: [{ message: 'is not a mark' }] },
+        ? { value: value as Payload }
+        : { issues: [{ message: 'expected an object with id and key' }] },
   },
 }
 
-/** What the writers promise. */
 export const writers = contract('writers', {
   write: command({ input: voidSchema }),
-  kept: event({ payload: Mark, orderingKey: (mark) => mark.key }),
-  loose: event({ payload: Mark }),
+  kept: event({ payload: Payload, orderingKey: (payload) => payload.key }),
+  loose: event({ payload: Payload }),
 })
 
-const NOWHERE = sql({ migrations: new URL('file:///nowhere/') })
+const NO_MIGRATIONS = sql({ migrations: new URL('file:///nowhere/') })
 
-const writing: Service = service(writers, NOWHERE, { handlers: { write: () => {} } })
+const writersService: Service = service(writers, NO_MIGRATIONS, { handlers: { write: () => {} } })
 
-const SEEN = 'insert into seen (id, key) values ($1, $2)'
+const INSERT_SEEN = 'insert into seen (id, key) values ($1, $2)'
 
-const reading: Service = service(contract('readers', {}), NOWHERE, {
+const readersService: Service = service(contract('readers', {}), NO_MIGRATIONS, {
   handlers: {},
   subscriptions: [
-    subscribe(writers.kept, async ({ tx, event: mark }) => {
-      await tx.query(SEEN, [mark.id, mark.key])
+    subscribe(writers.kept, async ({ tx, event: payload }) => {
+      await tx.query(INSERT_SEEN, [payload.id, payload.key])
     }),
-    subscribe(writers.loose, async ({ tx, event: mark }) => {
-      await tx.query(SEEN, [mark.id, ''])
+    subscribe(writers.loose, async ({ tx, event: payload }) => {
+      await tx.query(INSERT_SEEN, [payload.id, ''])
     }),
   ],
 })
 
-const whole: System = system('stress', { services: [writing, reading] })
+const stressSystem: System = system('stress', { services: [writersService, readersService] })
 
 /** The running system. */
-export interface Stressed {
+export interface StressSystem {
   readonly serviceContext: ServiceContext
   readonly source: Database
   readonly sourceUrl: string
   readonly target: Database
-  /** Ends the relay as a crash would end its process, as far as its messages can tell, and starts anew. */
+  /** Replaces the relay with a new one. For messages in flight, this is equivalent to a crash. */
   restart(): Promise<void>
   stop(): Promise<void>
 }
 
-/** How the run is made. */
-export interface StressedOptions {
-  /** Of a PostgreSQL server whose databases may be created. */
+export interface StressSystemOptions {
+  /** The URL of a PostgreSQL server on which databases can be created. */
   readonly url: string
-  /** Begins the names of both. */
+  /** The name prefix of the two databases. */
   readonly name: string
   readonly poolSize: number
-  /** Share of the answers that are lost after the consumer committed. */
+  /** The fraction of responses that are lost after the consumer has committed. */
   readonly lostShare: number
   readonly onTelemetry: (fact: TelemetryEvent) => void
-  /** What stands in the source before its relay starts. */
+  /** Populates the source database before the relay starts. */
   readonly before?: (source: Database) => Promise<void>
 }
 
-/** Two migrated databases, a consumer, and a relay that runs. */
-export async function startStressed(options: StressedOptions): Promise<Stressed> {
+/** Creates and migrates both databases, then starts the consumer and the relay. */
+export async function startStressSystem(options: StressSystemOptions): Promise<StressSystem> {
   const { url, name, poolSize, lostShare, onTelemetry } = options
   const sourceUrl = await ensureDatabase(url, `${name}_writers`)
-  const source = await opened(sourceUrl, poolSize, WRITTEN)
+  const source = await openAndMigrate(sourceUrl, poolSize, SOURCE_SCHEMA)
   await options.before?.(source)
-  const target = await opened(await ensureDatabase(url, `${name}_readers`), poolSize, READ)
-  const consumer = createServiceServer({ ...siteOf(reading, target, onTelemetry), resolve: () => '' })
+  const target = await openAndMigrate(
+    await ensureDatabase(url, `${name}_readers`),
+    poolSize,
+    TARGET_SCHEMA,
+  )
+  const consumer = createServiceServer({
+    ...createContext(readersService, target, onTelemetry),
+    resolve: () => '',
+  })
   const serviceContext = {
-    ...siteOf(
-      writing,
+    ...createContext(
+      writersService,
       source,
       onTelemetry,
-      lossy((request) => consumer.handle(request), lostShare),
+      createLossySender((request) => consumer.handle(request), lostShare),
     ),
     wake: () => running.wake(),
   }
   let running: Relay = createRelay(serviceContext, httpPush(serviceContext))
   running.start()
   const restart = async (): Promise<void> => {
-    const former = running
+    const previous = running
     running = createRelay(serviceContext, httpPush(serviceContext))
     running.start()
-    await former.stop()
+    await previous.stop()
   }
   const stop = async (): Promise<void> => {
     await running.stop()
@@ -138,33 +144,34 @@ export async function startStressed(options: StressedOptions): Promise<Stressed>
   return { serviceContext, source, sourceUrl, target, restart, stop }
 }
 
-const WRITTEN = `
+const SOURCE_SCHEMA = `
   create table effort (n int);
   create table written (id text primary key, key text not null, place bigserial)`
 
-const READ = 'create table seen (place bigserial primary key, id text not null, key text not null)'
+const TARGET_SCHEMA =
+  'create table seen (place bigserial primary key, id text not null, key text not null)'
 
-/** A database of the real server, as it is. */
+/** Opens a database without migrating it. */
 export function openAt(url: string, poolSize: number): Database {
-  return openDatabase(connectPostgres({ url, poolSize }), worldOver(NO_NETWORK))
+  return openDatabase(connectPostgres({ url, poolSize }), createWorld(NO_NETWORK))
 }
 
-async function opened(url: string, poolSize: number, tables: string): Promise<Database> {
+async function openAndMigrate(url: string, poolSize: number, tables: string): Promise<Database> {
   const database = openAt(url, poolSize)
   await migrate(database, [{ number: 1, name: 'stress', sql: tables }])
   return database
 }
 
-function siteOf(
-  one: Service,
+function createContext(
+  definition: Service,
   database: Database,
   onTelemetry: (fact: TelemetryEvent) => void,
   send: Network['send'] = NO_NETWORK,
 ): ServiceContext {
   return {
-    service: one,
-    system: whole,
-    world: worldOver(send),
+    service: definition,
+    system: stressSystem,
+    world: createWorld(send),
     database,
     resolve: (target) => `http://${target}`,
     onTelemetry,
@@ -174,9 +181,10 @@ function siteOf(
 
 const NO_NETWORK: Network['send'] = () => Promise.reject(new Error('there is no network'))
 
-const listen: Network['listen'] = () => Promise.reject(new Error('nobody listens here'))
+const listen: Network['listen'] = () =>
+  Promise.reject(new Error('the stress test network does not support listening'))
 
-function worldOver(send: Network['send']): World {
+function createWorld(send: Network['send']): World {
   return {
     clock: nodeClock,
     timers: nodeTimers,
@@ -185,17 +193,22 @@ function worldOver(send: Network['send']): World {
   }
 }
 
-/** Carries every request to the consumer, and loses some of the answers. */
-function lossy(handle: ReturnType<typeof createServiceServer>['handle'], lostShare: number): Network['send'] {
+/** Creates a sender that delivers every request to the consumer and drops some of the responses. */
+function createLossySender(
+  handle: ReturnType<typeof createServiceServer>['handle'],
+  lostShare: number,
+): Network['send'] {
   return async (_, { method, path, headers, body, signal }) => {
-    const answer = await handle({
+    const response = await handle({
       method,
       path,
       headers,
       readBody: async () => body ?? new Uint8Array(),
       signal,
     })
-    if (nodeRandom.float() >= lostShare) return answer
-    throw new HoldfastError('HF_CONNECTION_LOST', { detail: 'the stress run lost this answer' })
+    if (nodeRandom.float() >= lostShare) return response
+    throw new HoldfastError('HF_CONNECTION_LOST', {
+      detail: 'the stress test dropped this response',
+    })
   }
 }

@@ -1,9 +1,10 @@
 /**
- * One writer of the stress run: transactions that do everything that has ever broken an outbox.
+ * A writer for the stress test. Its transactions use the patterns that are known to break outbox
+ * implementations.
  *
- * Each draws its transaction id early and its place in the outbox late, opens savepoints and undoes
- * some of them, fails at the end one time in twenty, and sleeps between drawing `seq` and the commit.
- * What it believes to have committed stands in `written`, in the same transaction.
+ * Each transaction gets its transaction ID early and its outbox position late, opens savepoints and
+ * rolls some back, sleeps between taking `seq` and committing, and sometimes fails at the end. It
+ * also records its events in the `written` table.
  */
 import { executeCommand } from '../../packages/holdfast/src/execution/index.ts'
 import type { SqlExecutor } from '../../packages/holdfast/src/model/index.ts'
@@ -17,93 +18,99 @@ import {
 } from '../../packages/holdfast/src/world/index.ts'
 import { type PendingEvent, createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
-import { type Mark, writers } from './system.ts'
+import { type Payload, writers } from './system.ts'
 
-/** How a writer behaves. */
 export interface WriterOptions {
-  /** Events of all writers together; the last transaction may write a few more. */
+  /** The total number of events across all writers. The last transaction may exceed it slightly. */
   readonly events: number
   readonly keys: number
-  /** Longest pause in a transaction, in ms; 0: none. */
+  /** The longest pause in a transaction, in milliseconds. 0 disables pauses. */
   readonly pauseMsMax: number
   readonly failShare: number
   readonly savepoints: boolean
 }
 
-/** What all writers did so far. */
-export interface Written {
+/** Running totals across all writers. */
+export interface WriteTotals {
   events: number
   rolledBack: number
 }
 
-class Regret extends Error {}
+class IntentionalRollback extends Error {}
 
-/** Most events of one transaction. */
-const EVENTS_A_TRANSACTION_MAX = 5
+const MAX_EVENTS_PER_TRANSACTION = 5
 
-/** The longest that a transaction may take. */
-const TRANSACTION_MS_MAX = 30_000
+const TRANSACTION_TIMEOUT_MS = 30_000
 
-/** Writes until all writers together have written enough. */
-export async function write(serviceContext: ServiceContext, options: WriterOptions, written: Written): Promise<void> {
-  const paused = { ...serviceContext, database: pausing(serviceContext.database, options) }
+/** Writes events until the total across all writers reaches `options.events`. */
+export async function write(
+  serviceContext: ServiceContext,
+  options: WriterOptions,
+  written: WriteTotals,
+): Promise<void> {
+  const paused = { ...serviceContext, database: withCommitPause(serviceContext.database, options) }
   while (written.events < options.events) {
-    const marks = freshMarks(options.keys)
-    // Counted before, so that the writers together do not overshoot.
-    written.events += marks.length
+    const payloads = createPayloads(options.keys)
+    // Count the events up front so that concurrent writers do not overshoot.
+    written.events += payloads.length
     try {
-      await executeCommand(paused, { claim: undefined, timeoutMs: TRANSACTION_MS_MAX }, async (tx) => ({
-        status: 200,
-        body: undefined,
-        events: await inOneTransaction(tx, marks, options),
-        isRefused: false,
-      }))
+      await executeCommand(
+        paused,
+        { claim: undefined, timeoutMs: TRANSACTION_TIMEOUT_MS },
+        async (tx) => ({
+          status: 200,
+          body: undefined,
+          events: await writeEvents(tx, payloads, options),
+          isRefused: false,
+        }),
+      )
     } catch (error) {
-      if (!(error instanceof Regret)) throw error
-      written.events -= marks.length
-      written.rolledBack += marks.length
+      if (!(error instanceof IntentionalRollback)) throw error
+      written.events -= payloads.length
+      written.rolledBack += payloads.length
     }
   }
 }
 
-function freshMarks(keys: number): Mark[] {
-  return Array.from({ length: 1 + randomInteger(nodeRandom, EVENTS_A_TRANSACTION_MAX) }, () => ({
+function createPayloads(keys: number): Payload[] {
+  return Array.from({ length: 1 + randomInteger(nodeRandom, MAX_EVENTS_PER_TRANSACTION) }, () => ({
     id: uuid(nodeRandom, 0),
-    // One event in five has no order.
+    // One event in five has no ordering key.
     key: nodeRandom.float() < 0.2 ? '' : `k${randomInteger(nodeRandom, keys)}`,
   }))
 }
 
-async function inOneTransaction(
+async function writeEvents(
   tx: SqlExecutor,
-  marks: readonly Mark[],
+  payloads: readonly Payload[],
   options: WriterOptions,
 ): Promise<readonly PendingEvent[]> {
-  const emitted = createEmitter(writers)
+  const emitter = createEmitter(writers)
   if (options.savepoints) {
     await tx.query('insert into effort values (1)')
     await pause(options)
-    if (nodeRandom.float() < 0.3) await undone(tx)
+    if (nodeRandom.float() < 0.3) await exerciseSavepoint(tx)
   }
   await tx.query('insert into written (id, key) select * from unnest($1::text[], $2::text[])', [
-    marks.map(({ id }) => id),
-    marks.map(({ key }) => key),
+    payloads.map(({ id }) => id),
+    payloads.map(({ key }) => key),
   ])
-  for (const mark of marks) emitted.emit[mark.key === '' ? 'loose' : 'kept']?.(mark)
-  return emitted.collect()
+  for (const payload of payloads) emitter.emit[payload.key === '' ? 'loose' : 'kept']?.(payload)
+  return emitter.collect()
 }
 
-async function undone(tx: SqlExecutor): Promise<void> {
+async function exerciseSavepoint(tx: SqlExecutor): Promise<void> {
   await tx.query('savepoint effort')
   await tx.query('insert into effort values (2)')
   if (nodeRandom.float() < 0.5) await tx.query('rollback to savepoint effort')
 }
 
 /**
- * The database, with a pause between the last statement and the commit, which some do not survive. What
- * would be sent together with COMMIT is sent before the pause by half of the transactions.
+ * Wraps the database so that each transaction pauses before it commits and sometimes fails. Half of
+ * the transactions run their `beforeCommit` statements before the pause instead of together with
+ * COMMIT.
  */
-function pausing(database: Database, options: WriterOptions): Database {
+function withCommitPause(database: Database, options: WriterOptions): Database {
   return {
     exclusive: database.exclusive,
     query: (text, params, limits) => database.query(text, params, limits),
@@ -124,7 +131,8 @@ function pausing(database: Database, options: WriterOptions): Database {
         })
         for (const { text, params } of early) await tx.query(text, params)
         await pause(options)
-        if (nodeRandom.float() < options.failShare) throw new Regret('rolled back on purpose')
+        if (nodeRandom.float() < options.failShare)
+          throw new IntentionalRollback('rolled back on purpose')
         return value
       }),
     close: () => database.close(),

@@ -5,7 +5,11 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type BrokerFactory, listDeadLetters, createRelay } from '../../packages/holdfast/src/messaging/index.ts'
+import {
+  type BrokerFactory,
+  listDeadLetters,
+  createRelay,
+} from '../../packages/holdfast/src/messaging/index.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
 import type { Relay } from '../../packages/holdfast/src/messaging/relay/relay.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
@@ -75,12 +79,18 @@ export class Rig {
       ...createTestContext({ system, service: orders }, { world, database: databases.emitter }),
       wake: () => this.#wake(),
     }
-    this.inventory = createTestContext({ system, service: inventory }, { world, database: databases.consumer })
+    this.inventory = createTestContext(
+      { system, service: inventory },
+      { world, database: databases.consumer },
+    )
     this.#createTestBroker = createTestBroker
   }
 
   /** Creates and starts both services. */
-  static async start(createTestBroker: (rig: Rig) => TestBroker, options: RigOptions = {}): Promise<Rig> {
+  static async start(
+    createTestBroker: (rig: Rig) => TestBroker,
+    options: RigOptions = {},
+  ): Promise<Rig> {
     const [emitter, consumer] = await Promise.all([
       eventDatabase(await postgres.fresh()),
       eventDatabase(await postgres.fresh()),
@@ -244,7 +254,9 @@ export async function failureOfStart(createBroker: BrokerFactory): Promise<Holdf
   }
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network }
   // The receiver checks the broker's configuration before it runs any SQL.
-  const { receiver } = createBroker(createTestContext({ system, service }, { world, database: undefined as never }))
+  const { receiver } = createBroker(
+    createTestContext({ system, service }, { world, database: undefined as never }),
+  )
   assert.ok(receiver)
   try {
     await receiver.start(() => assert.fail('no message should be delivered'))

@@ -24,6 +24,10 @@ export async function runCli(
       (error, out, errors) => resolve({ code: error === null ? 0 : error.code, out, errors }),
     )
   })
-  assert.doesNotMatch(result.out + result.errors, /^\s+at .*:\d+:\d+\)?$/m, 'no stack trace is shown')
+  assert.doesNotMatch(
+    result.out + result.errors,
+    /^\s+at .*:\d+:\d+\)?$/m,
+    'no stack trace is shown',
+  )
   return result
 }

@@ -89,8 +89,12 @@ export class EventLoop {
 
   /** Returns the time of the next step, ignoring future pauses. */
   nextMs(): number {
-    const isMidIteration = this.#phaseTasks.length + this.#immediates.length > 0 || this.#nextPhase !== 'arrivals'
-    const dueMs = Math.min(this.#arrivals[0]?.atMs ?? Infinity, this.#timerTasks[0]?.atMs ?? Infinity)
+    const isMidIteration =
+      this.#phaseTasks.length + this.#immediates.length > 0 || this.#nextPhase !== 'arrivals'
+    const dueMs = Math.min(
+      this.#arrivals[0]?.atMs ?? Infinity,
+      this.#timerTasks[0]?.atMs ?? Infinity,
+    )
     return isMidIteration ? this.#freeAtMs : Math.max(this.#freeAtMs, dueMs)
   }
 

@@ -109,7 +109,11 @@ export async function until(
   world: ManualWorld,
   isDone: () => boolean | Promise<boolean>,
 ): Promise<void> {
-  for (let steps = 0, iterations = 0; steps < STEPS_MAX && iterations < ITERATIONS_MAX; steps += 1) {
+  for (
+    let steps = 0, iterations = 0;
+    steps < STEPS_MAX && iterations < ITERATIONS_MAX;
+    steps += 1
+  ) {
     if (await isDone()) return
     do {
       await turn()
@@ -117,7 +121,9 @@ export async function until(
     } while (statements.inFlight > 0 && iterations < ITERATIONS_MAX)
     world.advance(5)
   }
-  assert.fail(`the condition did not hold after ${STEPS_MAX} steps of 5 ms or ${ITERATIONS_MAX} event loop iterations`)
+  assert.fail(
+    `the condition did not hold after ${STEPS_MAX} steps of 5 ms or ${ITERATIONS_MAX} event loop iterations`,
+  )
 }
 
 /** Stops the clock until `work` settles. Use it for database work that `until` does not track. */

@@ -25,7 +25,9 @@ export async function freePorts(count: number): Promise<number> {
     const ports = Array.from({ length: count }, (_, index) => first + index)
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return first
   }
-  throw new Error(`could not find ${count} consecutive free ports between ${PORTS.first} and ${PORTS.end}`)
+  throw new Error(
+    `could not find ${count} consecutive free ports between ${PORTS.first} and ${PORTS.end}`,
+  )
 }
 
 async function isFree(port: number): Promise<boolean> {

@@ -51,7 +51,11 @@ export interface ManualServices {
 export async function startServices(
   world: ManualWorld,
   services: readonly [Service, ...Service[]],
-  options: { readonly public?: PublicOptions; readonly database?: Database; readonly external?: readonly ExternalService[] } = {},
+  options: {
+    readonly public?: PublicOptions
+    readonly database?: Database
+    readonly external?: readonly ExternalService[]
+  } = {},
 ): Promise<ManualServices> {
   const telemetry: TelemetryEvent[] = []
   const start = (service: Service): Server =>

@@ -147,11 +147,16 @@ export class ManualNetwork implements Network {
     if (handler === undefined || signal.aborted) {
       throw new HoldfastError('HF_CALL_NOT_SENT', { detail: `no server is listening at ${origin}` })
     }
-    const response = await Promise.race([rejectOnAbort(signal), handler(toIncomingRequest(request))])
+    const response = await Promise.race([
+      rejectOnAbort(signal),
+      handler(toIncomingRequest(request)),
+    ])
     if (response.body.length <= request.responseBytesMax) {
       return { ...response, body: Uint8Array.from(response.body) }
     }
-    throw new HoldfastError('HF_CONNECTION_LOST', { detail: `over ${request.responseBytesMax} bytes` })
+    throw new HoldfastError('HF_CONNECTION_LOST', {
+      detail: `over ${request.responseBytesMax} bytes`,
+    })
   }
 
   async listen({ host, port }: Address, handler: WireHandler): Promise<Listener> {
@@ -209,7 +214,10 @@ function rejectOnAbort(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     const onAbort = (): void =>
       reject(
-        new HoldfastError('HF_CONNECTION_LOST', { detail: 'the caller gave up', cause: signal.reason }),
+        new HoldfastError('HF_CONNECTION_LOST', {
+          detail: 'the caller gave up',
+          cause: signal.reason,
+        }),
       )
     signal.addEventListener('abort', onAbort, { once: true })
   })

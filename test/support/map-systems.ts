@@ -28,7 +28,7 @@ interface CallPlan {
   readonly criticality?: Criticality
 }
 
-/** One service. Every service has a query named `ask` and an event named `told`. */
+/** One service. Every service has a query named `get` and an event named `sent`. */
 interface ServicePlan {
   readonly calls?: Readonly<Record<string, CallPlan>>
   readonly subscribesTo?: readonly string[]
@@ -48,10 +48,13 @@ function contractOf(name: string, { route }: ServicePlan): ReturnType<typeof cre
   return createContract(name, route === undefined ? {} : { http: { route } })
 }
 
-function createContract(name: string, options: { readonly http?: { readonly route: `GET /${string}` } }) {
+function createContract(
+  name: string,
+  options: { readonly http?: { readonly route: `GET /${string}` } },
+) {
   return contract(name, {
-    ask: query({ input: voidSchema, output: voidSchema, ...options }),
-    told: event({ payload: voidSchema, orderingKey: () => 'one' }),
+    get: query({ input: voidSchema, output: voidSchema, ...options }),
+    sent: event({ payload: voidSchema, orderingKey: () => 'one' }),
   })
 }
 
@@ -71,7 +74,9 @@ export function buildSystem(plan: Plan): System {
     return found
   }
   const services = Object.entries(plan).map(([name, each]): Service => {
-    const uses = Object.entries(each.calls ?? {}).map(([to, call]) => edgeTo(findContract(to), call))
+    const uses = Object.entries(each.calls ?? {}).map(([to, call]) =>
+      edgeTo(findContract(to), call),
+    )
     const hasDependencies = uses.length > 0
     return service(
       findContract(name),
@@ -79,9 +84,12 @@ export function buildSystem(plan: Plan): System {
       {
         uses,
         ...(each.team === undefined ? {} : { team: each.team }),
-        handlers: { ask: hasDependencies ? callingHandler : () => undefined },
+        handlers: { get: hasDependencies ? callingHandler : () => undefined },
         subscriptions: (each.subscribesTo ?? []).map((other) =>
-          subscribe(findContract(other).told, each.callsFromSubscriptions === true ? callingHandler : () => undefined),
+          subscribe(
+            findContract(other).sent,
+            each.callsFromSubscriptions === true ? callingHandler : () => undefined,
+          ),
         ),
       },
     )
@@ -97,7 +105,7 @@ function edgeTo(
     deadline,
     ...(criticality === undefined ? {} : { criticality }),
     ops: {
-      ask: {
+      get: {
         ...(maxAttempts === undefined ? {} : { maxAttempts }),
         ...(hedge === undefined ? {} : { hedge }),
         ...(hasFallback === true ? { fallback: undefined } : {}),

@@ -2,7 +2,11 @@
  * An in-memory broker on a manual clock. It can be reliable, or lose and duplicate messages.
  */
 import { assert } from '../../packages/holdfast/src/errors/index.ts'
-import type { BrokerMessage, Queues, ReceivedMessage } from '../../packages/holdfast/src/messaging/index.ts'
+import type {
+  BrokerMessage,
+  Queues,
+  ReceivedMessage,
+} from '../../packages/holdfast/src/messaging/index.ts'
 import type { Partition } from '../../packages/holdfast/src/outbox/index.ts'
 import type { BrokerGuarantees } from '../../packages/holdfast/src/model/index.ts'
 import type { ManualWorld } from './event-world.ts'
@@ -76,12 +80,16 @@ export class MemoryBroker {
     this.#acknowledged += 1
     const outcome = this.#outcomeOf(this.#acknowledged)
     if (outcome === 'lost') this.lost += 1
-    const copies = { lost: 0, storedCount: 1, doubled: 2 }[outcome]
+    const copies = { lost: 0, kept: 1, doubled: 2 }[outcome]
     for (let copy = 0; copy < copies; copy += 1)
       this.#queueFor(queue).push({ ...message, redeliveries: 0, isTaken: false })
   }
 
-  async #take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+  async #take(
+    queue: Partition,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<ReceivedMessage | undefined> {
     const waiting = this.#queueFor(queue)
     for (let waited = 0; waited < waitMs && !signal.aborted; waited += POLL_INTERVAL_MS) {
       const [first] = waiting

@@ -11,7 +11,12 @@ import {
   paymentsSystem,
   paymentsTables,
 } from './payments.ts'
-import { type RequestOptions, createTestServer, type TestServer, createDatabaseWithTables } from './served.ts'
+import {
+  type RequestOptions,
+  createTestServer,
+  type TestServer,
+  createDatabaseWithTables,
+} from './test-server.ts'
 
 /** A sample charge. */
 export const charge = { orderId: 'o1', cents: 500 }
@@ -20,7 +25,10 @@ export const charge = { orderId: 'o1', cents: 500 }
 export const authorize = { path: '/payments/authorize', body: charge } as const
 
 /** Builds a request for `pay`, whose idempotency key the caller chooses. */
-export function payRequest(key: string, headers: Readonly<Record<string, string>> = {}): RequestOptions {
+export function payRequest(
+  key: string,
+  headers: Readonly<Record<string, string>> = {},
+): RequestOptions {
   return { path: '/payments/pay', body: charge, headers: { 'idempotency-key': key, ...headers } }
 }
 

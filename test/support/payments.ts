@@ -28,7 +28,11 @@ export const payments = contract('payments', {
     idempotencyKey: ({ orderId }) => orderId,
     http: { route: 'PUT /authorizations/:orderId', status: 201 },
   }),
-  pay: command({ input: Charge, output: z.object({ count: z.number() }), idempotencyKey: 'from-caller' }),
+  pay: command({
+    input: Charge,
+    output: z.object({ count: z.number() }),
+    idempotencyKey: 'from-caller',
+  }),
   ping: command({ input: z.object({}), output: z.object({ count: z.number() }) }),
   balance: query({
     input: z.object({ account: z.string() }),
@@ -42,7 +46,10 @@ export const pay = edge(payments, { deadline: '1s' })
 
 const audits = contract('audits', {
   check: query({ input: z.object({ orderId: z.string() }), output: z.object({ ok: z.boolean() }) }),
-  note: command({ input: z.object({ orderId: z.string() }), idempotencyKey: ({ orderId }) => orderId }),
+  note: command({
+    input: z.object({ orderId: z.string() }),
+    idempotencyKey: ({ orderId }) => orderId,
+  }),
 })
 
 /** The edge over which `payments` calls `audits`. */

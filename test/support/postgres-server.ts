@@ -43,7 +43,8 @@ export async function createPostgresDirectory(): Promise<PostgresDirectory> {
   const bin = dirname(requireServer(...postgresServers()))
   const cwd = await mkdtemp(join(tmpdir(), 'holdfast-postgres-'))
   // PostgreSQL refuses to run as root.
-  const user = process.getuid?.() === 0 ? { uid: unprivilegedId('-u'), gid: unprivilegedId('-g') } : undefined
+  const user =
+    process.getuid?.() === 0 ? { uid: unprivilegedId('-u'), gid: unprivilegedId('-g') } : undefined
   await writeFile(join(cwd, 'password'), PASSWORD)
   if (user !== undefined) {
     await Promise.all([cwd, join(cwd, 'password')].map((path) => chown(path, user.uid, user.gid)))

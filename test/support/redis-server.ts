@@ -42,11 +42,22 @@ export class RedisServer {
 
   /** Starts the process, or restarts it after `kill`, and resolves when it responds. */
   async run(): Promise<void> {
-    const locationArgs = ['--port', String(this.#port), '--bind', '127.0.0.1', '--dir', this.#directory]
+    const locationArgs = [
+      '--port',
+      String(this.#port),
+      '--bind',
+      '127.0.0.1',
+      '--dir',
+      this.#directory,
+    ]
     const persistenceArgs = ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always']
-    this.#process = spawn(requireServer('redis-server'), [...locationArgs, ...persistenceArgs, ...this.#extraArgs], {
-      stdio: 'ignore',
-    })
+    this.#process = spawn(
+      requireServer('redis-server'),
+      [...locationArgs, ...persistenceArgs, ...this.#extraArgs],
+      {
+        stdio: 'ignore',
+      },
+    )
     for (let attempts = 0; attempts < 200; attempts += 1) {
       // oxlint-disable no-await-in-loop -- polling.
       const reply = await this.command('PING').catch(() => undefined)

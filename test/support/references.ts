@@ -5,7 +5,10 @@
  */
 
 /** Returns the references in a document that do not resolve. */
-export function findBrokenReferences(document: unknown, root: unknown = document): readonly string[] {
+export function findBrokenReferences(
+  document: unknown,
+  root: unknown = document,
+): readonly string[] {
   if (typeof document !== 'object' || document === null) return []
   const base = '$id' in document ? document : root
   const own =

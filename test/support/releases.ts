@@ -135,10 +135,10 @@ export class Deployment implements AsyncDisposable {
 
   /** Commits one event as a release would. */
   async emit(version: System, name: EventName, n: number, key = 'k'): Promise<readonly string[]> {
-    const { shed } = await this.orders.transaction({ timeoutMs: 60_000 }, (tx) =>
+    const { dropped } = await this.orders.transaction({ timeoutMs: 60_000 }, (tx) =>
       this.outbox(version)[name](tx, { key, n }),
     )
-    return shed
+    return dropped
   }
 
   /** The numbers that `ledger` has consumed for a key, in order. */

@@ -1,5 +1,5 @@
 /**
- * Two contracts with one operation of each sort, for the type tests.
+ * Two contracts for the type tests, which together contain every kind of operation.
  */
 import { command, contract, event, query } from 'holdfast'
 import { z } from 'zod'
@@ -29,8 +29,11 @@ export const payments = contract('payments', {
     refuses: { declined: z.object({ reason: z.string() }) },
     idempotencyKey: (order) => order.orderId,
   }),
-  release: command({ input: z.object({ orderId: z.string() }), idempotencyKey: (input) => input.orderId }),
-  /** The only command without a key: it cannot be repeated. */
+  release: command({
+    input: z.object({ orderId: z.string() }),
+    idempotencyKey: (input) => input.orderId,
+  }),
+  /** The only command without an idempotency key, so it cannot be retried. */
   refund: command({ input: z.object({ orderId: z.string() }) }),
   capture: command({ input: z.object({ orderId: z.string() }), idempotencyKey: 'from-caller' }),
   balance: query({
@@ -38,5 +41,8 @@ export const payments = contract('payments', {
     output: z.object({ cents: z.int() }),
     freshness: '5s',
   }),
-  authorized: event({ payload: z.object({ id: z.string() }), orderingKey: (payload) => payload.id }),
+  authorized: event({
+    payload: z.object({ id: z.string() }),
+    orderingKey: (payload) => payload.id,
+  }),
 })

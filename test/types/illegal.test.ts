@@ -1,10 +1,9 @@
 /**
- * Illegal declarations do not compile, and the compiler says which rule was broken.
+ * Tests that invalid declarations fail to compile with a message that identifies the violated rule.
  *
- * Goal: `@ts-expect-error` accepts any error, also a typing error in the case itself. Here the
- * message must hold the words that the case announces.
- * Method: the directives are taken out of a copy of `illegal.ts`, and one run of `tsc` over it must
- * complain at each line that had one, in those words, and nowhere else.
+ * `@ts-expect-error` accepts any error, including a typo in the test case itself, so this test also
+ * checks the message. It removes the directives from a copy of `illegal.ts` and runs `tsc` once.
+ * The compiler must report the expected text at each marked line and no errors elsewhere.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -14,40 +13,47 @@ import { findCompileErrors } from '../support/compile.ts'
 const directive = /^\s*\/\/ @ts-expect-error ([^:]+): (.+)$/
 const source = readFileSync('test/types/illegal.ts', 'utf8').split('\n')
 const cases = source.flatMap((line, index) => {
-  const [, rule, words] = directive.exec(line) ?? []
-  // Lines count from 1, and the offence stands below its directive.
-  return rule === undefined || words === undefined ? [] : [{ line: index + 2, rule, words }]
+  const [, rule, expectedText] = directive.exec(line) ?? []
+  // Line numbers start at 1, and the invalid code is on the line after its directive.
+  return rule === undefined || expectedText === undefined
+    ? []
+    : [{ line: index + 2, rule, words: expectedText }]
 })
 const copy = source.map((line) => line.replace('@ts-expect-error', 'must fail:')).join('\n')
-const found = findCompileErrors('types', {
+const diagnostics = findCompileErrors('types', {
   'illegal.ts': copy,
   'contracts.ts': readFileSync('test/types/contracts.ts', 'utf8'),
 })
 
-/** What the compiler says at a line, or an empty string. */
-function saidAt(line: number): string {
-  return found
+/** Returns the compiler's messages for a line, or an empty string if there are none. */
+function messagesAt(line: number): string {
+  return diagnostics
     .filter((each) => each.file === 'illegal.ts' && each.line === line)
     .map((each) => each.message)
     .join('\n')
 }
 
-for (const { line, rule, words } of cases) {
-  test(`${rule}, or it does not compile (line ${line})`, () => {
-    assert.ok(saidAt(line).includes(words), `wanted '${words}' in: ${saidAt(line) || 'nothing'}`)
+for (const { line, rule, words: expectedText } of cases) {
+  test(`the compiler enforces that ${rule} (line ${line})`, () => {
+    assert.ok(
+      messagesAt(line).includes(expectedText),
+      `expected '${expectedText}' in: ${messagesAt(line) || '(no error)'}`,
+    )
   })
 }
 
-test('nothing fails to compile but what was announced', () => {
-  const announced = new Set(cases.map(({ line }) => line))
+test('only the marked lines fail to compile', () => {
+  const markedLines = new Set(cases.map(({ line }) => line))
 
-  const others = found.filter((each) => each.file !== 'illegal.ts' || !announced.has(each.line))
+  const others = diagnostics.filter(
+    (each) => each.file !== 'illegal.ts' || !markedLines.has(each.line),
+  )
 
   assert.deepEqual(others, [])
 })
 
-test('the names of the three rules of an edge are in the messages', () => {
-  const all = found.map(({ message }) => message).join('\n')
+test('the compiler messages name the three edge rules', () => {
+  const all = diagnostics.map(({ message }) => message).join('\n')
 
   for (const rule of ['RetryNeedsAKey', 'HedgeNeedsAQuery', 'CacheNeedsAQuery']) {
     assert.match(all, new RegExp(`\\b${rule}\\b`))

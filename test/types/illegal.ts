@@ -1,9 +1,9 @@
 /**
- * Declarations that must not compile, each with the words that the compiler must say about it.
+ * Declarations that must not compile, each with the text that the compiler's message must contain.
  *
- * Method: `// @ts-expect-error <the rule>: <words>` stands above each offence. `tsc` fails where
- * nothing is wrong; `illegal.test.ts` looks for the words in the compiler's message, so that a
- * typing error in a case cannot pass for the rule. Nothing here is ever called.
+ * Each invalid line is preceded by `// @ts-expect-error <rule>: <text>`. `tsc` fails if such a line
+ * compiles. `illegal.test.ts` also looks for the text in the compiler's message, so that a typo in
+ * a case is not mistaken for the rule. None of this code runs.
  */
 import {
   type Duration,
@@ -24,17 +24,17 @@ const pay = edge(payments, { deadline: '3s' })
 const database = sql({ migrations: new URL('file:///migrations/') })
 const Shape = z.object({ id: z.string(), cents: z.int() })
 
-/** Handlers that are right, so that each case below has one fault. */
+/** Valid handlers, so that each case below has only one error. */
 const place = (): { status: 'pending' } => ({ status: 'pending' })
 const get = (): { status: string } => ({ status: 'pending' })
 
-/** What an edge cannot say. */
+/** Invalid edge options. */
 export function edges(): void {
-  // @ts-expect-error no edge without a deadline: EdgeOptions
+  // @ts-expect-error an edge has a deadline: EdgeOptions
   edge(payments, {})
-  // @ts-expect-error a preset that says no deadline does not replace one: deadline
+  // @ts-expect-error a preset without a deadline does not replace one: deadline
   edge(payments, { preset: 'no-retry' })
-  // @ts-expect-error a preset is one of those that there are: "eager"
+  // @ts-expect-error a preset has a known name: "eager"
   edge(payments, { preset: 'eager' })
   // @ts-expect-error a duration has a unit: number
   edge(payments, { deadline: 3 })
@@ -42,90 +42,90 @@ export function edges(): void {
   edge(payments, { deadline: '3' })
   // @ts-expect-error a duration has a known unit: "2 weeks"
   const fortnight: Duration = '2 weeks'
-  // @ts-expect-error only a keyed command is repeated: RetryNeedsAKey
+  // @ts-expect-error a retried command has an idempotency key: RetryNeedsAKey
   edge(payments, { deadline: '3s', ops: { refund: { maxAttempts: 3 } } })
   // @ts-expect-error attempts are bounded: 100
   edge(payments, { deadline: '3s', ops: { release: { maxAttempts: 100 } } })
-  // @ts-expect-error only a query is sent twice on purpose: HedgeNeedsAQuery
+  // @ts-expect-error only a query can be hedged: HedgeNeedsAQuery
   edge(payments, { deadline: '3s', ops: { authorize: { hedge: '80ms' } } })
-  // @ts-expect-error only a query has answers to keep: CacheNeedsAQuery
+  // @ts-expect-error only a query can be cached: CacheNeedsAQuery
   edge(payments, { deadline: '3s', ops: { authorize: { cache: { maxAge: '1s' } } } })
-  // @ts-expect-error a fallback is a valid answer: number
+  // @ts-expect-error a fallback matches the output type: number
   edge(payments, { deadline: '3s', ops: { authorize: { fallback: { authId: 7 } } } })
-  // @ts-expect-error a fallback is a whole answer: authId
+  // @ts-expect-error a fallback has every output field: authId
   edge(payments, { deadline: '3s', ops: { authorize: { fallback: {} } } })
-  // @ts-expect-error a policy is for an operation of the contract: autorize
+  // @ts-expect-error a policy refers to an operation of the contract: autorize
   edge(payments, { deadline: '3s', ops: { autorize: { maxAttempts: 3 } } })
-  // @ts-expect-error an event is not called: authorized
+  // @ts-expect-error an event cannot be called: authorized
   edge(payments, { deadline: '3s', ops: { authorized: { maxAttempts: 3 } } })
   void fortnight
 }
 
-/** What a contract cannot say. */
+/** Invalid contract declarations. */
 export function contracts(): void {
-  // @ts-expect-error the key of an event is a string: number
+  // @ts-expect-error an ordering key is a string: number
   event({ payload: Shape, orderingKey: (payload) => payload.cents })
-  // @ts-expect-error the key of a command is a string: 'idempotencyKey'
+  // @ts-expect-error an idempotency key is a string: 'idempotencyKey'
   command({ input: Shape, idempotencyKey: (input) => input.cents })
-  // @ts-expect-error a key is made of the input: nothere
+  // @ts-expect-error an ordering key is derived from the payload: nothere
   event({ payload: Shape, orderingKey: (payload) => payload.nothere })
-  // @ts-expect-error freshness is a duration with its unit: "5"
+  // @ts-expect-error freshness is a duration with a unit: "5"
   query({ input: Shape, output: Shape, freshness: '5' })
   // @ts-expect-error a route has a method: "/orders"
   command({ input: Shape, http: { route: '/orders' } })
 }
 
-/** What a command cannot do that refuses nothing and answers nothing. */
-export function quiet(): void {
+/** Invalid handlers for a command that declares no business errors and no output. */
+export function commandsWithoutOutput(): void {
   const till = contract('till', { open: command({ input: Shape }) })
   service(till, database, {
     handlers: {
       open: (context) => {
-        // @ts-expect-error this command refuses nothing: declined
+        // @ts-expect-error a command refuses only with declared errors: declined
         context.refuse.declined({ reason: 'broke' })
       },
     },
   })
-  // @ts-expect-error a command without an output answers nothing: string
+  // @ts-expect-error a command without an output returns nothing: string
   service(till, database, { handlers: { open: () => 'opened' } })
 }
 
-/** What a service cannot leave out or add. */
+/** Services with missing, extra or mistyped members. */
 export function services(): void {
   // @ts-expect-error every operation has a handler: get
   service(orders, database, { handlers: { place } })
-  // @ts-expect-error a handler is for an operation of the contract: cancel
+  // @ts-expect-error a handler belongs to an operation of the contract: cancel
   service(orders, database, { handlers: { place, get, cancel: place } })
-  // @ts-expect-error a handler answers what the contract says: "paid"
+  // @ts-expect-error a handler returns the declared output type: "paid"
   service(orders, database, { handlers: { get, place: async () => ({ status: 'paid' }) } })
-  // @ts-expect-error a handler answers at all: void
+  // @ts-expect-error a handler with a declared output returns a value: void
   service(orders, database, { handlers: { place, get: async () => {} } })
   // @ts-expect-error a service uses edges, not contracts: ~edge
   service(orders, database, { handlers: { place, get }, uses: [payments] })
 }
 
-/** What a command's transaction cannot do. */
+/** Invalid uses of a command's context. */
 export function commands(): void {
   service(orders, database, {
     handlers: {
       get,
       place: async (context) => {
-        // @ts-expect-error no network inside a transaction: call
+        // @ts-expect-error a transaction makes no network calls: call
         await context.call(pay.balance, { account: 'a' })
         // @ts-expect-error only declared events are emitted: shipped
         context.emit.shipped({})
         // @ts-expect-error an event carries its payload: cents
         context.emit.placed({ orderId: 'o-1' })
-        // @ts-expect-error only declared refusals are made: sold
+        // @ts-expect-error only declared business errors are returned: sold
         context.refuse.sold({})
-        // @ts-expect-error a refusal carries its data: limitCents
+        // @ts-expect-error a business error includes its data: limitCents
         return context.refuse.tooMuch({})
       },
     },
   })
 }
 
-/** What a query cannot do. */
+/** Invalid uses of a query's context. */
 export function queries(): void {
   service(orders, database, {
     handlers: {
@@ -133,7 +133,7 @@ export function queries(): void {
       get: async (context) => {
         // @ts-expect-error a query emits nothing: emit
         context.emit.placed({ orderId: 'o-1', cents: 1 })
-        // @ts-expect-error this query refuses nothing: tooMuch
+        // @ts-expect-error a query refuses only with declared errors: tooMuch
         context.refuse.tooMuch({ limitCents: 1 })
         return { status: 'pending' }
       },
@@ -141,22 +141,22 @@ export function queries(): void {
   })
 }
 
-/** What the part before the transaction cannot do. */
-export function asking(): void {
+/** Invalid uses of the prepare step, which runs before the transaction. */
+export function prepareSteps(): void {
   service(orders, database, {
     handlers: {
       get,
       place: withPrepare(
         async (context) => {
-          // @ts-expect-error there is no transaction while asking: tx
+          // @ts-expect-error the prepare step has no transaction: tx
           await context.tx.query('select 1')
-          // @ts-expect-error nothing is emitted while asking: emit
+          // @ts-expect-error the prepare step cannot emit events: emit
           context.emit.placed(context.input)
           // @ts-expect-error a call takes the input of its operation: account
           await context.call(pay.balance, { name: 'a' })
           // @ts-expect-error only an operation of an edge is called: EdgeOperation
           await context.call(payments.balance, { account: 'a' })
-          // @ts-expect-error an event is not called: authorized
+          // @ts-expect-error an event cannot be called: authorized
           return context.call(pay.authorized, { id: 'a' })
         },
         async () => ({ status: 'pending' as const }),
@@ -165,9 +165,9 @@ export function asking(): void {
   })
 }
 
-/** What a subscription cannot do. */
+/** Invalid subscriptions. */
 export function subscriptions(): void {
-  // @ts-expect-error only an event is subscribed to: authorize
+  // @ts-expect-error only events can be subscribed to: authorize
   subscribe(payments.authorize, async () => {})
   service(orders, database, {
     handlers: { place, get },
@@ -175,9 +175,9 @@ export function subscriptions(): void {
       subscribe(payments.authorized, async (context) => {
         // @ts-expect-error an event has the payload of its contract: cents
         const cents: unknown = context.event.cents
-        // @ts-expect-error an event is a fact and is not refused: refuse
+        // @ts-expect-error a subscriber cannot refuse an event: refuse
         context.refuse.declined({ reason: String(cents) })
-        // @ts-expect-error no network inside a transaction: call
+        // @ts-expect-error a transaction makes no network calls: call
         await context.call(pay.balance, { account: 'a' })
         // @ts-expect-error a service emits only its own events: authorized
         context.emit.authorized({ id: 'a' })
@@ -186,7 +186,7 @@ export function subscriptions(): void {
   })
 }
 
-/** What JSON cannot hold. */
+/** Values that cannot be represented in JSON. */
 export function values(): void {
   const Tagged = z.object({ items: z.array(z.object({ tags: z.set(z.string()) })) })
   const shop = contract('shop', {

@@ -1,7 +1,8 @@
 /**
- * Declarations that must compile: everything that the model's types can say, said once.
+ * Declarations that must compile. They use each feature of the model's types once.
  *
- * `tsc` is the test. The counterpart is `illegal.ts`; both stand on the contracts in `contracts.ts`.
+ * Running `tsc` is the test. The counterpart is `illegal.ts`, and both use the contracts in
+ * `contracts.ts`.
  */
 import {
   type Contract,
@@ -35,7 +36,7 @@ const pay = edge(payments, {
   },
 })
 
-/** A query builder's type reaches `tx` in plain handlers, in `after` and in `when`. */
+/** A query builder's type is inferred for `tx` in plain handlers, `withPrepare` and `subscribe`. */
 export const ordersService: Service = service(orders, kysely<Tables>({ migrations }), {
   uses: [pay],
   handlers: {
@@ -69,12 +70,15 @@ export const ordersService: Service = service(orders, kysely<Tables>({ migration
   ],
 })
 
-/** Plain SQL; a handler that asks first and looks at the outcome. */
+/**
+ * A service that uses plain SQL, with a handler that makes a call in its prepare step and inspects
+ * the outcome.
+ */
 export const paymentsService: Service = service(payments, sql({ migrations }), {
   uses: [pay],
   handlers: {
     authorize: withPrepare(
-      async ({ input, call }) => worst(await call.outcome(pay.authorize, input)),
+      async ({ input, call }) => describeOutcome(await call.outcome(pay.authorize, input)),
       async ({ tx, input, prepared, refuse, emit }) => {
         await tx.query('insert into charges values ($1, $2)', [input.orderId, prepared])
         emit.authorized({ id: input.orderId })
@@ -86,7 +90,7 @@ export const paymentsService: Service = service(payments, sql({ migrations }), {
     },
     refund: () => {},
     capture: ({ idempotencyKey }) => {
-      if (idempotencyKey === undefined) throw new Error('a caller names the key')
+      if (idempotencyKey === undefined) throw new Error('the caller must supply an idempotency key')
     },
     balance: async ({ tx, input }) => {
       const { rows } = await tx.query<{ readonly cents: number }>('select $1', [input.account])
@@ -98,23 +102,24 @@ export const paymentsService: Service = service(payments, sql({ migrations }), {
       orders.placed,
       withPrepare(
         async ({ event, id, call }) => call(pay.authorize, event, { idempotencyKey: id }),
-        async ({ event, prepared, emit }) => emit.authorized({ id: event.orderId + prepared.authId }),
+        async ({ event, prepared, emit }) =>
+          emit.authorized({ id: event.orderId + prepared.authId }),
       ),
     ),
   ],
 })
 
-/** The four outcomes are all of them: without a case this function would not compile. */
-export function worst(outcome: Outcome<typeof payments.authorize>): string {
+/** Handles all four outcome kinds. Omitting a case would be a compile error. */
+export function describeOutcome(outcome: Outcome<typeof payments.authorize>): string {
   if (outcome.kind === 'ok') return outcome.degraded ? '' : outcome.value.authId
   if (outcome.kind === 'refused') return outcome.refusal.data.reason
   return outcome.error.code
 }
 
-/** Every unit that a duration can have. */
+/** One duration for each supported unit. */
 export const durations: readonly Duration[] = ['800ms', '1.5s', '10m', '24h', '7d']
 
-/** Any contract is a `Contract`, so it can be foreign. */
+/** Every contract is assignable to `Contract`, so it can be declared as an external service. */
 export function declare(contract: Contract): void {
   system('shop', { services: [ordersService, paymentsService], external: [external(contract)] })
 }

@@ -1,10 +1,10 @@
 /**
- * The same customers, the same world, and the two files that were put right.
+ * The homegrown scenario, run against the fixed services.
  */
 import type { Scenario } from 'holdfast-dev/sim'
-import { withServices } from '../homegrown.sim.ts'
+import { createScenario } from '../homegrown.sim.ts'
 
-export const scenario: Scenario = withServices({
+export const scenario: Scenario = createScenario({
   orders: new URL('orders.ts', import.meta.url),
   payments: new URL('payments.ts', import.meta.url),
 })

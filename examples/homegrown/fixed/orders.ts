@@ -1,6 +1,6 @@
 /**
- * Orders, put right: the key is a row of the order's own transaction, and a message is marked as sent
- * once it is known to have arrived.
+ * The fixed orders service. The idempotency key commits in the same transaction as the order, and
+ * an outbox row is marked as sent only after payments acknowledges it.
  */
 import { randomUUID } from 'node:crypto'
 import express from 'express'
@@ -11,39 +11,42 @@ const POLL_MS = 500
 const BATCH = 10
 
 const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] })
-// A connection may break while it is lent out: without a listener that would end the process.
+// A checked-out connection can fail. Without an error listener, that would crash the process.
 pool.on('connect', (client) => {
-  client.on('error', (error) => console.error('a connection is lost', error.message))
+  client.on('error', (error) => console.error('database connection lost', error.message))
 })
 const app = express()
 app.use(express.json())
 
 app.post('/orders', async (request, response) => {
   const key = request.get('idempotency-key') ?? randomUUID()
-  response.status(201).json(await placed(key, request.body))
+  response.status(201).json(await placeOrder(key, request.body))
 })
 
-interface Answer {
+interface OrderResult {
   readonly orderId: string
 }
 
-async function placed(
+async function placeOrder(
   key: string,
   { customer, cents }: { readonly customer: string; readonly cents: number },
-): Promise<Answer> {
+): Promise<OrderResult> {
   const answer = { orderId: randomUUID() }
   const client = await pool.connect()
   try {
     await client.query('begin')
-    // First of all: whoever comes second waits here until the first has ended, one way or the other.
+    // Claim the key first. A concurrent request with the same key blocks here until this
+    // transaction ends.
     const claimed = await client.query(
       'insert into idempotency_keys (key, answer) values ($1, $2) on conflict do nothing',
       [key, answer],
     )
     if (claimed.rowCount === 0) {
-      const known = await client.query('select answer from idempotency_keys where key = $1', [key])
+      const existing = await client.query('select answer from idempotency_keys where key = $1', [
+        key,
+      ])
       await client.query('commit')
-      return known.rows[0].answer
+      return existing.rows[0].answer
     }
     await client.query('insert into orders (id, customer, cents) values ($1, $2, $3)', [
       answer.orderId,
@@ -61,7 +64,7 @@ async function placed(
   }
 }
 
-/** Sends what is not known to have arrived: at least once, and payments sees to the rest. */
+/** Sends unacknowledged rows. Delivery is at least once, and payments handles duplicates. */
 async function sendOutbox(): Promise<void> {
   const { rows } = await pool.query(
     `select outbox.id, order_id, cents from outbox join orders on orders.id = order_id
@@ -69,7 +72,7 @@ async function sendOutbox(): Promise<void> {
     [BATCH],
   )
   for (const { id, order_id: orderId, cents } of rows) {
-    // oxlint-disable-next-line no-await-in-loop -- one after another, in order.
+    // oxlint-disable-next-line no-await-in-loop -- rows are sent in order.
     await pay(orderId, cents)
     // oxlint-disable-next-line no-await-in-loop -- as above.
     await pool.query(
@@ -87,7 +90,7 @@ async function pay(orderId: string, cents: number): Promise<void> {
     body: JSON.stringify({ orderId, cents }),
     signal: AbortSignal.timeout(1_500),
   })
-  if (!response.ok) throw new Error(`payments answered ${response.status}`)
+  if (!response.ok) throw new Error(`payments returned status ${response.status}`)
 }
 
 let isSending = false
@@ -95,7 +98,7 @@ setInterval(() => {
   if (isSending) return
   isSending = true
   sendOutbox()
-    .catch((error) => console.error('the outbox was not sent', error))
+    .catch((error) => console.error('failed to send the outbox', error))
     .finally(() => {
       isSending = false
     })

@@ -1,5 +1,5 @@
 /**
- * Payments, put right: the order's id goes to the provider as the key of the charge.
+ * The fixed payments service. It sends the order ID to the provider as the idempotency key.
  */
 import express from 'express'
 import pg from 'pg'
@@ -18,7 +18,7 @@ app.post('/payments', async (request, response) => {
     body: JSON.stringify({ orderId, cents }),
     signal: AbortSignal.timeout(1_000),
   })
-  if (!charged.ok) throw new Error(`the provider answered ${charged.status}`)
+  if (!charged.ok) throw new Error(`the provider returned status ${charged.status}`)
   const { receipt } = (await charged.json()) as { readonly receipt: string }
 
   await pool.query(

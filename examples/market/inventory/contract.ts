@@ -1,5 +1,5 @@
 /**
- * What others may rely on about inventory: how much there is, and what became of a placed order.
+ * The inventory contract: stock levels, restocking, and the result of reserving stock for an order.
  */
 import { command, contract, event, query } from 'holdfast'
 import { z } from 'zod'

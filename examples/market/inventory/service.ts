@@ -1,8 +1,9 @@
 /**
- * Inventory: what is on the shelf, and for whom some of it was taken off.
+ * The inventory service: tracks stock and reserves it for orders.
  *
- * Two orders for the last truffle race in one `update`, and the database lets one of them win. A
- * reservation is `held` until the money has decided: then it is `sold`, or it goes back.
+ * A conditional `update` takes the stock, so only one of two concurrent orders can get the last
+ * item. A reservation is `held` until the payment completes. It then becomes `sold`, or is
+ * `released` back into stock.
  */
 import { service, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'

@@ -1,5 +1,5 @@
 /**
- * What others may rely on about the ledger: that a charge was booked, and what an account holds.
+ * The ledger contract: account balances, and an event for each charge that has been booked.
  */
 import { contract, event, query } from 'holdfast'
 import { z } from 'zod'

@@ -1,7 +1,8 @@
 /**
- * The ledger: every cent that came in stands twice, once where it is and once where it came from.
+ * The ledger service: records each charge with double-entry bookkeeping.
  *
- * Plain SQL instead of a query builder: `tx` is whatever the database declaration makes of it.
+ * This service uses plain SQL instead of Kysely. The database declaration determines the type of
+ * `tx`.
  */
 import { service, sql, subscribeBatch } from 'holdfast'
 import { payments } from '../payments/contract.ts'
@@ -12,7 +13,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 export const ledgerService = service(ledger, database, {
   handlers: {
     balance: async ({ tx, input }) => {
-      // A sum of integers is a bigint, which arrives as a string; cents of a market fit a number.
+      // The sum is a bigint, which the driver returns as a string. These totals fit in a number.
       const { rows } = await tx.query<{ readonly cents: string }>(
         'select coalesce(sum(cents), 0) as cents from entries where account = $1',
         [input.account],

@@ -1,24 +1,24 @@
 /**
- * What others may rely on about orders: how one is placed and read, and the fact that it was placed.
+ * The orders contract: placing an order, reading it, and the `placed` event.
  */
 import { command, contract, event, query } from 'holdfast'
 import { z } from 'zod'
 
-const Line = z.object({ sku: z.string().min(1).max(40), quantity: z.int().min(1).max(100) })
+const LineItem = z.object({ sku: z.string().min(1).max(40), quantity: z.int().min(1).max(100) })
 
 const Order = z.object({
   orderId: z.uuid(),
-  ...Line.shape,
+  ...LineItem.shape,
   cents: z.int().positive(),
   status: z.enum(['pending', 'paid', 'rejected']),
-  /** Why it was rejected. */
+  /** Why the order was rejected, or null if it was not. */
   reason: z.enum(['soldOut', 'declined']).nullable(),
 })
 
 export const orders = contract('orders', {
-  /** The key is the customer's: one intent, one `Idempotency-Key`, one order. */
+  /** The client supplies the `Idempotency-Key`. Requests with the same key create one order. */
   place: command({
-    input: Line,
+    input: LineItem,
     output: z.object({ orderId: z.uuid(), status: z.literal('pending') }),
     refuses: { unknownSku: z.object({ sku: z.string() }) },
     idempotencyKey: 'from-caller',

@@ -1,8 +1,8 @@
 /**
- * Orders: takes the customer's order, and writes down how it ended.
+ * The orders service: accepts orders and records their final status.
  *
- * The customer gets an answer as soon as the order is safe. What happens next is told by others:
- * inventory says sold out, payments says declined, the ledger says booked. Exactly one of them does.
+ * It responds as soon as the order is committed. Exactly one event later completes the order:
+ * `inventory.soldOut`, `payments.declined` or `ledger.booked`.
  */
 import { service, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
@@ -59,26 +59,29 @@ export const ordersService = service(orders, database, {
 
   subscriptions: [
     subscribe(ledger.booked, async ({ tx, event }) => {
-      await end(tx, event.orderId, { status: 'paid', reason: null })
+      await completeOrder(tx, event.orderId, { status: 'paid', reason: null })
     }),
     subscribe(inventory.soldOut, async ({ tx, event }) => {
-      await end(tx, event.orderId, { status: 'rejected', reason: 'soldOut' })
+      await completeOrder(tx, event.orderId, { status: 'rejected', reason: 'soldOut' })
     }),
     subscribe(payments.declined, async ({ tx, event }) => {
-      await end(tx, event.orderId, { status: 'rejected', reason: 'declined' })
+      await completeOrder(tx, event.orderId, { status: 'rejected', reason: 'declined' })
     }),
   ],
 })
 
-/** An order ends once: a second end finds no pending row and fails, loudly, instead of winning. */
-async function end(
+/**
+ * Sets the final status of a pending order. Throws if it is no longer pending, instead of
+ * overwriting the status.
+ */
+async function completeOrder(
   tx: Kysely<Tables>,
   orderId: string,
-  ending: Pick<Tables['orders'], 'status' | 'reason'>,
+  result: Pick<Tables['orders'], 'status' | 'reason'>,
 ): Promise<void> {
   await tx
     .updateTable('orders')
-    .set(ending)
+    .set(result)
     .where('order_id', '=', orderId)
     .where('status', '=', 'pending')
     .returning('order_id')

@@ -1,5 +1,5 @@
 /**
- * What others may rely on about payments: what became of the money of a reserved order.
+ * The payments contract: the result of charging for a reserved order.
  */
 import { contract, event, query } from 'holdfast'
 import { z } from 'zod'

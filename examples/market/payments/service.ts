@@ -1,9 +1,10 @@
 /**
- * Payments: the one place where somebody else's money machine is asked.
+ * The payments service: charges for reserved orders through the external provider.
  *
- * `ask` calls the provider and holds no transaction, so a slow provider holds no lock. When it is not
- * known whether the card was charged, `ask` throws: nothing is written, the event comes again, and the
- * provider is asked again with the same key, which is how it knows that it is the same charge.
+ * The prepare step calls the provider before the transaction begins, so a slow provider holds no
+ * locks. If the call fails or its outcome is unknown, the step throws and nothing is written. The
+ * event is then redelivered, and the provider deduplicates the repeated call by its idempotency
+ * key.
  */
 import { withPrepare, edge, service, subscribe } from 'holdfast'
 import { kysely } from 'holdfast/kysely'
@@ -22,10 +23,10 @@ interface Tables {
 
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
-const money = edge(provider, { deadline: '2s', ops: { charge: { maxAttempts: 3 } } })
+const providerEdge = edge(provider, { deadline: '2s', ops: { charge: { maxAttempts: 3 } } })
 
 export const paymentsService = service(payments, database, {
-  uses: [money],
+  uses: [providerEdge],
 
   handlers: {
     get: async ({ tx, input, refuse }) => {
@@ -43,7 +44,7 @@ export const paymentsService = service(payments, database, {
       inventory.reserved,
       withPrepare(
         async ({ event, call }) => {
-          const outcome = await call.outcome(money.charge, event)
+          const outcome = await call.outcome(providerEdge.charge, event)
           if (outcome.kind === 'ok') return { chargeId: outcome.value.chargeId }
           if (outcome.kind === 'refused') return { declined: outcome.refusal.data.reason }
           throw outcome.error

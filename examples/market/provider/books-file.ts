@@ -1,29 +1,32 @@
 /**
- * The provider's books as a file of JSON lines, safe against `kill -9` and a power cut.
+ * Stores the provider's charge log in a JSON Lines file that survives `kill -9` and power loss.
  *
  * Invariants:
- *   F1. A line is on the disk when `append` returns.
- *   F2. A line that a crash cut off was never answered; it is removed when the books open.
+ *   F1. An entry is on disk when `append` returns.
+ *   F2. An entry truncated by a crash was never acknowledged, and is removed when the log is
+ *       opened.
  */
 import { fsyncSync, mkdirSync, openSync, readFileSync, truncateSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { Books, type Line } from './books.ts'
+import { ChargeLog, type LogEntry } from './books.ts'
 
-/** Opens the books in `file`, which is made if it is not there. They stay open with the program. */
-export function openBooks(file: string): Books {
+/**
+ * Opens the log in `file`, creating it if necessary. The file stays open until the process exits.
+ */
+export function openChargeLog(file: string): ChargeLog {
   mkdirSync(dirname(file), { recursive: true })
   const descriptor = openSync(file, 'a+')
   const text = readFileSync(descriptor, 'utf8')
-  const whole = text.slice(0, text.lastIndexOf('\n') + 1)
-  if (whole.length < text.length) truncateSync(file, Buffer.byteLength(whole))
-  return new Books(linesOf(whole), (line) => {
+  const complete = text.slice(0, text.lastIndexOf('\n') + 1)
+  if (complete.length < text.length) truncateSync(file, Buffer.byteLength(complete))
+  return new ChargeLog(parseEntries(complete), (line) => {
     writeSync(descriptor, `${JSON.stringify(line)}\n`)
     fsyncSync(descriptor)
   })
 }
 
-function linesOf(text: string): readonly Line[] {
+function parseEntries(text: string): readonly LogEntry[] {
   const lines = text.split('\n').slice(0, -1)
-  // Only `append` ever wrote to the file, so each whole line is a `Line`.
-  return lines.map((line): Line => JSON.parse(line))
+  // Only `append` writes to the file, so every complete line is a `LogEntry`.
+  return lines.map((line): LogEntry => JSON.parse(line))
 }

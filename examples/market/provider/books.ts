@@ -1,14 +1,15 @@
 /**
- * The provider's books: what it did under each key, and how often it was asked.
+ * The provider's charge log: the charge and the number of requests for each idempotency key.
  *
- * They only grow, because they are the evidence: a day of the demonstration is some 30 MB.
+ * The log is append-only so that tests can audit it. It grows by about 30 MB per day in the demo.
  *
  * Invariants:
- *   K1. A line is safe before it is remembered, and so before anybody is told of it.
- *   K2. What is read back from the lines is what was remembered: a crash forgets nothing.
+ *   K1. An entry is durable before it is applied in memory, and therefore before any caller sees
+ *       it.
+ *   K2. Replaying the entries restores the in-memory state, so a crash loses nothing.
  */
 
-/** One charge, or the refusal of one. */
+/** A successful or declined charge. */
 export interface Charge {
   readonly chargeId: string
   readonly orderId: string
@@ -16,47 +17,52 @@ export interface Charge {
   readonly status: 'charged' | 'declined'
 }
 
-/** Somebody asked under this key, and what was done about it, if anything. */
-export interface Line {
+/** One request with this key, and the charge that it created, if any. */
+export interface LogEntry {
   readonly key: string
   readonly charge?: Charge
 }
 
-/** What `GET /charges` lists. */
-export interface Listed extends Charge {
+/** An item in the response of `GET /charges`. */
+export interface ListedCharge extends Charge {
   readonly key: string
-  /** How often the key was asked for: more than once is normal, two charges of one order are not. */
+  /**
+   * The number of requests with this key. Repeated requests are normal; two charges for one order
+   * are not.
+   */
   readonly requests: number
 }
 
-export class Books {
+export class ChargeLog {
   readonly #charges = new Map<string, Charge>()
   readonly #requests = new Map<string, number>()
-  readonly #append: (line: Line) => void
+  readonly #append: (entry: LogEntry) => void
 
-  /** Opens books with what was written `before`. `append` must return only when the line is safe. */
-  constructor(before: Iterable<Line>, append: (line: Line) => void) {
-    for (const line of before) this.#remember(line)
+  /**
+   * Restores the log from `existing` entries. `append` must not return until the entry is durable.
+   */
+  constructor(existing: Iterable<LogEntry>, append: (entry: LogEntry) => void) {
+    for (const entry of existing) this.#apply(entry)
     this.#append = append
   }
 
-  /** What was done under the key. */
+  /** Returns the charge for this key, if there is one. */
   find(key: string): Charge | undefined {
     return this.#charges.get(key)
   }
 
-  write(line: Line): void {
-    this.#append(line)
-    this.#remember(line)
+  write(entry: LogEntry): void {
+    this.#append(entry)
+    this.#apply(entry)
   }
 
-  list(): Listed[] {
+  list(): ListedCharge[] {
     return Array.from(this.#charges, ([key, charge]) => {
       return { ...charge, key, requests: this.#requests.get(key) ?? 0 }
     })
   }
 
-  #remember({ key, charge }: Line): void {
+  #apply({ key, charge }: LogEntry): void {
     this.#requests.set(key, (this.#requests.get(key) ?? 0) + 1)
     if (charge !== undefined) this.#charges.set(key, charge)
   }

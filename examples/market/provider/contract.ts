@@ -1,5 +1,5 @@
 /**
- * What we rely on about the payment provider. It is not ours: this describes the HTTP that it speaks.
+ * The contract of the external payment provider. It describes the provider's existing HTTP API.
  */
 import { command, contract } from 'holdfast'
 import { z } from 'zod'

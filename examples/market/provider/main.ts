@@ -1,13 +1,14 @@
 /**
- * The payment provider as a program of its own: plain node:http on `PORT`, its books in a file.
+ * Runs the fake payment provider as a standalone `node:http` server on `PORT`.
  *
- * `PROVIDER_BOOKS` names the file; without it the books lie beside the embedded databases.
- * `PROVIDER_BUSY_SHARE`, between 0 and 1: how often it has no time. Never, if nothing is said.
+ * `PROVIDER_CHARGE_LOG` is the path of the charge log, which by default is stored next to the
+ * embedded databases. `PROVIDER_BUSY_RATE` is the fraction of requests to reject with 503, from 0
+ * (the default) to 1.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
-import { openBooks } from './books-file.ts'
-import { LOST, ordinary, provider } from './provider.ts'
+import { openChargeLog } from './books-file.ts'
+import { LOST, defaultBehavior, createProvider } from './provider.ts'
 
 const BODY_BYTES_MAX = 65_536
 
@@ -15,7 +16,7 @@ const file =
   process.env['PROVIDER_BOOKS'] ??
   join(process.env['HOLDFAST_DIR'] ?? '.holdfast', 'provider', 'charges.jsonl')
 const busyShare = Number(process.env['PROVIDER_BUSY_SHARE'] ?? 0)
-const answer = provider(openBooks(file), { ...ordinary, busyShare })
+const handle = createProvider(openChargeLog(file), { ...defaultBehavior, busyShare })
 
 const server = createServer((incoming, outgoing) => {
   serve(incoming, outgoing).catch((error: unknown) => {
@@ -28,12 +29,12 @@ server.listen(Number(process.env['PORT'] ?? 4_900), process.env['HOST'] ?? '127.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, stop)
 
 async function serve(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-  const body = await bodyOf(incoming)
+  const body = await readBody(incoming)
   if (body === undefined) {
     outgoing.writeHead(413, { connection: 'close' }).end()
     return
   }
-  const response = await answer(requestOf(incoming, body))
+  const response = await handle(toRequest(incoming, body))
   if (response === LOST) {
     outgoing.destroy()
     return
@@ -42,7 +43,7 @@ async function serve(incoming: IncomingMessage, outgoing: ServerResponse): Promi
   outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(bytes)
 }
 
-async function bodyOf(incoming: IncomingMessage): Promise<Buffer | undefined> {
+async function readBody(incoming: IncomingMessage): Promise<Buffer | undefined> {
   const chunks: Buffer[] = []
   let bytes = 0
   for await (const chunk of incoming as AsyncIterable<Buffer>) {
@@ -53,7 +54,7 @@ async function bodyOf(incoming: IncomingMessage): Promise<Buffer | undefined> {
   return Buffer.concat(chunks)
 }
 
-function requestOf({ method = 'GET', url = '/', headers }: IncomingMessage, body: Buffer): Request {
+function toRequest({ method = 'GET', url = '/', headers }: IncomingMessage, body: Buffer): Request {
   const key = headers['idempotency-key']
   return new Request(new URL(url, 'http://provider'), {
     method,
@@ -64,6 +65,6 @@ function requestOf({ method = 'GET', url = '/', headers }: IncomingMessage, body
 
 function stop(): void {
   server.close(() => process.exit(0))
-  // Idle connections would keep the program alive for as long as its callers like.
+  // Idle keep-alive connections would otherwise delay the exit.
   server.closeIdleConnections()
 }

@@ -3,13 +3,19 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { openBooks } from './books-file.ts'
-import { Books } from './books.ts'
-import { LOST, type Mood, provider } from './provider.ts'
+import { openChargeLog } from './books-file.ts'
+import { ChargeLog } from './books.ts'
+import { LOST, type ProviderBehavior, createProvider } from './provider.ts'
 
-const calm: Mood = { slowMsMin: 0, slowMsMax: 0, failureShare: 0, lossShare: 0, centsMax: 1_000 }
+const reliable: ProviderBehavior = {
+  latencyMsMin: 0,
+  latencyMsMax: 0,
+  failureShare: 0,
+  lossShare: 0,
+  centsMax: 1_000,
+}
 
-const memory = (): Books => new Books([], () => undefined)
+const createMemoryLog = (): ChargeLog => new ChargeLog([], () => undefined)
 
 function charge(key: string | undefined, cents = 500, orderId = 'o1'): Request {
   return new Request('http://provider/charges', {
@@ -19,78 +25,78 @@ function charge(key: string | undefined, cents = 500, orderId = 'o1'): Request {
   })
 }
 
-async function json(answer: Response | typeof LOST): Promise<unknown> {
-  assert.notEqual(answer, LOST)
-  return answer === LOST ? undefined : answer.json()
+async function json(response: Response | typeof LOST): Promise<unknown> {
+  assert.notEqual(response, LOST)
+  return response === LOST ? undefined : response.json()
 }
 
-test('the same key is the same charge, quoted or bare, and each request is counted', async () => {
-  const books = memory()
-  const ask = provider(books, calm)
+test('a repeated key, quoted or not, returns the same charge, and each request is counted', async () => {
+  const log = createMemoryLog()
+  const handle = createProvider(log, reliable)
 
-  const first = await json(await ask(charge('k1')))
-  const again = await json(await ask(charge('"k1"')))
+  const first = await json(await handle(charge('k1')))
+  const again = await json(await handle(charge('"k1"')))
 
   assert.deepEqual(again, first)
   assert.deepEqual(
-    books.list().map(({ key, requests, status }) => ({ key, requests, status })),
+    log.list().map(({ key, requests, status }) => ({ key, requests, status })),
     [{ key: 'k1', requests: 2, status: 'charged' }],
   )
 })
 
-test('two requests with one key at the same moment charge once', async () => {
-  const books = memory()
-  const ask = provider(books, calm)
+test('two concurrent requests with the same key charge once', async () => {
+  const log = createMemoryLog()
+  const handle = createProvider(log, reliable)
 
-  const [left, right] = await Promise.all([ask(charge('k1')), ask(charge('k1'))])
+  const [left, right] = await Promise.all([handle(charge('k1')), handle(charge('k1'))])
 
   assert.deepEqual(await json(left), await json(right))
-  assert.equal(books.list().length, 1)
+  assert.equal(log.list().length, 1)
 })
 
-test('without a key every request charges again, and the list shows it', async () => {
-  const books = memory()
-  const ask = provider(books, calm)
+test('every request without a key creates a new charge', async () => {
+  const log = createMemoryLog()
+  const handle = createProvider(log, reliable)
 
-  await ask(charge(undefined))
-  await ask(charge(undefined))
+  await handle(charge(undefined))
+  await handle(charge(undefined))
 
-  const response = await ask(new Request('http://provider/charges'))
-  assert.deepEqual(await json(response), { charges: books.list() })
+  const response = await handle(new Request('http://provider/charges'))
+  assert.deepEqual(await json(response), { charges: log.list() })
   assert.deepEqual(
-    books.list().map(({ orderId }) => orderId),
+    log.list().map(({ orderId }) => orderId),
     ['o1', 'o1'],
   )
 })
 
-test('a lost answer has charged; the retry with the same key finds that charge', async () => {
-  const books = memory()
+test('a retry after a lost response returns the original charge', async () => {
+  const log = createMemoryLog()
 
-  const lost = await provider(books, { ...calm, lossShare: 1 })(charge('k1'))
-  const retried = await json(await provider(books, calm)(charge('k1')))
+  const lost = await createProvider(log, { ...reliable, lossShare: 1 })(charge('k1'))
+  const retried = await json(await createProvider(log, reliable)(charge('k1')))
 
   assert.equal(lost, LOST)
-  assert.deepEqual(retried, { chargeId: books.list()[0]?.chargeId })
-  assert.equal(books.list().length, 1)
+  assert.deepEqual(retried, { chargeId: log.list()[0]?.chargeId })
+  assert.equal(log.list().length, 1)
 })
 
-test('P3: a failure with 500 has charged nothing', async () => {
-  const books = memory()
+test('P3: a request that fails with 500 charges nothing', async () => {
+  const log = createMemoryLog()
 
-  const answer = await provider(books, { ...calm, failureShare: 1 })(charge('k1'))
+  const response = await createProvider(log, { ...reliable, failureShare: 1 })(charge('k1'))
 
-  assert.equal(answer === LOST ? 0 : answer.status, 500)
-  assert.deepEqual(books.list(), [])
+  assert.equal(response === LOST ? 0 : response.status, 500)
+  assert.deepEqual(log.list(), [])
 })
 
-test('an amount over the limit is declined by name, and stays declined', async () => {
-  const ask = provider(memory(), calm)
+test('an amount over the limit is declined with card_declined, also on retry', async () => {
+  const handle = createProvider(createMemoryLog(), reliable)
 
-  const answer = await ask(charge('k1', 1_001))
-  const again = await ask(charge('k1', 1_001))
+  const response = await handle(charge('k1', 1_001))
+  const again = await handle(charge('k1', 1_001))
 
-  assert.equal(answer === LOST ? 0 : answer.status, 402)
-  const problem = await json(answer)
+  assert.equal(response === LOST ? 0 : response.status, 402)
+  const problem = await json(response)
   assert.deepEqual(problem, {
     status: 402,
     title: 'declined',
@@ -100,16 +106,16 @@ test('an amount over the limit is declined by name, and stays declined', async (
   assert.deepEqual(await json(again), problem)
 })
 
-test('P2: a key that comes back with another amount is refused and charges nothing', async () => {
-  const books = memory()
-  const ask = provider(books, calm)
+test('P2: a key reused with a different amount is rejected and charges nothing', async () => {
+  const log = createMemoryLog()
+  const handle = createProvider(log, reliable)
 
-  await ask(charge('k1', 500))
-  const answer = await ask(charge('k1', 600))
+  await handle(charge('k1', 500))
+  const response = await handle(charge('k1', 600))
 
-  assert.equal(answer === LOST ? 0 : answer.status, 409)
+  assert.equal(response === LOST ? 0 : response.status, 409)
   assert.deepEqual(
-    books.list().map(({ cents }) => cents),
+    log.list().map(({ cents }) => cents),
     [500],
   )
 })
@@ -122,30 +128,30 @@ for (const body of [
   '{"orderId":"o1"}',
   '{"orderId":"o1","cents":-1}',
 ]) {
-  test(`the body '${body}' is refused with 400 and charges nothing`, async () => {
-    const books = memory()
+  test(`the body '${body}' is rejected with 400 and charges nothing`, async () => {
+    const log = createMemoryLog()
     const request = new Request('http://provider/charges', { method: 'POST', body })
 
-    const answer = await provider(books, calm)(request)
+    const response = await createProvider(log, reliable)(request)
 
-    assert.equal(answer === LOST ? 0 : answer.status, 400)
-    assert.deepEqual(books.list(), [])
+    assert.equal(response === LOST ? 0 : response.status, 400)
+    assert.deepEqual(log.list(), [])
   })
 }
 
-test('the books on disk survive their program, without the line that a crash cut off', async () => {
+test('the charge log survives a restart and drops a truncated entry', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'provider-'))
   try {
     const file = join(folder, 'books', 'charges.jsonl')
-    const before = openBooks(file)
-    await provider(before, calm)(charge('k1'))
+    const before = openChargeLog(file)
+    await createProvider(before, reliable)(charge('k1'))
     appendFileSync(file, '{"key":"k2","charge":{"chargeId":"ch_tör')
 
-    const after = openBooks(file)
+    const after = openChargeLog(file)
     assert.deepEqual(after.list(), before.list())
 
-    await provider(after, calm)(charge('k3'))
-    assert.deepEqual(openBooks(file).list(), after.list())
+    await createProvider(after, reliable)(charge('k3'))
+    assert.deepEqual(openChargeLog(file).list(), after.list())
     assert.equal(readFileSync(file, 'utf8').split('\n').length, 3)
   } finally {
     rmSync(folder, { recursive: true })

@@ -1,20 +1,23 @@
 /**
- * The provider as the simulation runs it: the same program, without a socket to destroy.
+ * Adapts the fake provider for the simulator, which has no socket to destroy.
  *
- * Its books outlive a crash, as the file of main.ts does. An answer that is lost never comes, which is
- * the worse way to lose one: the caller must give up waiting by itself.
+ * The charge log survives a simulated crash, like the file in main.ts. A lost response never
+ * arrives, which is harder on the caller than a reset connection because it has to time out.
  */
-import type { Books } from './books.ts'
-import { LOST, type Mood, provider } from './provider.ts'
+import type { ChargeLog } from './books.ts'
+import { LOST, type ProviderBehavior, createProvider } from './provider.ts'
 
-/** A fetch handler over `books`. Its delays and its mood follow the seed. */
+/**
+ * Creates a fetch handler that records charges in `log`. The seed determines its delays and
+ * failures.
+ */
 export function simulatedProvider(
-  books: Books,
-  mood?: Mood,
+  log: ChargeLog,
+  behavior?: ProviderBehavior,
 ): (request: Request) => Promise<Response> {
-  const answer = provider(books, mood)
+  const handle = createProvider(log, behavior)
   return async (request) => {
-    const response = await answer(request)
+    const response = await handle(request)
     return response === LOST ? new Promise(() => undefined) : response
   }
 }

@@ -18,7 +18,10 @@ const db = sql({ migrations: new URL('migrations/', import.meta.url) })
 export const shop = system('shop', {
   services: [
     service(orders, db, { handlers: {} }),
-    service(contract('mail', {}), db, { handlers: {}, subscriptions: [subscribe(orders.placed, () => {})] }),
+    service(contract('mail', {}), db, {
+      handlers: {},
+      subscriptions: [subscribe(orders.placed, () => {})],
+    }),
   ],
 })
 

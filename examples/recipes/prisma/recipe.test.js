@@ -37,7 +37,9 @@ after(async () => {
 const empty = () => holdfast.query('truncate hf.outbox, hf.inbox, orders')
 
 const left = async () => {
-  const outboxRows = await holdfast.query('select edge, key, payload as body, due_at from hf.outbox')
+  const outboxRows = await holdfast.query(
+    'select edge, key, payload as body, due_at from hf.outbox',
+  )
   const orders = await holdfast.query('select id, cents from orders')
   return [outboxRows.rows, orders.rows]
 }

@@ -18,7 +18,8 @@ const ordersWithDirectCall = service(orders, database, {
   handlers: {
     add: async ({ tx, input }) => {
       await tx.insertInto('line').values({ order_id: input.orderId, n: input.n }).execute()
-      if (!(await sendToWarehouse(JSON.stringify(input)))) throw new Error('the warehouse cannot be told')
+      if (!(await sendToWarehouse(JSON.stringify(input))))
+        throw new Error('the warehouse call failed')
     },
   },
 })
@@ -33,7 +34,11 @@ const ordersWithOutbox = service(orders, database, {
 })
 
 /** The message is sent before the commit. */
-export const sendBeforeCommit: System = system('shop', { services: [ordersWithDirectCall, buildWarehouse('calls')] })
+export const sendBeforeCommit: System = system('shop', {
+  services: [ordersWithDirectCall, buildWarehouse('calls')],
+})
 
 /** The message is committed together with the row. */
-export const withOutbox: System = system('shop', { services: [ordersWithOutbox, buildWarehouse('events')] })
+export const withOutbox: System = system('shop', {
+  services: [ordersWithOutbox, buildWarehouse('events')],
+})

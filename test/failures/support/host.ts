@@ -87,7 +87,10 @@ async function setMode(connections: ConnectionPool, mode: 'read only' | 'writabl
   await queryRow(connections, `set default_transaction_read_only = ${value}`)
 }
 
-async function queryRow(connections: ConnectionPool, text: string): Promise<Record<string, unknown>> {
+async function queryRow(
+  connections: ConnectionPool,
+  text: string,
+): Promise<Record<string, unknown>> {
   const connection = await connections.acquire(1_000)
   const { rows } = await connection.query(text)
   connection.release({ broken: false })

@@ -21,9 +21,10 @@ import type { Allow } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
 const Sku = z.object({ sku: z.string() })
-const Count = z.object({ count: z.int(), isGuess: z.boolean().optional() })
+const Count = z.object({ count: z.int(), isDegraded: z.boolean().optional() })
 
-const countContract = (name: string) => contract(name, { count: query({ input: Sku, output: Count }) })
+const countContract = (name: string) =>
+  contract(name, { count: query({ input: Sku, output: Count }) })
 
 /** The contract of each layer and of the stock service. */
 export type CountContract = ReturnType<typeof countContract>
@@ -35,7 +36,7 @@ export const stock: CountContract = countContract('stock')
 export const page: CountContract = countContract('page')
 
 /** How a layer calls the next one. */
-export type CallMode = 'by hand' | Parameters<typeof edge<CountContract>>[1]
+export type CallMode = 'naive' | Parameters<typeof edge<CountContract>>[1]
 
 const tables = sql({ migrations: new URL('./layer/', import.meta.url) })
 
@@ -45,7 +46,7 @@ export function buildLayers(count: 1 | 2 | 3, mode: CallMode): System {
   const services = contracts.map((each, index) =>
     buildLayer(each, contracts[index + 1] ?? stock, mode),
   )
-  return system('asking', { services, external: [external(stock)] })
+  return system('layers', { services, external: [external(stock)] })
 }
 
 /**
@@ -61,7 +62,7 @@ export function whileStockIsDown({ services }: System): Allow {
 }
 
 function buildLayer(own: CountContract, next: CountContract, mode: CallMode): Service {
-  if (mode === 'by hand')
+  if (mode === 'naive')
     return service(own, tables, {
       handlers: {
         count: withPrepare(
@@ -88,7 +89,10 @@ export const NAIVE_ATTEMPTS = 3
 /** The timeout of each naive attempt. */
 const TIMEOUT_MS = 500
 
-async function fetchWithRetries(name: string, input: z.infer<typeof Sku>): Promise<z.infer<typeof Count>> {
+async function fetchWithRetries(
+  name: string,
+  input: z.infer<typeof Sku>,
+): Promise<z.infer<typeof Count>> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
@@ -133,7 +137,7 @@ export function pageWithNaiveCache(): System {
       ),
     },
   })
-  return system('asking', { services: [own], external: [external(stock)] })
+  return system('layers', { services: [own], external: [external(stock)] })
 }
 
 /** A page service that reports whether its response came from the fallback. */
@@ -145,14 +149,15 @@ export function pageWithFallback(): System {
       count: withPrepare(
         async ({ input, call }) => {
           const outcome = await call.outcome(toNext.count, input)
-          if (outcome.kind !== 'ok') throw new Error(`The call to stock ended as '${outcome.kind}'.`)
-          return { ...outcome.value, isGuess: outcome.degraded }
+          if (outcome.kind !== 'ok')
+            throw new Error(`The call to stock ended as '${outcome.kind}'.`)
+          return { ...outcome.value, isDegraded: outcome.degraded }
         },
         ({ prepared }) => prepared,
       ),
     },
   })
-  return system('asking', { services: [own], external: [external(stock)] })
+  return system('layers', { services: [own], external: [external(stock)] })
 }
 
 /** A page service with a quota per caller. */
@@ -172,5 +177,5 @@ export function pageWithQuota(quota: Parameters<typeof service>[2]['quota']): Sy
       ),
     },
   })
-  return system('asking', { services: [own], external: [external(stock)] })
+  return system('layers', { services: [own], external: [external(stock)] })
 }

@@ -28,8 +28,8 @@ const list = contract('list', {
 })
 
 const prices = contract('prices', {
-  learnByHand: command({ input: Sku, idempotencyKey: ({ sku }) => sku }),
-  learn: command({ input: Sku, idempotencyKey: ({ sku }) => sku }),
+  importNaively: command({ input: Sku, idempotencyKey: ({ sku }) => sku }),
+  importPrice: command({ input: Sku, idempotencyKey: ({ sku }) => sku }),
 })
 
 /** The circuit breaker is off, because every response must reach the caller in these tests. */
@@ -40,13 +40,13 @@ const INSERT_PRICE = 'insert into price (sku, cents) values ($1, $2)'
 const pricesService = service(prices, sql({ migrations: new URL('./prices/', import.meta.url) }), {
   uses: [toList],
   handlers: {
-    learnByHand: withPrepare(
+    importNaively: withPrepare(
       async ({ input }) => fetchPrice(input.sku),
       async ({ tx, input, prepared }) => {
         await tx.query(INSERT_PRICE, [input.sku, prepared])
       },
     ),
-    learn: withPrepare(
+    importPrice: withPrepare(
       async ({ input, call }) => (await call(toList.price, input)).cents,
       async ({ tx, input, prepared }) => {
         await tx.query(INSERT_PRICE, [input.sku, prepared])
@@ -68,7 +68,10 @@ async function fetchPrice(sku: string): Promise<number> {
   return Math.round(cents)
 }
 
-const pricesSystem: System = system('learning', { services: [pricesService], external: [external(list)] })
+const pricesSystem: System = system('pricing', {
+  services: [pricesService],
+  external: [external(list)],
+})
 
 /** A response from the price list: its status and raw body. */
 export type ListResponse = readonly [status: number, body: string]
@@ -83,7 +86,7 @@ export interface ImportResult {
 
 /** Imports one price for each of the given responses. */
 export async function importPrices(
-  operation: 'learn' | 'learnByHand',
+  operation: 'importPrice' | 'importNaively',
   responses: readonly ListResponse[],
 ): Promise<ImportResult> {
   const stored: Record<string, string> = {}
@@ -91,7 +94,7 @@ export async function importPrices(
   const { violations } = await simulate(pricesSystem, {
     seeds: 1,
     faults: [],
-    allow: { errors: [{ operation: 'prices.learnByHand', error: /^SyntaxError/ }] },
+    allow: { errors: [{ operation: 'prices.importNaively', error: /^SyntaxError/ }] },
     stubs: { list: () => ({ fetch: async (request) => respond(request, responses) }) },
     workload: async (world) => {
       await world.concurrently(responses.length, async (n) => {

@@ -30,7 +30,7 @@ import {
   type SimulationResult,
 } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { postUntilAccepted } from './insist.ts'
+import { postUntilAccepted } from './post-until-accepted.ts'
 
 /** The nth line of an order. Lines must be packed in ascending order. */
 export const Line = z.object({
@@ -74,7 +74,10 @@ export type PackCheck = (line: Line) => void
 const acceptAnyLine: PackCheck = () => undefined
 
 /** Builds the warehouse service. With `'events'` it also subscribes to `orders.added`. */
-export function buildWarehouse(source: 'events' | 'calls', checkLine: PackCheck = acceptAnyLine): Service {
+export function buildWarehouse(
+  source: 'events' | 'calls',
+  checkLine: PackCheck = acceptAnyLine,
+): Service {
   const pack = async (tx: SqlExecutor, line: Line): Promise<void> => {
     await tx.query('insert into packed (order_id, n) values ($1, $2)', [line.orderId, line.n])
     checkLine(line)
@@ -85,13 +88,14 @@ export function buildWarehouse(source: 'events' | 'calls', checkLine: PackCheck 
       pack: async ({ tx, input }) => pack(tx, input),
       parcel: async ({ tx, input }) => {
         const { rows } = await tx.query<{ n: number }>(
-          'select n from packed where order_id = $1 order by place',
+          'select n from packed where order_id = $1 order by seq',
           [input.orderId],
         )
         return rows.map(({ n }) => n)
       },
     },
-    subscriptions: source === 'events' ? [subscribe(orders.added, ({ tx, event: line }) => pack(tx, line))] : [],
+    subscriptions:
+      source === 'events' ? [subscribe(orders.added, ({ tx, event: line }) => pack(tx, line))] : [],
   })
 }
 
@@ -102,7 +106,10 @@ export function holdfastShop(checkLine: PackCheck = acceptAnyLine): System {
 
 /** Builds the shop with orders as an external service, which the test stubs. */
 export function naiveShop(checkLine: PackCheck = acceptAnyLine): System {
-  return system('shop', { services: [buildWarehouse('calls', checkLine)], external: [external(orders)] })
+  return system('shop', {
+    services: [buildWarehouse('calls', checkLine)],
+    external: [external(orders)],
+  })
 }
 
 /** The naive orders service. Its lines survive a crash, as they would in a database. */
@@ -183,7 +190,7 @@ export const invariants = {
   'no line is packed twice': async (context: CheckContext) => {
     for (const each of await readParcels(context)) assert.equal(new Set(each).size, each.length)
   },
-  'the lines of an order are packed in their order': async (context: CheckContext) => {
+  'the lines of an order are packed in order': async (context: CheckContext) => {
     for (const each of await readParcels(context)) {
       const first = [...new Set(each)]
       assert.deepEqual(
@@ -200,7 +207,7 @@ export type InvariantName = keyof typeof invariants
 /** Returns the lines of each order in the order in which they were packed. */
 async function readParcels({ sql: read }: CheckContext): Promise<number[][]> {
   const rows = await read('warehouse')`
-    select array_agg(n order by place) as lines from packed group by order_id order by order_id`
+    select array_agg(n order by seq) as lines from packed group by order_id order by order_id`
   return z
     .array(z.object({ lines: z.array(z.int()) }))
     .parse(rows)
@@ -209,7 +216,7 @@ async function readParcels({ sql: read }: CheckContext): Promise<number[][]> {
 
 /** Simulates the shop under faults and checks one invariant, or all of them. */
 export async function simulateShop(
-  variant: 'declared' | 'by hand',
+  variant: 'holdfast' | 'naive',
   options: {
     readonly seeds: number
     readonly faults: readonly FaultKind[]
@@ -223,7 +230,7 @@ export async function simulateShop(
     workload: sixOrders,
     finally: invariant === undefined ? invariants : { [invariant]: invariants[invariant] },
   }
-  return variant === 'declared'
+  return variant === 'holdfast'
     ? simulate(holdfastShop(), common)
     : simulate(naiveShop(), { ...common, stubs: { orders: naiveOrders } })
 }

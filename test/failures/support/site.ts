@@ -6,7 +6,17 @@
  * many frameworks does. On Holdfast, a handler makes its calls first and holds a connection only
  * during its transaction.
  */
-import { withPrepare, contract, edge, external, query, service, sql, system, type System } from 'holdfast'
+import {
+  withPrepare,
+  contract,
+  edge,
+  external,
+  query,
+  service,
+  sql,
+  system,
+  type System,
+} from 'holdfast'
 import type { Stub } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { stock } from './layers.ts'

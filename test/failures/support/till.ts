@@ -24,7 +24,7 @@ import {
   type SimulationResult,
 } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { postUntilAccepted } from './insist.ts'
+import { postUntilAccepted } from './post-until-accepted.ts'
 
 const Order = z.object({ orderId: z.string() })
 const orderId = (order: z.infer<typeof Order>): string => order.orderId
@@ -78,7 +78,7 @@ const tillService = service(till, sql({ migrations: new URL('./till/', import.me
           // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
           const { kind } = await call.outcome(toCard.swipe, input)
           if (kind === 'ok') return
-          if (attempt === MAX_ATTEMPTS) throw new Error('the card cannot be charged')
+          if (attempt === MAX_ATTEMPTS) throw new Error('The card could not be charged.')
         }
       },
       async ({ tx, input }) => {
@@ -126,7 +126,9 @@ const invariants = {
 async function countCharges({ sql: read }: CheckContext): Promise<readonly number[]> {
   const paidOrders = await read('till')`select order_id from paid order by order_id`
   const charged = await read('card')`select order_id from charged`
-  return paidOrders.map((row) => charged.filter((each) => each['order_id'] === row['order_id']).length)
+  return paidOrders.map(
+    (row) => charged.filter((each) => each['order_id'] === row['order_id']).length,
+  )
 }
 
 /** Simulates twenty clients that each retry a payment until it succeeds. */
@@ -142,7 +144,10 @@ export async function simulatePayments(
     ...rest,
     workload: async (world) =>
       world.concurrently(ORDERS, async (n) => {
-        await postUntilAccepted(world, 'till', { path: `/till/${operation}`, body: { orderId: `o${n}` } })
+        await postUntilAccepted(world, 'till', {
+          path: `/till/${operation}`,
+          body: { orderId: `o${n}` },
+        })
       }),
     finally: { [invariant]: invariants[invariant] },
   })

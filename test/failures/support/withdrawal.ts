@@ -22,7 +22,7 @@ export const accountTables: URL = new URL('./accounts/', import.meta.url)
 export const accounts = contract('accounts', {
   withdraw: command({
     input: z.object({ id: z.string(), account: z.string(), cents: z.int().positive() }),
-    refuses: { tooPoor: z.object({ cents: z.int() }) },
+    refuses: { insufficientFunds: z.object({ cents: z.int() }) },
     idempotencyKey: ({ id }) => id,
   }),
 })
@@ -44,7 +44,7 @@ export function buildAccounts(
           [account],
         )
         const balance = rows[0]?.cents ?? 0
-        if (balance < cents) return refuse.tooPoor({ cents: balance })
+        if (balance < cents) return refuse.insufficientFunds({ cents: balance })
         await afterCheck()
         await tx.query('update account set cents = cents - $1 where id = $2', [cents, account])
         await tx.query('insert into withdrawal (id, cents) values ($1, $2)', [id, cents])

@@ -1,7 +1,18 @@
 /**
  * A system whose only service calls an external one, from a query and from a subscriber.
  */
-import { command, contract, edge, event, external, query, service, sql, subscribe, system } from 'holdfast'
+import {
+  command,
+  contract,
+  edge,
+  event,
+  external,
+  query,
+  service,
+  sql,
+  subscribe,
+  system,
+} from 'holdfast'
 import { z } from 'zod'
 
 const input = z.object({ n: z.int() })

@@ -4,7 +4,18 @@
  */
 import { get } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { withPrepare, command, contract, edge, event, query, service, sql, system, subscribe } from 'holdfast'
+import {
+  withPrepare,
+  command,
+  contract,
+  edge,
+  event,
+  query,
+  service,
+  sql,
+  system,
+  subscribe,
+} from 'holdfast'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
 

@@ -1,18 +1,18 @@
 /**
- * `holdfast sim FILE --seeds 1` for each file in turn, in one process.
+ * Runs `holdfast sim FILE --seeds 1` for each file argument, sequentially in one process.
  */
 import { basename } from 'node:path'
 import { reportFailure } from '../../../packages/holdfast/src/cli/output.ts'
 import { sim } from '../../../packages/dev/src/cli/sim/sim.ts'
 
-// One stream, so that what is told stays in its order.
+// Use one stream so that the output stays in order.
 process.stderr.write = process.stdout.write.bind(process.stdout)
 
 for (const file of process.argv.slice(2)) {
   process.stdout.write(`== ${basename(file)}\n`)
   process.exitCode = 0
   try {
-    // oxlint-disable-next-line no-await-in-loop -- one after another: they share the databases.
+    // oxlint-disable-next-line no-await-in-loop -- the runs share the databases.
     await sim(file, { seeds: '1', seed: '1', workers: '1', mode: 'random' })
   } catch (error) {
     reportFailure(error, false)

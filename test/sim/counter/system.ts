@@ -1,5 +1,5 @@
 /**
- * A service that counts in a variable.
+ * A service that keeps a counter in a module-level variable.
  */
 import { contract, query, service, sql, system } from 'holdfast'
 import { z } from 'zod'

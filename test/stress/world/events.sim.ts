@@ -1,34 +1,35 @@
 /**
- * The claims of the stress run, S1 to S4 of `../events.ts`, in a hostile world: whatever is lost, doubled,
- * delayed or killed, and at whatever step.
+ * Simulation scenario that checks invariants S1 to S4 of `../events.ts` under message loss,
+ * duplication, delays and crashes.
  *
- * `npm run holdfast -- sim test/stress/world --seeds 2000` tries worlds of all kinds;
- * `--mode exhaustive-crash` kills at each commit of one run, one after another.
+ * `npm run holdfast -- sim test/stress/world --seeds 2000` runs it with random faults. `--mode
+ * exhaustive-crash` crashes at each commit of one run in turn.
  */
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { writers } from './system.ts'
 
 const WRITES = 12
 const KEYS = 5
-const TRIES_MAX = 200
+const MAX_ATTEMPTS = 200
 
 export const scenario: Scenario = {
-  // Two relays want the same partitions, and each may be killed or stand still while it has them.
+  // Two relays compete for the same partitions, and either may crash or pause while it holds them.
   instances: { writers: 2, readers: 2 },
 
   // The subscribers fail at random on purpose, to exercise redelivery.
   allow: {
     errors: ['kept', 'loose', 'later'].map((event) => ({
       operation: `readers<writers.${event}`,
-      error: /a reader has a bad moment/,
+      error: /simulated subscriber failure/,
     })),
   },
 
   workload: async (w) => w.concurrently(WRITES, (n) => write(w, `w${n}`)),
 
   always: {
-    // One sentence for three claims: a gap is a loss, a step back an inversion, a repetition a second effect.
-    'per key, effects follow one another as the commits did': async ({ sql }) => {
+    // This covers three invariants: a gap is a loss, a step back is a reordering, and a repeat is a
+    // duplicate.
+    'events with the same key are applied in commit order': async ({ sql }) => {
       const wrong = await sql('readers')`
         select 1 from (select n, row_number() over (partition by key order by place) as at
                        from seen where key <> '') as effect where n <> at`
@@ -37,7 +38,7 @@ export const scenario: Scenario = {
   },
 
   finally: {
-    'what was committed had its effect once, and nothing else had one': async ({ sql }) => {
+    'every committed event is applied once, and no other event is applied': async ({ sql }) => {
       const written = await sql('writers')`select id from written order by id collate "C"`
       const seen = await sql('readers')`select id from seen order by id collate "C"`
       return JSON.stringify(written) === JSON.stringify(seen)
@@ -45,7 +46,7 @@ export const scenario: Scenario = {
   },
 
   sometimes: {
-    'an event was taken in by a second transaction': async ({ sql }) => {
+    'a subscriber transaction is rolled back and retried': async ({ sql }) => {
       const [last] = await sql(
         'readers',
       )`select max(place)::int as place, count(*)::int as rows from seen`
@@ -54,15 +55,17 @@ export const scenario: Scenario = {
   },
 }
 
-/** Insists until there is an answer: with one id, that is safe. */
+/**
+ * Retries a write until its outcome is known. This is safe because the ID is the idempotency key.
+ */
 async function write(w: WorkloadContext, id: string): Promise<void> {
   const keys = ['k0', `k${1 + w.random.integer(KEYS - 1)}`]
-  for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another.
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
+    // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     const { kind } = await w.client(writers).write.outcome({ id, keys })
     if (kind === 'ok' || kind === 'refused') return
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+    // oxlint-disable-next-line no-await-in-loop -- waits between attempts.
     await w.sleep('200ms')
   }
-  throw new Error(`${id} was never answered`)
+  throw new Error(`write ${id} never received a response`)
 }

@@ -28,7 +28,10 @@ test('K1: two nodes share a component if and only if they can reach each other',
       for (const a of targets.keys()) {
         for (const b of targets.keys()) {
           const isSameComponent = found.some((each) => each.includes(a) && each.includes(b))
-          assert.equal(isSameComponent, reachableFrom(targets, a).has(b) && reachableFrom(targets, b).has(a))
+          assert.equal(
+            isSameComponent,
+            reachableFrom(targets, a).has(b) && reachableFrom(targets, b).has(a),
+          )
         }
       }
     }),

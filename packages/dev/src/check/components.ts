@@ -44,7 +44,8 @@ class TarjanSearch {
       frame.next += 1
       if (target === undefined) this.#leave(frame.node)
       else if (this.#index[target] === undefined) this.#enter(target)
-      else if (this.#isOnStack[target] === true) this.#updateLowLink(frame.node, this.#index[target])
+      else if (this.#isOnStack[target] === true)
+        this.#updateLowLink(frame.node, this.#index[target])
     }
   }
 

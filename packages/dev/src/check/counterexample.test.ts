@@ -194,7 +194,10 @@ test('C1, C2: brute force confirms that a counterexample fails from every listed
 })
 
 test('an empty register is reported as the earlier state null', () => {
-  const part = findCounterexample([operation('a', [0, 1], 'read', null), operation('b', [2, 3], 'read', 1)])
+  const part = findCounterexample([
+    operation('a', [0, 1], 'read', null),
+    operation('b', [2, 3], 'read', 1),
+  ])
 
   assert.deepEqual(part.before, ['null'])
   assert.deepEqual(
@@ -211,7 +214,11 @@ test('a counterexample has at least one operation and one earlier state', () => 
     completion: { at: 6, output: false },
   }
 
-  const part = findCounterexample([operation('a', [0, 1], 1), swap, operation('c', [4, 5], 'read', 2)])
+  const part = findCounterexample([
+    operation('a', [0, 1], 1),
+    swap,
+    operation('c', [4, 5], 'read', 2),
+  ])
 
   assert.notEqual(part.operations.length, 0)
   assert.notEqual(part.before.length, 0)

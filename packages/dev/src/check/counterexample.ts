@@ -137,7 +137,10 @@ function removeReads<State, Input, Output>(
     let offset = 0
     while (offset < remaining.length && budget.exhausted === undefined) {
       const dropped = new Set(remaining.slice(offset, offset + size))
-      const smaller = { ...current, required: current.required.filter((each) => !dropped.has(each)) }
+      const smaller = {
+        ...current,
+        required: current.required.filter((each) => !dropped.has(each)),
+      }
       if (isViolation(model, smaller, budget)) {
         current = smaller
         remaining = remaining.filter((each) => !dropped.has(each))
@@ -181,9 +184,7 @@ function truncateAt<Input, Output>(
 ): History<Input, Output> {
   return history
     .filter(({ invokedAt }) => invokedAt <= time)
-    .map((each) =>
-      (each.completion?.at ?? 0) > time ? { ...each, completion: undefined } : each,
-    )
+    .map((each) => ((each.completion?.at ?? 0) > time ? { ...each, completion: undefined } : each))
 }
 
 /**
@@ -195,7 +196,9 @@ function splitAt<State, Input, Output>(
   cut: number,
   before: readonly State[],
 ): HistoryWindow<State, Input, Output> {
-  const remaining = history.filter(({ completion }) => completion === undefined || completion.at > cut)
+  const remaining = history.filter(
+    ({ completion }) => completion === undefined || completion.at > cut,
+  )
   const { required = [], optional = [] } = Object.groupBy(remaining, ({ invokedAt, completion }) =>
     invokedAt > cut && completion !== undefined ? 'required' : 'optional',
   )
@@ -232,11 +235,13 @@ const TEXT_MAX = 60
 export function describeCounterexample(part: Counterexample): readonly string[] {
   const { operations, before, optional } = part
   const last = operations.reduce<Line | undefined>(
-    (latest, each) => ((each.completedAt ?? 0) > (latest?.completedAt ?? -Infinity) ? each : latest),
+    (latest, each) =>
+      (each.completedAt ?? 0) > (latest?.completedAt ?? -Infinity) ? each : latest,
     undefined,
   )
   const keyPrefix = part.key === undefined || part.key === '' ? '' : `key ${part.key}: `
-  const subject = operations.length === 1 ? 'this operation' : `these ${operations.length} operations`
+  const subject =
+    operations.length === 1 ? 'this operation' : `these ${operations.length} operations`
   return [
     `${keyPrefix}${subject} cannot be linearized; possible earlier states: ${formatStates(before)}`,
     ...truncateLines(

@@ -85,7 +85,10 @@ test('V3: an event may take effect once on each edge', () => {
   const other = { ...entry('emitted', 'e1'), edge: 'orders>mail' }
 
   assert.deepEqual(
-    violatedRules(entry('emitted', 'e1'), entry('effect', 'e1'), other, { ...other, what: 'effect' }),
+    violatedRules(entry('emitted', 'e1'), entry('effect', 'e1'), other, {
+      ...other,
+      what: 'effect',
+    }),
     [],
   )
 })

@@ -78,7 +78,9 @@ export function checkEvents(
 
 type IndexedEntry = EventEntry & { readonly index: number }
 
-function entriesByEdge(history: readonly EventEntry[]): ReadonlyMap<string, readonly IndexedEntry[]> {
+function entriesByEdge(
+  history: readonly EventEntry[],
+): ReadonlyMap<string, readonly IndexedEntry[]> {
   return Map.groupBy(
     history.map((entry, index) => ({ ...entry, index })),
     ({ edge }) => edge,
@@ -91,7 +93,10 @@ class EdgeChecker {
   readonly #collector: FindingCollector<EventRule>
   readonly #states = new Map<string, EventState>()
   readonly #emittedCounts = new Map<string, number>()
-  readonly #latestByKey = { delivered: new Map<string, LatestEvent>(), effect: new Map<string, LatestEvent>() }
+  readonly #latestByKey = {
+    delivered: new Map<string, LatestEvent>(),
+    effect: new Map<string, LatestEvent>(),
+  }
 
   constructor(edge: string, collector: FindingCollector<EventRule>) {
     this.#edge = edge
@@ -110,9 +115,11 @@ class EdgeChecker {
     if (entry.what === 'emitted') return this.#onEmitted(entry)
     const state = this.#states.get(entry.id)
     if (state === undefined)
-      return this.#report('invented', `${entry.id} ${ENTRY_VERBS[entry.what]} before it was emitted`, [
-        entry.index,
-      ])
+      return this.#report(
+        'invented',
+        `${entry.id} ${ENTRY_VERBS[entry.what]} before it was emitted`,
+        [entry.index],
+      )
     if (entry.what === 'dead') state.isDead = true
     else if (entry.what === 'effect') this.#onEffect(entry, state)
     else if (state.deliveredAt === undefined) this.#onDelivered(entry, state)
@@ -168,4 +175,8 @@ class EdgeChecker {
   }
 }
 
-const ENTRY_VERBS = { delivered: 'was delivered', effect: 'took effect', dead: 'was dead-lettered' } as const
+const ENTRY_VERBS = {
+  delivered: 'was delivered',
+  effect: 'took effect',
+  dead: 'was dead-lettered',
+} as const

@@ -94,7 +94,8 @@ test('the newer log format and history.txt give the same history', () => {
 
 test('lines from other loggers and the nemesis are skipped, but a truncated line is rejected', () => {
   const good = jepsen('1 :invoke :read nil', '1 :ok :read nil')
-  const otherLogger = 'INFO  jepsen.core - hello\nINFO  jepsen.util - :nemesis\t:info\t:start\tnil\n\n'
+  const otherLogger =
+    'INFO  jepsen.core - hello\nINFO  jepsen.util - :nemesis\t:info\t:start\tnil\n\n'
 
   assert.equal(readHistory(otherLogger + good, 'jepsen-register').history.length, 1)
   assert.match(
@@ -110,7 +111,10 @@ test('an invalid Jepsen log is rejected with the line number', () => {
       jepsen('1 :invoke :read nil', '1 :ok :write 1'),
       /^line 2: process 1 completes 'write', but invoked 'read' on line 1$/,
     ],
-    [jepsen('1 :invoke :read nil', '1 :invoke :read nil'), /^line 2: process 1 invokes an operation while/],
+    [
+      jepsen('1 :invoke :read nil', '1 :invoke :read nil'),
+      /^line 2: process 1 invokes an operation while/,
+    ],
     [jepsen('1 :invoke :write x'), /^line 1: 'x' must be an integer or nil$/],
     [jepsen('1 :invoke :swap 1'), /^line 1: ':swap 1' is not a supported operation/],
   ]
@@ -129,7 +133,12 @@ test('a key-value log is parsed into operations with keys', () => {
     model: 'kv',
     history: [
       { process: '9', invokedAt: 1, input: { f: 'append', key: '0', value: 'a "b"' } },
-      { process: '2', invokedAt: 2, input: { f: 'get', key: '0' }, completion: { at: 3, output: '' } },
+      {
+        process: '2',
+        invokedAt: 2,
+        input: { f: 'get', key: '0' },
+        completion: { at: 3, output: '' },
+      },
     ],
   })
 })
@@ -169,7 +178,12 @@ test('JSON lines are parsed into operations, which determine the model', () => {
         input: { f: 'write', key: 'x', value: 1 },
         completion: { at: 3, output: null },
       },
-      { process: '7', invokedAt: 1, input: { f: 'read', key: 'x' }, completion: { at: 5, output: 1 } },
+      {
+        process: '7',
+        invokedAt: 1,
+        input: { f: 'read', key: 'x' },
+        completion: { at: 5, output: 1 },
+      },
       { process: 'c', invokedAt: 2, input: { f: 'cas', expected: null, value: true } },
     ],
   })
@@ -241,7 +255,10 @@ test('a number that would lose precision is rejected', () => {
 
   assert.match(parseError(json, 'json'), /^line 1: output exceeds 2\^53/)
   assert.match(parseError(late, 'json'), /^line 1: call exceeds 2\^53/)
-  assert.match(parseError(line({}).replace('"output":1', '"output":1e999'), 'json'), /exceeds 2\^53/)
+  assert.match(
+    parseError(line({}).replace('"output":1', '"output":1e999'), 'json'),
+    /exceeds 2\^53/,
+  )
   assert.match(
     parseError(jepsen(`1 :invoke :write ${unsafeInteger}`), 'jepsen-register'),
     /line 1: 9007199254740993 exceeds 2\^53/,
@@ -255,7 +272,10 @@ test('a jepsen.util line in an unknown layout is rejected rather than skipped', 
 })
 
 test('an output without a return is rejected, so a misspelled field cannot hide a completion', () => {
-  assert.match(parseError(line({ return: undefined }), 'json'), /output is set, but return is missing/)
+  assert.match(
+    parseError(line({ return: undefined }), 'json'),
+    /output is set, but return is missing/,
+  )
 })
 
 test('line length is limited, and trailing empty lines do not count toward the line limit', () => {

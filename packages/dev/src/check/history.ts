@@ -67,9 +67,13 @@ export function splitLines(text: string): readonly string[] {
   const lines = text.trimEnd().split('\n', HISTORY_LENGTH_MAX + 1)
   const longLineIndex = lines.findIndex(({ length }) => length > LINE_CHARACTERS_MAX)
   if (longLineIndex >= 0)
-    throw invalidHistoryError(`line ${longLineIndex + 1} is longer than ${LINE_CHARACTERS_MAX} characters`)
+    throw invalidHistoryError(
+      `line ${longLineIndex + 1} is longer than ${LINE_CHARACTERS_MAX} characters`,
+    )
   if (lines.length > HISTORY_LENGTH_MAX)
-    throw invalidHistoryError(`line ${lines.length} exceeds the limit of ${HISTORY_LENGTH_MAX} lines`)
+    throw invalidHistoryError(
+      `line ${lines.length} exceeds the limit of ${HISTORY_LENGTH_MAX} lines`,
+    )
   return lines
 }
 

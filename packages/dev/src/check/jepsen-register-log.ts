@@ -19,10 +19,13 @@ import type { RegisterInput, RegisterOutput } from './register.ts'
  * prefix.
  */
 const LOGGER_PREFIX = String.raw`(?:(?:\d{4}-\S+ \S+\s+)?INFO\s.*?\bjepsen\.util(?:\s+-|:)\s+)?`
-const EVENT_PATTERN = new RegExp(String.raw`^${LOGGER_PREFIX}(\d+)\s+:(invoke|ok|fail|info)\s+:(\w+)\s+(\S.*)$`)
+const EVENT_PATTERN = new RegExp(
+  String.raw`^${LOGGER_PREFIX}(\d+)\s+:(invoke|ok|fail|info)\s+:(\w+)\s+(\S.*)$`,
+)
 const NEMESIS_PATTERN = new RegExp(`^${LOGGER_PREFIX}:nemesis\\b`)
 /** Matches a line from another logger. */
-const OTHER_LOGGER_PATTERN = /^(?:\d{4}-\S+ \S+\s+)?(?:TRACE|DEBUG|INFO|WARN|ERROR)\s(?!.*\bjepsen\.util\b)/
+const OTHER_LOGGER_PATTERN =
+  /^(?:\d{4}-\S+ \S+\s+)?(?:TRACE|DEBUG|INFO|WARN|ERROR)\s(?!.*\bjepsen\.util\b)/
 
 /** Matches the expected value and the new value of a compare-and-set. */
 const CAS_PATTERN = /^\[(-?\d+) (-?\d+)\]$/
@@ -46,7 +49,8 @@ function parseEvent(line: string, number: number): LogEvent | undefined {
   const [, process, type, f, value] = EVENT_PATTERN.exec(line) ?? []
   if (process !== undefined && type !== undefined && f !== undefined && value !== undefined)
     return { number, process, type, f, value }
-  if (line.trim() === '' || OTHER_LOGGER_PATTERN.test(line) || NEMESIS_PATTERN.test(line)) return undefined
+  if (line.trim() === '' || OTHER_LOGGER_PATTERN.test(line) || NEMESIS_PATTERN.test(line))
+    return undefined
   throw invalidHistoryError(
     `line ${number} is not a valid event; expected 'INFO  jepsen.util - 3 :invoke :read nil' or similar, but found: ${line.slice(0, 80)}`,
   )

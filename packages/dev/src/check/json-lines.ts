@@ -13,7 +13,13 @@
  * Omit operations that definitely had no effect. Lines may be in any order.
  */
 import type { KvInput, KvOutput } from './kv.ts'
-import { type History, invalidHistoryError, isExact, splitLines, type Operation } from './history.ts'
+import {
+  type History,
+  invalidHistoryError,
+  isExact,
+  splitLines,
+  type Operation,
+} from './history.ts'
 import type { RegisterInput, RegisterOutput, Scalar } from './register.ts'
 
 /** A history together with the name of its model. */
@@ -69,7 +75,10 @@ class LineReader {
       case 'cas': {
         const input = this.#registerInput(this.#input['f'])
         const output = this.#scalar(this.#fields, 'output')
-        return { model: 'register', operation: { ...invocation, input, ...this.#completion(output) } }
+        return {
+          model: 'register',
+          operation: { ...invocation, input, ...this.#completion(output) },
+        }
       }
       case 'get':
       case 'put':
@@ -88,7 +97,9 @@ class LineReader {
     const key = this.#input['key'] === undefined ? {} : { key: this.#string(this.#input, 'key') }
     if (f === 'read') {
       if (this.#isCompleted && this.#fields['output'] === undefined)
-        throw this.createError('a completed read must have an output; use null for an empty register')
+        throw this.createError(
+          'a completed read must have an output; use null for an empty register',
+        )
       return { f, ...key }
     }
     const value = this.#requiredInput('value')
@@ -132,7 +143,9 @@ class LineReader {
     const value = this.#fields[name]
     if (typeof value !== 'number') throw this.createError(`${name} must be a number`)
     if (isExact(value)) return value
-    throw this.createError(`${name} exceeds 2^53 and would lose precision; use times relative to the first operation`)
+    throw this.createError(
+      `${name} exceeds 2^53 and would lose precision; use times relative to the first operation`,
+    )
   }
 
   #string(fields: Fields, name: string): string {

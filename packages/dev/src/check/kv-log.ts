@@ -57,7 +57,9 @@ function parseString(text: string | undefined, number: number): string | null {
   try {
     return String(JSON.parse(text))
   } catch (cause) {
-    throw invalidHistoryError(`line ${number}: ${text.slice(0, 40)} is not a valid string: ${String(cause)}`)
+    throw invalidHistoryError(
+      `line ${number}: ${text.slice(0, 40)} is not a valid string: ${String(cause)}`,
+    )
   }
 }
 

@@ -196,7 +196,11 @@ test('a stale read appended to a linearizable history is detected', () => {
   fc.assert(
     fc.property(fc.array(plan, { maxLength: 20 }), value, (plans, stale) => {
       const history = buildWidenedHistory(plans.filter(({ isLost }) => !isLost))
-      const withStaleRead = [...history, write('w', [1_000, 1_001], 7), read('r', [1_002, 1_003], stale)]
+      const withStaleRead = [
+        ...history,
+        write('w', [1_000, 1_001], 7),
+        read('r', [1_002, 1_003], stale),
+      ]
 
       const result = checkLinearizable(register, withStaleRead)
 
@@ -224,11 +228,16 @@ const arbitraryOperation: fc.Arbitrary<RegisterOperation> = fc
 
 /** Tries every order of the operations, with every subset of the incomplete ones. */
 function bruteForce(history: History<RegisterInput, RegisterOutput>): boolean {
-  const extend = (state: RegisterOutput, remaining: History<RegisterInput, RegisterOutput>): boolean => {
+  const extend = (
+    state: RegisterOutput,
+    remaining: History<RegisterInput, RegisterOutput>,
+  ): boolean => {
     if (remaining.every(({ completion }) => completion === undefined)) return true
     return remaining.some((next) => {
       const others = remaining.filter((each) => each !== next)
-      if (others.some(({ completion }) => completion !== undefined && completion.at < next.invokedAt))
+      if (
+        others.some(({ completion }) => completion !== undefined && completion.at < next.invokedAt)
+      )
         return false
       const after = register.step(state, next)
       return after !== undefined && extend(after, others)

@@ -19,7 +19,11 @@
  * search algorithm.
  */
 import { SearchBudget, type Limits } from './search-limits.ts'
-import { type FailedPartition, type Counterexample, minimizeCounterexample } from './counterexample.ts'
+import {
+  type FailedPartition,
+  type Counterexample,
+  minimizeCounterexample,
+} from './counterexample.ts'
 import type { Model } from './model.ts'
 import { type History, validateHistory } from './history.ts'
 import { LinearizationSearch } from './search.ts'
@@ -91,7 +95,11 @@ function findViolation<State, Input, Output>(
     operations,
     search: new LinearizationSearch(model, operations, { budget }),
   }))
-  for (let steps = FIRST_SLICE_STEPS; active.length > 0 && budget.exhausted === undefined; steps *= 2) {
+  for (
+    let steps = FIRST_SLICE_STEPS;
+    active.length > 0 && budget.exhausted === undefined;
+    steps *= 2
+  ) {
     const unfinished: typeof active = []
     for (const part of active) {
       const result = part.search.advance(steps)

@@ -52,7 +52,8 @@ export class AppendIndex {
       for (const each of operations) {
         if (each.f !== 'append') continue
         const existing = this.get(each.key, each.value)
-        if (existing !== undefined) throw duplicateAppendError(each, history[existing.writer], history[writer])
+        if (existing !== undefined)
+          throw duplicateAppendError(each, history[existing.writer], history[writer])
         this.#appendsForKey(each.key).set(each.value, {
           writer,
           isFinal: last.get(each.key) === each.value,
@@ -86,7 +87,9 @@ function validateTransactions(history: readonly Transaction[]): void {
     )
   for (const { id, startedAt, endedAt } of history)
     if (Number.isNaN(startedAt) || !((endedAt ?? Infinity) >= startedAt))
-      throw invalidHistoryError(`transaction ${id} has invalid times: it started at ${startedAt} and ended at ${endedAt}`)
+      throw invalidHistoryError(
+        `transaction ${id} has invalid times: it started at ${startedAt} and ended at ${endedAt}`,
+      )
 }
 
 function duplicateAppendError(

@@ -77,7 +77,8 @@ export function findInvalidReads(
     for (const value of values) {
       const writer = appends.get(key, value)?.writer
       if (seen.has(value)) report('duplicate-item', `${value} twice in ${key}`, writer)
-      if (writer === undefined) report('garbage-read', `${value} in ${key}, which was never appended`)
+      if (writer === undefined)
+        report('garbage-read', `${value} in ${key}, which was never appended`)
       else if (history[writer]?.outcome === 'aborted')
         report('G1a', `${value} in ${key}, but ${idOf(history, writer)} had aborted`, writer)
       seen.add(value)
@@ -130,7 +131,8 @@ export function findInternalAnomalies(history: readonly Transaction[]): readonly
         const message = `${id} read ${each.value} in ${each.key} before it appended it`
         return [{ kind: 'garbage-read', message, transactions: [id] }]
       }
-      if (each.f === 'append' || each.values === undefined || isConsistent(each.values, view)) return []
+      if (each.f === 'append' || each.values === undefined || isConsistent(each.values, view))
+        return []
       const expected = `${view.read === undefined ? '… ' : ''}${formatList([...(view.read ?? []), ...view.appended])}`
       const message = `${id} read ${formatList(each.values)} from ${each.key}, but should have read ${expected}`
       return [{ kind: 'internal', message, transactions: [id] }]

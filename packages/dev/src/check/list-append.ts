@@ -36,7 +36,13 @@ import {
   committedReads,
   inferVersionOrders,
 } from './list-append-reads.ts'
-import { findCyclicComponents, type Cycle, type CycleKind, shortestCycle, VISITS_MAX } from './cycle.ts'
+import {
+  findCyclicComponents,
+  type Cycle,
+  type CycleKind,
+  shortestCycle,
+  VISITS_MAX,
+} from './cycle.ts'
 import {
   buildDependencyGraph,
   type DependencyKind,
@@ -98,7 +104,9 @@ export function checkListAppend(
     ...findLostUpdates(history, reads, { appends, orders }),
     ...cycles.map(({ kind, cycle }) => cycleToAnomaly(history, kind, cycle)),
   ].filter(({ kind }) => isForbidden(kind, level))
-  const isIncomplete = cycles.some(({ unchecked }) => unchecked !== undefined && isForbidden(unchecked, level))
+  const isIncomplete = cycles.some(
+    ({ unchecked }) => unchecked !== undefined && isForbidden(unchecked, level),
+  )
   return {
     verdict: all.length > 0 ? 'anomalous' : isIncomplete ? 'unknown' : 'isolated',
     anomalies: all.slice(0, ANOMALIES_MAX),
@@ -122,7 +130,10 @@ const CYCLE_SEARCHES: readonly {
   readonly kinds: readonly (CycleKind & { readonly kind: AnomalyKind })[]
 }[] = [
   { edgeKinds: WRITES, kinds: [{ kind: 'G0', through: 'ww', others: WRITES }] },
-  { edgeKinds: INFORMATION_FLOW, kinds: [{ kind: 'G1c', through: 'wr', others: INFORMATION_FLOW }] },
+  {
+    edgeKinds: INFORMATION_FLOW,
+    kinds: [{ kind: 'G1c', through: 'wr', others: INFORMATION_FLOW }],
+  },
   {
     edgeKinds: DATA,
     kinds: [

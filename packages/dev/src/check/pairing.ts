@@ -73,7 +73,9 @@ export class HistoryBuilder<Input, Output> {
     const index = this.#pending.get(process)
     const invocation = index === undefined ? undefined : this.#operations[index]
     if (index === undefined || invocation === undefined)
-      throw invalidHistoryError(`line ${number}: process ${process} has a completion without an invocation`)
+      throw invalidHistoryError(
+        `line ${number}: process ${process} has a completion without an invocation`,
+      )
     if (this.#names[index] !== f)
       throw invalidHistoryError(
         `line ${number}: process ${process} completes '${f}', but invoked '${this.#names[index]}' on line ${invocation.invokedAt}`,

@@ -117,7 +117,9 @@ export class LinearizationSearch<State, Input, Output> {
 
   /** The linearization that was found. It omits incomplete operations that are not needed. */
   get order(): readonly Operation<Input, Output>[] {
-    return this.#linearized.flatMap((cursor) => this.#history[this.#operationAtCursor(cursor)] ?? [])
+    return this.#linearized.flatMap(
+      (cursor) => this.#history[this.#operationAtCursor(cursor)] ?? [],
+    )
   }
 
   /** The operation whose completion no path got past, or `undefined` before the first dead end. */
@@ -136,7 +138,8 @@ export class LinearizationSearch<State, Input, Output> {
     this.#visited.forEach((tuples, offset) => {
       const front = tuples[offset] ?? NONE
       const isLinearized = ({ invocation, completion, slot }: PendingOperation): boolean =>
-        isBefore(completion, front) || (isBefore(invocation, front) && isMarked(tuples, offset, slot))
+        isBefore(completion, front) ||
+        (isBefore(invocation, front) && isMarked(tuples, offset, slot))
       if (this.#completesAfter(front, time) && !later.some(isLinearized))
         numbers.add(tuples[offset + 1] ?? 0)
     })
@@ -154,9 +157,11 @@ export class LinearizationSearch<State, Input, Output> {
       const operation = operationAt[entry] ?? 0
       if ((this.#history[operation]?.invokedAt ?? 0) <= time) continue
       if (isCompletion[entry] === 1) break
-      const [invocation = NONE, completion = NONE, slot = 0] = [invocationOf, completionOf, slotOf].map(
-        (table) => table[operation],
-      )
+      const [invocation = NONE, completion = NONE, slot = 0] = [
+        invocationOf,
+        completionOf,
+        slotOf,
+      ].map((table) => table[operation])
       later.push({ invocation, completion, slot })
     }
     return later
@@ -208,7 +213,8 @@ export class LinearizationSearch<State, Input, Output> {
     if (this.#cursor < operationAt.length) this.#cursor = operationAt.length
     for (; ; this.#cursor++) {
       const operation = this.#operationAtCursor(this.#cursor)
-      if (operation === NO_OPERATION || (invocationOf[operation] ?? 0) > this.#front) return undefined
+      if (operation === NO_OPERATION || (invocationOf[operation] ?? 0) > this.#front)
+        return undefined
       if (this.#isLinearized[operation] === 0) return operation
     }
   }
@@ -252,7 +258,11 @@ export class LinearizationSearch<State, Input, Output> {
    */
   #backtrack(): boolean {
     this.#furthest = Math.max(this.#furthest, this.#front)
-    for (let cursor = this.#linearized.pop(); cursor !== undefined; cursor = this.#linearized.pop()) {
+    for (
+      let cursor = this.#linearized.pop();
+      cursor !== undefined;
+      cursor = this.#linearized.pop()
+    ) {
       const operation = this.#operationAtCursor(cursor)
       this.#undoLinearize(operation)
       this.#cursor = cursor

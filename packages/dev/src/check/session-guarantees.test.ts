@@ -13,7 +13,10 @@ function entry(
   return { session, what, key: 'x', version, startedAtMs, ...end }
 }
 
-function violatedRules(history: readonly SessionEntry[], stalenessMaxMs?: number): readonly string[] {
+function violatedRules(
+  history: readonly SessionEntry[],
+  stalenessMaxMs?: number,
+): readonly string[] {
   const options = stalenessMaxMs === undefined ? {} : { stalenessMaxMs }
   return checkSessions(history, options).findings.map(({ rule }) => rule)
 }
@@ -32,7 +35,10 @@ test('N1: a session must see its own write, but other sessions need not', () => 
 })
 
 test('N1: a session need not see its own unacknowledged write', () => {
-  assert.deepEqual(violatedRules([entry('s1', 'write', 1, [0]), entry('s1', 'read', 0, [2, 3])]), [])
+  assert.deepEqual(
+    violatedRules([entry('s1', 'write', 1, [0]), entry('s1', 'read', 0, [2, 3])]),
+    [],
+  )
 })
 
 test('N2: a session that reads an older version than before is reported', () => {

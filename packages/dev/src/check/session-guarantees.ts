@@ -57,7 +57,8 @@ export function checkSessions(
   for (const [entry, each] of history.entries()) {
     const sessionKey = JSON.stringify([each.session, each.key])
     if (each.what === 'write') {
-      if (each.endedAtMs !== undefined) advanceWatermark(highestWritten, sessionKey, { version: each.version, entry })
+      if (each.endedAtMs !== undefined)
+        advanceWatermark(highestWritten, sessionKey, { version: each.version, entry })
       continue
     }
     const report = (rule: SessionRule, suffix: string, others: readonly number[]): void => {
@@ -85,8 +86,13 @@ export function checkSessions(
   return collector.result()
 }
 
-function advanceWatermark(watermarks: Map<string, Watermark>, sessionKey: string, watermark: Watermark): void {
-  if (watermark.version > (watermarks.get(sessionKey)?.version ?? -Infinity)) watermarks.set(sessionKey, watermark)
+function advanceWatermark(
+  watermarks: Map<string, Watermark>,
+  sessionKey: string,
+  watermark: Watermark,
+): void {
+  if (watermark.version > (watermarks.get(sessionKey)?.version ?? -Infinity))
+    watermarks.set(sessionKey, watermark)
 }
 
 interface Write extends Watermark {

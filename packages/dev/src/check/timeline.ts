@@ -133,6 +133,7 @@ function sortEvents(history: History<unknown, unknown>): readonly TimelineEvent[
     ...(completion === undefined ? [] : [{ at: completion.at, operation, isCompletion: true }]),
   ])
   return events.toSorted(
-    (a, b) => a.at - b.at || Number(a.isCompletion) - Number(b.isCompletion) || a.operation - b.operation,
+    (a, b) =>
+      a.at - b.at || Number(a.isCompletion) - Number(b.isCompletion) || a.operation - b.operation,
   )
 }

@@ -49,14 +49,18 @@ const readOperation = (value: number | null): object => ({
 })
 
 test('a linearizable history prints the verdict and exits with 0', () => {
-  const { code, text } = check(writeHistory('good', writeOperation, readOperation(1)), { format: 'json' })
+  const { code, text } = check(writeHistory('good', writeOperation, readOperation(1)), {
+    format: 'json',
+  })
 
   assert.equal(code, 0)
   assert.match(text, /^linearizable\n {2}2 operations, \d+ steps\n$/)
 })
 
 test('a history that is not linearizable prints a counterexample and exits with 1', () => {
-  const { code, text } = check(writeHistory('bad', writeOperation, readOperation(null)), { format: 'json' })
+  const { code, text } = check(writeHistory('bad', writeOperation, readOperation(null)), {
+    format: 'json',
+  })
 
   assert.equal(code, 1)
   assert.match(text, /^not linearizable/)
@@ -64,7 +68,10 @@ test('a history that is not linearizable prints a counterexample and exits with 
 })
 
 test('--json prints the result as one JSON object', () => {
-  const { code, text } = check(writeHistory('bad', writeOperation, readOperation(null)), { format: 'json', json: true })
+  const { code, text } = check(writeHistory('bad', writeOperation, readOperation(null)), {
+    format: 'json',
+    json: true,
+  })
 
   assert.equal(code, 1)
   assert.equal(JSON.parse(text).verdict, 'not linearizable')
@@ -72,7 +79,10 @@ test('--json prints the result as one JSON object', () => {
 })
 
 test('a search that reaches its limit prints unknown, the limit and the option, and exits with 2', () => {
-  const { code, text } = check(writeHistory('good', writeOperation, readOperation(1)), { format: 'json', steps: '1' })
+  const { code, text } = check(writeHistory('good', writeOperation, readOperation(1)), {
+    format: 'json',
+    steps: '1',
+  })
 
   assert.equal(code, 2)
   assert.match(text, /^unknown/)
@@ -80,7 +90,9 @@ test('a search that reaches its limit prints unknown, the limit and the option, 
 })
 
 test('an invalid or missing file exits with 3 and names the line or the file', () => {
-  const invalid = check(writeHistory('invalid', writeOperation, { ...writeOperation, call: 'x' }), { format: 'json' })
+  const invalid = check(writeHistory('invalid', writeOperation, { ...writeOperation, call: 'x' }), {
+    format: 'json',
+  })
   const missing = check(join(folder, 'missing'), { format: 'kv' })
 
   assert.equal(invalid.code, 3)

@@ -53,7 +53,8 @@ interface IncompleteResult {
 }
 
 function incompleteResult({ history: { length } }: ModelledHistory): IncompleteResult {
-  const reason = length === 0 ? 'the history has no operations' : 'no operation in the history completed'
+  const reason =
+    length === 0 ? 'the history has no operations' : 'no operation in the history completed'
   return { verdict: 'unknown', reason, operations: length, steps: 0 }
 }
 

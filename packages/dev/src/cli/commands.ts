@@ -55,9 +55,15 @@ function addTestingCommands(cli: Command): void {
     .option('--seed <seed>', 'first seed (default: 1, or random with --duration)')
     .option('--workers <count>', 'number of worker processes (default: one per CPU core)')
     .option('--mode <name>', 'random, exhaustive-crash or exhaustive-partition', 'random')
-    .option('--previous-version <version>', 'run a previous version alongside this one, such as git:main')
+    .option(
+      '--previous-version <version>',
+      'run a previous version alongside this one, such as git:main',
+    )
     .option('--duration <duration>', 'run new seeds for this long, such as 10m; Ctrl-C stops early')
-    .option('--check-determinism <count>', 'run the first seed this many times and compare the traces')
+    .option(
+      '--check-determinism <count>',
+      'run the first seed this many times and compare the traces',
+    )
     .option(...JSON_OPTION)
     .action(async (folder, options) =>
       (await import('./sim/run-and-exit.ts')).runAndExit(options, async () =>
@@ -69,7 +75,10 @@ function addTestingCommands(cli: Command): void {
     .description('rerun a seed or a repro token, and print every step')
     .argument('<seed>')
     .argument(...TARGET_ARGUMENT)
-    .option('--previous-version <version>', 'previous version used in the original run, such as git:main')
+    .option(
+      '--previous-version <version>',
+      'previous version used in the original run, such as git:main',
+    )
     .option(...JSON_OPTION)
     .action(async (seed, folder, options) =>
       (await import('./sim/run-and-exit.ts')).runAndExit(options, async () =>
@@ -110,7 +119,10 @@ function addAnalysisCommands(cli: Command): void {
     .option('--simulate <seeds>', 'compare the declarations with this many simulated runs')
     .option('--availability <percent...>', 'assumed availability, such as 99.9 or provider=99.5')
     .option('--rate <count>', 'requests per second at each entry point')
-    .option('--capacity <count...>', 'requests per second that a service can handle, such as orders=200')
+    .option(
+      '--capacity <count...>',
+      'requests per second that a service can handle, such as orders=200',
+    )
     .option('--instances <count...>', 'number of instances of a service, such as orders=4')
     .option('--max-amplification <count>', 'maximum number of requests that one request may cause')
     .option('--max-latency <duration>', 'maximum wait for dependencies on any path, such as 2s')
@@ -133,8 +145,12 @@ function addAnalysisCommands(cli: Command): void {
     .requiredOption('--diff <revision>', 'git revision that is currently deployed')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./contracts.ts')).contracts(folder, options))
-  addExportCommands(cli.command('export').description('export contracts in formats that other tools read'))
-  addImportCommands(cli.command('import').description('generate a contract from an API description'))
+  addExportCommands(
+    cli.command('export').description('export contracts in formats that other tools read'),
+  )
+  addImportCommands(
+    cli.command('import').description('generate a contract from an API description'),
+  )
 }
 
 function addExportCommands(cli: Command): void {

@@ -8,7 +8,7 @@
  * Exit codes: 0 if no service is affected; 1 if a service is or may be affected; 2 if the command
  * line or a declaration is invalid.
  */
-import { findBreakingChanges, breakTable } from '../map/index.ts'
+import { findBreakingChanges, renderBreakingChanges } from '../map/index.ts'
 import { loadSystem, print, printJson } from 'holdfast/internal'
 import { atRevision } from './project/revision.ts'
 
@@ -23,6 +23,6 @@ export async function contracts(
   const before = await atRevision(folder, diff, loadSystem)
   const changes = findBreakingChanges(before, after)
   if (json) printJson({ since: diff, breakingChanges: changes })
-  else print(breakTable(changes, diff))
+  else print(renderBreakingChanges(changes, diff))
   if (changes.some((each) => each.affected.length > 0)) process.exitCode = 1
 }

@@ -30,7 +30,8 @@ const undelivered: TelemetryEvent = {
   error: HOSTILE,
 }
 
-const plainLine = (event: TelemetryEvent): string => stripVTControlCharacters(formatEvent(event, 0) ?? '')
+const plainLine = (event: TelemetryEvent): string =>
+  stripVTControlCharacters(formatEvent(event, 0) ?? '')
 
 test('unsafe characters are escaped once, and ordinary text is kept', () => {
   assert.equal(escapeText(HOSTILE), ESCAPED)
@@ -40,7 +41,12 @@ test('unsafe characters are escaped once, and ordinary text is kept', () => {
 
 test('the dev log escapes error texts and thrown messages', () => {
   const error = new Error(HOSTILE)
-  const failed = { service: 'orders', operation: 'orders.place', code: undefined, traceId: undefined }
+  const failed = {
+    service: 'orders',
+    operation: 'orders.place',
+    code: undefined,
+    traceId: undefined,
+  }
 
   assert.ok(plainLine(undelivered).endsWith(ESCAPED))
   assert.ok(plainLine({ type: 'error', ...failed, error }).includes(ESCAPED.slice(0, -3)))

@@ -61,13 +61,22 @@ export async function explainEdge(
   const serverStages = isExternal ? [] : explainServer(service).map(withSockets)
   if (options.json) return printJson({ edges: explained, in: serverStages })
   for (const each of explained) printEdge(each)
-  print(paint('bold', serverStages.length > 0 ? `${target}: server stages, for every request` : `${target} is an external service`))
+  print(
+    paint(
+      'bold',
+      serverStages.length > 0
+        ? `${target}: server stages, for every request`
+        : `${target} is an external service`,
+    ),
+  )
   printStages(serverStages, toRelativeLocation(service?.location))
 }
 
 /** Adds the listener's socket limits, which the `rpc` layer cannot import. */
 function withSockets(stage: ExplainedStage): ExplainedStage {
-  return stage.name === 'sockets' ? { ...stage, numbers: toFixedSettings(NETWORK_CONSTANTS.sockets) } : stage
+  return stage.name === 'sockets'
+    ? { ...stage, numbers: toFixedSettings(NETWORK_CONSTANTS.sockets) }
+    : stage
 }
 
 /** Adds the constants of the edge's transport. */
@@ -121,7 +130,10 @@ function printStages(stages: readonly ExplainedStage[], location: string | undef
   }
 }
 
-function formatSetting({ name, value, from }: ExplainedNumber, location: string | undefined): string {
+function formatSetting(
+  { name, value, from }: ExplainedNumber,
+  location: string | undefined,
+): string {
   const where = location === undefined ? '' : `, ${location}`
   const declaredAt = from === 'preset' ? `preset${where}` : `declared for the ${from}${where}`
   const source = from === 'default' || from === 'fixed' ? paint('dim', from) : declaredAt

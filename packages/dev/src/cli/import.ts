@@ -32,7 +32,8 @@ export async function importContract(file: string, options: ImportOptions): Prom
     })
   }
   print(generated.text.trimEnd())
-  for (const each of generated.warnings) print(paint('yellow', each, process.stderr), process.stderr)
+  for (const each of generated.warnings)
+    print(paint('yellow', each, process.stderr), process.stderr)
 }
 
 /** Returns `parcels` for `./api/parcels.openapi.json`. */

@@ -21,7 +21,8 @@ export function onSignal(signals: readonly NodeJS.Signals[], end: () => void): (
   let firstSignalMs: number | undefined
   const listener = (): void => {
     const nowMs = nodeClock.monotonicMs()
-    if (firstSignalMs !== undefined && nowMs - firstSignalMs > DUPLICATE_WINDOW_MS) process.exit(INTERRUPTED)
+    if (firstSignalMs !== undefined && nowMs - firstSignalMs > DUPLICATE_WINDOW_MS)
+      process.exit(INTERRUPTED)
     if (firstSignalMs === undefined) end()
     firstSignalMs ??= nowMs
   }

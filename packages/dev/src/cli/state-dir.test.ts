@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ensureStateFolder } from './state-dir.ts'
 
-const readGitignore = (directory: string): string => readFileSync(join(directory, '.gitignore'), 'utf8')
+const readGitignore = (directory: string): string =>
+  readFileSync(join(directory, '.gitignore'), 'utf8')
 
 test('O1: a new directory is ignored by git, and an existing one keeps its .gitignore', () => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-own-'))

@@ -19,7 +19,7 @@ import {
   type System,
   EVENTS_PATH,
 } from 'holdfast/internal'
-import { embeddedShape, type JsonObject, keyName } from '../map/index.ts'
+import { toEmbeddedSchema, type JsonObject, keyName } from '../map/index.ts'
 
 type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 
@@ -33,7 +33,10 @@ export function generateAsyncApi(system: System): JsonObject {
       const edge = system.eventEdges.find(
         ({ source, target }) => source === event.contract && target === name,
       )
-      return [`${name}.receives.${nameOf(event)}`, buildReceiveOperation(event, edge?.contentMode)] as const
+      return [
+        `${name}.receives.${nameOf(event)}`,
+        buildReceiveOperation(event, edge?.contentMode),
+      ] as const
     }),
   )
   return {
@@ -42,7 +45,9 @@ export function generateAsyncApi(system: System): JsonObject {
     defaultContentType: CLOUD_EVENT,
     channels: Object.fromEntries(events.map((each) => [nameOf(each), buildChannel(each)])),
     operations: Object.fromEntries([
-      ...events.map((each) => [`${each.contract}.sends.${each.name}`, buildSendOperation(each)] as const),
+      ...events.map(
+        (each) => [`${each.contract}.sends.${each.name}`, buildSendOperation(each)] as const,
+      ),
       ...receivers,
     ]),
     components: {
@@ -73,7 +78,10 @@ function buildSendOperation(event: EventOperation): JsonObject {
   }
 }
 
-function buildReceiveOperation(event: EventOperation, mode: ContentMode = 'structured'): JsonObject {
+function buildReceiveOperation(
+  event: EventOperation,
+  mode: ContentMode = 'structured',
+): JsonObject {
   return {
     action: 'receive',
     ...commonOperationFields(event),
@@ -93,7 +101,9 @@ function commonOperationFields(event: EventOperation): JsonObject {
     channel: { $ref: channel },
     messages: [{ $ref: `${channel}/messages/${event.name}` }],
     'x-holdfast-order':
-      event.orderingKey === undefined ? { scope: 'none' } : { scope: 'per key', key: keyName(event.orderingKey) },
+      event.orderingKey === undefined
+        ? { scope: 'none' }
+        : { scope: 'per key', key: keyName(event.orderingKey) },
   }
 }
 
@@ -117,15 +127,19 @@ function buildMessage(event: EventOperation): JsonObject {
         holdfastedge: { type: 'string', description: 'The edge, such as `orders>inventory`.' },
         holdfastagefrom: {
           type: 'string',
-          description: 'Set if the event was sent again later. The event is known to have had no effect before this time.',
+          description:
+            'Set if the event was sent again later. The event is known to have had no effect before this time.',
         },
-        holdfasthlc: { type: 'string', description: 'The hybrid logical clock timestamp of the sender.' },
+        holdfasthlc: {
+          type: 'string',
+          description: 'The hybrid logical clock timestamp of the sender.',
+        },
         // Version 1 is the default and is omitted.
         ...(event.version === 1 ? {} : { holdfastversion: { const: event.version } }),
         datacontenttype: { const: 'application/json' },
         // The payload is sent as it was emitted, and each receiver applies the schema's transforms
         // itself.
-        data: embeddedShape(event.payload, 'input', {
+        data: toEmbeddedSchema(event.payload, 'input', {
           name: `${name}:payload`,
           draft: 'draft-07',
         }),

@@ -15,7 +15,7 @@
  */
 import type { Contract, Schema } from 'holdfast/internal'
 import { clientRuntime } from './client-runtime.ts'
-import { jsonSchemaOf, type Side } from '../map/index.ts'
+import { toJsonSchema, type SchemaSide } from '../map/index.ts'
 import { routeOf, type CallableOperation } from './openapi.ts'
 import { jsonSchemaToTs } from './json-schema-to-ts.ts'
 
@@ -76,8 +76,8 @@ function renderTypes(operation: CallableOperation): readonly string[] {
   ]
 }
 
-function renderType(schema: Schema, side: Side): string {
-  const jsonSchema = jsonSchemaOf(schema, side)
+function renderType(schema: Schema, side: SchemaSide): string {
+  const jsonSchema = toJsonSchema(schema, side)
   return jsonSchema === undefined ? 'unknown' : jsonSchemaToTs(jsonSchema)
 }
 

@@ -42,7 +42,10 @@ test('O1: an unsupported operation is skipped with a reason', () => {
     [{ '/a': { patch: { responses: done } } }, /do not support this method/],
     [{ '/a/{b}': { get: { responses: done } } }, /parameter 'b' is not defined/],
     [{ '/a': { get: {} } }, /no success response is defined/],
-    [{ '/a': { post: { responses: done, requestBody: body({ type: 'array' }) } } }, /not an object/],
+    [
+      { '/a': { post: { responses: done, requestBody: body({ type: 'array' }) } } },
+      /not an object/,
+    ],
     [{ '/a': { post: { responses: done, requestBody: { content: {} } } } }, /no JSON/],
     [{ '/a': { post: { responses: done, requestBody: { $ref: '#/nowhere' } } } }, /no JSON/],
     [{ '/a': { post: { responses: done, requestBody: body(inherited) } } }, /uses `allOf`/],
@@ -96,10 +99,7 @@ test('O1: references are resolved, and operation parameters override path item p
     { pathItems: { a: item } },
   )
 
-  assert.match(
-    source,
-    /input: z\.object\(\{ b: z\.string\(\), page: z\.int\(\)\.optional\(\) \}\)/,
-  )
+  assert.match(source, /input: z\.object\(\{ b: z\.string\(\), page: z\.int\(\)\.optional\(\) \}\)/)
   assert.match(source, /route: 'DELETE \/a\/:b'/)
   const reason = "parameter '#/nowhere' cannot be resolved and is never sent"
   assert.deepEqual(warnings, [`GET /a/{b}: ${reason}`, `DELETE /a/{b}: ${reason}`])

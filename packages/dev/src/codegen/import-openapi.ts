@@ -12,7 +12,7 @@
  *       or if it accepts an `Idempotency-Key` header.
  *   O3. The same document always produces the same module.
  */
-import { isObject, type JsonObject, listIn } from '../map/index.ts'
+import { isObject, type JsonObject, asArray } from '../map/index.ts'
 import {
   renderField,
   appliesToSide,
@@ -53,14 +53,20 @@ export function importOpenApi(document: unknown, name: string): ImportedContract
     .filter(([, item]) => resolveRef(document, item) === undefined)
     .map(([path]) => `${path}: skipped: its $ref cannot be resolved`)
   const usedNames = new Set<string>()
-  const operations = Object.entries(paths).flatMap(([path, item]) => operationsAt(document, path, item))
+  const operations = Object.entries(paths).flatMap(([path, item]) =>
+    operationsAt(document, path, item),
+  )
   const generated = operations.slice(0, OPERATIONS_MAX).flatMap((each) => {
     const converted = convertOperation(document, each, usedNames)
-    warnings.push(...converted.warnings.map((reason) => `${each.method.toUpperCase()} ${each.path}: ${reason}`))
+    warnings.push(
+      ...converted.warnings.map((reason) => `${each.method.toUpperCase()} ${each.path}: ${reason}`),
+    )
     return converted.text === undefined ? [] : [converted.text]
   })
   for (const { method, path } of operations.slice(OPERATIONS_MAX))
-    warnings.push(`${method.toUpperCase()} ${path}: skipped: the limit is ${OPERATIONS_MAX} operations`)
+    warnings.push(
+      `${method.toUpperCase()} ${path}: skipped: the limit is ${OPERATIONS_MAX} operations`,
+    )
   const title = isObject(document['info']) ? document['info']['title'] : undefined
   return { text: renderModule(name, typeof title === 'string' ? title : name, generated), warnings }
 }
@@ -79,7 +85,7 @@ function operationsAt(document: JsonObject, path: string, item: unknown): readon
   const target = resolveRef(document, item)
   // A path item can define its own operations in addition to a `$ref`.
   const all = { ...(isObject(target) ? target : {}), ...(isObject(item) ? item : {}) }
-  const shared = listIn(all['parameters'])
+  const shared = asArray(all['parameters'])
   return METHODS.flatMap((method) => {
     const operation = all[method]
     return isObject(operation) ? [{ path, method, operation, shared }] : []
@@ -91,7 +97,11 @@ interface ConvertedOperation {
   readonly warnings: readonly string[]
 }
 
-function convertOperation(document: JsonObject, source: PathOperation, usedNames: Set<string>): ConvertedOperation {
+function convertOperation(
+  document: JsonObject,
+  source: PathOperation,
+  usedNames: Set<string>,
+): ConvertedOperation {
   const { method, path, operation } = source
   if (!['get', 'post', 'put', 'delete'].includes(method))
     return { text: undefined, warnings: ['skipped: contracts do not support this method'] }
@@ -139,7 +149,10 @@ function convertInput(document: JsonObject, source: PathOperation): ConvertedInp
   const pathFields = fieldsInPath(path)
   if (typeof pathFields === 'string') return pathFields
   let hasKey = false
-  for (const { name, in: location, schema, required, $ref: unresolvedRef } of parametersOf(document, source)) {
+  for (const { name, in: location, schema, required, $ref: unresolvedRef } of parametersOf(
+    document,
+    source,
+  )) {
     if (typeof unresolvedRef === 'string') {
       warnings.push(`parameter '${unresolvedRef}' cannot be resolved and is never sent`)
       continue
@@ -151,7 +164,8 @@ function convertInput(document: JsonObject, source: PathOperation): ConvertedInp
     const isInQuery = location === 'query' && (method === 'get' || method === 'delete')
     if ((isInPath || isInQuery) && isScalar(document, schema))
       addField(String(name), schema, isInPath || required === true)
-    else if (required === true) return `required ${String(location)} parameter '${String(name)}' is not supported`
+    else if (required === true)
+      return `required ${String(location)} parameter '${String(name)}' is not supported`
     else warnings.push(`optional ${String(location)} parameter '${String(name)}' is never sent`)
   }
   if (pathFields.size > 0) return `path parameter '${[...pathFields].join("', '")}' is not defined`
@@ -186,8 +200,11 @@ function routePathOf(path: string): string {
  * Returns the parameters without duplicates. An operation's definition overrides that of its path
  * item.
  */
-function parametersOf(document: JsonObject, { shared, operation }: PathOperation): Iterable<JsonObject> {
-  const all = [...shared, ...listIn(operation['parameters'])]
+function parametersOf(
+  document: JsonObject,
+  { shared, operation }: PathOperation,
+): Iterable<JsonObject> {
+  const all = [...shared, ...asArray(operation['parameters'])]
     .map((each) => resolveRef(document, each) ?? each)
     .filter(isObject)
   const known = all.map((each) => [String([each['in'], each['name'], each['$ref']]), each] as const)
@@ -222,7 +239,11 @@ function readBody(document: JsonObject, operation: JsonObject): Body | string | 
     return 'the request body is not an object with properties'
   const unsupported = Object.keys(more).filter((key) => !isAnnotation(key))
   if (isObject(others) || others === true) unsupported.push('additionalProperties')
-  return { properties, required: requiredIn(shape), unsupported: unsupported.map((key) => `body: ${key}`) }
+  return {
+    properties,
+    required: requiredIn(shape),
+    unsupported: unsupported.map((key) => `body: ${key}`),
+  }
 }
 
 /** Builds the output schema from the 2xx responses. `text` is absent if they have no body. */
@@ -235,7 +256,8 @@ function convertOutput(
   if (successStatuses.length === 0) return 'no success response is defined'
   const contents = successStatuses.map((status) => contentOf(document, responses[status]))
   const withBody = contents.filter((each) => Object.keys(each).length > 0)
-  if (withBody.some((each) => schemasIn(each, RESPONSE_MEDIA_TYPE).length === 0)) return 'the response is not JSON'
+  if (withBody.some((each) => schemasIn(each, RESPONSE_MEDIA_TYPE).length === 0))
+    return 'the response is not JSON'
   if (withBody.length === 0) return { unsupported: [] }
   const generated = withBody
     .flatMap((each) => schemasIn(each, RESPONSE_MEDIA_TYPE))
@@ -279,9 +301,14 @@ function schemasIn(content: JsonObject, mediaType: RegExp): readonly unknown[] {
 
 /** Derives a unique operation name from the `operationId`, or from the method and path. */
 function allocateName({ method, path, operation }: PathOperation, usedNames: Set<string>): string {
-  const operationId = typeof operation['operationId'] === 'string' ? operation['operationId'] : undefined
-  const words = (operationId ?? `${method} ${path}`).split(/[^A-Za-z0-9]+/).filter((word) => word !== '')
-  const joined = words.map((word, index) => (index === 0 ? uncapitalize(word) : capitalize(word))).join('')
+  const operationId =
+    typeof operation['operationId'] === 'string' ? operation['operationId'] : undefined
+  const words = (operationId ?? `${method} ${path}`)
+    .split(/[^A-Za-z0-9]+/)
+    .filter((word) => word !== '')
+  const joined = words
+    .map((word, index) => (index === 0 ? uncapitalize(word) : capitalize(word)))
+    .join('')
   const name = /^[a-z]/.test(joined) ? joined : `${method}${capitalize(joined)}`
   for (let count = 1; ; count += 1) {
     const suffix = count === 1 ? '' : String(count)

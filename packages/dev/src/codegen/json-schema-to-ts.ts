@@ -4,7 +4,7 @@
  * Constraints that types cannot express (bounds, patterns and formats) are omitted, and the service
  * validates them. Unsupported schemas become `unknown`.
  */
-import { isObject, type JsonObject, referred } from '../map/index.ts'
+import { isObject, type JsonObject, resolvePointer } from '../map/index.ts'
 
 /**
  * Deeper schemas become `unknown`. This ends recursive schemas, which a type literal cannot
@@ -20,7 +20,8 @@ export function jsonSchemaToTs(schema: JsonObject): string {
 function renderSchema(root: JsonObject, schema: unknown, depth: number): string {
   if (!isObject(schema) || depth > DEPTH_MAX) return 'unknown'
   const { $ref: reference, anyOf, oneOf, type, enum: values } = schema
-  if (typeof reference === 'string') return renderSchema(root, referred(root, reference), depth + 1)
+  if (typeof reference === 'string')
+    return renderSchema(root, resolvePointer(root, reference), depth + 1)
   if ('const' in schema) return JSON.stringify(schema['const'])
   if (Array.isArray(values)) return values.map((each) => JSON.stringify(each)).join(' | ')
   const variants = anyOf ?? oneOf ?? (Array.isArray(type) ? type.map(withType(schema)) : undefined)

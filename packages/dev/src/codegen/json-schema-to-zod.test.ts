@@ -89,7 +89,10 @@ test('Z1: the Zod schema accepts the same values as the JSON Schema, unless it r
     }),
     { numRuns: 200 },
   )
-  assert.ok(counts.valid > counts.total / 50, `only ${counts.valid} of ${counts.total} values were valid`)
+  assert.ok(
+    counts.valid > counts.total / 50,
+    `only ${counts.valid} of ${counts.total} values were valid`,
+  )
 })
 
 test('Z1: an unsupported keyword is reported with its location', () => {
@@ -160,7 +163,10 @@ test('Z4: mutually recursive schemas are inlined to a limited depth', () => {
   const { text } = jsonSchemaToZod(document, { $ref: '#/parts/a' }, 'it')
 
   assert.ok(text.length < 50_000, `${text.length} characters`)
-  assert.ok(!evaluate(text).safeParse({ b: { id: 1 } }).success, 'shallow properties must still be validated')
+  assert.ok(
+    !evaluate(text).safeParse({ b: { id: 1 } }).success,
+    'shallow properties must still be validated',
+  )
 })
 
 test('text from the document cannot escape its string literal', () => {
@@ -171,7 +177,9 @@ test('text from the document cannot escape its string literal', () => {
       { enum: [each, 'other'] },
       { type: 'object', properties: { [each]: { type: 'string' } }, required: [each] },
     ]
-    const [constant, list, object] = shapes.map((one) => evaluate(jsonSchemaToZod({}, one, 'it').text))
+    const [constant, list, object] = shapes.map((one) =>
+      evaluate(jsonSchemaToZod({}, one, 'it').text),
+    )
     assert.ok(constant?.safeParse(each).success)
     assert.ok(list?.safeParse(each).success)
     assert.deepEqual(object?.parse({ [each]: 'a' }), { [each]: 'a' })

@@ -13,7 +13,13 @@
  *   Z4. References are inlined. Mutually recursive schemas would expand exponentially, so the depth
  *       is reduced until the output fits `SCHEMAS_MAX`, but never below `DEPTH_MIN`.
  */
-import { isObject, type JsonObject, listIn, referred, type Side } from '../map/index.ts'
+import {
+  isObject,
+  type JsonObject,
+  asArray,
+  resolvePointer,
+  type SchemaSide,
+} from '../map/index.ts'
 
 /** The source code of a Zod schema, and the constraints that it does not enforce. */
 export interface ZodSource {
@@ -44,7 +50,7 @@ export function jsonSchemaToZod(
   document: JsonObject,
   schema: unknown,
   location: string,
-  side: Side = 'output',
+  side: SchemaSide = 'output',
 ): ZodSource {
   for (let depthMax = DEPTH_MAX; ; depthMax -= 1) {
     const writer = new ZodWriter(document, { side, depthMax })
@@ -57,9 +63,11 @@ export function jsonSchemaToZod(
  * Returns false for a `readOnly` property in a request and for a `writeOnly` property in a
  * response.
  */
-export function appliesToSide(document: JsonObject, schema: unknown, side: Side): boolean {
+export function appliesToSide(document: JsonObject, schema: unknown, side: SchemaSide): boolean {
   const keyword = side === 'input' ? 'readOnly' : 'writeOnly'
-  return ![schema, resolveRef(document, schema)].some((each) => isObject(each) && each[keyword] === true)
+  return ![schema, resolveRef(document, schema)].some(
+    (each) => isObject(each) && each[keyword] === true,
+  )
 }
 
 /**
@@ -70,7 +78,7 @@ export function resolveRef(document: JsonObject, schema: unknown): unknown {
   const reference = isObject(schema) ? schema['$ref'] : undefined
   if (typeof reference !== 'string') return schema
   if (!reference.startsWith('#/')) return undefined
-  const found = referred(document, decodeURIComponent(reference))
+  const found = resolvePointer(document, decodeURIComponent(reference))
   // Chains of references are not followed, because they are rare and can be cyclic.
   return isObject(found) && '$ref' in found ? undefined : found
 }
@@ -78,13 +86,13 @@ export function resolveRef(document: JsonObject, schema: unknown): unknown {
 class ZodWriter {
   readonly unsupported: string[] = []
   readonly #document: JsonObject
-  readonly #side: Side
+  readonly #side: SchemaSide
   readonly #depthMax: number
   #schemaCount = 0
 
   constructor(
     document: JsonObject,
-    { side, depthMax }: { readonly side: Side; readonly depthMax: number },
+    { side, depthMax }: { readonly side: SchemaSide; readonly depthMax: number },
   ) {
     this.#document = document
     this.#side = side
@@ -103,7 +111,8 @@ class ZodWriter {
     const reference = isObject(schema) ? schema['$ref'] : undefined
     const target = resolveRef(this.#document, schema)
     if (typeof reference === 'string') {
-      if (ancestors.includes(reference)) return this.#unknown(`${location}: ${reference} is recursive`)
+      if (ancestors.includes(reference))
+        return this.#unknown(`${location}: ${reference} is recursive`)
       if (target === undefined) return this.#unknown(`${location}: ${reference}`)
       return this.write(target, location, [...ancestors, reference])
     }
@@ -125,15 +134,21 @@ class ZodWriter {
       return this.#reportUnhandled(schema, location, ['enum', 'type'], text)
     }
     if (Array.isArray(type)) {
-      const each = type.map((one) => this.#writeSchema({ ...schema, type: one }, location, ancestors))
+      const each = type.map((one) =>
+        this.#writeSchema({ ...schema, type: one }, location, ancestors),
+      )
       return union(each)
     }
     const parts = this.#writeCombinators(schema, location, ancestors)
     if (parts.length === 0) return this.#writeByType(schema, location, ancestors)
     const { anyOf: _any, oneOf: _one, allOf: _all, ...own } = schema
-    if (!isObject(own['properties'])) return this.#reportUnhandled(own, location, [], intersection(parts))
+    if (!isObject(own['properties']))
+      return this.#reportUnhandled(own, location, [], intersection(parts))
     // The schema has its own properties in addition to the inherited ones.
-    return intersection([...parts, this.#writeByType({ type: 'object', ...own }, location, ancestors)])
+    return intersection([
+      ...parts,
+      this.#writeByType({ type: 'object', ...own }, location, ancestors),
+    ])
   }
 
   /** Converts `anyOf`, `oneOf` and `allOf` to a list of schemas to intersect. */
@@ -143,8 +158,8 @@ class ZodWriter {
     ancestors: readonly string[],
   ): readonly string[] {
     const write = (each: unknown): string => this.write(each, location, [...ancestors, location])
-    const choices = [listIn(anyOf), listIn(oneOf)].filter(({ length }) => length > 0)
-    return [...choices.map((each) => union(each.map(write))), ...listIn(allOf).map(write)]
+    const choices = [asArray(anyOf), asArray(oneOf)].filter(({ length }) => length > 0)
+    return [...choices.map((each) => union(each.map(write))), ...asArray(allOf).map(write)]
   }
 
   #writeByType(schema: JsonObject, location: string, ancestors: readonly string[]): string {
@@ -212,11 +227,17 @@ class ZodWriter {
     const allHandled = [...handled, 'additionalProperties']
     if (!isObject(others) && others !== true) {
       const isAny = !isObject(properties) && others !== false
-      return this.#reportUnhandled(schema, location, allHandled, isAny ? 'z.looseObject({})' : named)
+      return this.#reportUnhandled(
+        schema,
+        location,
+        allHandled,
+        isAny ? 'z.looseObject({})' : named,
+      )
     }
     // TypeScript cannot construct a value whose index signature conflicts with its named
     // properties.
-    if (isObject(properties) && this.#side === 'input') return this.#reportUnhandled(schema, location, handled, named)
+    if (isObject(properties) && this.#side === 'input')
+      return this.#reportUnhandled(schema, location, handled, named)
     const values = this.write(others, `${location}.*`, ancestors)
     const text = isObject(properties)
       ? `${named}.catchall(${values})`
@@ -230,7 +251,9 @@ class ZodWriter {
     const fields = new Map<string, string>()
     const all = Object.entries(isObject(properties) ? properties : {})
     const hidden = new Set(
-      all.flatMap(([name, each]) => (appliesToSide(this.#document, each, this.#side) ? [] : [name])),
+      all.flatMap(([name, each]) =>
+        appliesToSide(this.#document, each, this.#side) ? [] : [name],
+      ),
     )
     const required = requiredIn(schema).filter((name) => !hidden.has(name))
     for (const [name, each] of all) {
@@ -246,7 +269,12 @@ class ZodWriter {
   }
 
   /** Records the keywords that are not in `handled` as unsupported, and returns `text`. */
-  #reportUnhandled(schema: JsonObject, location: string, handled: readonly string[], text: string): string {
+  #reportUnhandled(
+    schema: JsonObject,
+    location: string,
+    handled: readonly string[],
+    text: string,
+  ): string {
     for (const key of Object.keys(schema))
       if (!handled.includes(key) && !isAnnotation(key)) this.unsupported.push(`${location}: ${key}`)
     return text

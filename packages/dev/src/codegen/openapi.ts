@@ -20,11 +20,11 @@ import {
   type CallEdge,
   buildGraph,
   DIALECT,
-  embeddedShape,
+  toEmbeddedSchema,
   isObject,
   type JsonObject,
-  referred,
-  trimmed,
+  resolvePointer,
+  stripUnusedDefs,
   keyName,
 } from '../map/index.ts'
 import { failureSchema, refusalSchema } from './problem-schema.ts'
@@ -65,7 +65,8 @@ export function generateOpenApi(system: System): JsonObject {
       parameters: { deadline, key },
       responses: {
         failure: {
-          description: 'The request failed. `effect` indicates whether the operation may have taken effect.',
+          description:
+            'The request failed. `effect` indicates whether the operation may have taken effect.',
           content: problem(failure),
         },
       },
@@ -101,7 +102,8 @@ const key = {
   name: 'idempotency-key',
   in: 'header',
   required: true,
-  description: 'Identifies the request across retries. Requests with the same key take effect once and receive the same response. The value may be quoted.',
+  description:
+    'Identifies the request across retries. Requests with the same key take effect once and receive the same response. The value may be quoted.',
   schema: { type: 'string', minLength: 1, maxLength: 257 },
 }
 
@@ -128,10 +130,14 @@ const methods: Readonly<Record<string, RouteAddress['method']>> = {
   DELETE: 'delete',
 }
 
-function buildOperation(operation: CallableOperation, callers: readonly CallEdge[], path: string): JsonObject {
+function buildOperation(
+  operation: CallableOperation,
+  callers: readonly CallEdge[],
+  path: string,
+): JsonObject {
   const name = `${operation.contract}.${operation.name}`
   const { method, parameters } = routeOf(operation)
-  const input = inlineRef(embeddedShape(operation.input, 'input', { name: `${name}:input` }))
+  const input = inlineRef(toEmbeddedSchema(operation.input, 'input', { name: `${name}:input` }))
   const rest = omitPathParameters(input, parameters)
   const hasBody = method !== 'get'
   return {
@@ -162,11 +168,11 @@ function inlineRef(schema: JsonObject): JsonObject {
   let found = schema
   for (let names = 0; names < REF_CHAIN_MAX; names += 1) {
     const { $ref: reference, ...siblings } = found
-    const target = typeof reference === 'string' ? referred(schema, reference) : undefined
+    const target = typeof reference === 'string' ? resolvePointer(schema, reference) : undefined
     if (!isObject(target) || target === schema) break
     found = { ...target, ...siblings }
   }
-  return trimmed(found)
+  return stripUnusedDefs(found)
 }
 
 /** Returns the input schema without its path parameters, or the null schema if no fields remain. */
@@ -176,7 +182,11 @@ function omitPathParameters(input: JsonObject, parameters: readonly string[]): J
   const remaining = Object.entries(properties).filter(([name]) => !parameters.includes(name))
   if (remaining.length === 0 && !isObject(input['additionalProperties'])) return { type: 'null' }
   const requiredNames = requiredIn(required).filter((name) => !parameters.includes(name))
-  return trimmed({ ...others, properties: Object.fromEntries(remaining), required: requiredNames })
+  return stripUnusedDefs({
+    ...others,
+    properties: Object.fromEntries(remaining),
+    required: requiredNames,
+  })
 }
 
 /** Describes the path parameters, using the names in the path template. */
@@ -221,7 +231,7 @@ function buildResponses(operation: CallableOperation, name: string): JsonObject 
   // A public route responds with the parsed result, and the internal route with the schema's input.
   const side = operation.http === undefined ? 'input' : 'output'
   const refusals = Object.entries(operation.refuses).map(([code, schema]) =>
-    refusalSchema(name, code, embeddedShape(schema, side, { name: `${name}:${code}` })),
+    refusalSchema(name, code, toEmbeddedSchema(schema, side, { name: `${name}:${code}` })),
   )
   const isReplayable = operation.kind === 'command' && operation.keyed
   return {
@@ -230,7 +240,7 @@ function buildResponses(operation: CallableOperation, name: string): JsonObject 
       ...(isReplayable ? { headers: { 'idempotency-replayed': replayedHeader } } : {}),
       content: {
         'application/json': {
-          schema: embeddedShape(operation.output, side, { name: `${name}:output` }),
+          schema: toEmbeddedSchema(operation.output, side, { name: `${name}:output` }),
         },
       },
     },
@@ -247,7 +257,8 @@ function buildResponses(operation: CallableOperation, name: string): JsonObject 
 }
 
 const replayedHeader = {
-  description: 'Present and `true` if this is the stored response to an earlier request with the same idempotency key.',
+  description:
+    'Present and `true` if this is the stored response to an earlier request with the same idempotency key.',
   schema: { const: 'true' },
 }
 

@@ -19,7 +19,8 @@ export const failureSchema: JsonObject = {
     code: { type: 'string', description: 'A stable error code, such as `HF_CALL_TIMEOUT`.' },
     effect: {
       enum: ['none', 'unknown'],
-      description: '`none`: the operation definitely had no effect. `unknown`: it may have taken effect.',
+      description:
+        '`none`: the operation definitely had no effect. `unknown`: it may have taken effect.',
     },
     detail: { type: 'string' },
     fix: { type: 'string' },

@@ -20,16 +20,21 @@ export interface EdgePolicySummary {
    * True if a call that has exhausted its attempts marks its error so that callers further up do
    * not retry.
    */
-  readonly isStamped: boolean
+  readonly suppressesRetries: boolean
 }
 
 /** Summarizes the resolved policy that a call edge enforces. */
-export function policyOf({ deadlineMs, attemptsMax, fallback, edge }: ResolvedPolicy): EdgePolicySummary {
+export function summarizePolicy({
+  deadlineMs,
+  attemptsMax,
+  fallback,
+  edge,
+}: ResolvedPolicy): EdgePolicySummary {
   return {
     deadlineMs,
     attemptsMax,
     hasFallback: fallback !== undefined,
     budgetRatio: 1 / edge.budget.callsPerRetry,
-    isStamped: true,
+    suppressesRetries: true,
   }
 }

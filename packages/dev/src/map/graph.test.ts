@@ -26,7 +26,7 @@ function handler(graph: Graph, name: string): Graph['handlers'][number] {
 const plan = {
   orders: { calls: { stock: {} }, route: 'GET /orders' },
   stock: {},
-  mail: { hears: ['orders'] },
+  mail: { subscribesTo: ['orders'] },
 } as const
 
 test('the graph contains every declared edge with its enforced policy', () => {
@@ -34,11 +34,11 @@ test('the graph contains every declared edge with its enforced policy', () => {
 
   assert.deepEqual(
     calls.map(({ name, policy }) => [name, policy.deadlineMs, policy.attemptsMax]),
-    [['orders>stock.ask', 1_000, 3]],
+    [['orders>stock.get', 1_000, 3]],
   )
   assert.deepEqual(
     events.map(({ name }) => name),
-    ['orders>mail.told'],
+    ['orders>mail.sent'],
   )
   assert.deepEqual(
     services.map(({ name, store }) => [name, store]),
@@ -52,39 +52,41 @@ test('the graph contains every declared edge with its enforced policy', () => {
 })
 
 test('G1: a handler without a prepare phase makes no calls, and one with it may call every edge of its service', () => {
-  const graph = buildGraph(buildSystem({ ...plan, mail: { subscribesTo: ['orders'], calls: { stock: {} } } }))
+  const graph = buildGraph(
+    buildSystem({ ...plan, mail: { subscribesTo: ['orders'], calls: { stock: {} } } }),
+  )
 
-  assert.deepEqual(handler(graph, 'stock.ask').calls, [])
-  assert.deepEqual(handler(graph, 'mail<orders.told').calls, [])
+  assert.deepEqual(handler(graph, 'stock.get').calls, [])
+  assert.deepEqual(handler(graph, 'mail<orders.sent').calls, [])
   assert.deepEqual(
-    handler(graph, 'mail.ask').calls.map(({ arrow, times }) => [arrow.name, times]),
-    [['mail>stock.ask', 1]],
+    handler(graph, 'mail.get').calls.map(({ edge, times }) => [edge.name, times]),
+    [['mail>stock.get', 1]],
   )
 })
 
 test('G2: a query emits nothing, and a subscription may emit every event of its service', () => {
   const graph = buildGraph(buildSystem(plan))
 
-  assert.deepEqual(handler(graph, 'orders.ask').emits, [])
-  assert.deepEqual(handler(graph, 'mail<orders.told').emits, ['mail.told'])
+  assert.deepEqual(handler(graph, 'orders.get').emits, [])
+  assert.deepEqual(handler(graph, 'mail<orders.sent').emits, ['mail.sent'])
 })
 
 test('`causes` overrides the calls and events of a handler', () => {
   const graph = buildGraph(buildSystem(plan), {
-    'orders.ask': { calls: { 'orders>stock.ask': 4 } },
-    'mail<orders.told': { emits: [] },
+    'orders.get': { calls: { 'orders>stock.get': 4 } },
+    'mail<orders.sent': { emits: [] },
   })
 
-  assert.equal(handler(graph, 'orders.ask').calls[0]?.times, 4)
-  assert.deepEqual(handler(graph, 'mail<orders.told').emits, [])
+  assert.equal(handler(graph, 'orders.get').calls[0]?.times, 4)
+  assert.deepEqual(handler(graph, 'mail<orders.sent').emits, [])
 })
 
 test('an invalid entry in `causes` throws an error that names the handler', () => {
   const causes = [
     { 'orders.lost': {} },
-    { 'orders.ask': { calls: { 'stock>orders.ask': 1 } } },
-    { 'orders.ask': { calls: { 'orders>stock.ask': 0 } } },
-    { 'mail<orders.told': { emits: ['lost'] } },
+    { 'orders.get': { calls: { 'stock>orders.get': 1 } } },
+    { 'orders.get': { calls: { 'orders>stock.get': 0 } } },
+    { 'mail<orders.sent': { emits: ['lost'] } },
   ]
 
   for (const each of causes) {
@@ -100,16 +102,16 @@ test('an invalid entry in `causes` throws an error that names the handler', () =
 const noDatabase = sql({ migrations: new URL('file:///databases/none/') })
 
 test('an edge to an undeclared operation throws an error that names the edge', () => {
-  const wished = contract('stock', { count: query({ input: voidSchema, output: voidSchema }) })
-  const real = contract('stock', { ask: query({ input: voidSchema, output: voidSchema }) })
+  const expected = contract('stock', { count: query({ input: voidSchema, output: voidSchema }) })
+  const actual = contract('stock', { get: query({ input: voidSchema, output: voidSchema }) })
   const orders = contract('orders', { go: query({ input: voidSchema, output: voidSchema }) })
   const both = system('both', {
     services: [
       service(orders, noDatabase, {
-        uses: [edge(wished, { deadline: '1s' })],
+        uses: [edge(expected, { deadline: '1s' })],
         handlers: { go: () => undefined },
       }),
-      service(real, noDatabase, { handlers: { ask: () => undefined } }),
+      service(actual, noDatabase, { handlers: { get: () => undefined } }),
     ],
   })
 
@@ -120,26 +122,32 @@ test('an edge to an undeclared operation throws an error that names the edge', (
 })
 
 test('a subscription to an undeclared event throws an error that names the edge', () => {
-  const wished = contract('orders', { placed: event({ payload: voidSchema }) })
-  const real = contract('orders', { placed: query({ input: voidSchema, output: voidSchema }) })
+  const expected = contract('orders', { placed: event({ payload: voidSchema }) })
+  const actual = contract('orders', { placed: query({ input: voidSchema, output: voidSchema }) })
   const mail = contract('mail', {})
   const both = system('both', {
     services: [
-      service(real, noDatabase, { handlers: { placed: () => undefined } }),
-      service(mail, noDatabase, { handlers: {}, subscriptions: [subscribe(wished.placed, () => undefined)] }),
+      service(actual, noDatabase, { handlers: { placed: () => undefined } }),
+      service(mail, noDatabase, {
+        handlers: {},
+        subscriptions: [subscribe(expected.placed, () => undefined)],
+      }),
     ],
   })
 
-  assert.throws(() => buildGraph(both), /orders>mail\.placed: .*'placed' is a query .*, not an event/)
+  assert.throws(
+    () => buildGraph(both),
+    /orders>mail\.placed: .*'placed' is a query .*, not an event/,
+  )
 })
 
 test('an edge to a missing service throws, even if the system was never validated', () => {
-  const lost = { name: 'lost', services: [], external: [], eventEdges: [] }
-  const alone = buildSystem(chain(['orders', 'stock']))
+  const unvalidated = { name: 'lost', services: [], external: [], eventEdges: [] }
+  const complete = buildSystem(chain(['orders', 'stock']))
 
   assert.throws(
-    () => buildGraph({ ...lost, services: alone.services.slice(0, 1) }),
-    /orders>stock\.ask: .*its target is not in the system/,
+    () => buildGraph({ ...unvalidated, services: complete.services.slice(0, 1) }),
+    /orders>stock\.get: .*its target is not in the system/,
   )
 })
 
@@ -154,12 +162,12 @@ test('an external service ends the path and has no database in the graph', () =>
   assert.deepEqual(handler(graph, 'payments.authorize').calls, [])
   assert.deepEqual(graph.services.at(-1), {
     name: 'payments',
-    isForeign: true,
+    isExternal: true,
     team: undefined,
     store: undefined,
   })
   assert.equal(graph.calls.length, 4)
-  assert.equal(graph.calls.find(({ operation }) => operation === 'ping')?.isRepeatable, false)
+  assert.equal(graph.calls.find(({ operation }) => operation === 'ping')?.isIdempotent, false)
 })
 
 test('a key is named only if it consists of a single field', () => {

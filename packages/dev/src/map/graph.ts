@@ -27,7 +27,7 @@ import {
   type System,
 } from 'holdfast/internal'
 import { keyName } from './render/key-name.ts'
-import { type EdgePolicySummary, policyOf } from './edge-policy.ts'
+import { type EdgePolicySummary, summarizePolicy } from './edge-policy.ts'
 
 /** One operation of one declared edge. */
 export interface CallEdge {
@@ -41,7 +41,7 @@ export interface CallEdge {
    * True if a retry is safe, which is the case for a query and for a command with an idempotency
    * key.
    */
-  readonly isRepeatable: boolean
+  readonly isIdempotent: boolean
   readonly policy: EdgePolicySummary
   /** The same policy object that the edge enforces at run time. */
   readonly resolved: ResolvedPolicy
@@ -60,12 +60,12 @@ export interface EventEdge {
    */
   readonly orderedBy: string | undefined
   /** Which acknowledgement lets the producer delete the event, when a broker is used. */
-  readonly acknowledged: Acknowledgement
+  readonly ack: Acknowledgement
 }
 
 /** A call that a handler may make, and how many times per execution. */
-export interface Use {
-  readonly arrow: CallEdge
+export interface HandlerCall {
+  readonly edge: CallEdge
   readonly times: number
 }
 
@@ -82,17 +82,17 @@ export interface HandlerNode {
   readonly route: string | undefined
   /** A description of the idempotency key, such as `orderId`, or `undefined` if there is none. */
   readonly key: string | undefined
-  readonly calls: readonly Use[]
+  readonly calls: readonly HandlerCall[]
   /** The events that the handler may emit, such as `orders.placed`. */
   readonly emits: readonly string[]
   /** The event that the handler consumes, if it is a subscription. */
-  readonly hears: string | undefined
+  readonly subscribesTo: string | undefined
 }
 
 /** A service in the system, or an external service that the system calls. */
 export interface ServiceNode {
   readonly name: string
-  readonly isForeign: boolean
+  readonly isExternal: boolean
   /** The team that owns the service, if one is declared. */
   readonly team: string | undefined
   /** The name of the service's database. It is `undefined` for an external service. */
@@ -137,21 +137,21 @@ export type Causes = Readonly<Record<string, Cause>>
  */
 export function buildGraph(system: System, causes: Causes = {}): Graph {
   const contracts = contractsOf(system)
-  const calls = system.services.flatMap((each) => callsOf(each, contracts))
-  const events = system.services.flatMap((each) => eventsOf(each, contracts))
-  const leaving = Map.groupBy(calls, ({ source }) => source)
+  const calls = system.services.flatMap((each) => buildCallEdges(each, contracts))
+  const events = system.services.flatMap((each) => buildEventEdges(each, contracts))
+  const outgoing = Map.groupBy(calls, ({ source }) => source)
   const handlers = [
-    ...system.services.flatMap((each) => handlersOf(each, leaving.get(each.name) ?? [])),
-    ...system.external.flatMap(({ name, contract }) => foreignHandlers(name, contract)),
+    ...system.services.flatMap((each) => buildHandlers(each, outgoing.get(each.name) ?? [])),
+    ...system.external.flatMap(({ name, contract }) => buildExternalHandlers(name, contract)),
   ]
-  const stores = storesOf(system)
+  const stores = buildStores(system)
   return {
     system: system.name,
-    services: servicesOf(system, stores),
+    services: buildServices(system, stores),
     stores,
     calls,
     events,
-    handlers: narrowed(handlers, calls, causes),
+    handlers: applyCauses(handlers, calls, causes),
   }
 }
 
@@ -163,16 +163,16 @@ export function buildGraph(system: System, causes: Causes = {}): Graph {
  * batch jobs. Their operations have the same names, and neither telemetry nor `causes` identifies
  * which edge a call used. `resolved` comes from the edge with the longest deadline.
  */
-export function loosestByName(calls: readonly CallEdge[]): ReadonlyMap<string, CallEdge> {
-  const loosest = new Map<string, CallEdge>()
-  for (const arrow of calls) {
-    const known = loosest.get(arrow.name)
-    loosest.set(arrow.name, known === undefined ? arrow : looser(known, arrow))
+export function mergeEdgesByName(calls: readonly CallEdge[]): ReadonlyMap<string, CallEdge> {
+  const merged = new Map<string, CallEdge>()
+  for (const edge of calls) {
+    const known = merged.get(edge.name)
+    merged.set(edge.name, known === undefined ? edge : mergeEdges(known, edge))
   }
-  return loosest
+  return merged
 }
 
-function looser(one: CallEdge, other: CallEdge): CallEdge {
+function mergeEdges(one: CallEdge, other: CallEdge): CallEdge {
   const slower = other.policy.deadlineMs > one.policy.deadlineMs ? other : one
   const attemptsMax = Math.max(one.policy.attemptsMax, other.policy.attemptsMax)
   const hasFallback = one.policy.hasFallback && other.policy.hasFallback
@@ -187,19 +187,19 @@ function operationsOf(contract: Contract): Contract['~contract']['operations'] {
   return contract['~contract'].operations
 }
 
-function callsOf(service: Service, contracts: ReadonlyMap<string, Contract>): CallEdge[] {
+function buildCallEdges(service: Service, contracts: ReadonlyMap<string, Contract>): CallEdge[] {
   return service.uses.flatMap((edge) =>
     Object.values(referencesOf(edge)).map(({ target, operation, policy }) => {
       const name = `${service.name}>${target}.${operation.name}`
-      refuseUnpromised(name, operation.kind, contracts.get(target), operation.name)
+      assertDeclared(name, operation.kind, contracts.get(target), operation.name)
       return {
         name,
         source: service.name,
         target,
         operation: operation.name,
         kind: operation.kind,
-        isRepeatable: operation.kind === 'query' || operation.keyed,
-        policy: policyOf(policy),
+        isIdempotent: operation.kind === 'query' || operation.keyed,
+        policy: summarizePolicy(policy),
         resolved: policy,
       }
     }),
@@ -212,17 +212,17 @@ function referencesOf(edge: Edge): Readonly<Record<string, EdgeOperation>> {
   return references
 }
 
-function eventsOf(service: Service, contracts: ReadonlyMap<string, Contract>): EventEdge[] {
+function buildEventEdges(service: Service, contracts: ReadonlyMap<string, Contract>): EventEdge[] {
   return service.subscriptions.map(({ event }) => {
     const name = `${event.contract}>${service.name}.${event.name}`
-    refuseUnpromised(name, 'event', contracts.get(event.contract), event.name)
+    assertDeclared(name, 'event', contracts.get(event.contract), event.name)
     return {
       name,
       source: event.contract,
       target: service.name,
       event: event.name,
       orderedBy: event.orderingKey === undefined ? undefined : keyName(event.orderingKey),
-      acknowledged: isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
+      ack: isEndToEnd(service, event.contract) ? 'end-to-end' : 'broker',
     }
   })
 }
@@ -232,38 +232,36 @@ function eventsOf(service: Service, contracts: ReadonlyMap<string, Contract>): E
  * it.
  */
 function isEndToEnd({ subscriptions }: Service, source: string): boolean {
-  return subscriptions.some(
-    ({ event, ack }) => event.contract === source && ack === 'end-to-end',
-  )
+  return subscriptions.some(({ event, ack }) => event.contract === source && ack === 'end-to-end')
 }
 
-function refuseUnpromised(
-  arrow: string,
+function assertDeclared(
+  edgeName: string,
   kind: string,
   contract: Contract | undefined,
   operation: string,
 ): void {
-  const promised = contract === undefined ? undefined : operationsOf(contract)[operation]
-  if (promised?.kind === kind) return
-  const fault =
+  const declared = contract === undefined ? undefined : operationsOf(contract)[operation]
+  if (declared?.kind === kind) return
+  const detail =
     contract === undefined
       ? 'its target is not in the system'
-      : promised === undefined
+      : declared === undefined
         ? `the target's contract has no ${kind} '${operation}'`
-        : `'${operation}' is a ${promised.kind} in the target's contract, not ${kind === 'event' ? 'an' : 'a'} ${kind}`
+        : `'${operation}' is a ${declared.kind} in the target's contract, not ${kind === 'event' ? 'an' : 'a'} ${kind}`
   throw new HoldfastError('HF_DECLARATION_INVALID', {
-    edge: arrow,
-    detail: fault,
+    edge: edgeName,
+    detail,
     fix: 'Build both sides from the same contract, and list its service in the system.',
   })
 }
 
-function handlersOf(service: Service, calls: readonly CallEdge[]): HandlerNode[] {
-  const uses = calls.map((arrow) => ({ arrow, times: 1 }))
+function buildHandlers(service: Service, calls: readonly CallEdge[]): HandlerNode[] {
+  const uses = calls.map((edge) => ({ edge, times: 1 }))
   const operations = Object.values(operationsOf(service.contract))
   const events = operations.filter((each) => each.kind === 'event')
   const emits = events.map((each) => `${service.name}.${each.name}`)
-  const asked = operations.flatMap((each): HandlerNode[] => {
+  const operationHandlers = operations.flatMap((each): HandlerNode[] => {
     if (each.kind === 'event') return []
     const mayCall = service.handlers[each.name]?.prepare !== undefined
     return [
@@ -272,47 +270,52 @@ function handlersOf(service: Service, calls: readonly CallEdge[]): HandlerNode[]
         service: service.name,
         kind: each.kind,
         route: each.http?.route,
-        key: each.kind === 'command' ? commandKey(each.idempotencyKey) : undefined,
+        key: each.kind === 'command' ? describeIdempotencyKey(each.idempotencyKey) : undefined,
         calls: mayCall ? uses : [],
         emits: each.kind === 'command' ? emits : [],
-        hears: undefined,
+        subscribesTo: undefined,
       },
     ]
   })
-  return [...asked, ...service.subscriptions.map((each) => heard(service, each, uses, emits))]
+  return [
+    ...operationHandlers,
+    ...service.subscriptions.map((each) => buildSubscriptionHandler(service, each, uses, emits)),
+  ]
 }
 
-function heard(
+function buildSubscriptionHandler(
   service: Service,
   { event, handler }: Subscription,
-  uses: readonly Use[],
+  uses: readonly HandlerCall[],
   emits: readonly string[],
 ): HandlerNode {
-  const hears = `${event.contract}.${event.name}`
+  const subscribesTo = `${event.contract}.${event.name}`
   return {
-    name: `${service.name}<${hears}`,
+    name: `${service.name}<${subscribesTo}`,
     service: service.name,
     kind: 'subscription',
     route: undefined,
     key: 'event',
     calls: handler.prepare === undefined ? [] : uses,
     emits,
-    hears,
+    subscribesTo,
   }
 }
 
 /** The dependencies of an external service are unknown, so its handlers end the path. */
-function foreignHandlers(service: string, contract: Contract): HandlerNode[] {
+function buildExternalHandlers(service: string, contract: Contract): HandlerNode[] {
   return Object.values(operationsOf(contract)).flatMap((each): HandlerNode[] => {
     if (each.kind === 'event') return []
     const name = `${service}.${each.name}`
-    const key = each.kind === 'command' ? commandKey(each.idempotencyKey) : undefined
+    const key = each.kind === 'command' ? describeIdempotencyKey(each.idempotencyKey) : undefined
     const route = each.http?.route
-    return [{ name, service, kind: each.kind, route, key, calls: [], emits: [], hears: undefined }]
+    return [
+      { name, service, kind: each.kind, route, key, calls: [], emits: [], subscribesTo: undefined },
+    ]
   })
 }
 
-function commandKey(
+function describeIdempotencyKey(
   rule: ((input: never) => string) | 'from-caller' | undefined,
 ): string | undefined {
   if (rule === undefined) return undefined
@@ -320,7 +323,7 @@ function commandKey(
 }
 
 /** Groups services by migrations directory. Services with the same directory share one database. */
-function storesOf({ services }: System): Store[] {
+function buildStores({ services }: System): Store[] {
   const owners = Map.groupBy(services, ({ db }) => db.migrations.href)
   return [...owners.values()].map((each) => ({
     name: `db(${each.map(({ name }) => name).join('+')})`,
@@ -328,55 +331,60 @@ function storesOf({ services }: System): Store[] {
   }))
 }
 
-function servicesOf({ services, external }: System, stores: readonly Store[]): ServiceNode[] {
+function buildServices({ services, external }: System, stores: readonly Store[]): ServiceNode[] {
   const storeOf = new Map(stores.flatMap(({ name, owners }) => owners.map((each) => [each, name])))
   return [
     ...services.map(({ name, team }) => {
-      return { name, isForeign: false, team, store: storeOf.get(name) }
+      return { name, isExternal: false, team, store: storeOf.get(name) }
     }),
-    ...external.map(({ name }) => ({ name, isForeign: true, team: undefined, store: undefined })),
+    ...external.map(({ name }) => ({ name, isExternal: true, team: undefined, store: undefined })),
   ]
 }
 
-function narrowed(
+function applyCauses(
   handlers: readonly HandlerNode[],
   calls: readonly CallEdge[],
   causes: Causes,
 ): readonly HandlerNode[] {
   const known = new Map(handlers.map((each) => [each.name, each]))
-  const lost = Object.keys(causes).find((each) => !known.has(each))
-  if (lost !== undefined) refuseCause(lost, 'the system has no handler with this name')
-  const arrows = loosestByName(calls)
+  const unknownHandler = Object.keys(causes).find((each) => !known.has(each))
+  if (unknownHandler !== undefined)
+    throwInvalidCause(unknownHandler, 'the system has no handler with this name')
+  const edges = mergeEdgesByName(calls)
   return handlers.map((handler) => {
     const cause = causes[handler.name]
-    return cause === undefined ? handler : narrowedHandler(handler, arrows, cause)
+    return cause === undefined ? handler : applyCause(handler, edges, cause)
   })
 }
 
-function narrowedHandler(
+function applyCause(
   handler: HandlerNode,
-  arrows: ReadonlyMap<string, CallEdge>,
-  { calls: taken, emits }: Cause,
+  edges: ReadonlyMap<string, CallEdge>,
+  { calls: callCounts, emits }: Cause,
 ): HandlerNode {
-  const uses = Object.entries(taken ?? {}).map(([name, times]): Use => {
-    const arrow = arrows.get(name)
-    if (arrow?.source !== handler.service) refuseCause(handler.name, `its service has no edge '${name}'`)
+  const uses = Object.entries(callCounts ?? {}).map(([name, times]): HandlerCall => {
+    const edge = edges.get(name)
+    if (edge?.source !== handler.service)
+      throwInvalidCause(handler.name, `its service has no edge '${name}'`)
     if (!(Number.isInteger(times) && times >= 1)) {
-      refuseCause(handler.name, `the call count for '${name}' must be a positive integer, but is ${times}`)
+      throwInvalidCause(
+        handler.name,
+        `the call count for '${name}' must be a positive integer, but is ${times}`,
+      )
     }
-    return { arrow, times }
+    return { edge, times }
   })
   const emitted = emits?.map((each) => `${handler.service}.${each}`)
   const unknown = emitted?.find((each) => !handler.emits.includes(each))
-  if (unknown !== undefined) refuseCause(handler.name, `it cannot emit '${unknown}'`)
+  if (unknown !== undefined) throwInvalidCause(handler.name, `it cannot emit '${unknown}'`)
   return {
     ...handler,
-    calls: taken === undefined ? handler.calls : uses,
+    calls: callCounts === undefined ? handler.calls : uses,
     emits: emitted ?? handler.emits,
   }
 }
 
-function refuseCause(handler: string, detail: string): never {
+function throwInvalidCause(handler: string, detail: string): never {
   throw new HoldfastError('HF_DECLARATION_INVALID', {
     detail: `invalid causes for '${handler}': ${detail}`,
     fix: 'Use the handler and edge names that the map prints.',

@@ -3,22 +3,27 @@
  */
 export { type BreakingChange, findBreakingChanges } from './diff/compatibility.ts'
 export { type Difference, diffMaps } from './diff/diff.ts'
-export { breakTable, differenceTable } from './diff/markdown.ts'
+export { renderBreakingChanges, renderDifferences } from './diff/markdown.ts'
 export { type CallEdge, buildGraph } from './graph.ts'
 export {
   DIALECT,
-  embeddedShape,
+  toEmbeddedSchema,
   isObject,
   type JsonObject,
-  jsonSchemaOf,
-  listIn,
-  referred,
-  type Side,
-  trimmed,
+  toJsonSchema,
+  asArray,
+  resolvePointer,
+  type SchemaSide,
+  stripUnusedDefs,
 } from './json-schema.ts'
 export type { Finding, FindingCode, Severity } from './lints/finding.ts'
-export { type Breach, checkThresholds, type Limits } from './lints/thresholds.ts'
-export { type AnyTelemetryEvent, type Observation, aggregateTelemetry, TelemetryAggregator } from './observed/aggregate.ts'
+export { type ThresholdViolation, checkThresholds, type Thresholds } from './lints/thresholds.ts'
+export {
+  type AnyTelemetryEvent,
+  type Observation,
+  aggregateTelemetry,
+  TelemetryAggregator,
+} from './observed/aggregate.ts'
 export { readOtlp } from './observed/otlp.ts'
 export { renderTraceSvg } from './observed/trace-svg.ts'
 export { renderTraceText } from './observed/trace-text.ts'

@@ -16,7 +16,7 @@ export type JsonObject = Readonly<Record<string, unknown>>
  * Selects the type that a schema accepts or the type that it produces. Defaults and transformations
  * make them differ.
  */
-export type Side = 'input' | 'output'
+export type SchemaSide = 'input' | 'output'
 
 /** The JSON Schema dialect of generated schemas. */
 export const DIALECT = 'https://json-schema.org/draft/2020-12/schema'
@@ -38,24 +38,24 @@ const ZOD_OPTIONS = {
  * Returns the JSON Schema (without `$schema`) for one side of a schema, or `undefined` if there is
  * none.
  */
-export function jsonSchemaOf(
+export function toJsonSchema(
   schema: Schema,
-  side: Side,
+  side: SchemaSide,
   draft: Draft = 'draft-2020-12',
 ): JsonObject | undefined {
   const standard = schema['~standard']
   if (standard.vendor === 'holdfast') return { type: 'null' }
-  const write = 'jsonSchema' in standard ? writerOf(standard.jsonSchema, side) : undefined
-  if (write === undefined) return undefined
+  const convert = 'jsonSchema' in standard ? findConverter(standard.jsonSchema, side) : undefined
+  if (convert === undefined) return undefined
   try {
-    const written = write(
+    const converted = convert(
       standard.vendor === 'zod'
         ? { target: draft, libraryOptions: ZOD_OPTIONS }
         : { target: draft },
     )
-    if (!isObject(written)) return undefined
-    const { $schema: _dialect, ...shape } = written
-    return shape
+    if (!isObject(converted)) return undefined
+    const { $schema: _dialect, ...jsonSchema } = converted
+    return jsonSchema
   } catch {
     // Standard JSON Schema specifies that a library throws for types that JSON cannot represent.
     return undefined
@@ -66,26 +66,27 @@ export function jsonSchemaOf(
  * Returns a JSON Schema for embedding in a larger document. A self-referencing schema gets its own
  * `$id`. A schema that cannot be converted accepts any value, and its description says why.
  */
-export function embeddedShape(
+export function toEmbeddedSchema(
   schema: Schema,
-  side: Side,
+  side: SchemaSide,
   { name, draft = 'draft-2020-12' }: { readonly name: string; readonly draft?: Draft },
 ): JsonObject {
-  const shape = jsonSchemaOf(schema, side, draft)
+  const jsonSchema = toJsonSchema(schema, side, draft)
   const { vendor } = schema['~standard']
-  if (shape === undefined) return { description: `${vendor} cannot convert this schema to JSON Schema` }
-  return trimmed({ $id: `urn:holdfast:shape:${name}`, ...shape })
+  if (jsonSchema === undefined)
+    return { description: `${vendor} cannot convert this schema to JSON Schema` }
+  return stripUnusedDefs({ $id: `urn:holdfast:shape:${name}`, ...jsonSchema })
 }
 
 /** Removes `$id` and `$defs` from a schema, unless it contains local references. */
-export function trimmed({ $id, $defs, ...shape }: JsonObject): JsonObject {
-  const refersToItself = JSON.stringify(shape).includes('"$ref":"#')
-  if (!refersToItself) return shape
-  return { $id, ...shape, ...($defs === undefined ? {} : { $defs }) }
+export function stripUnusedDefs({ $id, $defs, ...jsonSchema }: JsonObject): JsonObject {
+  const hasLocalRefs = JSON.stringify(jsonSchema).includes('"$ref":"#')
+  if (!hasLocalRefs) return jsonSchema
+  return { $id, ...jsonSchema, ...($defs === undefined ? {} : { $defs }) }
 }
 
 /** Resolves a local reference such as `#/$defs/Order`, which is a JSON Pointer (RFC 6901). */
-export function referred(document: JsonObject, reference: string): unknown {
+export function resolvePointer(document: JsonObject, reference: string): unknown {
   if (!reference.startsWith('#')) return undefined
   return reference
     .split('/')
@@ -94,10 +95,13 @@ export function referred(document: JsonObject, reference: string): unknown {
     .reduce<unknown>((inner, key) => (isObject(inner) ? inner[key] : undefined), document)
 }
 
-function writerOf(writers: unknown, side: Side): ((options: JsonObject) => unknown) | undefined {
-  const write = isObject(writers) ? writers[side] : undefined
+function findConverter(
+  converters: unknown,
+  side: SchemaSide,
+): ((options: JsonObject) => unknown) | undefined {
+  const convert = isObject(converters) ? converters[side] : undefined
   // The return type cannot be checked here, so the caller checks the result.
-  return typeof write === 'function' ? (write as (options: JsonObject) => unknown) : undefined
+  return typeof convert === 'function' ? (convert as (options: JsonObject) => unknown) : undefined
 }
 
 /** Returns true for a JSON object, and false for anything else, including arrays. */
@@ -106,16 +110,16 @@ export function isObject(value: unknown): value is JsonObject {
 }
 
 /** Returns the value if it is an array, and an empty array otherwise. */
-export function listIn(value: unknown): readonly unknown[] {
+export function asArray(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : []
 }
 
 /** Returns true if two JSON values are equal, ignoring the order of object keys. */
-export function sameJson(one: unknown, other: unknown): boolean {
-  return ordered(one) === ordered(other)
+export function jsonEquals(one: unknown, other: unknown): boolean {
+  return toCanonicalJson(one) === toCanonicalJson(other)
 }
 
-function ordered(value: unknown): string {
+function toCanonicalJson(value: unknown): string {
   return (
     JSON.stringify(value, (_key, each: unknown) =>
       isObject(each)

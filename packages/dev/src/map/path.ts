@@ -8,18 +8,18 @@
  * subscription starts its own path.
  */
 import { DELIVERIES_MAX, DELIVERY_MS_MAX, DEADLINE_MS_MAX } from 'holdfast/internal'
-import { heaviestWay, type Load, loadsFrom } from './analysis/amplification.ts'
-import { at, get } from './at.ts'
+import { findHeaviestPath, type Load, computeLoads } from './analysis/amplification.ts'
+import { at, get } from './lookup.ts'
 import {
-  availabilityIn,
+  createAvailabilityCalculator,
   type Availability,
   type PathAvailability,
 } from './analysis/availability.ts'
-import type { Calling, Step } from './analysis/call-graph.ts'
-import { depthsOf } from './analysis/depth.ts'
+import type { CallGraph, CallStep } from './analysis/call-graph.ts'
+import { computeDepths } from './analysis/depth.ts'
 import type { Graph, HandlerNode } from './graph.ts'
-import { type Latency, stepLatency, waitsOf, type WorkMs } from './analysis/latency.ts'
-import { tailShare } from './analysis/tail-latency.ts'
+import { type Latency, stepLatency, computeWaits, type WorkMs } from './analysis/latency.ts'
+import { slowRequestRatio } from './analysis/tail-latency.ts'
 
 /**
  * An entry point and its metrics. Each nested `path` lists the handlers from the entry point to the
@@ -29,7 +29,7 @@ export interface Path {
   /** The name of the entry point's handler, such as `orders.place`. */
   readonly name: string
   /** For example, `POST /orders` or `event inventory.reserved`. */
-  readonly entrance: string
+  readonly entryPoint: string
   readonly isEvent: boolean
   /** The longest time that the handler waits for its dependencies, excluding its own work. */
   readonly waits: Latency & { readonly path: readonly string[] }
@@ -43,10 +43,10 @@ export interface Path {
    * The total number of calls if nothing fails, and the fraction of requests in which at least one
    * call exceeds its p99 latency.
    */
-  readonly fanOut: { readonly calls: number; readonly tailShare: number }
+  readonly fanOut: { readonly calls: number; readonly tailRatio: number }
   readonly availability: PathAvailability
   /** The services that the path reaches only asynchronously, through events. */
-  readonly behind: readonly string[]
+  readonly asyncDependencies: readonly string[]
 }
 
 /** Inputs that cannot be derived from the declarations. */
@@ -56,79 +56,85 @@ export interface Assumptions {
 }
 
 /** Returns all paths of a graph, in the order of its handlers. */
-export function pathsOf(graph: Graph, calling: Calling, assumed: Assumptions): readonly Path[] {
-  const survey: Survey = {
-    calling,
-    assumed,
-    waits: waitsOf(calling, assumed.workMs),
-    depths: depthsOf(calling),
-    causes: causesIn(calling),
-    available: availabilityIn(graph, assumed.availability),
+export function buildPaths(
+  graph: Graph,
+  callGraph: CallGraph,
+  assumptions: Assumptions,
+): readonly Path[] {
+  const context: PathContext = {
+    callGraph,
+    assumptions,
+    waits: computeWaits(callGraph, assumptions.workMs),
+    depths: computeDepths(callGraph),
+    triggers: findTriggeredHandlers(callGraph),
+    availabilityOf: createAvailabilityCalculator(graph, assumptions.availability),
   }
-  const places = new Map(calling.handlers.map(({ name }, place) => [name, place]))
-  return waysIn(graph, calling).map((handler) => pathFrom(survey, get(places, handler.name)))
+  const indexes = new Map(callGraph.handlers.map(({ name }, index) => [name, index]))
+  return findEntryPoints(graph, callGraph).map((handler) =>
+    buildPath(context, get(indexes, handler.name)),
+  )
 }
 
 /** Values that are computed once and shared by all paths. */
-interface Survey {
-  readonly calling: Calling
-  readonly assumed: Assumptions
+interface PathContext {
+  readonly callGraph: CallGraph
+  readonly assumptions: Assumptions
   readonly waits: readonly Latency[]
   readonly depths: readonly number[]
   /** For each handler, the handlers that it triggers through calls and events. */
-  readonly causes: readonly (readonly number[])[]
-  readonly available: (handler: string) => PathAvailability
+  readonly triggers: readonly (readonly number[])[]
+  readonly availabilityOf: (handler: string) => PathAvailability
 }
 
-function waysIn(
+function findEntryPoints(
   { services, handlers }: Graph,
-  { steps, handlers: placed }: Calling,
+  { steps, handlers: ordered }: CallGraph,
 ): HandlerNode[] {
-  const foreign = new Set(services.filter((each) => each.isForeign).map(({ name }) => name))
-  const called = new Set(steps.flat().map(({ to }) => at(placed, to).name))
+  const external = new Set(services.filter((each) => each.isExternal).map(({ name }) => name))
+  const called = new Set(steps.flat().map(({ to }) => at(ordered, to).name))
   return handlers.filter(
     ({ name, route, kind, service }) =>
-      !foreign.has(service) &&
+      !external.has(service) &&
       (kind === 'subscription' || route !== undefined || !called.has(name)),
   )
 }
 
-function pathFrom(survey: Survey, root: number): Path {
-  const { calling, assumed, waits, depths } = survey
-  const handler = at(calling.handlers, root)
-  const loads = loadsFrom(calling, root)
+function buildPath(context: PathContext, root: number): Path {
+  const { callGraph, assumptions, waits, depths } = context
+  const handler = at(callGraph.handlers, root)
+  const loads = computeLoads(callGraph, root)
   const isEvent = handler.kind === 'subscription'
-  const named = (way: readonly number[]): string[] =>
-    way.map((place) => at(calling.handlers, place).name)
+  const toNames = (path: readonly number[]): string[] =>
+    path.map((index) => at(callGraph.handlers, index).name)
   const { enforcedMs, unenforcedMs } = at(waits, root)
-  const callMs = (step: Step): number =>
-    stepLatency(calling, waits, step, assumed.workMs).enforcedMs
+  const callMs = (step: CallStep): number =>
+    stepLatency(callGraph, waits, step, assumptions.workMs).enforcedMs
   return {
     name: handler.name,
-    entrance: entranceOf(handler),
+    entryPoint: describeEntryPoint(handler),
     isEvent,
     waits: {
       // The caller or the relay stops waiting after this time.
       enforcedMs: Math.min(isEvent ? DELIVERY_MS_MAX : DEADLINE_MS_MAX, enforcedMs),
       unenforcedMs,
-      path: named(descent(calling, root, callMs)),
+      path: toNames(followLargestCalls(callGraph, root, callMs)),
     },
     amplification: {
-      ...amplificationOf(loads, root, named),
+      ...amplificationOf(loads, root, toNames),
       deliveries: isEvent ? DELIVERIES_MAX : 1,
     },
     depth: {
       calls: at(depths, root),
-      path: named(descent(calling, root, ({ to }) => 1 + at(depths, to))),
+      path: toNames(followLargestCalls(callGraph, root, ({ to }) => 1 + at(depths, to))),
     },
     fanOut: fanOutOf(loads, root),
-    availability: survey.available(handler.name),
-    behind: behind(survey, loads),
+    availability: context.availabilityOf(handler.name),
+    asyncDependencies: findAsyncDependencies(context, loads),
   }
 }
 
-function entranceOf({ name, route, hears }: HandlerNode): string {
-  if (hears !== undefined) return `event ${hears}`
+function describeEntryPoint({ name, route, subscribesTo }: HandlerNode): string {
+  if (subscribesTo !== undefined) return `event ${subscribesTo}`
   return route ?? `POST /${name.replace('.', '/')}`
 }
 
@@ -136,52 +142,55 @@ function entranceOf({ name, route, hears }: HandlerNode): string {
  * Follows the largest call from each handler, starting at `root` and never visiting a handler
  * twice.
  */
-function descent(
-  { steps }: Calling,
+function followLargestCalls(
+  { steps }: CallGraph,
   root: number,
-  size: (step: Step) => number,
+  size: (step: CallStep) => number,
 ): readonly number[] {
-  const way = new Set([root])
-  for (const place of way) {
-    const ahead = at(steps, place).filter(({ to }) => !way.has(to))
-    const [greatest] = ahead.toSorted((a, b) => size(b) - size(a))
-    if (greatest !== undefined) way.add(greatest.to)
+  const path = new Set([root])
+  for (const index of path) {
+    const unvisited = at(steps, index).filter(({ to }) => !path.has(to))
+    const [largest] = unvisited.toSorted((a, b) => size(b) - size(a))
+    if (largest !== undefined) path.add(largest.to)
   }
-  return [...way]
+  return [...path]
 }
 
 /** Returns the load on the handler that receives the most requests. */
 function amplificationOf(
   loads: ReadonlyMap<number, Load>,
   root: number,
-  named: (way: readonly number[]) => string[],
+  toNames: (path: readonly number[]) => string[],
 ): Omit<Path['amplification'], 'deliveries'> {
   const [worst] = [...loads].toSorted(([, a], [, b]) => b.product - a.product)
   const [target, load] = worst ?? [root, at([...loads.values()], 0)]
   const { base, product, bounded, down } = load
-  return { base, product, bounded, down, path: named(heaviestWay(loads, target)) }
+  return { base, product, bounded, down, path: toNames(findHeaviestPath(loads, target)) }
 }
 
 function fanOutOf(loads: ReadonlyMap<number, Load>, root: number): Path['fanOut'] {
   let calls = 0
-  for (const [place, { base }] of loads) if (place !== root) calls += base
-  return { calls, tailShare: tailShare(calls) }
+  for (const [index, { base }] of loads) if (index !== root) calls += base
+  return { calls, tailRatio: slowRequestRatio(calls) }
 }
 
 /** Returns, for each handler, the indexes of its callees and of the subscribers to its events. */
-function causesIn({ handlers, steps }: Calling): readonly (readonly number[])[] {
-  const hearers = Map.groupBy(handlers.keys(), (place) => at(handlers, place).hears)
-  return handlers.map(({ emits }, place) => [
-    ...at(steps, place).map(({ to }) => to),
-    ...emits.flatMap((event) => hearers.get(event) ?? []),
+function findTriggeredHandlers({ handlers, steps }: CallGraph): readonly (readonly number[])[] {
+  const subscribers = Map.groupBy(handlers.keys(), (index) => at(handlers, index).subscribesTo)
+  return handlers.map(({ emits }, index) => [
+    ...at(steps, index).map(({ to }) => to),
+    ...emits.flatMap((event) => subscribers.get(event) ?? []),
   ])
 }
 
 /** Returns the services that the path reaches only through events. */
-function behind({ calling, causes }: Survey, loads: ReadonlyMap<number, Load>): readonly string[] {
-  const serviceOf = (place: number): string => at(calling.handlers, place).service
-  const caused = new Set(loads.keys())
-  for (const place of caused) for (const each of at(causes, place)) caused.add(each)
+function findAsyncDependencies(
+  { callGraph, triggers }: PathContext,
+  loads: ReadonlyMap<number, Load>,
+): readonly string[] {
+  const serviceOf = (index: number): string => at(callGraph.handlers, index).service
+  const reached = new Set(loads.keys())
+  for (const index of reached) for (const each of at(triggers, index)) reached.add(each)
   const awaited = new Set([...loads.keys()].map(serviceOf))
-  return [...new Set([...caused].map(serviceOf))].filter((each) => !awaited.has(each)).toSorted()
+  return [...new Set([...reached].map(serviceOf))].filter((each) => !awaited.has(each)).toSorted()
 }

@@ -7,7 +7,7 @@
  */
 
 /** Returns a function that generates numbers in [0, 1). */
-export function diceFrom(seed: number): () => number {
+export function createPrng(seed: number): () => number {
   let state = seed >>> 0
   return () => {
     state = (state + 0x6d2b79f5) >>> 0

@@ -6,22 +6,22 @@
  * one.
  */
 import { HoldfastError, type BrokerGuarantees, HTTP_PUSH, type System } from 'holdfast/internal'
-import { get } from './at.ts'
+import { get } from './lookup.ts'
 import { attemptsThatFit } from './analysis/attempts.ts'
 import { AVAILABILITY_DEFAULT } from './analysis/availability.ts'
-import { type Calling, callingOf } from './analysis/call-graph.ts'
-import { inFlight } from './analysis/capacity.ts'
-import { contradictions } from './lints/drift.ts'
-import { demandsOf } from './analysis/load.ts'
+import { type CallGraph, buildCallGraph } from './analysis/call-graph.ts'
+import { computeInFlight } from './analysis/capacity.ts'
+import { lintDrift } from './lints/drift.ts'
+import { computeDemands } from './analysis/load.ts'
 import type { Finding } from './lints/finding.ts'
 import { type Causes, type Graph, buildGraph } from './graph.ts'
-import { stepLatency, waitsOf, type WorkMs } from './analysis/latency.ts'
-import { lint } from './lints/lints.ts'
-import { loadLints } from './lints/load-lints.ts'
+import { stepLatency, computeWaits, type WorkMs } from './analysis/latency.ts'
+import { lintDeclarations } from './lints/declaration-lints.ts'
+import { lintLoad } from './lints/load-lints.ts'
 import type { Observation } from './observed/aggregate.ts'
-import { pathsOf } from './path.ts'
-import { policyLints } from './lints/policy-lints.ts'
-import type { CallNumbers, Numbers } from './metrics.ts'
+import { buildPaths } from './path.ts'
+import { lintPolicies } from './lints/policy-lints.ts'
+import type { CallMetrics, SystemMetrics } from './metrics.ts'
 
 /** Inputs to the map that the declarations do not contain. */
 export interface MapOptions {
@@ -51,15 +51,15 @@ export interface MapOptions {
 }
 
 /** The assumptions from `MapOptions` that the map was built with, including their defaults. */
-export interface Assumed extends Required<
+export interface MapAssumptions extends Required<
   Pick<MapOptions, 'causes' | 'availability' | 'availabilityDefault' | 'workMs' | 'instances'>
 > {
   readonly ratePerSecond: number | undefined
 }
 
 /** The graph, metrics and findings of a system. */
-export interface SystemMap extends Numbers {
-  readonly assumed: Assumed
+export interface SystemMap extends SystemMetrics {
+  readonly assumed: MapAssumptions
   readonly broker: BrokerGuarantees
   readonly findings: readonly Finding[]
   readonly observation: Observation | undefined
@@ -75,27 +75,33 @@ export interface SystemMap extends Numbers {
  */
 export function buildMap(system: System, options: MapOptions = {}): SystemMap {
   const graph = buildGraph(system, options.causes)
-  refuseStrangers(graph, options)
-  const calling = callingOf(graph)
+  validateOptions(graph, options)
+  const callGraph = buildCallGraph(graph)
   const { availability = {}, availabilityDefault = AVAILABILITY_DEFAULT, causes = {} } = options
   const workMs: WorkMs = (handler) => options.workMs?.[handler]
-  const paths = pathsOf(graph, calling, {
+  const paths = buildPaths(graph, callGraph, {
     availability: (name) => availability[name] ?? availabilityDefault,
     workMs,
   })
   const { ratePerSecond, capacityPerSecond = {}, instances = {} } = options
-  const demanded =
+  const demands =
     ratePerSecond === undefined
       ? undefined
-      : demandsOf(calling, paths, { ratePerSecond, capacityPerSecond })
-  const rateOf = (arrow: string): number | undefined =>
-    ratePerSecond && ratePerSecond * (demanded?.taken.get(arrow) ?? 0)
-  const calls = callNumbers(graph, calling, { workMs, rateOf })
-  const numbers: Numbers = { graph, calling, calls, paths, demands: demanded?.services ?? [] }
+      : computeDemands(callGraph, paths, { ratePerSecond, capacityPerSecond })
+  const rateOf = (edge: string): number | undefined =>
+    ratePerSecond && ratePerSecond * (demands?.callsPerEdge.get(edge) ?? 0)
+  const calls = computeCallMetrics(graph, callGraph, { workMs, rateOf })
+  const metrics: SystemMetrics = {
+    graph,
+    callGraph,
+    calls,
+    paths,
+    demands: demands?.services ?? [],
+  }
   const { observation } = options
-  const found = observation === undefined ? [] : contradictions(numbers, observation)
+  const drift = observation === undefined ? [] : lintDrift(metrics, observation)
   return {
-    ...numbers,
+    ...metrics,
     assumed: {
       causes,
       availability,
@@ -105,68 +111,74 @@ export function buildMap(system: System, options: MapOptions = {}): SystemMap {
       ratePerSecond,
     },
     broker: options.broker ?? HTTP_PUSH,
-    findings: sorted([
-      ...lint(numbers),
-      ...policyLints(numbers, workMs),
-      ...loadLints(numbers, (service) => instances[service] ?? 1),
-      ...found,
+    findings: sortBySeverity([
+      ...lintDeclarations(metrics),
+      ...lintPolicies(metrics, workMs),
+      ...lintLoad(metrics, (service) => instances[service] ?? 1),
+      ...drift,
     ]),
     observation,
   }
 }
 
-function refuseStrangers({ services, stores, handlers }: Graph, options: MapOptions): void {
-  const things = new Set([...services, ...stores].map(({ name }) => name))
+function validateOptions({ services, stores, handlers }: Graph, options: MapOptions): void {
+  const components = new Set([...services, ...stores].map(({ name }) => name))
   const names = new Set(handlers.map(({ name }) => name))
-  const shares = { ...options.availability, default: options.availabilityDefault ?? 1 }
-  const faults = [
+  const availabilities = { ...options.availability, default: options.availabilityDefault ?? 1 }
+  const issues = [
     ...Object.keys(options.availability ?? {})
-      .filter((each) => !things.has(each))
+      .filter((each) => !components.has(each))
       .map((each) => `'${each}' is not a service or database in this system`),
-    ...Object.entries(shares)
-      .filter(([, share]) => !(share > 0 && share <= 1))
-      .map(([each, share]) => `the availability of '${each}' must be greater than 0 and at most 1, but is ${share}`),
+    ...Object.entries(availabilities)
+      .filter(([, ratio]) => !(ratio > 0 && ratio <= 1))
+      .map(
+        ([each, ratio]) =>
+          `the availability of '${each}' must be greater than 0 and at most 1, but is ${ratio}`,
+      ),
     ...Object.entries({ ...options.capacityPerSecond, ...options.instances })
-      .filter(([each, count]) => !things.has(each) || !(count > 0))
-      .map(([each, count]) => `'${each}' is not a service in this system, or its value ${count} is not greater than 0`),
+      .filter(([each, count]) => !components.has(each) || !(count > 0))
+      .map(
+        ([each, count]) =>
+          `'${each}' is not a service in this system, or its value ${count} is not greater than 0`,
+      ),
     ...Object.keys(options.workMs ?? {})
       .filter((each) => !names.has(each))
       .map((each) => `'${each}' is not a handler in this system`),
   ]
-  if (faults.length === 0) return
+  if (issues.length === 0) return
   throw new HoldfastError('HF_DECLARATION_INVALID', {
-    detail: `invalid map options: ${faults.join('; ')}`,
-    fix: `Use the names that the map prints, such as ${[...things].slice(0, 8).join(', ')}.`,
+    detail: `invalid map options: ${issues.join('; ')}`,
+    fix: `Use the names that the map prints, such as ${[...components].slice(0, 8).join(', ')}.`,
   })
 }
 
-function callNumbers(
+function computeCallMetrics(
   graph: Graph,
-  calling: Calling,
+  callGraph: CallGraph,
   {
     workMs,
     rateOf,
-  }: { readonly workMs: WorkMs; readonly rateOf: (arrow: string) => number | undefined },
-): readonly CallNumbers[] {
-  const waits = waitsOf(calling, workMs)
-  const places = new Map(calling.handlers.map(({ name }, place) => [name, place]))
-  return graph.calls.map((arrow) => {
-    const to = get(places, `${arrow.target}.${arrow.operation}`)
-    const latency = stepLatency(calling, waits, { to, times: 1, arrow }, workMs)
-    const rate = rateOf(arrow.name)
+  }: { readonly workMs: WorkMs; readonly rateOf: (edge: string) => number | undefined },
+): readonly CallMetrics[] {
+  const waits = computeWaits(callGraph, workMs)
+  const indexes = new Map(callGraph.handlers.map(({ name }, index) => [name, index]))
+  return graph.calls.map((edge) => {
+    const to = get(indexes, `${edge.target}.${edge.operation}`)
+    const latency = stepLatency(callGraph, waits, { to, times: 1, edge }, workMs)
+    const rate = rateOf(edge.name)
     return {
-      arrow,
+      edge,
       ...latency,
-      fit: attemptsThatFit(arrow.policy),
+      fit: attemptsThatFit(edge.policy),
       inFlight:
         rate === undefined
           ? undefined
-          : inFlight({ ratePerSecond: rate, holdMs: latency.enforcedMs }),
+          : computeInFlight({ ratePerSecond: rate, holdMs: latency.enforcedMs }),
     }
   })
 }
 
-function sorted(findings: readonly Finding[]): readonly Finding[] {
+function sortBySeverity(findings: readonly Finding[]): readonly Finding[] {
   const weight = { error: 0, warning: 1, note: 2 } as const
   return findings.toSorted((a, b) => weight[a.severity] - weight[b.severity])
 }

@@ -45,12 +45,18 @@ suite('PGlite in memory', () => {
   })
 
   test('M1: an error carries its SQLSTATE, and the next statement works', () => {
-    assert.throws(() => withFrozenClock(() => database.query('select 1 / $1::int', [0])), { code: '22012' })
-    assert.deepEqual(withFrozenClock(() => database.query('select 1 as one', [])).rows, [{ one: 1 }])
+    assert.throws(() => withFrozenClock(() => database.query('select 1 / $1::int', [0])), {
+      code: '22012',
+    })
+    assert.deepEqual(withFrozenClock(() => database.query('select 1 as one', [])).rows, [
+      { one: 1 },
+    ])
   })
 
   test('M1: a cached statement reflects a later schema change', () => {
-    withFrozenClock(() => database.script('create table grown (a int); insert into grown values (1)'))
+    withFrozenClock(() =>
+      database.script('create table grown (a int); insert into grown values (1)'),
+    )
     const all = (): unknown => withFrozenClock(() => database.query('select * from grown', [])).rows
     assert.deepEqual(all(), [{ a: 1 }])
 
@@ -84,13 +90,17 @@ suite('PGlite in memory', () => {
     await database.restore(snapshot)
 
     assert.deepEqual(fingerprint(), first)
-    assert.throws(() => withFrozenClock(() => database.query('select * from other', [])), { code: '42P01' })
+    assert.throws(() => withFrozenClock(() => database.query('select * from other', [])), {
+      code: '42P01',
+    })
   })
 
   test('M3: several snapshots can be restored in any order', async () => {
     const write = (text: string): unknown => withFrozenClock(() => database.script(text))
     const readState = (): unknown =>
-      withFrozenClock(() => database.query('select count(*)::int as rows, min(word) from album', [])).rows
+      withFrozenClock(() =>
+        database.query('select count(*)::int as rows, min(word) from album', []),
+      ).rows
     write('create table album (word text)')
     const empty = await database.takeSnapshot()
     write(`insert into album select repeat('b', 900) from generate_series(1, 500)`)
@@ -104,7 +114,10 @@ suite('PGlite in memory', () => {
       states.push(readState())
     }
 
-    const [fullState, emptyState] = [[{ rows: 500, min: 'b'.repeat(900) }], [{ rows: 0, min: null }]]
+    const [fullState, emptyState] = [
+      [{ rows: 500, min: 'b'.repeat(900) }],
+      [{ rows: 0, min: null }],
+    ]
     assert.deepEqual(states, [fullState, emptyState, fullState, emptyState])
   })
 

@@ -175,7 +175,9 @@ export class PgliteMemory {
    * the latch.
    */
   cancel(): void {
-    const { HEAPU8, _InterruptPending, _QueryCancelPending, _MyLatch } = getInternals(this.#database)
+    const { HEAPU8, _InterruptPending, _QueryCancelPending, _MyLatch } = getInternals(
+      this.#database,
+    )
     const memory = new DataView(HEAPU8.buffer)
     const latch = memory.getInt32(_MyLatch, true)
     for (const flag of [_InterruptPending, _QueryCancelPending, latch])
@@ -263,7 +265,9 @@ export class PgliteMemory {
     // itself.
     void this.#database.execProtocolRawStream(this.#writer.take(), this.#streamOptions)
     const [only = new Uint8Array()] = this.#responseChunks
-    const response = parseResponse(this.#responseChunks.length > 1 ? Buffer.concat(this.#responseChunks) : only)
+    const response = parseResponse(
+      this.#responseChunks.length > 1 ? Buffer.concat(this.#responseChunks) : only,
+    )
     this.#isInTransaction = response.isInTransaction
     return response
   }
@@ -312,7 +316,8 @@ function decodeRows(
   if (rowMode === 'texts') return toTextRows(response, columns) as Rows<unknown> as Rows<never>
   const { rows } = response
   const rowCount = parseRowCount(response)
-  if (rowMode === 'object') return { rows: rows.map((values) => decodeObjectRow(columns, values)), rowCount }
+  if (rowMode === 'object')
+    return { rows: rows.map((values) => decodeObjectRow(columns, values)), rowCount }
   return { rows: rows.map((values) => decodeArrayRow(columns, values)) as never[], rowCount }
 }
 

@@ -13,7 +13,11 @@ test('F1: a cache entry written by one process is complete and is read by the ne
   const [name = ''] = readdirSync(folder)
   // Different arguments simulate a new process, because this one also caches in memory.
   writeFileSync(join(folder, name.replace('-one', '-two')), readFileSync(join(folder, name)))
-  const read = await getCachedInitdbFiles(['-two'], () => assert.fail('expected a cache hit'), folder)
+  const read = await getCachedInitdbFiles(
+    ['-two'],
+    () => assert.fail('expected a cache hit'),
+    folder,
+  )
 
   assert.equal(await created.text(), 'made')
   assert.equal(await read.text(), 'made')

@@ -35,7 +35,9 @@ export interface RestorableOptions {
 const SETTINGS = ['-c', 'shared_buffers=2MB', '-c', 'wal_buffers=256kB', '-c', 'autovacuum=off']
 
 /** The state to restore, as either a memory snapshot or a dump of all files. */
-type SavedState = { readonly snapshot: Snapshot; readonly snapshotter: Snapshotter } | { readonly files: Blob }
+type SavedState =
+  | { readonly snapshot: Snapshot; readonly snapshotter: Snapshotter }
+  | { readonly files: Blob }
 
 /**
  * Opens a database, applies the migrations and takes a snapshot of the result.
@@ -180,7 +182,9 @@ async function fingerprint(database: PGlite): Promise<string> {
 async function waitUntilIdle(database: PGlite): Promise<void> {
   await database.query('select 1')
   if (database.isInTransaction()) {
-    throw new Error('a transaction is open: commit or roll it back before restoring or forking the database')
+    throw new Error(
+      'a transaction is open: commit or roll it back before restoring or forking the database',
+    )
   }
 }
 

@@ -127,15 +127,25 @@ export class Snapshotter {
       watched.add(operations)
       for (const name of names) this.#watch(operations, name, getModifiedNodes)
     }
-    for (const { stream_ops: streamOperations, node_ops: nodeOperations } of listNodes(this.#module.FS.root)) {
+    for (const { stream_ops: streamOperations, node_ops: nodeOperations } of listNodes(
+      this.#module.FS.root,
+    )) {
       // The first argument is the stream for a stream operation, and the node for a node operation.
       watch(streamOperations, ['write', 'allocate', 'msync'], (stream) => [(stream as Stream).node])
       // The subject is a node or its directory. A rename also modifies the destination directory.
-      watch(nodeOperations, NODE_CHANGES, (node, other) => [node, (node as FileNode)['parent'], other])
+      watch(nodeOperations, NODE_CHANGES, (node, other) => [
+        node,
+        (node as FileNode)['parent'],
+        other,
+      ])
     }
   }
 
-  #watch(operations: Operations, name: string, getModifiedNodes: (...args: unknown[]) => unknown[]): void {
+  #watch(
+    operations: Operations,
+    name: string,
+    getModifiedNodes: (...args: unknown[]) => unknown[],
+  ): void {
     const original = operations[name]
     if (original === undefined) return
     const unchanged = this.#unchanged

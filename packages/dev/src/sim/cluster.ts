@@ -126,16 +126,33 @@ export function buildCluster(clusterOptions: ClusterOptions): Cluster {
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
     for (const tenant of databaseUsers) {
-      const environment = { migrations, server, replicas, discovery, createTelemetryListener, ready, started }
+      const environment = {
+        migrations,
+        server,
+        replicas,
+        discovery,
+        createTelemetryListener,
+        ready,
+        started,
+      }
       const program = createMain(tenant, clusterOptions, environment)
       const kind = 'service' in tenant ? 'service' : 'program'
-      const processOptions = { service: tenant.name, cpuCost: resolveCpuCost(clusterOptions.cpu?.[tenant.name], kind) }
+      const processOptions = {
+        service: tenant.name,
+        cpuCost: resolveCpuCost(clusterOptions.cpu?.[tenant.name], kind),
+      }
       const names = instanceNames(tenant.name, instances[tenant.name])
       users.push(names.map((name) => addProcess(name, program, processOptions)))
     }
     return users.flat()
   })
-  replicas.push(...createReplicas(clusterOptions.replicas ?? {}, { seed: clusterOptions.seed, scheduler, primaries }))
+  replicas.push(
+    ...createReplicas(clusterOptions.replicas ?? {}, {
+      seed: clusterOptions.seed,
+      scheduler,
+      primaries,
+    }),
+  )
   const stubs = system.external.map(({ name }) =>
     addProcess(name, createStubMain(name, findStub(name, clusterOptions.stubs), ready)),
   )
@@ -151,7 +168,8 @@ export function buildCluster(clusterOptions: ClusterOptions): Cluster {
       process.start()
       return process
     },
-    describeUnavailable: () => crashable.flatMap((each) => explainUnavailability(each, ready, clusterOptions)),
+    describeUnavailable: () =>
+      crashable.flatMap((each) => explainUnavailability(each, ready, clusterOptions)),
     resolve,
     createTelemetryListener,
     listRunning: () => services.flatMap(({ alive }) => findRunning(started, alive)),
@@ -194,7 +212,9 @@ function createDatabaseServer(
   const { seed, scheduler, faults } = clusterOptions
   const onCommit = (ordinal: number, client: Incarnation): void => {
     clusterOptions.onCommit()
-    const serviceIndex = Math.floor(randomFor(seed, `whose commit ${name}`, ordinal) * users.length)
+    const serviceIndex = Math.floor(
+      randomFor(seed, `commit target ${name}`, ordinal) * users.length,
+    )
     const instances = users[serviceIndex] ?? []
     const process = instances.find((each) => each === client.process) ?? instances[0]
     if (process !== undefined) maybeCrashAtCommit({ seed, faults }, process, ordinal)
@@ -218,10 +238,16 @@ const POSTGRES_CONNECTIONS_MAX = 100
 const CLOCK_SKEW_MAX = { offsetMs: 2_000, driftPpm: 200 }
 
 /** Chooses the clock error of a process or database server. */
-function chooseClockError(name: string, { seed, faults }: Pick<ClusterOptions, 'seed' | 'faults'>): ClockError {
+function chooseClockError(
+  name: string,
+  { seed, faults }: Pick<ClusterOptions, 'seed' | 'faults'>,
+): ClockError {
   if (!faults.maybeInjectPermanent('clock-skew', name)) return { offsetMs: 0, driftPpm: 0 }
   const signedRandom = (stream: string): number => 2 * randomFor(seed, `skew ${stream} ${name}`) - 1
-  return { offsetMs: signedRandom('offset') * CLOCK_SKEW_MAX.offsetMs, driftPpm: signedRandom('drift') * CLOCK_SKEW_MAX.driftPpm }
+  return {
+    offsetMs: signedRandom('offset') * CLOCK_SKEW_MAX.offsetMs,
+    driftPpm: signedRandom('drift') * CLOCK_SKEW_MAX.driftPpm,
+  }
 }
 
 /** The parts of the cluster that a service's process uses. */
@@ -265,7 +291,8 @@ function createServiceMain(
   options: ServiceEnvironment &
     Pick<ClusterOptions, 'broker'> & { readonly versionOf: (process: string) => Promise<Version> },
 ): ProcessMain {
-  const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } = options
+  const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
+    options
   return async (incarnation) => {
     const { world, name, process } = incarnation
     const { service, system } = await versionOf(process.name)

@@ -7,7 +7,7 @@ export type { FaultCoverage } from './faults/coverage.ts'
 export { simulateExhaustively, type ExhaustiveFaultKind } from './faults/exhaustive.ts'
 export type { FaultKind } from './faults/fault.ts'
 export type { Check, Checks, CheckContext } from './invariants/invariants.ts'
-export { observeSimulation } from './observed.ts'
+export { observeSimulation } from './observe-simulation.ts'
 export type {
   Allow,
   AllowedError,

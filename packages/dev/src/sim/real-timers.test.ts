@@ -6,7 +6,10 @@ import { flushMicrotasks, yieldToEventLoop } from './real-timers.ts'
 /** This exceeds the size of one batch of immediates. */
 const ITERATIONS = 200
 
-for (const [name, flush] of Object.entries({ turn: flushMicrotasks, wholeTurn: yieldToEventLoop })) {
+for (const [name, flush] of Object.entries({
+  turn: flushMicrotasks,
+  wholeTurn: yieldToEventLoop,
+})) {
   test(`one call to ${name} completes all work that needs no I/O`, async () => {
     for (let iteration = 0; iteration < ITERATIONS; iteration += 1) {
       const done: string[] = []
@@ -17,7 +20,11 @@ for (const [name, flush] of Object.entries({ turn: flushMicrotasks, wholeTurn: y
       // oxlint-disable-next-line no-await-in-loop -- the test is about consecutive calls.
       await flush()
 
-      assert.deepEqual(done.toSorted(), ['body', 'promises and ticks', 'stream'], `iteration ${iteration}`)
+      assert.deepEqual(
+        done.toSorted(),
+        ['body', 'promises and ticks', 'stream'],
+        `iteration ${iteration}`,
+      )
     }
   })
 }

@@ -14,7 +14,7 @@ import { durationMs, type System, type TelemetryEvent, type Network } from 'hold
 import { SimulatedBroker } from './network/broker.ts'
 import type { CheckFailure } from './invariants/invariants.ts'
 import { randomFor } from './prng.ts'
-import { collectFaultTargets } from './faults/places.ts'
+import { collectFaultTargets } from './faults/fault-targets.ts'
 import { DatabaseContext } from './database/server-clock.ts'
 import { type Standby, createStandbys } from './database/standby.ts'
 import { Faults } from './faults/fault.ts'
@@ -29,10 +29,24 @@ import { SimulatedNetwork } from './network/network.ts'
 import type { SeedResult, SimulateOptions, Violation, ViolationKind } from './options.ts'
 import { buildCluster, type Cluster, type PreparedDatabase } from './cluster.ts'
 import { CLIENT, type Incarnation } from './process/process.ts'
-import { allowedFaultKinds, describeContractMismatch, RollingDeploy } from './process/rolling-deploy.ts'
-import { BOOT_MS_MAX, DEFAULT_DURATIONS, chooseIdlePeriodMs, STOP_MS_MAX, chooseFaultExtensionMs } from './time/phases.ts'
+import {
+  allowedFaultKinds,
+  describeContractMismatch,
+  RollingDeploy,
+} from './process/rolling-deploy.ts'
+import {
+  BOOT_MS_MAX,
+  DEFAULT_DURATIONS,
+  chooseIdlePeriodMs,
+  STOP_MS_MAX,
+  chooseFaultExtensionMs,
+} from './time/phases.ts'
 import { Scheduler } from './time/scheduler.ts'
-import { type UnfinishedWork, findRemovedSubscriptions, findUnfinishedWork } from './invariants/liveness.ts'
+import {
+  type UnfinishedWork,
+  findRemovedSubscriptions,
+  findUnfinishedWork,
+} from './invariants/liveness.ts'
 import { Trace } from './trace.ts'
 import { OperationLimiter } from './shrink/operation-limiter.ts'
 import { HandlerFailures } from './verdict/handler-failures.ts'
@@ -114,8 +128,10 @@ export class Run {
     this.#faults = faults
     this.#network = network
     this.#broker =
-      brokerMode && new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
-    const violate = (check: string, detail: string): void => this.#reportViolation('handler', check, detail)
+      brokerMode &&
+      new SimulatedBroker({ seed, scheduler, faults, monitor: this.#monitors, mode: brokerMode })
+    const violate = (check: string, detail: string): void =>
+      this.#reportViolation('handler', check, detail)
     this.#failures = new HandlerFailures({ system, options, faults, violate })
     this.#recorder = new WorkloadRecorder(system, this.#failures, () => this.#cluster.services)
     const observer = new DatabaseContext('observer', seed, scheduler)
@@ -143,7 +159,11 @@ export class Run {
         // Omit the incarnation number, which changes during shrinking although the failure is the
         // same.
         onViolation: (kind, processName, detail) =>
-          this.#reportViolation(kind, `${processName.replace(/#\d+$/, '')} ${PROCESS_CHECK_NAMES[kind]}`, detail),
+          this.#reportViolation(
+            kind,
+            `${processName.replace(/#\d+$/, '')} ${PROCESS_CHECK_NAMES[kind]}`,
+            detail,
+          ),
       },
     })
     const { servers } = this.#cluster
@@ -167,7 +187,12 @@ export class Run {
       hash: this.#trace.hash,
       faultsFired: this.#faults.fired,
       faultsSuppressed: [...this.#faults.suppressed],
-      ...collectFaultTargets(this.#system, this.#cluster, this.#network, this.#broker !== undefined),
+      ...collectFaultTargets(
+        this.#system,
+        this.#cluster,
+        this.#network,
+        this.#broker !== undefined,
+      ),
       reached: this.#invariants.reachability.reached,
       unreachedReasons: this.#invariants.reachability.unreachedReasons,
       trace: this.#trace.lines,
@@ -212,7 +237,11 @@ export class Run {
     await this.#runUntil(BOOT_MS_MAX, () => this.#cluster.describeUnavailable().length === 0)
     const down = this.#cluster.describeUnavailable()
     if (down.length > 0 && !this.#isPastTimeLimit) {
-      this.#reportViolation('start', 'every service starts when no faults are injected', down.join('; '))
+      this.#reportViolation(
+        'start',
+        'every service starts when no faults are injected',
+        down.join('; '),
+      )
     }
     return this.#violations.length === 0
   }
@@ -245,7 +274,11 @@ export class Run {
         this.#invariants.begin()
         await workloadDone
       } catch (error) {
-        this.#reportViolation('workload-error', 'the workload does not throw', describeWorkloadError(error))
+        this.#reportViolation(
+          'workload-error',
+          'the workload does not throw',
+          describeWorkloadError(error),
+        )
       }
       this.#hasWorkloadReturned = true
     })
@@ -276,11 +309,18 @@ export class Run {
     const isDone = (): boolean => this.#isQuiescent || this.#scheduler.eventCount > eventsMax
     // Pending work is visible in Holdfast services, but unmodified programs need an idle period to
     // finish theirs.
-    if (this.#options.programs !== undefined) await this.#runUntil(chooseIdlePeriodMs(this.#seed), isDone)
+    if (this.#options.programs !== undefined)
+      await this.#runUntil(chooseIdlePeriodMs(this.#seed), isDone)
     this.#scheduleQuiescenceCheck()
-    await this.#runUntil(durationMs(this.#options.recoveryTimeout ?? DEFAULT_DURATIONS.recoveryTimeout), isDone)
+    await this.#runUntil(
+      durationMs(this.#options.recoveryTimeout ?? DEFAULT_DURATIONS.recoveryTimeout),
+      isDone,
+    )
     // A polling process may have a transaction open right now, so give it time to finish.
-    await this.#runUntil(QUIESCENCE_CHECK_MS.interval, () => this.#findUnfinishedWork() !== undefined)
+    await this.#runUntil(
+      QUIESCENCE_CHECK_MS.interval,
+      () => this.#findUnfinishedWork() !== undefined,
+    )
     if (this.#violations.length > 0 || this.#isPastTimeLimit) return
     this.#checkLiveness()
     if (this.#violations.length > 0) return
@@ -293,7 +333,10 @@ export class Run {
     if (this.#violations.length > 0) return
     const { servers, services } = this.#cluster
     const wait = async (ms: number): Promise<void> => this.#runUntil(ms, () => false)
-    const leak = await findConnectionLeak(services, servers, { sinceUs: this.#faultsStartedAtUs, wait })
+    const leak = await findConnectionLeak(services, servers, {
+      sinceUs: this.#faultsStartedAtUs,
+      wait,
+    })
     if (leak !== undefined && !this.#isPastTimeLimit) return this.#reportMonitorViolation(leak)
     const resources = { scheduler: this.#scheduler, network: this.#network, servers }
     const shutdown = new ShutdownCheck(this.#cluster.listRunning(), resources)
@@ -309,13 +352,15 @@ export class Run {
     const { nowUs } = this.#scheduler
     // Add jitter so that the check does not always coincide with a process that polls at a fixed
     // interval.
-    const jitteredMs = interval * (0.75 + randomFor(this.#seed, 'look', nowUs) / 2)
-    const afterMs = blockedCount === 0 ? jitteredMs : Math.min(retry * 2 ** (blockedCount - 1), interval + retry)
+    const jitteredMs = interval * (0.75 + randomFor(this.#seed, 'check time', nowUs) / 2)
+    const afterMs =
+      blockedCount === 0 ? jitteredMs : Math.min(retry * 2 ** (blockedCount - 1), interval + retry)
     const run = async (): Promise<void> => {
       const remaining = this.#findUnfinishedWork()
       const isFinished = remaining?.pending.length === 0
       this.#isQuiescent = isFinished && (await this.#invariants.checkEventually())
-      if (!this.#isQuiescent) this.#scheduleQuiescenceCheck(remaining === undefined ? blockedCount + 1 : 0)
+      if (!this.#isQuiescent)
+        this.#scheduleQuiescenceCheck(remaining === undefined ? blockedCount + 1 : 0)
     }
     this.#scheduler.at({ afterUs: afterMs * 1_000, label: 'check quiescence', run })
   }
@@ -323,7 +368,9 @@ export class Run {
   /** Returns the unfinished work. Requests count only if they started before `beforeUs`. */
   #findUnfinishedWork(beforeUs?: number): UnfinishedWork | undefined {
     const inFlight = [
-      ...this.#standbys.filter((each) => each.isFailingOver).map(({ name }) => `${name} is failing over`),
+      ...this.#standbys
+        .filter((each) => each.isFailingOver)
+        .map(({ name }) => `${name} is failing over`),
       ...(this.#broker?.pendingWork ?? []),
       ...this.#network.describeInFlight(beforeUs),
     ]

@@ -39,7 +39,10 @@ let previousSimulation: Promise<unknown> = Promise.resolve()
  * @throws HF_CONFIG_INVALID if the options do not match the system, HF_MIGRATION_* as in `holdfast
  *   dev`, and HF_SIM_STALLED if a run stops advancing.
  */
-export async function simulate(system: System, options: SimulateOptionsWithEngine): Promise<SimulationResult> {
+export async function simulate(
+  system: System,
+  options: SimulateOptionsWithEngine,
+): Promise<SimulationResult> {
   validateScenario(options)
   const startedMs = stopwatchMs()
   const results = await simulateEach(system, options)
@@ -61,14 +64,18 @@ export async function simulateEach(
   return simulation
 }
 
-async function runSeeds(system: System, options: SimulateOptionsWithEngine): Promise<readonly SeedResult[]> {
+async function runSeeds(
+  system: System,
+  options: SimulateOptionsWithEngine,
+): Promise<readonly SeedResult[]> {
   const seeds = parseSeeds(options.seeds ?? SEEDS_DEFAULT)
   validateAllow(system, options)
   validateModules(options.modules)
   const isolatesModules = options.programs !== undefined || options.modules instanceof URL
   if (!isolatesModules && (options.isolatedPackages ?? []).length > 0) {
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: '`isolatedPackages` has no effect unless the modules are loaded separately for each process',
+      detail:
+        '`isolatedPackages` has no effect unless the modules are loaded separately for each process',
       fix: 'Set `modules` to the URL of the module that exports the system.',
     })
   }
@@ -82,12 +89,19 @@ async function runSeeds(system: System, options: SimulateOptionsWithEngine): Pro
   const restoreTimeZone = switchToUtc()
   const restoreGlobals = installGlobals()
   const unwatch = installRealIoDetector()
-  const uninstallModules = isolatesModules ? installModuleHooks(options.isolatedPackages ?? []) : () => {}
+  const uninstallModules = isolatesModules
+    ? installModuleHooks(options.isolatedPackages ?? [])
+    : () => {}
   try {
-    if (!pool.hasWarmupStatements) pool.setWarmupStatements(await watchWait(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)))
+    if (!pool.hasWarmupStatements)
+      pool.setWarmupStatements(
+        await watchWait(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
+      )
     for (const seed of seeds) {
       // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
-      const databases = await watchWait(DATABASE_STARTUP, async () => pool.resetDatabases(migrations))
+      const databases = await watchWait(DATABASE_STARTUP, async () =>
+        pool.resetDatabases(migrations),
+      )
       const prepared = preparations.flatMap((each, index) => {
         const postgres = databases[index]
         return postgres === undefined ? [] : [{ ...each, postgres }]
@@ -99,7 +113,8 @@ async function runSeeds(system: System, options: SimulateOptionsWithEngine): Pro
     }
   } catch (error) {
     // The abandoned run may still be using the databases.
-    if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED') instancePools.delete(options.postgres)
+    if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED')
+      instancePools.delete(options.postgres)
     throw error
   } finally {
     uninstallModules()

@@ -34,7 +34,8 @@ function createResult(seed: number): SeedResult {
 
 test('merging two summaries equals summarizing all seeds, except for the hash', () => {
   const options = { sometimes: { 'it rains': () => true, 'it snows': () => true } }
-  const summarizeSeeds = (...seeds: readonly number[]) => summarize(seeds.map(createResult), options, 5)
+  const summarizeSeeds = (...seeds: readonly number[]) =>
+    summarize(seeds.map(createResult), options, 5)
 
   const { traceHash: _, ...both } = mergeSummaries(summarizeSeeds(1, 2), summarizeSeeds(3))
   const { traceHash, ...all } = summarizeSeeds(1, 2, 3)

@@ -65,20 +65,27 @@ export function summarize(
       databases: distinct((result) => result.faultTargets.databases),
       standbys: Object.keys(options.standby ?? {}),
       replicas: Object.keys(options.replicas ?? {}),
-      brokered: options.broker === 'faulty' ? distinct((result) => result.faultTargets.brokered) : [],
+      brokered:
+        options.broker === 'faulty' ? distinct((result) => result.faultTargets.brokered) : [],
       operations: distinct((result) => result.faultTargets.operations),
       serviceOf: Object.assign({}, ...results.map((result) => result.faultTargets.serviceOf)),
       operationsFaulted: results.flatMap((result) => result.operationsFaulted),
       allowed: allowedFaultKinds(options),
     }),
     unreached,
-    unreachedReasons: findLatestReasons(unreached, ...results.map(({ unreachedReasons }) => unreachedReasons)),
+    unreachedReasons: findLatestReasons(
+      unreached,
+      ...results.map(({ unreachedReasons }) => unreachedReasons),
+    ),
     ...(trace === undefined ? {} : { trace }),
   }
 }
 
 /** Merges two summaries. The seeds of `first` ran before those of `second`. */
-export function mergeSummaries(first: SimulationResult, second: SimulationResult): SimulationResult {
+export function mergeSummaries(
+  first: SimulationResult,
+  second: SimulationResult,
+): SimulationResult {
   const unreachedInSecond = new Set(second.unreached)
   const unreached = first.unreached.filter((checkName) => unreachedInSecond.has(checkName))
   return {

@@ -95,7 +95,10 @@ export interface WorkloadContext {
    * @defaultValue a delay of 200 ms
    * @throws if no attempt succeeds or is refused
    */
-  retryUntilResolved<Op>(attempt: () => Promise<Outcome<Op>>, delay?: Duration): Promise<ResolvedOutcome<Op>>
+  retryUntilResolved<Op>(
+    attempt: () => Promise<Outcome<Op>>,
+    delay?: Duration,
+  ): Promise<ResolvedOutcome<Op>>
   sleep(duration: Duration): Promise<void>
   readonly random: {
     /** Returns a number in [0, 1). */
@@ -265,7 +268,11 @@ function createCaller<Op>(call: Call, reference: EdgeOperation<Op>): Caller<Op> 
   return Object.assign(caller, { outcome })
 }
 
-async function sendRawRequest(world: World, origin: string, request: RawRequest): Promise<RawResponse> {
+async function sendRawRequest(
+  world: World,
+  origin: string,
+  request: RawRequest,
+): Promise<RawResponse> {
   const limitMs = durationMs(request.deadline ?? REQUEST_DEADLINE_DEFAULT)
   const createTimeoutError = (): Error => new Error(`no response within ${limitMs} ms`)
   const deadline = withDeadline(world.timers, limitMs, createTimeoutError)
@@ -335,7 +342,10 @@ async function retryUntilResolved<Op>(
     if (outcome.kind === 'ok' || outcome.kind === 'refused') return outcome
     // This is not a `HoldfastError`, because `concurrently` would count that instead of rethrowing
     // it.
-    if (attempts === ATTEMPTS_MAX) throw new Error(`the call was still unresolved after ${ATTEMPTS_MAX} attempts`, { cause: outcome.error })
+    if (attempts === ATTEMPTS_MAX)
+      throw new Error(`the call was still unresolved after ${ATTEMPTS_MAX} attempts`, {
+        cause: outcome.error,
+      })
     // oxlint-disable-next-line no-await-in-loop -- attempts are sequential.
     await sleep(timers, delayMs)
   }

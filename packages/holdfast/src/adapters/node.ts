@@ -8,7 +8,13 @@ import { type Outbox, outboxOf } from '../execution/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import type { Contract, Service, System } from '../model/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
-import { type Network, nodeClock, nodeRandom, createNodeTimerWheel, type World } from '../world/index.ts'
+import {
+  type Network,
+  nodeClock,
+  nodeRandom,
+  createNodeTimerWheel,
+  type World,
+} from '../world/index.ts'
 import { connectPglite } from './pglite/pglite.ts'
 import { connectPostgres, ensureDatabase, databaseExists, withDatabase } from './postgres/pool.ts'
 
@@ -40,8 +46,11 @@ export async function connectService(
   }
   const base = decodeURIComponent(new URL(databaseUrl).pathname.slice(1)) || 'holdfast'
   const name = `${base}_${service.name.toLowerCase()}`
-  const url = createIfMissing ? await ensureDatabase(databaseUrl, name) : withDatabase(databaseUrl, name)
-  if (!createIfMissing && !(await databaseExists(url))) throw missingDatabaseError(service, `the database '${name}'`)
+  const url = createIfMissing
+    ? await ensureDatabase(databaseUrl, name)
+    : withDatabase(databaseUrl, name)
+  if (!createIfMissing && !(await databaseExists(url)))
+    throw missingDatabaseError(service, `the database '${name}'`)
   return connectPostgres({ url, poolSize })
 }
 

@@ -87,7 +87,10 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
  * Loads the configured broker. Its client is imported on demand, because it is an optional
  * dependency.
  */
-async function loadBroker({ nats: natsConfig, redisUrl }: Config): Promise<BrokerFactory | undefined> {
+async function loadBroker({
+  nats: natsConfig,
+  redisUrl,
+}: Config): Promise<BrokerFactory | undefined> {
   if (redisUrl !== undefined) {
     const { redis } = await import('./redis/redis.ts').catch(notInstalled('@redis/client'))
     return redis({ url: redisUrl })

@@ -71,7 +71,8 @@ export async function runList(folder: string, options: FilterOptions): Promise<v
   const causes = await collectCauses(system, filter)
   const failing = await collectCauses(system, filter, listRetryCauses)
   const orphaned = Object.keys(filter).length === 0 ? await collectOrphaned(system) : []
-  const undeclared = Object.keys(filter).length === 0 ? await findUndeclaredSubscriptions(system) : []
+  const undeclared =
+    Object.keys(filter).length === 0 ? await findUndeclaredSubscriptions(system) : []
   const abandoned = undeclared.filter(({ isAbandoned }) => isAbandoned)
   if ([causes, failing, orphaned, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
   if (options.json) {
@@ -100,14 +101,22 @@ export async function runRedrive(folder: string, options: RedriveOptions): Promi
   const decision = createDecision({ reason: 'redriven from the command line', ...options })
   const counts = await withEachDatabase(system, async (service, database) => ({
     service: service.name,
-    redriven: isConfirmed ? await redrive(database, filter, decision, { blocking: listBlockingEvents(system), forceExpired: options.forceExpired === true }) : 0,
+    redriven: isConfirmed
+      ? await redrive(database, filter, decision, {
+          blocking: listBlockingEvents(system),
+          forceExpired: options.forceExpired === true,
+        })
+      : 0,
   }))
   if (options.json) return printJson({ dryRun: !isConfirmed, causes, services: counts })
   if (!isConfirmed) for (const each of causes) printDead(each)
   const redriven = counts.reduce((sum, each) => sum + each.redriven, 0)
   if (isConfirmed) print(`${redriven} redriven`)
   else if (causes.length === 0) print('no dead letters')
-  else print(`Nothing was changed. Pass --yes to redrive ${plural(countLetters(causes), 'dead letter')} in order.`)
+  else
+    print(
+      `Nothing was changed. Pass --yes to redrive ${plural(countLetters(causes), 'dead letter')} in order.`,
+    )
 }
 
 /** Prints the details of one dead letter. Exits with 1 if it does not exist. */
@@ -143,7 +152,11 @@ export async function runSkip(id: string, folder: string, options: SkipOptions):
     const summary = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
     print(`${summary}  blocks ${plural(letter.blockedCount, 'later event')}`)
   }
-  print(isConfirmed ? `${skipped} skipped` : 'Nothing was changed. Pass --yes to discard it permanently.')
+  print(
+    isConfirmed
+      ? `${skipped} skipped`
+      : 'Nothing was changed. Pass --yes to discard it permanently.',
+  )
 }
 
 /**
@@ -157,14 +170,20 @@ export async function runPurge(
 ): Promise<void> {
   const system = await loadSystem(folder)
   const retired = (await findUndeclaredSubscriptions(system)).filter((each) => each.edge === edge)
-  const declaredEvents = declaredRoutes(system).flatMap((each) => (each.edge === edge ? [each.event] : []))
+  const declaredEvents = declaredRoutes(system).flatMap((each) =>
+    each.edge === edge ? [each.event] : [],
+  )
   assertRetirable(edge, retired, declaredEvents)
   const isConfirmed = options.yes === true
   const orphaned = (await collectOrphaned(system)).filter((each) => each.edge === edge)
   const counts = isConfirmed
     ? await withEachDatabase(system, async ({ name }, database) => {
         const serviceSubscriptions = retired.filter(({ event }) => event.startsWith(`${name}.`))
-        await retireSubscriptions(database, { clock: nodeClock, timers: nodeTimers }, serviceSubscriptions)
+        await retireSubscriptions(
+          database,
+          { clock: nodeClock, timers: nodeTimers },
+          serviceSubscriptions,
+        )
         return purgeOrphanedEvents(database, edge, createDecision(options), declaredEvents)
       })
     : []
@@ -271,7 +290,9 @@ function printFailing(cause: FailureCause): void {
 function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
   const count = `${plural(events, 'orphaned event')}, oldest ${formatDuration(oldestMs)}`
   print(`${paint('cyan', edge)}  ${count}`)
-  print('    The system has no such subscriber. Declare it until these events are delivered, or discard them with:')
+  print(
+    '    The system has no such subscriber. Declare it until these events are delivered, or discard them with:',
+  )
   print(paint('dim', `    holdfast dead-letters purge '${edge}' --reason '…'`))
 }
 
@@ -289,7 +310,9 @@ function printSummary(cause: FailureCause, state: 'dead' | 'failing'): void {
  */
 function listBlockingEvents({ eventEdges }: System): readonly string[] {
   return eventEdges.flatMap(({ name, source, events, nonBlockingEvents }) =>
-    events.filter((each) => !nonBlockingEvents.includes(each)).map((each) => `${name} ${source}.${each}`),
+    events
+      .filter((each) => !nonBlockingEvents.includes(each))
+      .map((each) => `${name} ${source}.${each}`),
   )
 }
 
@@ -297,7 +320,13 @@ function countLetters(causes: readonly FailureCause[]): number {
   return causes.reduce((sum, { count }) => sum + count, 0)
 }
 
-function createDecision({ by, reason }: { readonly by?: string; readonly reason: string }): Decision {
+function createDecision({
+  by,
+  reason,
+}: {
+  readonly by?: string
+  readonly reason: string
+}): Decision {
   return { by: by ?? userName(), reason }
 }
 

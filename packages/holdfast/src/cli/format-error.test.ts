@@ -21,7 +21,9 @@ test('a handler failure shows the thrown error and its location', () => {
 test('a Holdfast error is shown with its own message', () => {
   const duplicate = withStack('service.ts:9:5', new Error('duplicate key'))
   const detail = 'duplicate key (23505)'
-  const error = handlerFailure(new HoldfastError('HF_DB_STATEMENT_FAILED', { detail, cause: duplicate }))
+  const error = handlerFailure(
+    new HoldfastError('HF_DB_STATEMENT_FAILED', { detail, cause: duplicate }),
+  )
 
   const text = formatError(error)
 
@@ -39,12 +41,21 @@ test('a non-error value, a missing cause and a circular cause are all formatted'
 })
 
 test('the log record contains every cause with its stack', () => {
-  const record = JSON.stringify(toLogRecord(errorEvent(handlerFailure(new TypeError('order is undefined')))))
+  const record = JSON.stringify(
+    toLogRecord(errorEvent(handlerFailure(new TypeError('order is undefined')))),
+  )
 
   assert.match(record, /"cause":\{"name":"TypeError","message":"order is undefined","stack":"/)
 })
 
 function errorEvent(error: unknown): TelemetryEvent {
   const code = 'HF_HANDLER_FAILED'
-  return { type: 'error', service: 'payments', operation: 'payments.charge', code, error, traceId: '0' }
+  return {
+    type: 'error',
+    service: 'payments',
+    operation: 'payments.charge',
+    code,
+    error,
+    traceId: '0',
+  }
 }

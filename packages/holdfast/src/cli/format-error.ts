@@ -22,7 +22,9 @@ export function formatError(error: unknown): string {
     causes.find((each) => !isHoldfastError(each, 'HF_HANDLER_FAILED')) ?? causes.at(-1)
   const stacks = causes.toReversed().map((each) => (each instanceof Error ? each.stack : ''))
   const frames = stacks.join('\n').split('\n')
-  const location = findUserLocation(frames.filter((each) => !each.includes('/node_modules/')).join('\n'))
+  const location = findUserLocation(
+    frames.filter((each) => !each.includes('/node_modules/')).join('\n'),
+  )
   return escapeText(`${formatMessage(relevant)}${location === undefined ? '' : ` (${location})`}`)
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { inFlight, stabilityMargin } from '../../../dev/src/map/analysis/capacity.ts'
-import { tailShare } from '../../../dev/src/map/analysis/tail-latency.ts'
+import { computeInFlight, computeHeadroom } from '../../../dev/src/map/analysis/capacity.ts'
+import { slowRequestRatio } from '../../../dev/src/map/analysis/tail-latency.ts'
 import { formatCount, formatDuration, formatList, formatPercent } from './format.ts'
 
 test('a duration is formatted with its unit', () => {
@@ -48,11 +48,11 @@ test('a long list ends with the number of omitted names', () => {
 })
 
 test('with a fan-out of 100 calls, 63% of requests see the 99th percentile latency', () => {
-  assert.equal(tailShare(1).toFixed(4), '0.0100')
-  assert.equal(tailShare(100).toFixed(3), '0.634')
+  assert.equal(slowRequestRatio(1).toFixed(4), '0.0100')
+  assert.equal(slowRequestRatio(100).toFixed(3), '0.634')
 })
 
 test("by Little's law, 200 calls per second that take 300 ms each keep 60 in flight", () => {
-  assert.equal(inFlight({ ratePerSecond: 200, holdMs: 300 }), 60)
-  assert.equal(stabilityMargin({ capacityPerSecond: 900, worstPerSecond: 900 }), 1)
+  assert.equal(computeInFlight({ ratePerSecond: 200, holdMs: 300 }), 60)
+  assert.equal(computeHeadroom({ capacityPerSecond: 900, worstPerSecond: 900 }), 1)
 })

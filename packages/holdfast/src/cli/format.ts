@@ -11,7 +11,9 @@
 export function formatDuration(ms: number): string {
   if (!Number.isFinite(ms)) return 'unbounded'
   if (ms < 1_000) return `${roundToThreeDigits(ms)} ms`
-  return ms < 60_000 ? `${roundToThreeDigits(ms / 1_000)} s` : `${roundToThreeDigits(ms / 60_000)} min`
+  return ms < 60_000
+    ? `${roundToThreeDigits(ms / 1_000)} s`
+    : `${roundToThreeDigits(ms / 60_000)} min`
 }
 
 /** Formats a count, such as `3`, `2.66`, `1.2e+14` or `unbounded`. */

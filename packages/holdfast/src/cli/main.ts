@@ -17,8 +17,14 @@ import { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 import { addDevCommands } from './dev-commands.ts'
 
 const EDGE_OPTION = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const
-const CODE_OPTION = ['--code <code>', 'only events that failed with this code, such as HF_HANDLER_FAILED'] as const
-const BY_OPTION = ['--by <name>', 'name to record in the history (default: your user name)'] as const
+const CODE_OPTION = [
+  '--code <code>',
+  'only events that failed with this code, such as HF_HANDLER_FAILED',
+] as const
+const BY_OPTION = [
+  '--by <name>',
+  'name to record in the history (default: your user name)',
+] as const
 
 async function createProgram(): Promise<Command> {
   const cli = new Command('holdfast')
@@ -40,7 +46,9 @@ function addOperationalCommands(cli: Command): void {
     .option('--dry-run', 'only print what would be applied')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
-  addDeadLetterCommands(cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'))
+  addDeadLetterCommands(
+    cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
+  )
 }
 
 function addDeadLetterCommands(parent: Command): void {
@@ -51,9 +59,7 @@ function addDeadLetterCommands(parent: Command): void {
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
     .option(...JSON_OPTION)
-    .action(async (folder, options) =>
-      (await import('./dead-letters.ts')).runList(folder, options),
-    )
+    .action(async (folder, options) => (await import('./dead-letters.ts')).runList(folder, options))
   parent
     .command('show')
     .description('print one dead letter with its payload')
@@ -65,16 +71,17 @@ function addDeadLetterCommands(parent: Command): void {
     )
   parent
     .command('redrive')
-    .description(
-      'deliver dead letters again, in order; without --yes, only list them',
-    )
+    .description('deliver dead letters again, in order; without --yes, only list them')
     .argument(...FOLDER_ARGUMENT)
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
     .option('--id <id>', 'only the dead letter with this ID')
     .option('--reason <text>', 'why delivery can succeed now; recorded in the history')
     .option(...BY_OPTION)
-    .option('--force-expired', 'also redrive events older than 7 days; first verify that they had no effect')
+    .option(
+      '--force-expired',
+      'also redrive events older than 7 days; first verify that they had no effect',
+    )
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
     .action(async (folder, options) =>

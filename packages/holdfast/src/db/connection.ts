@@ -22,7 +22,7 @@ export interface Statement {
   readonly text: string
   readonly params?: readonly unknown[]
   /** @defaultValue 'object' */
-  readonly shape?: RowMode | undefined
+  readonly rowMode?: RowMode | undefined
   /**
    * True if the query plan can be cached indefinitely. A statement that reads a table could
    * otherwise keep a plan that was chosen while the table was small.

@@ -174,8 +174,7 @@ test('A3: a connection lost before COMMIT has effect none and is discarded', asy
   const { connections, database } = createScriptedDatabase((text) =>
     text === 'work' ? sqlError('08006') : 'ok',
   )
-  connections.reply = (text) =>
-    text === 'work' || text === 'rollback' ? sqlError('08006') : 'ok'
+  connections.reply = (text) => (text === 'work' || text === 'rollback' ? sqlError('08006') : 'ok')
 
   await assert.rejects(
     database.transaction(options, (tx) => tx.query('work')),
@@ -187,7 +186,9 @@ test('A3: a connection lost before COMMIT has effect none and is discarded', asy
 
 for (const code of ['08006', '57P01', 'ECONNRESET', '']) {
   test(`A3: a COMMIT that fails with '${code}' has effect unknown`, async () => {
-    const { database } = createScriptedDatabase((text) => (text === 'commit' ? sqlError(code) : 'ok'))
+    const { database } = createScriptedDatabase((text) =>
+      text === 'commit' ? sqlError(code) : 'ok',
+    )
 
     await assert.rejects(
       database.transaction(options, (tx) => tx.query('work')),
@@ -197,7 +198,9 @@ for (const code of ['08006', '57P01', 'ECONNRESET', '']) {
 }
 
 test('A3: a COMMIT that the server rejects with a SQLSTATE has effect none', async () => {
-  const { database } = createScriptedDatabase((text) => (text === 'commit' ? sqlError('23505') : 'ok'))
+  const { database } = createScriptedDatabase((text) =>
+    text === 'commit' ? sqlError('23505') : 'ok',
+  )
 
   await assert.rejects(
     database.transaction(options, (tx) => tx.query('work')),
@@ -323,7 +326,9 @@ test('a beforeCommit statement is sent with COMMIT, unless its savepoint is roll
 })
 
 test('A3: a failed beforeCommit statement fails the transaction with effect none', async () => {
-  const { database } = createScriptedDatabase((text) => (text === 'last' ? sqlError('23505') : 'ok'))
+  const { database } = createScriptedDatabase((text) =>
+    text === 'last' ? sqlError('23505') : 'ok',
+  )
 
   await assert.rejects(
     database.transaction(options, async (tx) => tx.beforeCommit({ text: 'last', params: [] })),
@@ -333,7 +338,9 @@ test('A3: a failed beforeCommit statement fails the transaction with effect none
 
 test('B5: a conflict is not retried if the backoff would exceed the deadline', async () => {
   let runs = 0
-  const { database } = createScriptedDatabase((text) => (text === 'work' ? sqlError('40P01') : 'ok'))
+  const { database } = createScriptedDatabase((text) =>
+    text === 'work' ? sqlError('40P01') : 'ok',
+  )
 
   const failing = database.transaction({ timeoutMs: 4 }, async (tx) => {
     runs += 1
@@ -346,7 +353,9 @@ test('B5: a conflict is not retried if the backoff would exceed the deadline', a
 
 test('B5: a conflict that was rolled back to a savepoint does not cause a retry', async () => {
   let runs = 0
-  const { database } = createScriptedDatabase((text) => (text === 'work' ? sqlError('40P01') : 'ok'))
+  const { database } = createScriptedDatabase((text) =>
+    text === 'work' ? sqlError('40P01') : 'ok',
+  )
 
   const failing = database.transaction(options, async (tx) => {
     runs += 1

@@ -95,7 +95,8 @@ class PooledDatabase implements Database {
       const result = await runAttempt(await this.#acquire(deadline), deadline)
       if (result.outcome === 'committed') return result.value
       const waitMs = this.#world.random.float() * BACKOFF_MS_BASE * 2 ** (attempts - 1)
-      const shouldRetry = result.isRetryable && attempts < ATTEMPTS_MAX && waitMs < deadline.remainingMs()
+      const shouldRetry =
+        result.isRetryable && attempts < ATTEMPTS_MAX && waitMs < deadline.remainingMs()
       if (!shouldRetry) throw result.error
       await sleep(this.#world.timers, waitMs)
     }

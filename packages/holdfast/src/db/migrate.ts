@@ -19,7 +19,13 @@
  */
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { Database, Transaction } from './database.ts'
-import { type Migration, checksumOf, fileNameOf, sortMigrations, invalidMigrationsError } from './migration.ts'
+import {
+  type Migration,
+  checksumOf,
+  fileNameOf,
+  sortMigrations,
+  invalidMigrationsError,
+} from './migration.ts'
 import { FRAMEWORK_MIGRATIONS, MIGRATION_TABLE, PRERELEASE_MIGRATION_NAME } from './schema.ts'
 
 /** Says whether a migration belongs to Holdfast's tables or to the service's. */
@@ -87,7 +93,9 @@ export async function migrate(
   const newer: MigrationStep[] = []
   for (const [scope, available] of groupByScope(migrations)) {
     for (;;) {
-      const step = await withMigrationLock(database, timeoutMs, (tx) => applyNext(tx, scope, available))
+      const step = await withMigrationLock(database, timeoutMs, (tx) =>
+        applyNext(tx, scope, available),
+      )
       if ('newer' in step) {
         newer.push(...step.newer)
         break
@@ -212,14 +220,18 @@ function findPending(
     if (isNewer(record, available)) break
     const file = available.find(({ number }) => number === record.number)
     if (file === undefined) {
-      throw invalidMigrationsError(`${fileNameOf(record)} was applied to this database, but the file is missing`)
+      throw invalidMigrationsError(
+        `${fileNameOf(record)} was applied to this database, but the file is missing`,
+      )
     }
     if (checksumOf(file) !== record.checksum) throw checksumMismatchError(file, record)
   }
   const pending = available.filter(({ number }) => !records.some((each) => each.number === number))
   const outOfOrder = pending.find(({ number }) => number < newest)
   if (outOfOrder !== undefined) {
-    throw invalidMigrationsError(`${fileNameOf(outOfOrder)} is out of order: migration ${newest} is already applied`)
+    throw invalidMigrationsError(
+      `${fileNameOf(outOfOrder)} is out of order: migration ${newest} is already applied`,
+    )
   }
   return pending
 }
@@ -231,7 +243,9 @@ async function apply(tx: Transaction, migration: Migration): Promise<void> {
   try {
     await tx.script(migration.sql)
   } catch (error) {
-    throw isHoldfastError(error, 'HF_DB_UNREACHABLE') ? error : migrationFailedError(migration, error)
+    throw isHoldfastError(error, 'HF_DB_UNREACHABLE')
+      ? error
+      : migrationFailedError(migration, error)
   }
   const after = await tx.query<{ id: string }>(transactionId)
   if (before.rows[0]?.id !== after.rows[0]?.id) throw transactionEndedError(migration)
@@ -247,7 +261,9 @@ function prereleaseSchemaError(): HoldfastError {
 }
 
 function checksumMismatchError(file: Migration, record: MigrationRecord): HoldfastError {
-  const [appliedChecksum, currentChecksum] = [record.checksum, checksumOf(file)].map((checksum) => checksum.slice(0, 12))
+  const [appliedChecksum, currentChecksum] = [record.checksum, checksumOf(file)].map((checksum) =>
+    checksum.slice(0, 12),
+  )
   return new HoldfastError('HF_MIGRATION_CHANGED', {
     detail: `${fileNameOf(file)} was applied with checksum ${appliedChecksum}…, but its checksum is now ${currentChecksum}…`,
   })

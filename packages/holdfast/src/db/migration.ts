@@ -32,9 +32,13 @@ const FILE_NAME = /^(\d{4})_([A-Za-z0-9_-]+)\.sql$/
  */
 export function parseMigrations(files: readonly MigrationFile[]): Migration[] {
   const sqlFiles = files.filter(({ fileName }) => fileName.endsWith('.sql'))
-  const invalidNames = sqlFiles.map(({ fileName }) => fileName).filter((name) => !FILE_NAME.test(name))
+  const invalidNames = sqlFiles
+    .map(({ fileName }) => fileName)
+    .filter((name) => !FILE_NAME.test(name))
   if (invalidNames.length > 0)
-    throw invalidMigrationsError(`these file names do not match NNNN_name.sql: ${invalidNames.join(', ')}`)
+    throw invalidMigrationsError(
+      `these file names do not match NNNN_name.sql: ${invalidNames.join(', ')}`,
+    )
   const migrations = sqlFiles.map(({ fileName, text }) => {
     const [, number = '', name = ''] = FILE_NAME.exec(fileName) ?? []
     return { number: Number(number), name, sql: text }
@@ -52,11 +56,15 @@ export function sortMigrations(migrations: readonly Migration[]): Migration[] {
   for (const [index, migration] of ordered.entries()) {
     const { number } = migration
     if (!Number.isInteger(number) || number < 1 || number > 9_999) {
-      throw invalidMigrationsError(`the number of ${fileNameOf(migration)} is not between 1 and 9999`)
+      throw invalidMigrationsError(
+        `the number of ${fileNameOf(migration)} is not between 1 and 9999`,
+      )
     }
     const next = ordered[index + 1]
     if (next?.number === number) {
-      throw invalidMigrationsError(`${fileNameOf(migration)} and ${fileNameOf(next)} have the same number`)
+      throw invalidMigrationsError(
+        `${fileNameOf(migration)} and ${fileNameOf(next)} have the same number`,
+      )
     }
   }
   return ordered

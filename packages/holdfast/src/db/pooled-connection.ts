@@ -111,7 +111,9 @@ export class PooledConnection {
   #expiry(): Promise<never> {
     if (this.#expired !== undefined) return this.#expired
     const { promise, reject } = Promise.withResolvers<never>()
-    this.#cancelTimer = this.#timers.after(this.#deadline.remainingMs(), () => reject(timeoutError()))
+    this.#cancelTimer = this.#timers.after(this.#deadline.remainingMs(), () =>
+      reject(timeoutError()),
+    )
     // Prevents an unhandled rejection if no statement is waiting at the deadline.
     promise.catch(() => {})
     this.#expired = promise
@@ -138,12 +140,12 @@ async function runSequentially<Row>(
   statements: readonly Statement[],
 ): Promise<readonly Rows<Row>[]> {
   const results: Rows<Row>[] = []
-  for (const { text, params, shape, isSetting = false } of statements) {
+  for (const { text, params, rowMode, isSetting = false } of statements) {
     if (isSetting) results.push(NO_ROWS)
     // oxlint-disable-next-line no-await-in-loop -- a connection runs one statement at a time.
     else if (params === undefined) results.push(await connection.script(text).then(() => NO_ROWS))
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    else results.push(await connection.query<Row>(text, params, shape))
+    else results.push(await connection.query<Row>(text, params, rowMode))
   }
   return results
 }

@@ -127,10 +127,14 @@ function classifyDriverError(driver: DriverError): readonly [Code, string] {
   const known = KNOWN_ERRORS[driver.code]
   if (known !== undefined) return known
   if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection was lost']
-  if (SAFE_MESSAGE_CLASSES.test(driver.code) || driver.code === '08P01') return ['HF_DB_STATEMENT_FAILED', driver.message]
+  if (SAFE_MESSAGE_CLASSES.test(driver.code) || driver.code === '08P01')
+    return ['HF_DB_STATEMENT_FAILED', driver.message]
   if (driver.code === '')
     return ['HF_DB_STATEMENT_FAILED', 'the driver could not send the statement; see the cause']
-  return ['HF_DB_STATEMENT_FAILED', 'the server rejected the statement; see the cause for its message']
+  return [
+    'HF_DB_STATEMENT_FAILED',
+    'the server rejected the statement; see the cause for its message',
+  ]
 }
 
 function buildErrorData({ code, constraint, table, column }: DriverError): unknown {

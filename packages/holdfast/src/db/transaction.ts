@@ -63,7 +63,7 @@ export async function attemptTransaction<T>(
 }
 
 /**
- * Runs statements in an implicit transaction, which takes one round trip instead of three. The
+ * Runs statements in one pipelined transaction, which takes one round trip instead of three. The
  * server enforces the connection's `statement_timeout`, and `PooledConnection` enforces the
  * deadline. Without pipelining, each statement is a separate transaction.
  */
@@ -80,7 +80,11 @@ export async function attemptStatements<Row>(
     const isReadOnly = hasCode(databaseError(cause), 'HF_DB_READ_ONLY')
     const isRolledBack = await pooled.rollback({ discard: isReadOnly })
     const error = autocommitError(cause, { isCertain: isRolledBack && isServerError(cause) })
-    return { outcome: 'failed', error, isRetryable: isRolledBack && hasCode(error, 'HF_DB_CONFLICT') }
+    return {
+      outcome: 'failed',
+      error,
+      isRetryable: isRolledBack && hasCode(error, 'HF_DB_CONFLICT'),
+    }
   }
 }
 
@@ -88,7 +92,10 @@ export async function attemptStatements<Row>(
  * Builds the error for an autocommitted statement. Its effect is unknown unless the statement
  * definitely failed.
  */
-function autocommitError(cause: unknown, { isCertain }: { readonly isCertain: boolean }): HoldfastError {
+function autocommitError(
+  cause: unknown,
+  { isCertain }: { readonly isCertain: boolean },
+): HoldfastError {
   const error = databaseError(cause)
   const isRejectedLocally = isHoldfastError(cause) && cause.code !== 'HF_DB_TIMEOUT'
   if (isCertain || isRejectedLocally) return error
@@ -134,10 +141,6 @@ function buildBeginScript(
 const TRANSACTION_CONTROL =
   /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!\s+(work\s+|transaction\s+)?to\b)|prepare\s+transaction)\b/i
 
-/**
- * The empty `params` matters: a statement without it is a script, which is not pipelined with
- * earlier statements.
- */
 const COMMIT: Statement = { text: 'commit', params: [] }
 
 /** Matches statements that may change the current role. A false match only costs two cheap statements. */
@@ -202,9 +205,9 @@ class OpenTransaction implements Transaction {
   query<Row = Record<string, unknown>>(
     text: string,
     params?: readonly unknown[],
-    shape?: RowMode,
+    rowMode?: RowMode,
   ): Promise<Rows<Row>> {
-    const result = this.#query<Row>({ text, params: params ?? [], shape })
+    const result = this.#query<Row>({ text, params: params ?? [], rowMode })
     // `commit` reports a failed statement that was not awaited, so it must not also cause an
     // unhandled rejection.
     if (this.#isOpen) result.catch(() => undefined)
@@ -213,7 +216,8 @@ class OpenTransaction implements Transaction {
 
   async #query<Row>(statement: Statement): Promise<Rows<Row>> {
     this.#assertUsable(statement.text)
-    this.#mayHaveSetRole ||= MENTIONS_ROLE.test(statement.text) || statement.params?.includes('role') === true
+    this.#mayHaveSetRole ||=
+      MENTIONS_ROLE.test(statement.text) || statement.params?.includes('role') === true
     const [rows = NO_ROWS] = await this.#send<Row>([statement])
     return rows
   }
@@ -238,7 +242,11 @@ class OpenTransaction implements Transaction {
   ): Promise<T> {
     this.#savepoints += 1
     const name = `hf_${this.#savepoints}`
-    const [failure, clientError, beforeCommitCount] = [this.#failure, this.#clientError, this.#beforeCommit.length]
+    const [failure, clientError, beforeCommitCount] = [
+      this.#failure,
+      this.#clientError,
+      this.#beforeCommit.length,
+    ]
     this.#pendingCommands.push(`savepoint ${name}`)
     const rollback = async (): Promise<void> => {
       this.#beforeCommit.length = beforeCommitCount
@@ -263,14 +271,17 @@ class OpenTransaction implements Transaction {
   async commit(deadline: Deadline): Promise<void> {
     // A statement that `work` did not await is part of the transaction and may have failed.
     await this.#pooled.waitUntilIdle()
-    if (this.#failure !== undefined) await this.#assertNotAborted(this.#clientError ?? this.#failure)
+    if (this.#failure !== undefined)
+      await this.#assertNotAborted(this.#clientError ?? this.#failure)
     if (deadline.hasPassed()) throw timeoutError()
     if (!this.#hasBegun && this.#beforeCommit.length === 0) return
     // Any pending commands only release savepoints, which COMMIT does anyway.
     const prefix = this.#hasBegun ? [] : [{ text: this.#buildBeginScript() }]
     this.#hasBegun = true
     try {
-      const last = this.#mayHaveSetRole ? withConnectionRole(this.#beforeCommit) : this.#beforeCommit
+      const last = this.#mayHaveSetRole
+        ? withConnectionRole(this.#beforeCommit)
+        : this.#beforeCommit
       await this.#pooled.runAll([...prefix, ...last, COMMIT])
     } catch (error) {
       this.#isCommitRejected = isServerError(error)
@@ -344,14 +355,17 @@ class OpenTransaction implements Transaction {
   }
 
   #assertUsable(text: string): void {
-    if (!this.#isOpen) throw outsideTransactionError('the transaction has ended and cannot run more statements')
+    if (!this.#isOpen)
+      throw outsideTransactionError('the transaction has ended and cannot run more statements')
     assertNotTransactionControl(text)
   }
 }
 
 function assertNotTransactionControl(text: string): void {
   if (!TRANSACTION_CONTROL.test(text)) return
-  throw outsideTransactionError(`'${text.trim().slice(0, 20)}' is not allowed because Holdfast begins and ends the transaction`)
+  throw outsideTransactionError(
+    `'${text.trim().slice(0, 20)}' is not allowed because Holdfast begins and ends the transaction`,
+  )
 }
 
 function outsideTransactionError(detail: string): HoldfastError {

@@ -7,7 +7,10 @@ import { type LookupResult, type Lookup, ServiceDiscovery } from './discovery.ts
 const A: LookupResult = { origins: ['http://10.0.0.1:80'] }
 const B: LookupResult = { origins: ['http://10.0.0.2:80'] }
 
-function createDiscovery(lookup: Lookup): { readonly world: ManualWorld; readonly discovery: ServiceDiscovery } {
+function createDiscovery(lookup: Lookup): {
+  readonly world: ManualWorld
+  readonly discovery: ServiceDiscovery
+} {
   const world = new ManualWorld()
   return { world, discovery: new ServiceDiscovery(world, new Map([['payments', lookup]])) }
 }

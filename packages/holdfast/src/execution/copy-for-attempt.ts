@@ -40,7 +40,9 @@ function shallowCopy(value: object): object | undefined {
   if (prototype === null) return Object.assign(Object.create(null), value)
   if (prototype === Map.prototype) return new Map()
   if (prototype === Set.prototype) return new Set()
-  return types.isDate(value) && value.constructor.name === 'Date' ? structuredClone(value) : undefined
+  return types.isDate(value) && value.constructor.name === 'Date'
+    ? structuredClone(value)
+    : undefined
 }
 
 function isObject(value: unknown): value is object {

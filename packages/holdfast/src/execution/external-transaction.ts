@@ -50,7 +50,7 @@ export interface Emitted {
    * The edges on which the event was dropped because the backlog is full and the contract sets
    * `overflow: 'drop'`.
    */
-  readonly shed: readonly string[]
+  readonly dropped: readonly string[]
 }
 
 /**
@@ -89,7 +89,7 @@ export function outboxOf<C extends Contract>(
       await gauge.measureInTransaction(executor)
       const flushed = await writeEvents(serviceContext, executor, pendingEvents)
       flushed.afterCommit()
-      return { shed: flushed.dropped }
+      return { dropped: flushed.dropped }
     }
   const events = Object.keys(operations).filter((each) => operations[each]?.kind === 'event')
   // Object.fromEntries loses the type of each key. The keys are exactly the contract's events.
@@ -141,7 +141,9 @@ export async function runOnce<T>(
   }
   const record = await findRecord(executor, keyClaim)
   if (record?.state !== 'done' || record.body === undefined) {
-    throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', { detail: `the key '${key}' was canceled` })
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
+      detail: `the key '${key}' was canceled`,
+    })
   }
   const parsed: unknown = JSON.parse(record.body)
   // The same key identifies the same work, so the stored result has type T.
@@ -155,5 +157,8 @@ export async function runOnce<T>(
  */
 export async function cancelKey(executor: SqlExecutor, key: string): Promise<boolean> {
   const keyClaim = { scope: SCOPE, id: key }
-  return (await insertTombstone(executor, keyClaim)) || (await findRecord(executor, keyClaim))?.state === 'cancelled'
+  return (
+    (await insertTombstone(executor, keyClaim)) ||
+    (await findRecord(executor, keyClaim))?.state === 'cancelled'
+  )
 }

@@ -78,18 +78,23 @@ export async function executeCommand(
   { claim: keyClaim, timeoutMs }: ExecuteOptions,
   handler: (tx: SqlExecutor) => Promise<HandlerResult>,
 ): Promise<CommandResponse> {
-  const committed = await serviceContext.database.transaction(buildTransactionOptions(serviceContext, timeoutMs), async (tx) => {
-    if (keyClaim !== undefined && !(await runClaim(() => claim(tx, keyClaim), keyClaim.id))) {
-      return { response: await replay(tx, keyClaim), flushed: undefined }
-    }
-    const result = await runInSavepoint(tx, handler)
-    const flushed = result.isRefused ? undefined : prepareOutboxWrite(serviceContext, result.events)
-    if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
-    const { status, body } = result
-    if (keyClaim !== undefined && body !== undefined)
-      tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
-    return { response: { status, body: body ?? '', isReplayed: false }, flushed }
-  })
+  const committed = await serviceContext.database.transaction(
+    buildTransactionOptions(serviceContext, timeoutMs),
+    async (tx) => {
+      if (keyClaim !== undefined && !(await runClaim(() => claim(tx, keyClaim), keyClaim.id))) {
+        return { response: await replay(tx, keyClaim), flushed: undefined }
+      }
+      const result = await runInSavepoint(tx, handler)
+      const flushed = result.isRefused
+        ? undefined
+        : prepareOutboxWrite(serviceContext, result.events)
+      if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
+      const { status, body } = result
+      if (keyClaim !== undefined && body !== undefined)
+        tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
+      return { response: { status, body: body ?? '', isReplayed: false }, flushed }
+    },
+  )
   committed.flushed?.afterCommit()
   return committed.response
 }
@@ -132,7 +137,11 @@ function buildTransactionOptions(
   timeoutMs: number,
 ): TransactionOptions & { readonly lockTimeoutMs: number } {
   const { isolation = 'read committed' } = service.db
-  return { timeoutMs, isolation, lockTimeoutMs: Math.min(LOCK_MS_MAX, timeoutMs * LOCK_TIMEOUT_RATIO) }
+  return {
+    timeoutMs,
+    isolation,
+    lockTimeoutMs: Math.min(LOCK_MS_MAX, timeoutMs * LOCK_TIMEOUT_RATIO),
+  }
 }
 
 /**
@@ -156,7 +165,11 @@ export async function findStoredResponse(
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<CommandResponse | undefined> {
-  const record = await findRecordWithTimeout(serviceContext.database, keyClaim, buildTransactionOptions(serviceContext, timeoutMs))
+  const record = await findRecordWithTimeout(
+    serviceContext.database,
+    keyClaim,
+    buildTransactionOptions(serviceContext, timeoutMs),
+  )
   return record === undefined ? undefined : toStoredResponse(record, keyClaim)
 }
 

@@ -97,7 +97,10 @@ export function lockClaims(scope: string, ids: readonly string[]): Statement {
  * Locks (I4) and returns the row of an earlier committed claim, or returns `undefined` if there is
  * none.
  */
-export async function findRecord(executor: Executor, keyClaim: Claim): Promise<InboxRecord | undefined> {
+export async function findRecord(
+  executor: Executor,
+  keyClaim: Claim,
+): Promise<InboxRecord | undefined> {
   const { text, params } = findRecordStatement(keyClaim)
   const { rows } = await executor.query<InboxRow>(text, params)
   return toRecord(rows)
@@ -118,7 +121,9 @@ export async function findRecordWithTimeout(
     params: [String(Math.ceil(lockTimeoutMs))],
     isSetting: true,
   }
-  const results = await database.queryAll([setLockTimeout, findRecordStatement(keyClaim)], { timeoutMs })
+  const results = await database.queryAll([setLockTimeout, findRecordStatement(keyClaim)], {
+    timeoutMs,
+  })
   // The select list determines the row type.
   return toRecord((results.at(-1)?.rows ?? []) as readonly InboxRow[])
 }
@@ -130,7 +135,10 @@ interface InboxRow {
   readonly response: string | null
 }
 
-function findRecordStatement({ scope, id }: Claim): Statement & { readonly params: readonly unknown[] } {
+function findRecordStatement({
+  scope,
+  id,
+}: Claim): Statement & { readonly params: readonly unknown[] } {
   return {
     text: 'select state, fingerprint, status, response from hf.inbox where scope = $1 and id = $2 for key share',
     params: [scope, id],
@@ -148,7 +156,11 @@ function toRecord([row]: readonly InboxRow[]): InboxRecord | undefined {
 }
 
 /** Stores the response in the claim's row, in the handler's transaction. */
-export async function storeResponse(tx: Executor, keyClaim: Claim, response: StoredResponse): Promise<void> {
+export async function storeResponse(
+  tx: Executor,
+  keyClaim: Claim,
+  response: StoredResponse,
+): Promise<void> {
   const { text, params } = storeResponseStatement(keyClaim, response)
   await tx.query(text, params)
 }
@@ -164,7 +176,10 @@ interface StoredResponse {
  * it. An upsert always finds the row by its primary key, so unlike an update it does not need to be
  * replanned each time.
  */
-export function storeResponseStatement({ scope, id }: Claim, { status, body }: StoredResponse): Statement {
+export function storeResponseStatement(
+  { scope, id }: Claim,
+  { status, body }: StoredResponse,
+): Statement {
   return { text: STORE_RESPONSE_SQL, params: [scope, id, status, body] }
 }
 

@@ -83,7 +83,9 @@ export function readConfig(environment: Environment, system: System): Config {
     databaseUrls: readByName(names, (name) =>
       readDatabaseUrl(environment, `DATABASE_URL_${toEnvName(name)}`, problems),
     ),
-    endpoints: readByName(names, (name) => readEndpointConfig(environment, `HOLDFAST_URL_${toEnvName(name)}`, problems)),
+    endpoints: readByName(names, (name) =>
+      readEndpointConfig(environment, `HOLDFAST_URL_${toEnvName(name)}`, problems),
+    ),
     credentials: readByName(
       system.external.map((each) => each.name),
       (name) => readCredentials(environment, `HOLDFAST_CREDENTIALS_${toEnvName(name)}`, problems),
@@ -166,7 +168,11 @@ function readInteger(
   return fallback
 }
 
-function readDatabaseUrl(environment: Environment, name: string, problems: string[]): string | undefined {
+function readDatabaseUrl(
+  environment: Environment,
+  name: string,
+  problems: string[],
+): string | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
   const url = URL.canParse(text) ? new URL(text) : undefined
@@ -203,7 +209,9 @@ function readRedisUrl(environment: Environment, problems: string[]): string | un
   if (!URL.canParse(text) || !/^rediss?:$/.test(new URL(text).protocol))
     problems.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
   if (environment['HOLDFAST_NATS_URL'])
-    problems.push('HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them')
+    problems.push(
+      'HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
+    )
   return text
 }
 
@@ -233,7 +241,11 @@ function readCredentials(
   return undefined
 }
 
-function readEndpointConfig(environment: Environment, name: string, problems: string[]): EndpointConfig | undefined {
+function readEndpointConfig(
+  environment: Environment,
+  name: string,
+  problems: string[],
+): EndpointConfig | undefined {
   const text = environment[name]
   if (text === undefined || text === '') return undefined
   const found = parseEndpointConfig(text)
@@ -246,7 +258,11 @@ function readEndpointConfig(environment: Environment, name: string, problems: st
   return found
 }
 
-function readServices(environment: Environment, system: System, problems: string[]): readonly string[] {
+function readServices(
+  environment: Environment,
+  system: System,
+  problems: string[],
+): readonly string[] {
   const all = system.services.map(({ name }) => name)
   const text = environment['HOLDFAST_SERVICES']
   if (text === undefined || text === '') return all

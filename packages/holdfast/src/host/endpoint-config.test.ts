@@ -3,7 +3,10 @@ import { test } from 'node:test'
 import { parseEndpointConfig } from './endpoint-config.ts'
 
 test('parses one origin or a comma-separated list', () => {
-  assert.deepEqual(parseEndpointConfig('http://a:8080'), { kind: 'origins', origins: ['http://a:8080'] })
+  assert.deepEqual(parseEndpointConfig('http://a:8080'), {
+    kind: 'origins',
+    origins: ['http://a:8080'],
+  })
   assert.deepEqual(parseEndpointConfig('http://a:8080, https://b'), {
     kind: 'origins',
     origins: ['http://a:8080', 'https://b'],

@@ -33,7 +33,10 @@ function createFakeHost(name: string): ServiceHost {
     headers: {},
     body: Buffer.from(`${name} (${port})`),
   })
-  return { handle: createHandler('internal'), handlePublic: createHandler('public') } as unknown as ServiceHost
+  return {
+    handle: createHandler('internal'),
+    handlePublic: createHandler('public'),
+  } as unknown as ServiceHost
 }
 
 /** Returns the response body, or the status if the request reached no service. */

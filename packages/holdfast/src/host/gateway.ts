@@ -19,7 +19,10 @@ export function createGateway(
   hosts: ReadonlyMap<string, ServiceHost>,
 ): WireHandler {
   const routes = publicRoutes(system)
-  const routers = system.services.map((service) => ({ service, find: createRouter(service, 'public') }))
+  const routers = system.services.map((service) => ({
+    service,
+    find: createRouter(service, 'public'),
+  }))
   return async (request) => {
     const path = request.path.split('?', 1)[0] ?? '/'
     if (path === '/livez') return json(200, { alive: true })
@@ -41,11 +44,17 @@ interface PublicRouter {
  * Finds the service whose matching route has the fewest parameters. If no route matches, it finds a
  * service that has the path with another method.
  */
-function findService(routers: readonly PublicRouter[], method: string, path: string): Service | undefined {
+function findService(
+  routers: readonly PublicRouter[],
+  method: string,
+  path: string,
+): Service | undefined {
   const found = routers.map(({ service, find }) => ({ service, route: find(method, path) }))
   const [best] = found
     .flatMap(({ service, route }) =>
-      route.kind === 'operation' ? [{ service, parameterCount: Object.keys(route.params).length }] : [],
+      route.kind === 'operation'
+        ? [{ service, parameterCount: Object.keys(route.params).length }]
+        : [],
     )
     .toSorted((one, other) => one.parameterCount - other.parameterCount)
   return (best ?? found.find(({ route }) => route.kind === 'other method'))?.service

@@ -72,7 +72,8 @@ export function createHealth(
   const databaseReadiness = async (): Promise<Readiness> => {
     const now = world.clock.monotonicMs()
     if (phase() !== 'ready') return { ready: false, phase: phase(), reads: 'down', writes: 'down' }
-    if (cached === undefined || now - (cached.endedMs ?? now) > PROBE_CACHE_MS) cached = startProbe()
+    if (cached === undefined || now - (cached.endedMs ?? now) > PROBE_CACHE_MS)
+      cached = startProbe()
     return { ...(await cached.result), phase: phase() }
   }
   const readiness = async (): Promise<Readiness> => {

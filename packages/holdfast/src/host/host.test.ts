@@ -82,7 +82,10 @@ test('a service prepares the HTTP client at startup only if it makes calls over 
   const bank = contract('bank', { pay: command({ input: z.object({}) }) })
   const database = sql({ migrations: new URL('file:///nowhere/') })
   const bankService = serviceOf(bank, database, { handlers: { pay: () => {} } })
-  const countPrepareCalls = async (transport: 'http' | 'mux', isExternal: boolean): Promise<number> => {
+  const countPrepareCalls = async (
+    transport: 'http' | 'mux',
+    isExternal: boolean,
+  ): Promise<number> => {
     await using connections = await pglite.fresh()
     const shop = serviceOf(contract('shop', {}), database, {
       uses: [edge(bank, { deadline: '1s', transport })],
@@ -111,7 +114,11 @@ test('a service prepares the HTTP client at startup only if it makes calls over 
   }
 
   assert.deepEqual(
-    [await countPrepareCalls('mux', true), await countPrepareCalls('http', false), await countPrepareCalls('mux', false)],
+    [
+      await countPrepareCalls('mux', true),
+      await countPrepareCalls('http', false),
+      await countPrepareCalls('mux', false),
+    ],
     [1, 1, 0],
   )
 })

@@ -82,7 +82,8 @@ export interface HostStats {
 
 /** Creates the host of a service. It does nothing until `start` is called. */
 export function createServiceHost(options: HostOptions): ServiceHost {
-  const { service, system, world, connections, migrations, resolve, onUnreachable, onTelemetry } = options
+  const { service, system, world, connections, migrations, resolve, onUnreachable, onTelemetry } =
+    options
   const { broker: createBroker = httpPush } = options
   const database = openDatabase(connections, world)
   let phase: Phase = 'starting'
@@ -127,8 +128,9 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
     handle: async (request) =>
-      (await (isConsumerProbe(request) ? serviceHealth.consumerReadiness() : serviceHealth.handle(request))) ??
-      (await rpcServer.handle(request)),
+      (await (isConsumerProbe(request)
+        ? serviceHealth.consumerReadiness()
+        : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
     handlePublic: async (request) =>
       (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
     async start() {

@@ -84,14 +84,22 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     await drainAll(hosts, listeners)
   }
   try {
-    const origin = await listen(0, createGateway({ name: system.name, services: localServices }, hosts))
+    const origin = await listen(
+      0,
+      createGateway({ name: system.name, services: localServices }, hosts),
+    )
     for (const [index, { name }] of system.services.entries()) {
       if (!config.services.includes(name)) continue
       // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
       origins.set(name, await listen(index + 1, forwardToHost(hosts, name)))
     }
     await topology.start()
-    await startAll(options, { localServices, hosts, resolve: createResolver(config, topology, origins), topology })
+    await startAll(options, {
+      localServices,
+      hosts,
+      resolve: createResolver(config, topology, origins),
+      topology,
+    })
     for (const [name, found] of origins)
       // oxlint-disable-next-line no-await-in-loop -- there are few services, and each registration is fast.
       registrations.push(await options.announce(name, toAdvertisedOrigin(found, config)))
@@ -108,12 +116,16 @@ function createLookups({ system, config, lookup }: SystemOptions): ReadonlyMap<s
   const lookups = new Map<string, Lookup>()
   for (const { name } of [...system.services, ...system.external]) {
     const endpointConfig = config.endpoints.get(name) ?? defaultEndpointConfig(config, name)
-    if (endpointConfig !== undefined && endpointConfig.kind !== 'origins') lookups.set(name, lookup(endpointConfig, name))
+    if (endpointConfig !== undefined && endpointConfig.kind !== 'origins')
+      lookups.set(name, lookup(endpointConfig, name))
   }
   return lookups
 }
 
-function defaultEndpointConfig({ services, registryUrl }: Config, name: string): EndpointConfig | undefined {
+function defaultEndpointConfig(
+  { services, registryUrl }: Config,
+  name: string,
+): EndpointConfig | undefined {
   return registryUrl === undefined || services.includes(name) ? undefined : { kind: 'registry' }
 }
 
@@ -129,7 +141,9 @@ function createResolver(
   return (target) => {
     const endpointConfig = config.endpoints.get(target)
     if (endpointConfig?.kind === 'origins')
-      return endpointConfig.origins.length === 1 ? (endpointConfig.origins[0] ?? '') : endpointConfig.origins
+      return endpointConfig.origins.length === 1
+        ? (endpointConfig.origins[0] ?? '')
+        : endpointConfig.origins
     if (topology.has(target)) return topology.resolve(target)
     const origin = localOrigins.get(target)
     if (origin !== undefined) return origin
@@ -203,5 +217,8 @@ async function drainAll(
   // single service has only remote callers, which move to another instance as soon as its port
   // closes.
   if (hosts.size > 1) await Promise.allSettled(drained)
-  await Promise.allSettled([...drained, ...internalListeners.map(async (listener) => listener.close())])
+  await Promise.allSettled([
+    ...drained,
+    ...internalListeners.map(async (listener) => listener.close()),
+  ])
 }

@@ -22,6 +22,10 @@ export {
   getDeadLetterDetails,
   skip,
 } from './dead-letters/dead-letters.ts'
-export { purgeOrphanedEvents, type OrphanedEvents, findOrphanedEvents } from './dead-letters/orphaned.ts'
-export type { RelayHealth } from './relay/progress.ts'
+export {
+  purgeOrphanedEvents,
+  type OrphanedEvents,
+  findOrphanedEvents,
+} from './dead-letters/orphaned.ts'
+export type { RelayHealth } from './relay/health.ts'
 export { createRelay } from './relay/relay.ts'

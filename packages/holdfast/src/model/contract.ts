@@ -381,7 +381,8 @@ function checkVersions(version: number, upcast: Upcasters): string | undefined {
   const missing = Array.from({ length: version - oldest }, (_, index) => oldest + index).find(
     (each) => !(each in upcast),
   )
-  if (missing !== undefined) return `an event of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
+  if (missing !== undefined)
+    return `an event of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
   const tooNew = upcastVersions.find((each) => each >= version)
   if (tooNew === undefined) return undefined
   return `an event of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
@@ -404,7 +405,8 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  */
 export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops> {
   for (const each of [name, ...Object.keys(operations)]) {
-    if (!NAME_PATTERN.test(each)) throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
+    if (!NAME_PATTERN.test(each))
+      throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
   }
   // Only `command`, `query` and `event` create values with these kinds.
   const entries = Object.entries(operations) as [string, Command | Query | Event][]
@@ -415,7 +417,8 @@ export function contract<Ops extends Operations>(name: string, operations: Ops):
   }
   const routes = entries.flatMap(([, op]) => (op.kind === 'event' ? [] : (op.http?.route ?? [])))
   const duplicate = routes.find((route, index) => routes.indexOf(route) !== index)
-  if (duplicate !== undefined) throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
+  if (duplicate !== undefined)
+    throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
     Object.entries(operations).map(([key, op]) => [key, { ...op, contract: name, name: key }]),
   )

@@ -271,7 +271,16 @@ export function edge<C extends Contract>(contract: C, options: EdgeOptions<C>): 
       operationOptions,
       operation.kind === 'query' ? QUERY_OPTIONS : OPERATION_OPTIONS,
     )
-    return [[key, { target: name, operation, policy: resolveOperationPolicy(operation, shared, operationOptions) }]]
+    return [
+      [
+        key,
+        {
+          target: name,
+          operation,
+          policy: resolveOperationPolicy(operation, shared, operationOptions),
+        },
+      ],
+    ]
   })
   // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({

@@ -47,7 +47,10 @@ test('a route that is declared twice is rejected', () => {
     a: command({ input: z.object({}), http: route }),
     b: command({ input: z.object({}), http: route }),
   }
-  assert.throws(() => contract('pay', duplicates), matchesError('HF_DECLARATION_INVALID', /POST \/pay/))
+  assert.throws(
+    () => contract('pay', duplicates),
+    matchesError('HF_DECLARATION_INVALID', /POST \/pay/),
+  )
 })
 
 const queryAt = (route: `GET /${string}`): ReturnType<typeof query> =>
@@ -95,13 +98,22 @@ test('G3: an option that cannot be enforced is rejected by name', () => {
     [{ concurrency: { inflight: 8 } }, /'inflight'.*Valid options: inFlight/],
     [{ ops: { note: { breaker: { threshold: 5 } } } }, /note.*'threshold'/],
     [{ ops: { balance: { cache: { maxAge: '1s', ttl: '1s' } } } }, /balance.*'ttl'/],
-    [{ ops: { balance: { maxAttempts: 9 } } }, /maxAttempts must be an integer from 1 to 5, but is 9/],
-    [{ ops: { note: { maxAttempts: 2 } } }, /note.*maxAttempts is 2, but a retry could repeat the effect/],
+    [
+      { ops: { balance: { maxAttempts: 9 } } },
+      /maxAttempts must be an integer from 1 to 5, but is 9/,
+    ],
+    [
+      { ops: { note: { maxAttempts: 2 } } },
+      /note.*maxAttempts is 2, but a retry could repeat the effect/,
+    ],
     [{ concurrency: 0 }, /concurrency must be an integer from 1 to 10000, but is 0/],
     [{ criticality: 'vital' }, /'vital'/],
     [{ transport: 'udp' }, /'udp' is not supported; use 'http' or 'mux'/],
     [{ ops: { balance: { breaker: { failureRate: 50 } } } }, /breaker\.failureRate is 50/],
-    [{ ops: { balance: { cache: { maxAge: '1s', maxEntries: 0 } } } }, /cache\.maxEntries must be .* but is 0/],
+    [
+      { ops: { balance: { cache: { maxAge: '1s', maxEntries: 0 } } } },
+      /cache\.maxEntries must be .* but is 0/,
+    ],
   ] as const)
     assert.throws(() => declareEdge(options), matchesError('HF_DECLARATION_INVALID', part))
 })

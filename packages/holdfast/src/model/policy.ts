@@ -226,10 +226,17 @@ export interface SharedPolicy {
 export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration): SharedPolicy {
   const { concurrency, transport, preset } = declaration
   if (preset !== undefined && !Object.hasOwn(presets, preset))
-    throwInvalidEdge(target, `unknown preset '${preset}'. Valid values: ${Object.keys(presets).join(', ')}`)
+    throwInvalidEdge(
+      target,
+      `unknown preset '${preset}'. Valid values: ${Object.keys(presets).join(', ')}`,
+    )
   const presetPolicy: PresetPolicy = preset === undefined ? {} : presets[preset]
   const { deadline = presetPolicy.deadline, criticality = presetPolicy.criticality } = declaration
-  if (deadline === undefined) throwInvalidEdge(target, 'no deadline is set. Set `deadline`, or use a preset that includes one')
+  if (deadline === undefined)
+    throwInvalidEdge(
+      target,
+      'no deadline is set. Set `deadline`, or use a preset that includes one',
+    )
   const options = typeof concurrency === 'number' ? { inFlight: concurrency } : (concurrency ?? {})
   assertKnownOptions(`edge to '${target}': concurrency`, options, [
     'inFlight',
@@ -243,9 +250,15 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
   assertIntegerInRange(target, 'concurrency', inFlight, { min: 1, max: IN_FLIGHT_MAX })
   assertIntegerInRange(target, 'concurrency.queue', queue, { min: 0, max: IN_FLIGHT_MAX })
   if (criticality !== undefined && !CRITICALITIES.includes(criticality))
-    throwInvalidEdge(target, `unknown criticality '${criticality}'. Valid values: ${CRITICALITIES.join(', ')}`)
+    throwInvalidEdge(
+      target,
+      `unknown criticality '${criticality}'. Valid values: ${CRITICALITIES.join(', ')}`,
+    )
   if (transport !== undefined && transport !== 'mux' && transport !== 'http')
-    throwInvalidEdge(target, `the transport '${String(transport)}' is not supported; use 'http' or 'mux'`)
+    throwInvalidEdge(
+      target,
+      `the transport '${String(transport)}' is not supported; use 'http' or 'mux'`,
+    )
   const edge: EdgePolicy = {
     criticality,
     transport: transport ?? 'http',
@@ -253,7 +266,8 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
     bulkhead: {
       inFlightMax: inFlight,
       queueMax: queue,
-      waitMsMax: queueTimeout === undefined ? (usesDefaultLimit ? 250 : 50) : durationMs(queueTimeout),
+      waitMsMax:
+        queueTimeout === undefined ? (usesDefaultLimit ? 250 : 50) : durationMs(queueTimeout),
     },
     // The hold queue is as long as the bulkhead queue, so each held call finds room when the hold
     // ends.
@@ -282,7 +296,10 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
     'edge.bulkhead.waitMsMax': queueTimeout,
     'edge.retryAfter.waitingMax': options.queue,
   }
-  const presetPaths = { deadlineMs: presetPolicy.deadline, 'edge.criticality': presetPolicy.criticality }
+  const presetPaths = {
+    deadlineMs: presetPolicy.deadline,
+    'edge.criticality': presetPolicy.criticality,
+  }
   const paths = { deadlineMs: declaration.deadline, ...edgePaths }
   const declared = { ...recordSource(presetPaths, 'preset'), ...recordSource(paths, 'edge') }
   return { edge, deadlineMs: durationMs(deadline), attempts: presetPolicy.maxAttempts, declared }
@@ -306,7 +323,8 @@ export function resolveOperationPolicy(
       operation.name,
       `maxAttempts is ${maxAttempts}, but a retry could repeat the effect. Add an idempotencyKey to the command`,
     )
-  const operationDeadlineMs = declared.deadline === undefined ? Infinity : durationMs(declared.deadline)
+  const operationDeadlineMs =
+    declared.deadline === undefined ? Infinity : durationMs(declared.deadline)
   const deadlineMs = Math.min(shared.deadlineMs, operationDeadlineMs)
   return {
     deadlineMs,
@@ -341,7 +359,10 @@ function resolveBreaker(
   const { minCalls = 20, failureRate = 0.5, openFor = '500ms', keyBy } = options
   assertIntegerInRange(name, 'breaker.minCalls', minCalls, { min: 1, max: 100_000 })
   if (!(failureRate > 0 && failureRate <= 1))
-    throwInvalidEdge(name, `breaker.failureRate is ${failureRate}, but must be greater than 0 and at most 1`)
+    throwInvalidEdge(
+      name,
+      `breaker.failureRate is ${failureRate}, but must be greater than 0 and at most 1`,
+    )
   const openMs = durationMs(openFor)
   return {
     callsMin: minCalls,

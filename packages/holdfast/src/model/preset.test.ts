@@ -29,7 +29,11 @@ for (const preset of timed) {
     assert.equal(authorize.policy.deadlineMs, durationMs(expected.deadline ?? assert.fail()))
     assert.equal(authorize.policy.edge.criticality, expected.criticality)
     assert.equal(authorize.policy.attemptsMax, expected.maxAttempts ?? 3)
-    assert.equal(ping.policy.attemptsMax, 1, 'a command without an idempotency key still has one attempt')
+    assert.equal(
+      ping.policy.attemptsMax,
+      1,
+      'a command without an idempotency key still has one attempt',
+    )
     assert.deepEqual(authorize.policy.declared, {
       deadlineMs: 'preset',
       'edge.criticality': 'preset',
@@ -61,7 +65,10 @@ test('no-retry: makes one attempt and still requires a deadline', () => {
 
   assert.equal(authorize.policy.attemptsMax, 1)
   assert.throws(() => declareUntyped({ preset: 'no-retry' }), /no deadline is set/)
-  assert.throws(() => declareUntyped({ preset: 'toString' }), /Valid values: interactive, background, no-retry/)
+  assert.throws(
+    () => declareUntyped({ preset: 'toString' }),
+    /Valid values: interactive, background, no-retry/,
+  )
 })
 
 test("the caller's location is the first frame outside Holdfast, in any frame format", () => {
@@ -72,9 +79,15 @@ test("the caller's location is the first frame outside Holdfast, in any frame fo
 
   const cases: readonly [string, string | undefined][] = [
     [stack(...holdfastFrames, '    at file:///shop/edges.ts:12:20'), 'file:///shop/edges.ts:12'],
-    [stack(...holdfastFrames, '    at async load (file:///shop/a b.ts:7:1)'), 'file:///shop/a b.ts:7'],
+    [
+      stack(...holdfastFrames, '    at async load (file:///shop/a b.ts:7:1)'),
+      'file:///shop/a b.ts:7',
+    ],
     [stack(...holdfastFrames, '    at Object.<anonymous> (/shop/old.cjs:3:9)'), '/shop/old.cjs:3'],
-    [stack(...holdfastFrames, '    at ModuleJob.run (node:internal/modules/esm/module_job:1:2)'), undefined],
+    [
+      stack(...holdfastFrames, '    at ModuleJob.run (node:internal/modules/esm/module_job:1:2)'),
+      undefined,
+    ],
     ['Error', undefined],
   ]
   for (const [text, location] of cases) assert.equal(findCallerLocation(text), location, text)

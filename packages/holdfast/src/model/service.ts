@@ -101,7 +101,8 @@ export function service<C extends Contract, Tx>(
     'serverTiming',
     'team',
   ])
-  const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> = options.handlers
+  const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
+    options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
   return deepFreeze({
     name: contract['~contract'].name,
@@ -133,9 +134,13 @@ function resolveQuota(where: string, quota: Quota): Required<Quota> {
 
 function assertImplementsContract(contract: Contract, handlerNames: readonly string[]): void {
   const { name, operations } = contract['~contract']
-  const operationNames = Object.keys(operations).filter((each) => operations[each]?.kind !== 'event')
+  const operationNames = Object.keys(operations).filter(
+    (each) => operations[each]?.kind !== 'event',
+  )
   const problems = [
-    ...operationNames.filter((each) => !handlerNames.includes(each)).map((each) => `no handler for '${each}'`),
+    ...operationNames
+      .filter((each) => !handlerNames.includes(each))
+      .map((each) => `no handler for '${each}'`),
     ...handlerNames
       .filter((each) => !operationNames.includes(each))
       .map((each) => `the handler '${each}' matches no command or query of the contract`),

@@ -12,12 +12,15 @@ const FRAME = /(?:\(|at (?:async )?)((?:file:\/\/)?(?:\/|[A-Za-z]:[\\/])[^()]*):
  * has none. The top frame is this function's own, so everything under its parent folder belongs to
  * Holdfast.
  */
-export function findCallerLocation(stack: unknown = new Error('stack capture').stack): string | undefined {
+export function findCallerLocation(
+  stack: unknown = new Error('stack capture').stack,
+): string | undefined {
   if (typeof stack !== 'string') return undefined
   const [ownFrame, ...frames] = stack.split('\n').flatMap((line) => {
     const [, file, number] = FRAME.exec(line) ?? []
     return file === undefined ? [] : [{ file, location: `${file}:${number}` }]
   })
   const packageRoot = ownFrame?.file.replace(/[^/\\]+[/\\][^/\\]+$/, '')
-  return frames.find(({ file }) => packageRoot !== undefined && !file.startsWith(packageRoot))?.location
+  return frames.find(({ file }) => packageRoot !== undefined && !file.startsWith(packageRoot))
+    ?.location
 }

@@ -122,7 +122,8 @@ function findProblems(
   const missingSources = service.subscriptions
     .filter((one) => !services.some((source) => source.name === one.event.contract))
     .map(
-      (one) => `'${service.name}' subscribes to '${one.event.contract}', which is not in the system`,
+      (one) =>
+        `'${service.name}' subscribes to '${one.event.contract}', which is not in the system`,
     )
   const duplicates = events
     .filter((one, index) => events.indexOf(one) !== index)
@@ -139,9 +140,13 @@ function buildEventEdges(target: Service): EventEdge[] {
       source,
       target: target.name,
       events: subscriptions.map((one) => one.event.name),
-      nonBlockingEvents: subscriptions.filter((one) => one.onDeadLetter === 'skip').map((one) => one.event.name),
+      nonBlockingEvents: subscriptions
+        .filter((one) => one.onDeadLetter === 'skip')
+        .map((one) => one.event.name),
       ack: subscriptions.some((one) => one.ack === 'end-to-end') ? 'end-to-end' : 'broker',
-      contentMode: subscriptions.some((one) => one.contentMode === 'binary') ? 'binary' : 'structured',
+      contentMode: subscriptions.some((one) => one.contentMode === 'binary')
+        ? 'binary'
+        : 'structured',
     }
   })
 }

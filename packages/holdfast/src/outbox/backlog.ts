@@ -88,14 +88,18 @@ export class BacklogGauge {
   /** Measures the backlogs, unless a measurement is running or has just finished. */
   async measure(database: Database, watermarkOf: WatermarkLookup = noWatermark): Promise<void> {
     await this.#runMeasurement(watermarkOf, async (statement) => {
-      const [rows] = await queryWithIndexScans(database, [statement], { timeoutMs: MEASURE_TIMEOUT_MS })
+      const [rows] = await queryWithIndexScans(database, [statement], {
+        timeoutMs: MEASURE_TIMEOUT_MS,
+      })
       return rows
     })
   }
 
   /** Like `measure`, but runs in a caller-managed transaction. */
   async measureInTransaction(executor: Executor): Promise<void> {
-    await this.#runMeasurement(noWatermark, async ({ text, params }) => executor.query(text, params))
+    await this.#runMeasurement(noWatermark, async ({ text, params }) =>
+      executor.query(text, params),
+    )
   }
 
   async #runMeasurement(
@@ -129,7 +133,10 @@ export class BacklogGauge {
     } finally {
       // A failed measurement also counts toward L2.
       const durationMs = this.#clock.monotonicMs() - startedMs
-      this.#nextMeasurement = Deadline.in(this.#clock, Math.max(INTERVAL_MS_MIN, DELAY_FACTOR * durationMs))
+      this.#nextMeasurement = Deadline.in(
+        this.#clock,
+        Math.max(INTERVAL_MS_MIN, DELAY_FACTOR * durationMs),
+      )
     }
   }
 }

@@ -118,11 +118,19 @@ function parseDeliveryTime(options: EmitOptions): DeliveryTime {
  */
 export class UnstorableEventError extends HoldfastError {}
 
-function createPendingEvent(event: NamedOperation<Event>, result: Serialization, due: DeliveryTime | undefined): PendingEvent {
+function createPendingEvent(
+  event: NamedOperation<Event>,
+  result: Serialization,
+  due: DeliveryTime | undefined,
+): PendingEvent {
   const name = `${event.contract}.${event.name}`
   if (result.issues !== undefined) {
-    const errorOptions = { detail: `${name}: ${describeIssues(result.issues)}`, cause: result.cause }
-    if (result.isUnstorable === true) throw new UnstorableEventError('HF_EVENT_INVALID', errorOptions)
+    const errorOptions = {
+      detail: `${name}: ${describeIssues(result.issues)}`,
+      cause: result.cause,
+    }
+    if (result.isUnstorable === true)
+      throw new UnstorableEventError('HF_EVENT_INVALID', errorOptions)
     throw new HoldfastError('HF_EVENT_INVALID', errorOptions)
   }
   // The cast is safe because `orderingKey` was declared for this schema's output. Its result is

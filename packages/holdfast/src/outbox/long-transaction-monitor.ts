@@ -51,7 +51,9 @@ export class LongTransactionMonitor {
   async check(): Promise<void> {
     if (this.#database.exclusive || !this.#nextCheck.hasPassed()) return
     this.#nextCheck = Deadline.in(this.#clock, CHECK_INTERVAL_MS)
-    const { rows } = await this.#database.query<OpenTransaction>(SELECT_OLDEST_TRANSACTION, [TRANSACTION_AGE_MS_MAX])
+    const { rows } = await this.#database.query<OpenTransaction>(SELECT_OLDEST_TRANSACTION, [
+      TRANSACTION_AGE_MS_MAX,
+    ])
     const [transaction] = rows
     if (transaction === undefined || !this.#nextReport.hasPassed()) return
     this.#nextReport = Deadline.in(this.#clock, REPORT_INTERVAL_MS)

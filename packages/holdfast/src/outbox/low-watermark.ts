@@ -102,7 +102,11 @@ export class LowWatermarks {
 
   /** True if enough messages were delivered and enough time has passed since the last advance. */
   get isAdvanceDue(): boolean {
-    return this.#deliveredCount >= DELIVERED_MIN && !this.#database.exclusive && this.#nextAdvance.hasPassed()
+    return (
+      this.#deliveredCount >= DELIVERED_MIN &&
+      !this.#database.exclusive &&
+      this.#nextAdvance.hasPassed()
+    )
   }
 
   /** True if a full scan is due, whether or not anything has been delivered. */
@@ -154,11 +158,17 @@ export class LowWatermarks {
       partitions.map((each) => (isFullScan ? '0' : this.get(each))),
     ]
     const lowest = { text: SELECT_LOWEST_SEQ, params, isPlannedOnce: true }
-    const [found] = await queryWithIndexScans(this.#database, [lowest], { timeoutMs: SCAN_TIMEOUT_MS })
+    const [found] = await queryWithIndexScans(this.#database, [lowest], {
+      timeoutMs: SCAN_TIMEOUT_MS,
+    })
     // The query determines the row type.
     const rows = (found?.rows ?? []) as readonly (Partition & { readonly lowest: string | null })[]
     const durationMs = this.#clock.monotonicMs() - startedMs
-    if (isFullScan) this.#nextFullScan = Deadline.in(this.#clock, Math.max(FULL_SCAN_INTERVAL_MS, DELAY_FACTOR * durationMs))
+    if (isFullScan)
+      this.#nextFullScan = Deadline.in(
+        this.#clock,
+        Math.max(FULL_SCAN_INTERVAL_MS, DELAY_FACTOR * durationMs),
+      )
     // The watermarks were reset while the query ran.
     if (this.#checkpoint !== checkpoint) return
     this.#watermarks = new Map(

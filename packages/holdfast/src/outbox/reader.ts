@@ -114,8 +114,14 @@ export async function findDuePartitions(
   watermarkOf: WatermarkLookup = noWatermark,
 ): Promise<readonly Partition[]> {
   if (candidates.length === 0) return []
-  const params = [candidates.map((each) => each.edge), candidates.map((each) => each.partition), candidates.map(watermarkOf)]
-  const [due] = await queryWithIndexScans(database, [{ text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true }])
+  const params = [
+    candidates.map((each) => each.edge),
+    candidates.map((each) => each.partition),
+    candidates.map(watermarkOf),
+  ]
+  const [due] = await queryWithIndexScans(database, [
+    { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
+  ])
   // The query determines the row type.
   return (due?.rows ?? []) as readonly Partition[]
 }
@@ -154,7 +160,11 @@ export async function deleteAndFetch(
   { limit, skips, pausedTypes = [], delivered, watermarkOf = noWatermark }: FetchOptions,
 ): Promise<FetchResult> {
   const watermarks = partitions.map((partition) => watermarkOf({ edge, partition }))
-  const next = { text: FETCH_READY, params: [edge, partitions, watermarks, limit], isPlannedOnce: true }
+  const next = {
+    text: FETCH_READY,
+    params: [edge, partitions, watermarks, limit],
+    isPlannedOnce: true,
+  }
   const results = await queryWithIndexScans(database, [
     ...(delivered.length === 0 ? [] : [buildDeleteStatement(edge, delivered)]),
     next,
@@ -172,7 +182,8 @@ export async function deleteAndFetch(
   }
   if (isReplicated && messages.length > 0)
     await database.query(AWAIT_STANDBY, [edge, partitions, messages.map(({ seq }) => seq)])
-  const isComplete = !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
+  const isComplete =
+    !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
   return { messages, isComplete }
 }
 

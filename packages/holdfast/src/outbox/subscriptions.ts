@@ -65,7 +65,10 @@ export function declaredRoutes(system: Pick<System, 'eventEdges'>, producer?: st
 }
 
 /** Returns the elements of `routes` that are not in `others`. */
-export function subtractRoutes<T extends Route>(routes: readonly T[], others: readonly Route[]): T[] {
+export function subtractRoutes<T extends Route>(
+  routes: readonly T[],
+  others: readonly Route[],
+): T[] {
   const names = new Set(others.map(({ edge, event }) => `${edge} ${event}`))
   return routes.filter(({ edge, event }) => !names.has(`${edge} ${event}`))
 }
@@ -97,8 +100,10 @@ export async function activateSubscriptions(serviceContext: ServiceContext): Pro
   const declared = declaredRoutes(system, service.name)
   const { rows: active } = await database.query<Route>(SELECT_ACTIVE, [service.name])
   const missing = subtractRoutes(declared, active)
-  if (missing.length > 0) await changeWithRetries(database, world, buildStatement(ACTIVATE, missing))
-  if (database.exclusive) await retireSubscriptions(database, world, subtractRoutes(active, declared))
+  if (missing.length > 0)
+    await changeWithRetries(database, world, buildStatement(ACTIVATE, missing))
+  if (database.exclusive)
+    await retireSubscriptions(database, world, subtractRoutes(active, declared))
 }
 
 /** Makes one attempt to activate subscriptions, for callers that must not wait. @throws HF_DB_LOCK_TIMEOUT */

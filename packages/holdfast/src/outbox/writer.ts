@@ -37,11 +37,16 @@ const LARGE_PAYLOAD_LENGTH_MIN = 4_096
 
 /** Returns the `bytes` header for a large payload, or an empty object for a small one. */
 export function buildSizeHeader(json: string): Pick<OutboxHeaders, 'bytes'> {
-  return json.length < LARGE_PAYLOAD_LENGTH_MIN ? {} : { bytes: new TextEncoder().encode(json).length }
+  return json.length < LARGE_PAYLOAD_LENGTH_MIN
+    ? {}
+    : { bytes: new TextEncoder().encode(json).length }
 }
 
 /** The parts of the service context that the writer needs. */
-export interface WriterContext extends Pick<ServiceContext, 'service' | 'system' | 'onTelemetry' | 'wake'> {
+export interface WriterContext extends Pick<
+  ServiceContext,
+  'service' | 'system' | 'onTelemetry' | 'wake'
+> {
   readonly world: Pick<ServiceContext['world'], 'clock' | 'random'>
   /**
    * The key of the cached backlog measurements (`backlog.ts`). Without it, no backlog limit is
@@ -91,11 +96,16 @@ export async function writeEvents(
  * Like `writeEvents`, but the caller executes the statement. @throws HF_OUTBOX_FULL,
  * HF_EVENT_INVALID
  */
-export function prepareOutboxWrite(serviceContext: WriterContext, pendingEvents: readonly PendingEvent[]): OutboxWrite {
+export function prepareOutboxWrite(
+  serviceContext: WriterContext,
+  pendingEvents: readonly PendingEvent[],
+): OutboxWrite {
   const trace = currentContext()?.trace ?? newTrace(serviceContext.world.random)
   const dropped: HoldfastError[] = []
   const acceptedByEdge = new Map<string, number>()
-  const outgoing = pendingEvents.map((pendingEvent) => routeMessage(serviceContext, pendingEvent, { trace, dropped, acceptedByEdge }))
+  const outgoing = pendingEvents.map((pendingEvent) =>
+    routeMessage(serviceContext, pendingEvent, { trace, dropped, acceptedByEdge }),
+  )
   return {
     statement: outgoing.length > 0 ? buildInsert(serviceContext, outgoing) : undefined,
     dropped: dropped.flatMap(({ edge }) => edge ?? []),
@@ -103,7 +113,8 @@ export function prepareOutboxWrite(serviceContext: WriterContext, pendingEvents:
       for (const each of outgoing) if (each.edges.length > 0) reportEmitted(serviceContext, each)
       for (const each of dropped) reportDropped(serviceContext, each)
       if (serviceContext.database !== undefined)
-        for (const [edge, events] of acceptedByEdge) adjustBacklog(serviceContext.database, edge, events)
+        for (const [edge, events] of acceptedByEdge)
+          adjustBacklog(serviceContext.database, edge, events)
       if (acceptedByEdge.size > 0) serviceContext.wake([...acceptedByEdge.keys()])
     },
   }
@@ -118,9 +129,16 @@ interface WriteState {
 }
 
 /** Builds the message for an event and selects its edges from those that this process knows. */
-function routeMessage(serviceContext: WriterContext, pendingEvent: PendingEvent, writeState: WriteState): OutgoingMessage {
+function routeMessage(
+  serviceContext: WriterContext,
+  pendingEvent: PendingEvent,
+  writeState: WriteState,
+): OutgoingMessage {
   const own = findDeclaredEdges(serviceContext, pendingEvent.event)
-  const others = undeclaredEdgesOf(serviceContext.database, `${serviceContext.service.name}.${pendingEvent.event}`)
+  const others = undeclaredEdgesOf(
+    serviceContext.database,
+    `${serviceContext.service.name}.${pendingEvent.event}`,
+  )
   const known = [...own, ...others]
   const edges = known.filter((edge) => admitEvent(serviceContext, edge, pendingEvent, writeState))
   const full = known.filter((edge) => !edges.includes(edge))
@@ -159,10 +177,14 @@ const PAYLOAD_BYTES_MAX = 1_000_000
  * Serializes the payload and checks its size, so that an event too large for its consumer never
  * enters the outbox.
  */
-function serializePayload({ service }: WriterContext, { event, key, payload }: PendingEvent): string {
+function serializePayload(
+  { service }: WriterContext,
+  { event, key, payload }: PendingEvent,
+): string {
   const payloadJson = JSON.stringify(payload ?? null)
   // A UTF-16 code unit takes at most three bytes in UTF-8, so short payloads need not be encoded.
-  const bytes = 3 * payloadJson.length <= PAYLOAD_BYTES_MAX ? 0 : new TextEncoder().encode(payloadJson).length
+  const bytes =
+    3 * payloadJson.length <= PAYLOAD_BYTES_MAX ? 0 : new TextEncoder().encode(payloadJson).length
   if (bytes <= PAYLOAD_BYTES_MAX && key.length <= KEY_LENGTH_MAX) return payloadJson
   const isLarge = bytes > PAYLOAD_BYTES_MAX
   throw new HoldfastError('HF_EVENT_INVALID', {
@@ -208,7 +230,10 @@ function admitEvent(
 }
 
 /** Returns the lock slots of all emitted keys. */
-function collectLockSlots({ service }: WriterContext, outgoing: readonly OutgoingMessage[]): readonly LockSlot[] {
+function collectLockSlots(
+  { service }: WriterContext,
+  outgoing: readonly OutgoingMessage[],
+): readonly LockSlot[] {
   const keyed = outgoing.filter(({ pendingEvent }) => pendingEvent.key !== '')
   return sortDistinct(keyed.map(({ pendingEvent }) => lockSlotOf(service.name, pendingEvent.key)))
 }
@@ -221,7 +246,10 @@ function sortDistinct(slots: readonly LockSlot[]): LockSlot[] {
   return [...distinct.values()].toSorted((a, b) => a.space - b.space || a.slot - b.slot)
 }
 
-function createHeaderBuilder({ service, world }: WriterContext): (outgoing: OutgoingMessage) => OutboxHeaders {
+function createHeaderBuilder({
+  service,
+  world,
+}: WriterContext): (outgoing: OutgoingMessage) => OutboxHeaders {
   const wallMs = world.clock.wallMs()
   const { operations } = service.contract['~contract']
   return ({ pendingEvent, hlc, trace, payloadJson }) => {
@@ -266,9 +294,21 @@ interface InsertRow {
 }
 
 /** The order of the parameters $1 to $8 in all inserts. */
-const FIELDS = ['declared', 'excluded', 'event', 'partition', 'id', 'key', 'payloadJson', 'headers'] as const
+const FIELDS = [
+  'declared',
+  'excluded',
+  'event',
+  'partition',
+  'id',
+  'key',
+  'payloadJson',
+  'headers',
+] as const
 
-function buildInsert(serviceContext: WriterContext, outgoing: readonly OutgoingMessage[]): Statement {
+function buildInsert(
+  serviceContext: WriterContext,
+  outgoing: readonly OutgoingMessage[],
+): Statement {
   const buildHeaders = createHeaderBuilder(serviceContext)
   const rows = outgoing.map((each) => buildRow(each, buildHeaders(each)))
   const slots = collectLockSlots(serviceContext, outgoing)
@@ -281,7 +321,10 @@ function buildInsert(serviceContext: WriterContext, outgoing: readonly OutgoingM
   return { ...statement, isPlannedOnce: true }
 }
 
-function buildRow({ id, pendingEvent: { key, due }, payloadJson, declared, full }: OutgoingMessage, headers: OutboxHeaders): InsertRow {
+function buildRow(
+  { id, pendingEvent: { key, due }, payloadJson, declared, full }: OutgoingMessage,
+  headers: OutboxHeaders,
+): InsertRow {
   return {
     declared: declared.join(','),
     excluded: [...declared, ...full].join(','),
@@ -364,14 +407,17 @@ function reportDropped(serviceContext: WriterContext, error: HoldfastError): voi
   serviceContext.onTelemetry({
     type: 'error',
     service: serviceContext.service.name,
-    operation: `shed ${error.edge}`,
+    operation: `drop ${error.edge}`,
     code: error.code,
     error,
     traceId: undefined,
   })
 }
 
-function reportEmitted(serviceContext: WriterContext, { id, pendingEvent, trace, edges }: OutgoingMessage): void {
+function reportEmitted(
+  serviceContext: WriterContext,
+  { id, pendingEvent, trace, edges }: OutgoingMessage,
+): void {
   serviceContext.onTelemetry({
     type: 'event.emitted',
     service: serviceContext.service.name,

@@ -76,7 +76,10 @@ function measure(load: Load): Measurement {
 
   const complete = (job: Job): void => {
     const durationMs = queueing.nowMs - job.sinceMs
-    admission.recordCompletion({ durationMs: workMs + dependencyMs(job.sinceMs), nowMs: queueing.nowMs })
+    admission.recordCompletion({
+      durationMs: workMs + dependencyMs(job.sinceMs),
+      nowMs: queueing.nowMs,
+    })
     if (job.sinceMs >= load.fromMs) latencies.push({ atMs: job.sinceMs, durationMs })
     if (durationMs > TIMEOUT_MS) return
     if (job.sinceMs >= load.fromMs) inTime[job.criticality] += 1
@@ -105,7 +108,8 @@ function measure(load: Load): Measurement {
     const oldestWaitMs = nowMs - (queue[first]?.sinceMs ?? nowMs)
     const level = priorityLevel(criticality, queueing.random() * 128)
     const isAdmitted =
-      load.isAdmissionDisabled === true || admission.tryAdmit({ level, nowMs, oldestWaitMs }, queueing.random)
+      load.isAdmissionDisabled === true ||
+      admission.tryAdmit({ level, nowMs, oldestWaitMs }, queueing.random)
     if (nowMs >= load.fromMs) {
       arrived[criticality] += 1
       if (!isAdmitted) rejected += 1
@@ -144,7 +148,10 @@ test('goodput stays near capacity, minus the cost of rejections, from 1.2 to 10 
 test('without admission control or deadlines, no request completes in time at 1.2 times capacity', () => {
   const load = { perMs: () => 1.2, fromMs: 5_000, untilMs: 15_000 }
 
-  assert.equal(measure({ ...load, isAdmissionDisabled: true, ignoresDeadlines: true }).goodPerSecond, 0)
+  assert.equal(
+    measure({ ...load, isAdmissionDisabled: true, ignoresDeadlines: true }).goodPerSecond,
+    0,
+  )
 })
 
 function medianOf({ latencies }: Measurement): number {
@@ -250,7 +257,10 @@ function admitRatioAfter(remainingMs: number, shortestMs: number): number {
   const admission = new AdmissionController({}, 0)
   for (let request = 0; request < 1_000; request += 1) {
     const caller = request % 10 === 0 ? shortestMs : remainingMs
-    admission.tryAdmit({ level: 0, nowMs: request, oldestWaitMs: 60, remainingMs: caller }, () => 0.5)
+    admission.tryAdmit(
+      { level: 0, nowMs: request, oldestWaitMs: 60, remainingMs: caller },
+      () => 0.5,
+    )
   }
   return admission.admitRatio()
 }
@@ -325,8 +335,12 @@ test('M1 to M3: the admit ratio stays within bounds and higher levels are admitt
           admission.recordCompletion({ durationMs: 5, nowMs: index * 200 })
         assert.ok(admission.admitRatio() >= 0.01 && admission.admitRatio() <= 1)
         if (index === 0) assert.ok(decisions.every(({ isIn: isAdmitted }) => isAdmitted))
-        const admitted = decisions.filter(({ isIn: isAdmitted }) => isAdmitted).map(({ level }) => level)
-        const rejected = decisions.filter(({ isIn: isAdmitted }) => !isAdmitted).map(({ level }) => level)
+        const admitted = decisions
+          .filter(({ isIn: isAdmitted }) => isAdmitted)
+          .map(({ level }) => level)
+        const rejected = decisions
+          .filter(({ isIn: isAdmitted }) => !isAdmitted)
+          .map(({ level }) => level)
         assert.ok(Math.max(-1, ...rejected) <= Math.min(512, ...admitted))
       }
     }),

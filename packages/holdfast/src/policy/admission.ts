@@ -139,7 +139,10 @@ export class AdmissionController {
   }
 
   /** Records an arrival and returns whether the request is admitted. */
-  tryAdmit({ level, nowMs, oldestWaitMs, remainingMs = 0 }: AdmissionRequest, random: RandomSource): boolean {
+  tryAdmit(
+    { level, nowMs, oldestWaitMs, remainingMs = 0 }: AdmissionRequest,
+    random: RandomSource,
+  ): boolean {
     if (this.#isWindowOver(nowMs)) this.#closeWindow(nowMs, oldestWaitMs)
     this.#arrivals += 1
     this.#remainingMsMin = Math.min(this.#remainingMsMin, remainingMs)
@@ -158,9 +161,16 @@ export class AdmissionController {
    * Records a completed request. `durationMs` excludes queueing, and is `undefined` if that is
    * unknown.
    */
-  recordCompletion({ durationMs, nowMs }: { readonly durationMs: number | undefined; readonly nowMs: number }): void {
+  recordCompletion({
+    durationMs,
+    nowMs,
+  }: {
+    readonly durationMs: number | undefined
+    readonly nowMs: number
+  }): void {
     this.#finished += 1
-    if (this.#isUnloaded && durationMs !== undefined) this.#serviceTimes.record({ durationMs, nowMs })
+    if (this.#isUnloaded && durationMs !== undefined)
+      this.#serviceTimes.record({ durationMs, nowMs })
   }
 
   /**
@@ -200,7 +210,10 @@ export class AdmissionController {
     // At a very low ratio, a window may have no completions at all. That alone does not indicate
     // overload.
     const finished = this.#finished / this.#arrivals
-    const sustainableRatio = Math.min(1, (isLate ? finished : Math.max(finished, this.#admitRatio)) * (1 + gain))
+    const sustainableRatio = Math.min(
+      1,
+      (isLate ? finished : Math.max(finished, this.#admitRatio)) * (1 + gain),
+    )
     // After a stall, the ratio is near its minimum and the queue is empty. Small steps would take
     // four seconds to recover, so double it.
     const isIdle = delayMs < this.#targetMs / 4 && this.#admitRatio < RATIO_LOW
@@ -212,7 +225,8 @@ export class AdmissionController {
   #updateTarget(nowMs: number): void {
     const median = this.#serviceTimes.quantile({ fraction: 0.5, nowMs })
     if (median !== undefined) this.#serviceMs = median
-    const deadlineAllowanceMs = this.#arrivals === 0 ? 0 : DEADLINE_DELAY_RATIO * this.#remainingMsMin
+    const deadlineAllowanceMs =
+      this.#arrivals === 0 ? 0 : DEADLINE_DELAY_RATIO * this.#remainingMsMin
     const toleratedMs = Math.min(TARGET_MS_MAX, Math.max(2 * this.#serviceMs, deadlineAllowanceMs))
     this.#targetMs = Math.max(this.#targetMsMin, toleratedMs)
   }
@@ -228,7 +242,8 @@ export class AdmissionController {
     }
     const atLevel = this.#arrivalsByLevel[level] ?? 0
     this.#threshold = this.#admitRatio === 1 ? 0 : level
-    this.#ratioAtThreshold = this.#admitRatio === 1 || atLevel === 0 ? 1 : (admitCount - above) / atLevel
+    this.#ratioAtThreshold =
+      this.#admitRatio === 1 || atLevel === 0 ? 1 : (admitCount - above) / atLevel
   }
 
   #startWindow(nowMs: number): void {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { type AttemptOutcome, AttemptScheduler, type AttemptsPolicy, type AttemptStep } from './attempts.ts'
+import {
+  type AttemptOutcome,
+  AttemptScheduler,
+  type AttemptsPolicy,
+  type AttemptStep,
+} from './attempts.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { Hedge } from './hedge.ts'
 import { type OutcomeClass, OUTCOME_TRAITS } from './outcome-class.ts'
@@ -123,7 +128,10 @@ test('A7: an empty budget settles the call without waiting and reports the faile
 })
 
 test('A7: the reported failure is one that may have had an effect, and local failures rank last', () => {
-  assert.equal(expectSettled(play(createPolicy(), ['ambiguous', 'rejected', 'not-sent']).end).attempt, 1)
+  assert.equal(
+    expectSettled(play(createPolicy(), ['ambiguous', 'rejected', 'not-sent']).end).attempt,
+    1,
+  )
   assert.equal(expectSettled(play(createPolicy(), ['rejected', 'local']).end).attempt, 1)
   assert.equal(expectSettled(play(createPolicy(), ['local']).end).attempt, 1)
 })
@@ -237,7 +245,10 @@ test('A6: canceling during a wait prevents further attempts', () => {
   assert.deepEqual(attempts.onHedgeTimer(26), { step: 'nothing' })
 })
 
-function createHedgedCall(burst = 5): { readonly policy: AttemptsPolicy; readonly attempts: AttemptScheduler } {
+function createHedgedCall(burst = 5): {
+  readonly policy: AttemptsPolicy
+  readonly attempts: AttemptScheduler
+} {
   const policy = createPolicy({ hedge: new Hedge({ delayMs: 50, burst }) })
   return { policy, attempts: new AttemptScheduler(policy, 1_000) }
 }
@@ -369,7 +380,8 @@ test('A1 to A6: no sequence of outcomes, hedges, waits and cancellations exceeds
         sent += 1
         assert.equal(step.attempt, sent)
         assert.ok(step.timeoutMs > 0 && nowMs + step.timeoutMs <= 2_000 + 1e-6)
-        const { durationMs, ...outcome } = results[sent - 1] ?? assert.fail('more than five attempts')
+        const { durationMs, ...outcome } =
+          results[sent - 1] ?? assert.fail('more than five attempts')
         const end = (): AttemptStep => {
           if (!isOver) {
             if (OUTCOME_TRAITS[outcome.class].processed === 'unknown') ambiguous += 1

@@ -215,7 +215,12 @@ export class AttemptScheduler {
     this.#phase = 'over'
   }
 
-  #afterFailure(outcome: AttemptOutcome, traits: OutcomeTraits, nowMs: number, random: RandomSource): AttemptStep {
+  #afterFailure(
+    outcome: AttemptOutcome,
+    traits: OutcomeTraits,
+    nowMs: number,
+    random: RandomSource,
+  ): AttemptStep {
     const { attemptsMax, isIdempotent, budget } = this.#policy
     const isRetryable =
       traits.retry === 'always' || (traits.retry === 'if-idempotent' && isIdempotent)
@@ -230,7 +235,10 @@ export class AttemptScheduler {
     return delayMs === 0 ? this.onWaitElapsed(nowMs) : { step: 'wait', delayMs }
   }
 
-  #recordOutcome({ attempt, class: outcomeClass, retryHint }: AttemptOutcome, traits: OutcomeTraits): void {
+  #recordOutcome(
+    { attempt, class: outcomeClass, retryHint }: AttemptOutcome,
+    traits: OutcomeTraits,
+  ): void {
     // A shed request also counts as a success for the circuit breaker, but it must not fund
     // retries.
     const isDone = traits.retry === 'never' && traits.circuit === 'success'
@@ -244,7 +252,11 @@ export class AttemptScheduler {
     this.#reportedWeight = weight
   }
 
-  #applyRetryAfter({ retryAfterMs = 0 }: AttemptOutcome, nowMs: number, random: RandomSource): void {
+  #applyRetryAfter(
+    { retryAfterMs = 0 }: AttemptOutcome,
+    nowMs: number,
+    random: RandomSource,
+  ): void {
     if (retryAfterMs <= 0) return
     const untilMs = nowMs + jitterRetryAfterMs({ afterMs: retryAfterMs, roll: random() })
     this.#notBeforeMs = Math.max(this.#notBeforeMs, untilMs)
@@ -256,11 +268,13 @@ export class AttemptScheduler {
     random: RandomSource,
   ): number {
     const requestedMs = Math.max(0, this.#notBeforeMs - nowMs)
-    if (outcomeClass === 'throttled' || retryHint === 'later') return Math.max(requestedMs, random() * THROTTLED_MS)
+    if (outcomeClass === 'throttled' || retryHint === 'later')
+      return Math.max(requestedMs, random() * THROTTLED_MS)
     // The attempt had no effect, so the first retry can go to another endpoint immediately.
     // Retrying the same endpoint needs a backoff, or all rejected callers would return at the same
     // time.
-    const isNack = outcomeClass === 'not-sent' || outcomeClass === 'rejected' || outcomeClass === 'shed'
+    const isNack =
+      outcomeClass === 'not-sent' || outcomeClass === 'rejected' || outcomeClass === 'shed'
     if (isNack && hasOtherEndpoint && this.#sent === 1) return requestedMs
     return Math.max(requestedMs, backoffMs({ retry: this.#sent, roll: random() }))
   }
@@ -303,6 +317,12 @@ export class AttemptScheduler {
   #settle(reason: SettleReason, attempt: number, isFailure: boolean): AttemptStep {
     this.#phase = 'over'
     const suppressesRetries = isFailure && this.#suppressesRetries
-    return { step: 'settle', attempt, reason, mayHaveEffect: this.#mayHaveEffect, suppressesRetries }
+    return {
+      step: 'settle',
+      attempt,
+      reason,
+      mayHaveEffect: this.#mayHaveEffect,
+      suppressesRetries,
+    }
   }
 }

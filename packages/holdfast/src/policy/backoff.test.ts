@@ -29,7 +29,10 @@ test('the delays of a thousand callers that failed together are spread over the 
     ),
   )
 
-  assert.ok(busiest <= 51, `${busiest} of 1,000 callers retry within the same 10 ms of a 200 ms range`)
+  assert.ok(
+    busiest <= 51,
+    `${busiest} of 1,000 callers retry within the same 10 ms of a 200 ms range`,
+  )
 })
 
 test('jitter never shortens a Retry-After delay and adds at most one second', () => {
@@ -41,5 +44,8 @@ test('jitter never shortens a Retry-After delay and adds at most one second', ()
       assert.ok(delayMs <= afterMs + 1_000)
     }),
   )
-  assert.notEqual(jitterRetryAfterMs({ afterMs: 1_000, roll: 0.1 }), jitterRetryAfterMs({ afterMs: 1_000, roll: 0.9 }))
+  assert.notEqual(
+    jitterRetryAfterMs({ afterMs: 1_000, roll: 0.1 }),
+    jitterRetryAfterMs({ afterMs: 1_000, roll: 0.9 }),
+  )
 })

@@ -20,7 +20,12 @@ function findEndpoint(balancer: LoadBalancer, id: string): Endpoint {
   return endpoint
 }
 
-function recordSuccess(balancer: LoadBalancer, id: string, durationMs: number, nowMs: number): void {
+function recordSuccess(
+  balancer: LoadBalancer,
+  id: string,
+  durationMs: number,
+  nowMs: number,
+): void {
   const endpoint = findEndpoint(balancer, id)
   endpoint.begin()
   endpoint.end({ verdict: 'success', durationMs, nowMs })
@@ -189,7 +194,10 @@ test('an aborted call is no longer pending, and ending a call twice throws', () 
 
   assert.equal(endpoint.pending(), 0)
   assert.equal(endpoint.cost(0), 200)
-  assert.throws(() => endpoint.end({ verdict: 'interrupted', durationMs: 2, nowMs: 0 }), /has no pending call/)
+  assert.throws(
+    () => endpoint.end({ verdict: 'interrupted', durationMs: 2, nowMs: 0 }),
+    /has no pending call/,
+  )
 })
 
 test('an interrupted call can raise the latency estimate but never refreshes it', () => {
@@ -254,7 +262,9 @@ function ratioWithinOneSecond(
 
 test('when one of eleven servers hangs, 99.9% of calls finish within a second, compared with 95.5% for round robin', () => {
   let next = 0
-  const balanced = ratioWithinOneSecond((balancer, { nowMs, random }) => balancer.pick(nowMs, random))
+  const balanced = ratioWithinOneSecond((balancer, { nowMs, random }) =>
+    balancer.pick(nowMs, random),
+  )
   const roundRobin = ratioWithinOneSecond((balancer) => balancer.endpoints()[(next += 1) % 11])
 
   assert.ok(balanced > 0.996, `${balanced}`)
@@ -285,7 +295,9 @@ function failingEndpointRatios(penaltyMs: number, recoveredMs: number): number[]
       if (endpoint?.id === '0') count(failingPicks)
       const durationMs = isFailing ? 0.5 : queueing.exponentialMs(10)
       const verdict = isFailing ? 'failure' : 'success'
-      queueing.after(durationMs, () => endpoint?.end({ verdict, durationMs, nowMs: queueing.nowMs }))
+      queueing.after(durationMs, () =>
+        endpoint?.end({ verdict, durationMs, nowMs: queueing.nowMs }),
+      )
     },
   )
   queueing.runUntil(120_000)

@@ -100,7 +100,10 @@ export class Endpoint {
     if (this.#hasFailed && retryAfterMs > 0)
       this.#avoidUntilMs = nowMs + Math.min(retryAfterMs, RETRY_AFTER_MS_MAX)
     if (isFirstFailure) return this.#raise(durationMs, nowMs)
-    this.#observe(this.#hasFailed ? Math.max(durationMs, this.#options.penaltyMs) : durationMs, nowMs)
+    this.#observe(
+      this.#hasFailed ? Math.max(durationMs, this.#options.penaltyMs) : durationMs,
+      nowMs,
+    )
   }
 
   /** Returns the cost of one more call: the latency in ms multiplied by the number of calls. */
@@ -114,7 +117,10 @@ export class Endpoint {
    * Returns the fraction of its picks that the endpoint accepts. It is below 1 during slow start.
    */
   slowStartWeight(nowMs: number): number {
-    return Math.max(SLOW_START_WEIGHT_MIN, Math.min(1, (nowMs - this.#addedAtMs) / this.#options.slowStartMs))
+    return Math.max(
+      SLOW_START_WEIGHT_MIN,
+      Math.min(1, (nowMs - this.#addedAtMs) / this.#options.slowStartMs),
+    )
   }
 
   /** Returns false if the last call failed or a `Retry-After` is in effect. */
@@ -187,7 +193,12 @@ export class LoadBalancer {
     if (candidates.length < 2) return candidates[0]
     const first = Math.floor(random() * candidates.length)
     const step = 1 + Math.floor(random() * (candidates.length - 1))
-    return pickCheaper(candidates[first], candidates[(first + step) % candidates.length], nowMs, random)
+    return pickCheaper(
+      candidates[first],
+      candidates[(first + step) % candidates.length],
+      nowMs,
+      random,
+    )
   }
 
   /** Returns all endpoints, for diagnostics. */
@@ -206,5 +217,7 @@ function pickCheaper(
   const isOne = one.cost(nowMs) <= other.cost(nowMs)
   const [best, second] = isOne ? [one, other] : [other, one]
   const slowStartWeight = best.slowStartWeight(nowMs)
-  return slowStartWeight < 1 && second.isHealthy(nowMs) && random() >= slowStartWeight ? second : best
+  return slowStartWeight < 1 && second.isHealthy(nowMs) && random() >= slowStartWeight
+    ? second
+    : best
 }

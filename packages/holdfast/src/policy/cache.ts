@@ -56,7 +56,11 @@ export interface CacheLookup {
 export type CacheDecision<Value> =
   | { readonly decision: 'serve'; readonly value: Value; readonly isStale: boolean }
   /** Serve the stale value immediately and send the request in the background. */
-  | { readonly decision: 'serve-and-refresh'; readonly value: Value; readonly lead: InFlightRequest }
+  | {
+      readonly decision: 'serve-and-refresh'
+      readonly value: Value
+      readonly lead: InFlightRequest
+    }
   /** Send the request and wait for it. */
   | { readonly decision: 'lead'; readonly lead: InFlightRequest }
   /** Wait for another caller's request. */
@@ -129,7 +133,10 @@ export class ResponseCache<Value> {
       entriesMax: 1_000,
       ...options,
     }
-    assert(this.#options.maxAgeMs >= 0 && this.#options.entriesMax >= 1, 'maxAgeMs must be at least 0 and entriesMax at least 1')
+    assert(
+      this.#options.maxAgeMs >= 0 && this.#options.entriesMax >= 1,
+      'maxAgeMs must be at least 0 and entriesMax at least 1',
+    )
   }
 
   /** Looks up a key and returns what the caller must do. */
@@ -147,7 +154,12 @@ export class ResponseCache<Value> {
   }
 
   /** Completes a shared request and stores its validated response. */
-  recordResponse(request: InFlightRequest, value: Value, nowMs: number, random: RandomSource): void {
+  recordResponse(
+    request: InFlightRequest,
+    value: Value,
+    nowMs: number,
+    random: RandomSource,
+  ): void {
     if (!this.#complete(request)) return
     const maxAgeMs = jitter({ ms: this.#options.maxAgeMs, ratio: JITTER }, random)
     this.#touch(request.key, { value, sinceMs: nowMs, freshUntilMs: nowMs + maxAgeMs })

@@ -11,7 +11,12 @@ function acquire(breaker: CircuitBreaker, nowMs: number): BreakerPermit {
   return permit
 }
 
-function recordCalls(breaker: CircuitBreaker, count: number, verdict: BreakerVerdict, nowMs: number): void {
+function recordCalls(
+  breaker: CircuitBreaker,
+  count: number,
+  verdict: BreakerVerdict,
+  nowMs: number,
+): void {
   for (let call = 0; call < count; call += 1)
     breaker.record(acquire(breaker, nowMs), verdict, nowMs, middle)
 }

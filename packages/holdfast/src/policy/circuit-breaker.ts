@@ -121,7 +121,10 @@ export class CircuitBreaker {
       halfOpenMsMax: 10_000,
       ...options,
     }
-    assert(this.#options.failureRate > 0 && this.#options.failureOrSlowRate > 0, 'failureRate and failureOrSlowRate must be positive')
+    assert(
+      this.#options.failureRate > 0 && this.#options.failureOrSlowRate > 0,
+      'failureRate and failureOrSlowRate must be positive',
+    )
   }
 
   /**
@@ -129,14 +132,20 @@ export class CircuitBreaker {
    * `record`.
    */
   tryAcquire(nowMs: number, random: RandomSource): BreakerPermit | undefined {
-    if (this.#state.name === 'open' && nowMs >= this.#state.untilMs) this.#halfOpen(HALF_OPEN_FIRST_CALLS)
+    if (this.#state.name === 'open' && nowMs >= this.#state.untilMs)
+      this.#halfOpen(HALF_OPEN_FIRST_CALLS)
     if (this.#state.name === 'half-open' && !this.#admit(this.#state.round, nowMs, random))
       return undefined
     return this.#state.name === 'open' ? undefined : this.#permit
   }
 
   /** Records the result of a permitted call. */
-  record(permit: BreakerPermit, verdict: BreakerVerdict, nowMs: number, random: RandomSource): void {
+  record(
+    permit: BreakerPermit,
+    verdict: BreakerVerdict,
+    nowMs: number,
+    random: RandomSource,
+  ): void {
     if (permit !== this.#permit) return
     if (this.#state.name === 'closed') this.#count(verdict, nowMs, random)
     if (this.#state.name === 'half-open' && permit === this.#permit)
@@ -165,7 +174,8 @@ export class CircuitBreaker {
     const calls = counts.total(CALLS)
     if (calls < callsMin) return
     const hasFailed = counts.total(FAILED) >= failureRate * calls
-    if (hasFailed || counts.total(FAILED_OR_SLOW) >= failureOrSlowRate * calls) this.#open(nowMs, random)
+    if (hasFailed || counts.total(FAILED_OR_SLOW) >= failureOrSlowRate * calls)
+      this.#open(nowMs, random)
   }
 
   #admit(round: ProbeRound, nowMs: number, random: RandomSource): boolean {
@@ -181,7 +191,12 @@ export class CircuitBreaker {
     return this.#state.name === 'closed'
   }
 
-  #recordProbe(round: ProbeRound, verdict: BreakerVerdict, nowMs: number, random: RandomSource): void {
+  #recordProbe(
+    round: ProbeRound,
+    verdict: BreakerVerdict,
+    nowMs: number,
+    random: RandomSource,
+  ): void {
     round.inFlight -= 1
     if (verdict === 'success') round.succeeded += 1
     else if (verdict !== 'ignored') round.failed += 1

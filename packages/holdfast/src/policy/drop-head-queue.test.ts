@@ -122,7 +122,12 @@ function goodputRatio(times: number, { stallMs, rule, accountsForStalls }: Servi
     const { nowMs } = queueing
     const unseenMs = accountsForStalls && nowMs < stalledUntilMs + 10 ? lagMs / 2 : 0
     const untilMs = nowMs + DEADLINE_MS - unseenMs
-    const request = { sinceMs: nowMs, untilMs, realDeadlineMs: sinceMs + DEADLINE_MS, importance: 0 }
+    const request = {
+      sinceMs: nowMs,
+      untilMs,
+      realDeadlineMs: sinceMs + DEADLINE_MS,
+      importance: 0,
+    }
     const neededMs = 1.5 * estimator.expectedMs(working + queue.size, nowMs) + WORK_MS
     if (request.untilMs - nowMs < neededMs) {
       const first = rule === 'reject' ? undefined : dropHead.findEvictable(request, nowMs)
@@ -156,7 +161,10 @@ test('accounting for stalls improves goodput, and evicting the oldest request im
 
     assert.ok(rejecting <= 0.965, `${times}x: ${rejecting} when rejecting`)
     assert.ok(stallAware >= rejecting + 0.02, `${times}x: ${stallAware} when accounting for stalls`)
-    assert.ok(evicting >= stallAware + 0.003, `${times}x: ${evicting} when evicting, ${stallAware} when rejecting`)
+    assert.ok(
+      evicting >= stallAware + 0.003,
+      `${times}x: ${evicting} when evicting, ${stallAware} when rejecting`,
+    )
     assert.ok(evicting >= 0.98, `${times}x: ${evicting}`)
   }
 })

@@ -116,7 +116,10 @@ export class EndpointCache {
     this.#shortSinceMs = undefined
     this.#acceptedAtMs = nowMs
     this.#addresses = reuseIfEqual(this.#addresses, addresses)
-    const ms = Math.min(Math.max(ttlMs ?? Infinity, this.#options.refreshMsMin), this.#options.refreshMs)
+    const ms = Math.min(
+      Math.max(ttlMs ?? Infinity, this.#options.refreshMsMin),
+      this.#options.refreshMs,
+    )
     this.#dueMs = nowMs + jitter({ ms, ratio: REFRESH_JITTER }, random)
   }
 

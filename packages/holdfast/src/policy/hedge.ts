@@ -64,7 +64,10 @@ export class Hedge {
 
   constructor(options: HedgeOptions = {}) {
     this.#options = { quantile: 0.95, ratioMax: 0.05, burst: 30, samplesMin: 100, ...options }
-    assert(this.#options.burst >= 0 && this.#options.ratioMax <= 1, 'burst must be at least 0 and ratioMax at most 1')
+    assert(
+      this.#options.burst >= 0 && this.#options.ratioMax <= 1,
+      'burst must be at least 0 and ratioMax at most 1',
+    )
     this.#balance = this.#options.burst
   }
 
@@ -86,7 +89,8 @@ export class Hedge {
    * were shed from a queue would lower it under overload.
    */
   record(sample: LatencySample, wasProcessed = true): void {
-    if (wasProcessed || sample.durationMs >= (this.#delayMs ?? Infinity)) this.#latency.record(sample)
+    if (wasProcessed || sample.durationMs >= (this.#delayMs ?? Infinity))
+      this.#latency.record(sample)
   }
 
   /** Returns true if the balance covers one hedge. */

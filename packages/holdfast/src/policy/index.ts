@@ -2,8 +2,19 @@
  * Resilience policies as pure state machines: retries, circuit breakers, bulkheads, load balancing, caching
  * and admission control. A policy takes the current time as an argument and returns a decision.
  */
-export { AdmissionController, ADMISSION_CONSTANTS, criticalities, priorityLevel } from './admission.ts'
-export { attemptTimeoutMs, ATTEMPT_CONSTANTS, AttemptScheduler, type AttemptsPolicy, type AttemptStep } from './attempts.ts'
+export {
+  AdmissionController,
+  ADMISSION_CONSTANTS,
+  criticalities,
+  priorityLevel,
+} from './admission.ts'
+export {
+  attemptTimeoutMs,
+  ATTEMPT_CONSTANTS,
+  AttemptScheduler,
+  type AttemptsPolicy,
+  type AttemptStep,
+} from './attempts.ts'
 export { LoadBalancer, Endpoint } from './balancer.ts'
 export { Bulkhead } from './bulkhead.ts'
 export { ResponseCache, InFlightRequest } from './cache.ts'

@@ -105,7 +105,9 @@ export class OutlierDetector {
 
   /** Replaces the endpoint list. Known endpoints keep their state. */
   update(ids: readonly string[]): void {
-    this.#endpoints = new Map(ids.map((id) => [id, this.#endpoints.get(id) ?? createEndpointState()]))
+    this.#endpoints = new Map(
+      ids.map((id) => [id, this.#endpoints.get(id) ?? createEndpointState()]),
+    )
   }
 
   /** Returns true if the endpoint may be picked. */
@@ -128,7 +130,8 @@ export class OutlierDetector {
   /** Returns the number of endpoints that are currently ejected. */
   ejectedCount(nowMs: number): number {
     let count = 0
-    for (const { ejectedUntilMs } of this.#endpoints.values()) if (nowMs < ejectedUntilMs) count += 1
+    for (const { ejectedUntilMs } of this.#endpoints.values())
+      if (nowMs < ejectedUntilMs) count += 1
     return count
   }
 
@@ -170,7 +173,10 @@ export class OutlierDetector {
   }
 
   #canEject(nowMs: number): boolean {
-    return this.ejectedCount(nowMs) + 1 <= Math.floor(this.#options.ejectedRatioMax * this.#endpoints.size)
+    return (
+      this.ejectedCount(nowMs) + 1 <=
+      Math.floor(this.#options.ejectedRatioMax * this.#endpoints.size)
+    )
   }
 
   #eject(endpoint: EndpointState, nowMs: number, random: RandomSource): void {

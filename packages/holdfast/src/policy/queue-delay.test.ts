@@ -29,14 +29,22 @@ test('the estimate is close to the actual wait for any number of workers', () =>
   const workers = fc.integer({ min: 1, max: 16 })
   const serviceMs = fc.integer({ min: 5, max: 100 })
   fc.assert(
-    fc.property(workers, serviceMs, fc.integer({ min: 2, max: 6 }), (concurrency, eachMs, rounds) => {
-      const { queue, nowMs } = simulateQueue(concurrency, eachMs, 8 * concurrency)
+    fc.property(
+      workers,
+      serviceMs,
+      fc.integer({ min: 2, max: 6 }),
+      (concurrency, eachMs, rounds) => {
+        const { queue, nowMs } = simulateQueue(concurrency, eachMs, 8 * concurrency)
 
-      const estimatedMs = queue.expectedMs(rounds * concurrency, nowMs)
+        const estimatedMs = queue.expectedMs(rounds * concurrency, nowMs)
 
-      const realMs = rounds * eachMs
-      assert.ok(estimatedMs >= 0.7 * realMs && estimatedMs <= 1.6 * realMs, `${estimatedMs} for ${realMs} ms`)
-    }),
+        const realMs = rounds * eachMs
+        assert.ok(
+          estimatedMs >= 0.7 * realMs && estimatedMs <= 1.6 * realMs,
+          `${estimatedMs} for ${realMs} ms`,
+        )
+      },
+    ),
     { seed: 3 },
   )
 })

@@ -4,9 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { QueueSimulator } from '../../../../test/support/queueing.ts'
+import { QueueSimulator } from '../../../../test/support/queue-simulator.ts'
 
-export { percentile, QueueSimulator, seededRandom } from '../../../../test/support/queueing.ts'
+export {
+  percentile,
+  QueueSimulator,
+  seededRandom,
+} from '../../../../test/support/queue-simulator.ts'
 
 test('events run in time order, and simultaneous events run in the order they were scheduled', () => {
   const queueing = new QueueSimulator(1)

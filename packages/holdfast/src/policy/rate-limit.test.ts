@@ -40,7 +40,8 @@ test('R1: crossing a second boundary does not reset the limit', () => {
   const limit = new RateLimiter({ perSecond: 100, burst: 100 })
   let accepted = 0
   for (const nowMs of [968, 1_031])
-    for (let requests = 0; requests < 200; requests += 1) if (limit.take('a', nowMs).isAllowed) accepted += 1
+    for (let requests = 0; requests < 200; requests += 1)
+      if (limit.take('a', nowMs).isAllowed) accepted += 1
 
   assert.equal(accepted, 106)
 })

@@ -67,7 +67,10 @@ export class RateLimiter {
   readonly #fullAtMs = new Map<string, number>()
 
   constructor({ perSecond, burst, keysMax = 10_000 }: RateLimitOptions) {
-    assert(perSecond > 0 && burst >= 1 && keysMax >= 1, 'perSecond must be positive, and burst and keysMax must be at least 1')
+    assert(
+      perSecond > 0 && burst >= 1 && keysMax >= 1,
+      'perSecond must be positive, and burst and keysMax must be at least 1',
+    )
     this.#intervalMs = 1_000 / perSecond
     this.#burst = burst
     this.#keysMax = keysMax

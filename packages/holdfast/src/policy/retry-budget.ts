@@ -61,7 +61,10 @@ export class RetryBudget {
     { retriesMax = 10, callsPerRetry = 10, refillIntervalMs = 10_000 }: RetryBudgetOptions,
     nowMs: number,
   ) {
-    assert(retriesMax >= 0 && callsPerRetry > 0 && refillIntervalMs > 0, 'retriesMax must be at least 0, and callsPerRetry and refillIntervalMs must be positive')
+    assert(
+      retriesMax >= 0 && callsPerRetry > 0 && refillIntervalMs > 0,
+      'retriesMax must be at least 0, and callsPerRetry and refillIntervalMs must be positive',
+    )
     this.#callsPerRetry = callsPerRetry
     this.#balanceMax = retriesMax * callsPerRetry
     this.#msPerToken = refillIntervalMs / callsPerRetry

@@ -42,7 +42,10 @@ export class SlidingWindow {
   #row = 0
 
   constructor({ slices, sliceMs, columns }: SlidingWindowOptions) {
-    assert(slices >= 1 && sliceMs > 0 && columns >= 1, 'slices and columns must be at least 1, and sliceMs must be positive')
+    assert(
+      slices >= 1 && sliceMs > 0 && columns >= 1,
+      'slices and columns must be at least 1, and sliceMs must be positive',
+    )
     this.#slices = slices
     this.#sliceMs = sliceMs
     this.#columns = columns

@@ -12,7 +12,9 @@ const pay = edge(payments, {
   deadline: '1s',
   concurrency: 7,
   criticality: 'sheddable',
-  ops: { balance: { hedge: '80ms', cache: { maxAge: '1s' }, maxAttempts: 2, fallback: { cents: 0 } } },
+  ops: {
+    balance: { hedge: '80ms', cache: { maxAge: '1s' }, maxAttempts: 2, fallback: { cents: 0 } },
+  },
 })
 
 function leaves(value: unknown, path = ''): readonly string[] {

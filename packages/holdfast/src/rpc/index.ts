@@ -5,7 +5,12 @@
  * order. `protocol` holds the wire format that both sides use.
  */
 export { classifyHttpError } from './client/classify-http-error.ts'
-export { createServiceCallFactory, type CallFactory, type Permits, createClient } from './client/client.ts'
+export {
+  createServiceCallFactory,
+  type CallFactory,
+  type Permits,
+  createClient,
+} from './client/client.ts'
 export {
   type AttemptContext,
   type FunctionsOf,

@@ -5,7 +5,16 @@
  * signature therefore counts as declaring other keys.
  */
 import type { Schema } from '../model/index.ts'
-import { ANY, DATE, type LazyShape, memoized, type Parse, parserOf, SCALAR, type Shape } from './shape.ts'
+import {
+  ANY,
+  DATE,
+  type LazyShape,
+  memoized,
+  type Parse,
+  parserOf,
+  SCALAR,
+  type Shape,
+} from './shape.ts'
 
 /** Each property exists only for the kinds that use it. */
 interface ArkNode extends Schema {

@@ -75,7 +75,9 @@ const DISCRIMINATE = 'Give each option of the union a distinct literal field, su
 /** A position in the value. An object's identity is no key here, because a getter may return a new object. */
 class Position {
   readonly #children = new Map<string | number, Position>()
-  readonly cache = new ShapeCache<{ readonly json: unknown; readonly hasRemoved: boolean } | Unserializable>()
+  readonly cache = new ShapeCache<
+    { readonly json: unknown; readonly hasRemoved: boolean } | Unserializable
+  >()
 
   child(key: string | number): Position {
     const child = this.#children.get(key) ?? new Position()
@@ -100,9 +102,12 @@ class Encoder {
     if (typeof value !== 'object' && typeof value !== 'string') return this.#primitive(value)
     if (shape.kind === 'union') return this.#union(shape, value)
     if (shape.kind === 'intersection')
-      return this.#cached(shape, value, () => shape.parts.map((part) => this.encode(relaxed(part()), value)).reduce(merge))
+      return this.#cached(shape, value, () =>
+        shape.parts.map((part) => this.encode(relaxed(part()), value)).reduce(merge),
+      )
     if (shape.kind === 'preprocessed') return this.#preprocessed(shape, value)
-    if (shape.kind === 'dynamic') return this.#cached(shape, value, () => this.encode(shape.resolve(value), value))
+    if (shape.kind === 'dynamic')
+      return this.#cached(shape, value, () => this.encode(shape.resolve(value), value))
     if (typeof value === 'string') return this.#string(shape, value)
     return types.isDate(value) ? this.#date(shape, value) : this.#container(shape, value)
   }
@@ -202,7 +207,9 @@ class Encoder {
           : this.encode(field, Reflect.get(value, key))
       if (encoded !== undefined) copy[this.#key(key)] = encoded
       else if (key in value && shape?.needsKey?.(key) === true)
-        throw this.#error('JSON omits a field that is undefined, and the schema treats an absent field differently. Omit the key or send a value')
+        throw this.#error(
+          'JSON omits a field that is undefined, and the schema treats an absent field differently. Omit the key or send a value',
+        )
       this.#path.pop()
     }
     return copy

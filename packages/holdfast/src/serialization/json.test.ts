@@ -74,10 +74,20 @@ test('objects with toJSON and non-JSON numbers have distinct canonical forms', (
 })
 
 test('a value that JSON would lose is detected at any depth', () => {
-  const unrepresentable = [new Map(), new Set([1]), new URLSearchParams('a=1'), new TextDecoder(), () => 1]
+  const unrepresentable = [
+    new Map(),
+    new Set([1]),
+    new URLSearchParams('a=1'),
+    new TextDecoder(),
+    () => 1,
+  ]
 
   for (const value of unrepresentable)
-    assert.deepEqual([value, [value], { a: { b: value } }].map(isRepresentableAsJson), [false, false, false])
+    assert.deepEqual([value, [value], { a: { b: value } }].map(isRepresentableAsJson), [
+      false,
+      false,
+      false,
+    ])
 })
 
 test('checking a million levels of nesting does not overflow the stack', () => {

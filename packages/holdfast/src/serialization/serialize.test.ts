@@ -113,7 +113,9 @@ const sent: Readonly<Record<string, readonly [Schema, value: unknown, json: unkn
     ISO,
   ],
   'a Date that preprocessing passes through': [
-    z.object({ at: z.preprocess((value) => (value === '' ? undefined : value), z.date().optional()) }),
+    z.object({
+      at: z.preprocess((value) => (value === '' ? undefined : value), z.date().optional()),
+    }),
     { at },
     { at: ISO },
   ],
@@ -127,9 +129,18 @@ const sent: Readonly<Record<string, readonly [Schema, value: unknown, json: unkn
     { a: { x: at, y: at } },
     { a: { x: ISO, y: ISO } },
   ],
-  'arrays in ArkType JSON': [type('object.json'), { a: [1, { b: [ISO] }] }, { a: [1, { b: [ISO] }] }],
+  'arrays in ArkType JSON': [
+    type('object.json'),
+    { a: [1, { b: [ISO] }] },
+    { a: [1, { b: [ISO] }] },
+  ],
   'undefined for a Valibot default': [
-    v.object({ a: v.pipe(v.optional(v.string(), 'x'), v.transform((a) => a.length)) }),
+    v.object({
+      a: v.pipe(
+        v.optional(v.string(), 'x'),
+        v.transform((a) => a.length),
+      ),
+    }),
     { a: undefined },
     {},
   ],
@@ -209,7 +220,12 @@ const rejected: Readonly<Record<string, readonly [Schema, value: unknown, messag
     /^a: .*Declare the key as optional/,
   ],
   'undefined that Valibot would not transform': [
-    v.object({ a: v.pipe(v.optional(v.string()), v.transform((a) => a ?? 'x')) }),
+    v.object({
+      a: v.pipe(
+        v.optional(v.string()),
+        v.transform((a) => a ?? 'x'),
+      ),
+    }),
     { a: undefined },
     /^a: .*Omit the key or send a value/,
   ],

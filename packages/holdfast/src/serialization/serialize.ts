@@ -101,7 +101,11 @@ function attempt(run: () => unknown): Captured {
     return { json: run() }
   } catch (cause) {
     if (cause instanceof Unserializable)
-      return { issues: cause.issues, isUnstorable: cause.reason === 'text', isFromSchema: cause.reason === 'schema' }
+      return {
+        issues: cause.issues,
+        isUnstorable: cause.reason === 'text',
+        isFromSchema: cause.reason === 'schema',
+      }
     if (cause instanceof TooComplexError) return { issues: [{ message: cause.message }] }
     const kind = cause instanceof Error ? cause.name : `a ${typeof cause}`
     return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }

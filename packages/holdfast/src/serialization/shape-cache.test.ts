@@ -66,7 +66,10 @@ for (const [name, [schema, isOverLimit]] of Object.entries(filters)) {
     const received = await validate(schema, nested({ at: at.toISOString() }))
     const sent = await serialize(schema, nested({ at }), 'input')
 
-    for (const { issues, cause } of [received, sent].map((each) => ({ cause: undefined, ...each }))) {
+    for (const { issues, cause } of [received, sent].map((each) => ({
+      cause: undefined,
+      ...each,
+    }))) {
       assert.ok(issues !== undefined)
       assert.equal(cause, undefined)
       assert.equal(/more than 256 unions/.test(describeIssues(issues)), isOverLimit)
@@ -89,7 +92,11 @@ const Both: z.ZodType = z.lazy(() =>
 const Either: v.GenericSchema = v.config(
   v.union(
     ['a', 'b', 'c'].map((key) =>
-      v.object({ [key]: v.number(), args: v.array(v.lazy(() => Either)), at: v.optional(v.date()) }),
+      v.object({
+        [key]: v.number(),
+        args: v.array(v.lazy(() => Either)),
+        at: v.optional(v.date()),
+      }),
     ),
   ),
   { abortEarly: true },

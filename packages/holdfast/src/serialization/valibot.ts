@@ -86,8 +86,15 @@ function readContainer(node: ValibotNode): Shape {
   if (TUPLES.has(node.type))
     return { kind: 'array', first: node.items.map(shapeOf), rest, last: [], isStrict }
   const fields = new Map(Object.entries(node.entries).map(([key, field]) => [key, shapeOf(field)]))
-  const needsKey = (key: string): boolean => fields.has(key) && transformsUndefined(node.entries[key])
-  return { kind: 'object', fields, rest: rest === undefined ? [] : [{ shape: rest }], needsKey, isStrict }
+  const needsKey = (key: string): boolean =>
+    fields.has(key) && transformsUndefined(node.entries[key])
+  return {
+    kind: 'object',
+    fields,
+    rest: rest === undefined ? [] : [{ shape: rest }],
+    needsKey,
+    isStrict,
+  }
 }
 
 /** Valibot runs the pipe of an optional field for `undefined`, but not for an absent key without a default. */

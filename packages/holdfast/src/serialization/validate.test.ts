@@ -7,8 +7,8 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import { contract, edge, query, service, sql, system } from '../model/index.ts'
 import { paymentsShop } from '../../../../test/support/payments-shop.ts'
-import { json, startScripted } from '../../../../test/support/scripted.ts'
-import { createTestServer } from '../../../../test/support/served.ts'
+import { json, startScripted } from '../../../../test/support/scripted-server.ts'
+import { createTestServer } from '../../../../test/support/test-server.ts'
 
 const BigIntText = z.string().transform((text) => BigInt(text))
 const ledger = contract('ledger', { total: query({ input: BigIntText, output: BigIntText }) })

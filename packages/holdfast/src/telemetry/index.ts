@@ -1,7 +1,12 @@
 /**
  * Telemetry events, W3C trace context, and the context of the request that is being handled.
  */
-export { currentContext, runInContext, type PublicClient, type OperationContext } from './context.ts'
+export {
+  currentContext,
+  runInContext,
+  type PublicClient,
+  type OperationContext,
+} from './context.ts'
 export type { TelemetryEvent, TelemetryListener } from './events.ts'
 export { addFrameworkFolder, isFrameworkFrame, findUserLocation } from './source-location.ts'
 export {

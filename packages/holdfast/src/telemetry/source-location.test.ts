@@ -17,7 +17,8 @@ test('the location is the last two path segments and the line, in every stack fr
     ['file:///srv/100%/app.ts:12', '100%/app.ts:12'],
   ] as const
 
-  for (const [line, location] of cases) assert.equal(findUserLocation(`Error: oh\n    ${line}`), location, line)
+  for (const [line, location] of cases)
+    assert.equal(findUserLocation(`Error: oh\n    ${line}`), location, line)
 })
 
 test('an error message that ends like a path is not treated as a location', () => {
@@ -33,10 +34,15 @@ test('Holdfast frames are recognized in a directory whose name contains a space'
     mkdirSync(join(folder, 'telemetry'))
     copyFileSync(fileURLToPath(new URL('source-location.ts', import.meta.url)), copy)
     // The copy has the same exports as the original module.
-    const copied = (await import(pathToFileURL(copy).href)) as { readonly findUserLocation: typeof findUserLocation }
+    const copied = (await import(pathToFileURL(copy).href)) as {
+      readonly findUserLocation: typeof findUserLocation
+    }
     const frameworkFrame = `at f (${pathToFileURL(copy).href}:12:5)`
 
-    assert.equal(copied.findUserLocation(`${frameworkFrame}\n    at g (file:///srv/shop/app.ts:7:1)`), 'shop/app.ts:7')
+    assert.equal(
+      copied.findUserLocation(`${frameworkFrame}\n    at g (file:///srv/shop/app.ts:7:1)`),
+      'shop/app.ts:7',
+    )
   } finally {
     rmSync(folder, { recursive: true })
   }

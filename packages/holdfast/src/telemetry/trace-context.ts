@@ -48,11 +48,21 @@ export function parseTraceparent(header: string | undefined): Trace | undefined 
   // The fields have fixed offsets. This runs for every request, and a regular expression is five
   // times slower.
   const hasDashes = header[2] === '-' && header[35] === '-' && header[52] === '-'
-  const hasValidIds = isValidId(scanCharClasses(header, 3, 35)) && isValidId(scanCharClasses(header, 36, 52))
-  if (!hasDashes || !hasValidIds || ((scanCharClasses(header, 0, 2) | scanCharClasses(header, 53, 55)) & OTHER) !== 0)
+  const hasValidIds =
+    isValidId(scanCharClasses(header, 3, 35)) && isValidId(scanCharClasses(header, 36, 52))
+  if (
+    !hasDashes ||
+    !hasValidIds ||
+    ((scanCharClasses(header, 0, 2) | scanCharClasses(header, 53, 55)) & OTHER) !== 0
+  )
     return undefined
   const flags = FLAGS[Number.parseInt(header[54] ?? '', 16) % FLAGS.length] ?? SAMPLED
-  return { traceId: header.slice(3, 35), spanId: header.slice(36, 52), flags, traceBaggage: undefined }
+  return {
+    traceId: header.slice(3, 35),
+    spanId: header.slice(36, 52),
+    flags,
+    traceBaggage: undefined,
+  }
 }
 
 /**
@@ -64,7 +74,10 @@ export function readTraceBaggage(
 ): TraceBaggage | undefined {
   const { tracestate, baggage } = headers
   if (tracestate === undefined && baggage === undefined) return undefined
-  return { tracestate: dropIfTooLong('tracestate', tracestate), baggage: dropIfTooLong('baggage', baggage) }
+  return {
+    tracestate: dropIfTooLong('tracestate', tracestate),
+    baggage: dropIfTooLong('baggage', baggage),
+  }
 }
 
 function dropIfTooLong(kind: keyof TraceBaggage, text: string | undefined): string | undefined {
@@ -114,7 +127,12 @@ export function childTraceparent(random: Random, { traceId, flags }: Trace): str
 
 /** Starts a new trace. */
 export function newTrace(random: Random, traceBaggage?: TraceBaggage): Trace {
-  return { traceId: randomHex(random, 16), spanId: randomHex(random, 8), flags: SAMPLED, traceBaggage }
+  return {
+    traceId: randomHex(random, 16),
+    spanId: randomHex(random, 8),
+    flags: SAMPLED,
+    traceBaggage,
+  }
 }
 
 /** Creates a new span in the parent's trace, or starts a new trace if there is no parent. */
@@ -124,5 +142,10 @@ export function childTrace(
   traceBaggage: TraceBaggage | undefined = parent?.traceBaggage,
 ): Trace {
   if (parent === undefined) return newTrace(random, traceBaggage)
-  return { traceId: parent.traceId, spanId: randomHex(random, 8), flags: parent.flags, traceBaggage }
+  return {
+    traceId: parent.traceId,
+    spanId: randomHex(random, 8),
+    flags: parent.flags,
+    traceBaggage,
+  }
 }

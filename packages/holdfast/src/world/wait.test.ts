@@ -134,8 +134,8 @@ test('listeners are notified of timeouts and parent aborts, including a second l
   const listener = (name: string): { handleEvent(): void } => ({
     handleEvent: () => void notified.push(name),
   })
-  const [gone, left, late, both] = [undefined, parent.signal, undefined, undefined].map((parentSignal) =>
-    withDeadline(timers, 10, () => new Error('too late'), parentSignal),
+  const [gone, left, late, both] = [undefined, parent.signal, undefined, undefined].map(
+    (parentSignal) => withDeadline(timers, 10, () => new Error('too late'), parentSignal),
   )
   const first = listener('gone')
   gone?.addEventListener('abort', first)

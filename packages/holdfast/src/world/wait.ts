@@ -28,7 +28,11 @@ export function sleep(timers: Timers, delayMs: number, signal?: Abort): Promise<
 /**
  * Sets a timer for an absolute time. Uses `timers.at` if it exists, and `timers.after` otherwise.
  */
-export function timerAt({ clock, timers }: TimeSource, atMs: number, callback: TimerCallback): TimerHandle {
+export function timerAt(
+  { clock, timers }: TimeSource,
+  atMs: number,
+  callback: TimerCallback,
+): TimerHandle {
   if (timers.at !== undefined) return timers.at(atMs, callback)
   const cancel = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => callback.onTime())
   return { cancel }

@@ -1,4 +1,4 @@
--- No check that the balance stays above zero: what keeps it there must be seen to do so.
+-- There is deliberately no check constraint, so that the tests can detect a negative balance.
 create table account (
   id    text    primary key,
   cents integer not null

@@ -1,2 +1,2 @@
--- No constraint keeps a card from being charged twice: whether it is shows what the arrow is worth.
+-- There is deliberately no unique constraint, so that the tests can detect a double charge.
 create table charged (n serial primary key, order_id text not null);

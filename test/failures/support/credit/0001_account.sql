@@ -1,4 +1,4 @@
--- `cents` is what a customer has, `reserved` what of it is promised to orders that are not paid yet.
+-- `cents` is the balance. `reserved` is the part of it that is held for unpaid orders.
 create table account (
   id       text    primary key,
   cents    integer not null,

@@ -1,2 +1,2 @@
--- No constraint keeps a line from being packed twice: whether it is shows what the arrow is worth.
-create table packed (place serial primary key, order_id text not null, n int not null);
+-- There is deliberately no unique constraint, so that the tests can detect a line packed twice.
+create table packed (seq serial primary key, order_id text not null, n int not null);

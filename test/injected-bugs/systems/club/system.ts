@@ -4,7 +4,17 @@
  * The shop knows its purchases, but the points are given by somebody else, and the parcels hear of a
  * purchase from two sides.
  */
-import { withPrepare, command, contract, edge, event, service, sql, system, subscribe } from 'holdfast'
+import {
+  withPrepare,
+  command,
+  contract,
+  edge,
+  event,
+  service,
+  sql,
+  system,
+  subscribe,
+} from 'holdfast'
 import { z } from 'zod'
 
 const Purchase = z.object({ id: z.string(), member: z.string() })

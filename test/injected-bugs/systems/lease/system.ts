@@ -15,7 +15,10 @@ const rule = { idempotencyKey: (input: z.infer<typeof turn>) => `${input.holder}
 
 export const locks = contract('locks', {
   take: command({ input: turn, output: z.object({ token: z.int().nullable() }), ...rule }),
-  giveBack: command({ input: z.object({ token: z.int() }), idempotencyKey: ({ token }) => `${token}` }),
+  giveBack: command({
+    input: z.object({ token: z.int() }),
+    idempotencyKey: ({ token }) => `${token}`,
+  }),
 })
 
 export const vault = contract('vault', {

@@ -1,6 +1,6 @@
 create table booking (seat int, guest text);
 
--- The same rule, kept by the database itself, which is no safer.
+-- The same rule enforced by a trigger, which has the same race.
 create table guarded (seat int, guest text);
 create function if_free() returns trigger language plpgsql as $$
   begin

@@ -7,7 +7,7 @@ create table meter (
 );
 insert into meter default values;
 
--- As most schemas have it.
+-- A typical trigger that maintains a last-modified timestamp.
 create function now_moved() returns trigger language plpgsql as $$
   begin new.moved = now(); return new; end $$;
 create trigger moved before update on meter for each row execute function now_moved();

@@ -39,7 +39,9 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
   const system = await loadSystem(folder)
   const config = readConfig(process.env, system)
   const logs = openLogFiles(config.directory)
-  const checkEdges = watchUndeclaredEdges(system, (edge) => reportUndeclaredEdge(edge, options.json === true))
+  const checkEdges = watchUndeclaredEdges(system, (edge) =>
+    reportUndeclaredEdge(edge, options.json === true),
+  )
   const onTelemetry = createTelemetryPrinter(options.json === true, (event) => {
     logs.write(event)
     checkEdges(event)
@@ -102,7 +104,8 @@ function printBanner(
   }: { readonly durationMs: number; readonly logs: string; readonly asJson: boolean },
 ): void {
   const { origin, services } = running
-  if (asJson) return printJson({ ready: true, origin, services, durationMs: Math.round(durationMs) })
+  if (asJson)
+    return printJson({ ready: true, origin, services, durationMs: Math.round(durationMs) })
   const events = system.eventEdges.length
   const calls = system.services.reduce((sum, each) => sum + each.uses.length, 0)
   const seconds = (durationMs / 1_000).toFixed(1)

@@ -4,7 +4,14 @@
  * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed
  * and `✗` failure. Color is never the only indication of an outcome.
  */
-import { escapeText, unreachable, type TelemetryEvent, formatTimestamp, paint, formatError } from 'holdfast/internal'
+import {
+  escapeText,
+  unreachable,
+  type TelemetryEvent,
+  formatTimestamp,
+  paint,
+  formatError,
+} from 'holdfast/internal'
 
 /**
  * Returns the line for an event, or `undefined` if that type of event appears only in the log
@@ -52,13 +59,17 @@ function describeEvent(event: TelemetryEvent): string | undefined {
   }
 }
 
-function describeRequest(event: Extract<TelemetryEvent, { readonly type: 'request.completed' }>): string {
+function describeRequest(
+  event: Extract<TelemetryEvent, { readonly type: 'request.completed' }>,
+): string {
   const color = event.status < 400 ? 'green' : event.status < 500 ? 'yellow' : 'red'
   const note = event.replayed ? paint('dim', '  idempotent replay') : formatCode(event.code)
   return `← ${event.operation.padEnd(30)} ${paint(color, String(event.status))} ${formatMs(event.durationMs)}${note}`
 }
 
-function describeDeliveryFailure(event: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>): string {
+function describeDeliveryFailure(
+  event: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>,
+): string {
   const next =
     event.retryInMs === undefined
       ? paint('red', 'dead-lettered (see holdfast dead-letters list)')
@@ -66,7 +77,9 @@ function describeDeliveryFailure(event: Extract<TelemetryEvent, { readonly type:
   return `✗ ${`${event.edge} ${event.event}`.padEnd(30)} ${paint('yellow', 'delivery failed')}  attempt ${event.attempts}, ${next}  ${event.error.slice(0, 120)}`
 }
 
-function formatOutcome(outcome: Extract<TelemetryEvent, { readonly type: 'call.completed' }>['outcome']): string {
+function formatOutcome(
+  outcome: Extract<TelemetryEvent, { readonly type: 'call.completed' }>['outcome'],
+): string {
   const colors = { ok: 'green', refused: 'yellow', failed: 'red', unknown: 'red' } as const
   return paint(colors[outcome], outcome)
 }

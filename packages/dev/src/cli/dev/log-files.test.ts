@@ -62,5 +62,12 @@ interface Line {
 
 function errorEvent(error: unknown): TelemetryEvent {
   const code = 'HF_HANDLER_FAILED'
-  return { type: 'error', service: 'payments', operation: 'payments.charge', code, error, traceId: '0' }
+  return {
+    type: 'error',
+    service: 'payments',
+    operation: 'payments.charge',
+    code,
+    error,
+    traceId: '0',
+  }
 }

@@ -10,7 +10,12 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Socket } from 'node:net'
-import { currentContext, isFrameworkFrame, findUserLocation, currentTransaction } from 'holdfast/internal'
+import {
+  currentContext,
+  isFrameworkFrame,
+  findUserLocation,
+  currentTransaction,
+} from 'holdfast/internal'
 
 /** One use of the network inside a transaction. */
 export interface NetworkAccess {
@@ -63,7 +68,9 @@ function createCheck(report: (access: NetworkAccess) => void): (api: string) => 
     const operation = currentContext()?.operation
     if (transaction === undefined || operation === undefined) return
     const frames = callerFrames()
-    const [nearest] = frames.filter((frame) => !frame.includes('/node_modules/') || isFrameworkFrame(frame))
+    const [nearest] = frames.filter(
+      (frame) => !frame.includes('/node_modules/') || isFrameworkFrame(frame),
+    )
     // The database driver and Holdfast's own clients are always called from its adapters.
     if (nearest !== undefined && isFrameworkFrame(nearest) && nearest.includes('/adapters/')) return
     const isUserCode = nearest !== undefined && !isFrameworkFrame(nearest)

@@ -4,7 +4,11 @@ import type { TelemetryEvent } from '../../../../holdfast/src/telemetry/index.ts
 import { buildSystem } from '../../../../../test/support/map-systems.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 
-const system = buildSystem({ web: { calls: { orders: {} } }, orders: {}, mail: { subscribesTo: ['orders'] } })
+const system = buildSystem({
+  web: { calls: { orders: {} } },
+  orders: {},
+  mail: { subscribesTo: ['orders'] },
+})
 
 function reportedEdges(events: readonly TelemetryEvent[]): readonly string[] {
   const names: string[] = []
@@ -34,7 +38,7 @@ function requestEvent(caller: string): TelemetryEvent {
   return {
     type: 'request.completed',
     service: 'orders',
-    operation: 'orders.ask',
+    operation: 'orders.get',
     caller,
     status: 200,
     code: undefined,
@@ -51,9 +55,14 @@ test('an undeclared edge is reported once, however often it is used', () => {
 })
 
 test('an undeclared edge seen by both the caller and the callee is reported once', () => {
-  assert.deepEqual(reportedEdges([callEvent('mail>orders.ask'), requestEvent('mail')]), ['mail>orders.ask'])
+  assert.deepEqual(reportedEdges([callEvent('mail>orders.get'), requestEvent('mail')]), [
+    'mail>orders.get',
+  ])
 })
 
 test('declared edges and external clients are not reported', () => {
-  assert.deepEqual(reportedEdges([callEvent('web>orders.ask'), requestEvent('web'), requestEvent('anonymous')]), [])
+  assert.deepEqual(
+    reportedEdges([callEvent('web>orders.get'), requestEvent('web'), requestEvent('anonymous')]),
+    [],
+  )
 })

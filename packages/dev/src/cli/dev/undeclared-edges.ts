@@ -1,14 +1,22 @@
 /**
  * Detects edges that a running system uses but does not declare.
  */
-import { type UndeclaredEdge, findUndeclaredEdges, buildGraph, TelemetryAggregator } from '../../map/index.ts'
+import {
+  type UndeclaredEdge,
+  findUndeclaredEdges,
+  buildGraph,
+  TelemetryAggregator,
+} from '../../map/index.ts'
 import type { System, TelemetryEvent, TelemetryListener } from 'holdfast/internal'
 
 /** Bounds the set of tracked edges, because caller names come from the network. */
 const EDGES_MAX = 10_000
 
 /** Returns a telemetry listener that calls `report` once for each undeclared edge. */
-export function watchUndeclaredEdges(system: System, report: (undeclared: UndeclaredEdge) => void): TelemetryListener {
+export function watchUndeclaredEdges(
+  system: System,
+  report: (undeclared: UndeclaredEdge) => void,
+): TelemetryListener {
   const graph = buildGraph(system)
   const known = new Set<string>()
   const isNew = (name: string): boolean => {

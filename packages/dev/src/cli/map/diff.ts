@@ -5,7 +5,13 @@
  * Both maps use the same assumptions and no observed data, because there is none for the old
  * revision.
  */
-import { diffMaps, differenceTable, buildGraph, buildMap, type MapOptions } from '../../map/index.ts'
+import {
+  diffMaps,
+  renderDifferences,
+  buildGraph,
+  buildMap,
+  type MapOptions,
+} from '../../map/index.ts'
 import { type System, loadSystem, print, printJson } from 'holdfast/internal'
 import { atRevision } from '../project/revision.ts'
 
@@ -23,7 +29,7 @@ export async function printDifferences(
   })
   const differences = diffMaps(before, buildMap(system, assumptions))
   if (json) printJson({ since: diff, differences })
-  else print(differenceTable(differences, diff))
+  else print(renderDifferences(differences, diff))
 }
 
 /** Restricts the assumptions to the services and stores that exist in `system`. */

@@ -18,7 +18,7 @@ import {
   writeOutputFile,
 } from 'holdfast/internal'
 import {
-  type Breach,
+  type ThresholdViolation,
   checkThresholds,
   formatFinding,
   toJson,
@@ -33,7 +33,12 @@ import {
 } from '../../map/index.ts'
 import { printDifferences } from './diff.ts'
 import { observeLogs, observeSimulatedRuns } from './observed.ts'
-import { parseAssumptions, parseThresholds, type MapCommandOptions, assertCompatibleOptions } from './options.ts'
+import {
+  parseAssumptions,
+  parseThresholds,
+  type MapCommandOptions,
+  assertCompatibleOptions,
+} from './options.ts'
 import { printTraces } from './traces.ts'
 import { parseInteger } from '../parse-integer.ts'
 
@@ -86,11 +91,12 @@ async function loadObservation(
 
 async function printMap(
   systemMap: SystemMap,
-  breaches: readonly Breach[],
+  breaches: readonly ThresholdViolation[],
   options: MapCommandOptions,
 ): Promise<void> {
   const { svg, team } = options
-  if (svg !== undefined) await writeOutputFile(svg, renderSvg(systemMap, team === undefined ? {} : { team }))
+  if (svg !== undefined)
+    await writeOutputFile(svg, renderSvg(systemMap, team === undefined ? {} : { team }))
   if (options.json) return printJson({ ...Object(toJson(systemMap)), breaches })
   if (options.mermaid) return print(renderMermaid(systemMap).trimEnd())
   if (svg !== undefined) return print(svg)

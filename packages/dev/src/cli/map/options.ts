@@ -2,7 +2,7 @@
  * Validates the options of `holdfast map` and converts them to assumptions and thresholds.
  */
 import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
-import type { Limits, MapOptions } from '../../map/index.ts'
+import type { Thresholds, MapOptions } from '../../map/index.ts'
 
 /** The options as they appear on the command line. */
 export interface MapCommandOptions {
@@ -66,7 +66,7 @@ function toFlag(name: string): string {
 /**
  * Parses the threshold options. @throws HF_USAGE (effect none) with the option's name and range.
  */
-export function parseThresholds(options: MapCommandOptions): Limits {
+export function parseThresholds(options: MapCommandOptions): Thresholds {
   const { maxAmplification, maxLatency, maxDepth, requireAvailability } = options
   return {
     ...(maxAmplification === undefined
@@ -96,7 +96,9 @@ export function parseAssumptions(options: MapCommandOptions): MapOptions {
       capacity.map((text) => requireName('--capacity', parseNamedNumber('--capacity', text, 1e9))),
     ),
     instances: byName(
-      instances.map((text) => requireName('--instances', parseNamedNumber('--instances', text, 1e6))),
+      instances.map((text) =>
+        requireName('--instances', parseNamedNumber('--instances', text, 1e6)),
+      ),
     ),
   }
 }

@@ -44,7 +44,9 @@ export async function atRevision<Result>(
   revision: string,
   use: (folder: string) => Promise<Result>,
 ): Promise<Result> {
-  const realFolder = await realpath(folder).catch(throwUsageError(`the folder ${folder} cannot be read`))
+  const realFolder = await realpath(folder).catch(
+    throwUsageError(`the folder ${folder} cannot be read`),
+  )
   const root = await git(realFolder, ['rev-parse', '--show-toplevel']).catch(
     throwUsageError(`${folder} is not in a git repository`),
   )
@@ -117,7 +119,10 @@ function gitOptions(): { readonly timeout: number; readonly env: NodeJS.ProcessE
  */
 async function linkPackages(root: string, tree: string, realFolder: string): Promise<void> {
   const segments = relative(root, realFolder).split(sep).filter(Boolean)
-  const directories = new Set(['', ...segments.map((_, index) => join(...segments.slice(0, index + 1)))])
+  const directories = new Set([
+    '',
+    ...segments.map((_, index) => join(...segments.slice(0, index + 1))),
+  ])
   for (const directory of directories) {
     // Sequential, because each step may add directories to the set.
     // oxlint-disable-next-line no-await-in-loop

@@ -9,7 +9,12 @@
  *   F2. Once one violation has not reproduced, only violations that were confirmed individually are reported.
  */
 import { HoldfastError } from 'holdfast/internal'
-import { isSameCheck, selectSimplestViolation, type Violation, formatReproToken } from '../../sim/index.ts'
+import {
+  isSameCheck,
+  selectSimplestViolation,
+  type Violation,
+  formatReproToken,
+} from '../../sim/index.ts'
 import { runInFreshProcess } from './workers.ts'
 
 /** The maximum number of seeds, checks or packages that an error message lists. */

@@ -36,7 +36,11 @@ export async function checkDeterminism(options: {
   if (asJson) return printJson({ seed, runs: results.length, same, traceHash, processes: workers })
   const summary = `${same} of ${results.length} runs of seed ${seed} in ${workers} processes`
   print(`${summary} produced trace ${traceHash}`)
-  print(same === results.length ? paint('green', 'deterministic: all traces are identical') : paint('red', 'not deterministic: the traces differ'))
+  print(
+    same === results.length
+      ? paint('green', 'deterministic: all traces are identical')
+      : paint('red', 'not deterministic: the traces differ'),
+  )
 }
 
 /** Returns the most common trace hash and the number of runs that produced it. */

@@ -34,7 +34,10 @@ export interface FailureReport {
 }
 
 /** Returns the options that simulate a scenario with these seeds on PGlite. */
-export function toSimulateOptions(scenario: Scenario, seeds: readonly number[]): SimulateOptionsWithEngine {
+export function toSimulateOptions(
+  scenario: Scenario,
+  seeds: readonly number[],
+): SimulateOptionsWithEngine {
   return { ...scenario, seeds, postgres: openPgliteMemory }
 }
 
@@ -93,7 +96,10 @@ export async function buildFailureReport(
   const title = `${system.name}: ${check}`
   const isSaved = await trySave(async () => {
     const replayCommand = formatReplayCommand(token, source)
-    await writeFile(file, renderReport({ title, summary, replayCommand, ...selectDiagramSteps(shrunk) }))
+    await writeFile(
+      file,
+      renderReport({ title, summary, replayCommand, ...selectDiagramSteps(shrunk) }),
+    )
     await saveSeed(violation, token)
   })
   return { violation, token, faults, isMinimal, summary, file: isSaved ? file : undefined }

@@ -62,7 +62,8 @@ export async function fuzz(target: FuzzTarget, text: string): Promise<SearchOutc
   const startedMs = nodeClock.monotonicMs()
   const limitMs = parseDurationLimit(text)
   const elapsedMs = (): number => nodeClock.monotonicMs() - startedMs
-  const formatRemaining = (): string => `${Math.max(0, (limitMs - elapsedMs()) / 1_000).toFixed(0)} s left`
+  const formatRemaining = (): string =>
+    `${Math.max(0, (limitMs - elapsedMs()) / 1_000).toFixed(0)} s left`
   const progress = new Progress(formatRemaining)
   return runInterruptibly(async (stop) => {
     const cancel = nodeTimers.after(limitMs, () => stop.abort())

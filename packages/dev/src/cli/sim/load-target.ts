@@ -54,9 +54,14 @@ async function loadFromPath(path: string): Promise<LoadedTarget> {
   if (isFile) return loadFromFile(resolve(path))
   // `loadSystem` below reports a folder that cannot be read.
   const names = await readdir(path).catch((): string[] => [])
-  if (names.some(isScenarioFile)) return loadFromScenario(await findScenarioFile(path), basename(resolve(path)))
+  if (names.some(isScenarioFile))
+    return loadFromScenario(await findScenarioFile(path), basename(resolve(path)))
   const declared = await loadSystem(path)
-  throw missingScenarioError(`${declared.name}.sim.ts`, declared.name, systemScenarioTemplate(declared))
+  throw missingScenarioError(
+    `${declared.name}.sim.ts`,
+    declared.name,
+    systemScenarioTemplate(declared),
+  )
 }
 
 const isScenarioFile = (name: string): boolean => /\.sim\.(?:ts|js|mjs)$/.test(name)
@@ -92,7 +97,11 @@ async function loadFromFile(file: string): Promise<LoadedTarget> {
       return loadFromScenario(sibling, basename(folder))
   }
   const schema = ['schema.sql', 'migrations'].find((each) => names.includes(each))
-  throw missingScenarioError(scenarioName, basename(file), programScenarioTemplate(name, basename(file), schema))
+  throw missingScenarioError(
+    scenarioName,
+    basename(file),
+    programScenarioTemplate(name, basename(file), schema),
+  )
 }
 
 /** Creates the error for a missing scenario, with a template to start from. */

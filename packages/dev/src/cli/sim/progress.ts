@@ -9,7 +9,10 @@ import { nodeClock, paint, print } from 'holdfast/internal'
 const LINE_INTERVAL_MS = 10_000
 
 /** Formats the estimated remaining time, such as `20 s left`. */
-export type RemainingTimeFormatter = (progress: { readonly done: number; readonly perSecond: number }) => string
+export type RemainingTimeFormatter = (progress: {
+  readonly done: number
+  readonly perSecond: number
+}) => string
 
 /** Estimates the remaining time for a fixed number of seeds. */
 export function estimateRemaining(seeds: number): RemainingTimeFormatter {

@@ -8,7 +8,12 @@ import { qualifyName, loadRegressionSeeds } from './regressions.ts'
 test('seeds.txt entries match a scenario by its name, with or without its folder', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'holdfast-seeds-'))
   const qualified = qualifyName(folder, 'app')
-  const lines = ['app, 7, -, twice', 'other, 8, -, once', `${qualified}, 9, -, late`, 'app, 7, -, again']
+  const lines = [
+    'app, 7, -, twice',
+    'other, 8, -, once',
+    `${qualified}, 9, -, late`,
+    'app, 7, -, again',
+  ]
   try {
     await writeFile(join(folder, 'seeds.txt'), lines.join('\n'))
 

@@ -42,7 +42,11 @@ async function runReplay(
   if (options.json) return printJson(result)
   for (const line of result.trace ?? []) print(line)
   for (const each of result.violations) print(`${paint('red', '✗')} ${each.check}  ${each.detail}`)
-  print(result.violations.length === 0 ? paint('green', 'no violation') : paint('red', 'violation found'))
+  print(
+    result.violations.length === 0
+      ? paint('green', 'no violation')
+      : paint('red', 'violation found'),
+  )
 }
 
 /**

@@ -28,9 +28,13 @@ export function printSummary(result: SimulationResult): void {
   const { seeds, simulatedMs, wallMs, events, traceHash, violations, injectionPoints } = result
   const rate = (seeds / (wallMs / 1_000)).toFixed(1)
   const simulated = `${(simulatedMs / 1_000).toFixed(0)} s simulated in ${(wallMs / 1_000).toFixed(1)} s`
-  print(`${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps, trace hash ${traceHash}`)
+  print(
+    `${plural(seeds, 'seed')}, ${simulated} (${rate} seeds/s), ${events} steps, trace hash ${traceHash}`,
+  )
   if (injectionPoints !== undefined)
-    print(`${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`)
+    print(
+      `${paint('dim', 'injection points')}  ${injectionPoints.tried} of ${injectionPoints.all} tried`,
+    )
   printCoverage(result)
   const byCheck = Map.groupBy(violations, ({ check }) => check)
   for (const [check, all] of byCheck) print(formatFailedCheck(check, all))
@@ -44,8 +48,7 @@ export function printVerdict(
 ): void {
   if (report !== undefined) printFailureReport(report, replayArguments)
   const failed = new Set(violations.map(({ seed }) => seed)).size
-  if (seeds === 0)
-    print(paint('yellow', 'inconclusive: no seed finished. Allow more time.'))
+  if (seeds === 0) print(paint('yellow', 'inconclusive: no seed finished. Allow more time.'))
   else if (violations.some(({ kind }) => kind === 'no-result'))
     print(paint('red', 'failed: the workload is missing results'))
   else if (failed === 0) print(paint('green', 'no violation'))
@@ -84,14 +87,21 @@ function printCoverage({
   outcomes,
 }: SimulationResult): void {
   printOutcomes(outcomes)
-  print(`${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`)
+  print(
+    `${paint('dim', 'faults injected')}  ${formatCounts(Object.entries(faultsFired)) || 'none'}`,
+  )
   const uncovered = coverage.flatMap(formatUncovered)
-  for (const line of uncovered.slice(0, UNCOVERED_MAX)) print(`${paint('dim', 'not covered')}  ${line}`)
+  for (const line of uncovered.slice(0, UNCOVERED_MAX))
+    print(`${paint('dim', 'not covered')}  ${line}`)
   const omitted = uncovered.length - UNCOVERED_MAX
   if (omitted > 0)
-    print(`${paint('dim', 'not covered')}  and ${plural(omitted, 'more target')} (use --json to list all)`)
+    print(
+      `${paint('dim', 'not covered')}  and ${plural(omitted, 'more target')} (use --json to list all)`,
+    )
   for (const condition of unreached)
-    print(`${paint('yellow', 'never satisfied')}  ${condition}  ${unreachedReasons[condition] ?? ''}`.trimEnd())
+    print(
+      `${paint('yellow', 'never satisfied')}  ${condition}  ${unreachedReasons[condition] ?? ''}`.trimEnd(),
+    )
 }
 
 function formatCounts(counts: readonly (readonly [name: string, times: number])[]): string {
@@ -107,7 +117,9 @@ function printOutcomes(outcomes: SimulationResult['outcomes']): void {
   }
   const omitted = Object.keys(outcomes).length - rows.length
   if (omitted > 0)
-    print(`${paint('dim', 'outcomes')}  and ${plural(omitted, 'more operation')} (use --json to list all)`)
+    print(
+      `${paint('dim', 'outcomes')}  and ${plural(omitted, 'more operation')} (use --json to list all)`,
+    )
 }
 
 /**
@@ -118,5 +130,7 @@ function formatUncovered({ target, faults }: FaultCoverage): readonly string[] {
   const kinds = Object.keys(faults)
   const missing = kinds.filter((kind) => faults[kind] === 0)
   if (missing.length === 0) return []
-  return [`${target} was never tested with ${missing.length === kinds.length ? 'any fault' : missing.join(', ')}`]
+  return [
+    `${target} was never tested with ${missing.length === kinds.length ? 'any fault' : missing.join(', ')}`,
+  ]
 }

@@ -87,7 +87,9 @@ const SEEDS_PER_WORKER_MIN = 10
 export async function sim(path: string, options: SimOptions): Promise<void> {
   onFatalStall((error) => reportFailure(error, options.json === true))
   if (options.previousVersion === undefined) return runCommand(path, options)
-  return withVersion(path, options.previousVersion, async (previous) => runCommand(path, options, previous))
+  return withVersion(path, options.previousVersion, async (previous) =>
+    runCommand(path, options, previous),
+  )
 }
 
 async function runCommand(path: string, options: SimOptions, previousPath?: string): Promise<void> {
@@ -120,10 +122,18 @@ async function runCommand(path: string, options: SimOptions, previousPath?: stri
   const failure = outcome.failure ?? confirmation.leak
   if (!config.asJson) printSummary(result)
   const report = await buildFailureReport(config, confirmation)
-  const undeclaredEdges = findUndeclaredEdgesInSimulation({ system: config.system, previous: config.scenario.previousVersion }, result)
+  const undeclaredEdges = findUndeclaredEdgesInSimulation(
+    { system: config.system, previous: config.scenario.previousVersion },
+    result,
+  )
   if (config.asJson) {
     const error = failure === undefined ? {} : errorToJson(failure)
-    printJson({ ...result, undeclaredEdges, ...(report === undefined ? {} : { failureReport: report }), ...error })
+    printJson({
+      ...result,
+      undeclaredEdges,
+      ...(report === undefined ? {} : { failureReport: report }),
+      ...error,
+    })
   } else {
     // After an error, "no violation" would be misleading.
     if (failure === undefined || report !== undefined)
@@ -148,12 +158,17 @@ async function runRandom(config: SimConfig): Promise<SearchOutcome> {
   const { system, scenario } = config
   const startedMs = nodeClock.monotonicMs()
   const regressions = await loadRegressionSeeds(config.folder, system.name)
-  const regressionResults = regressions.length === 0 ? [] : await simulateEach(system, toSimulateOptions(scenario, regressions))
+  const regressionResults =
+    regressions.length === 0
+      ? []
+      : await simulateEach(system, toSimulateOptions(scenario, regressions))
   const finished = await runSeeds(config)
   const result = summarize(resultsOf(finished), scenario, nodeClock.monotonicMs() - startedMs)
   // The summary stops counting seeds once it reaches the violation limit.
   const tried = new Set(finished.each.slice(0, result.seeds).map(([seed]) => seed))
-  const regressionViolations = regressionResults.flatMap(({ violations }) => violations).filter(({ seed }) => !tried.has(seed))
+  const regressionViolations = regressionResults
+    .flatMap(({ violations }) => violations)
+    .filter(({ seed }) => !tried.has(seed))
   const violations = [...regressionViolations, ...result.violations]
   return { result: { ...result, violations }, failure: finished.failure }
 }

@@ -11,7 +11,10 @@ const database = sql({
 })
 const paymentsService = service(payments, database, { handlers: { look: () => ({}) } })
 const withoutEdge = service(orders, database, { handlers: {} })
-const withEdge = service(orders, database, { uses: [edge(payments, { deadline: '1s' })], handlers: {} })
+const withEdge = service(orders, database, {
+  uses: [edge(payments, { deadline: '1s' })],
+  handlers: {},
+})
 
 function createShop(ordersService: Service): ReturnType<typeof system> {
   return system('shop', { services: [ordersService, paymentsService] })
@@ -28,19 +31,33 @@ function resultCovering(...targets: readonly string[]): {
 }
 
 test('an undeclared edge is reported without a request count', () => {
-  const findings = findUndeclaredEdgesInSimulation({ system: createShop(withoutEdge) }, resultCovering('orders>payments', 'client>orders'))
+  const findings = findUndeclaredEdgesInSimulation(
+    { system: createShop(withoutEdge) },
+    resultCovering('orders>payments', 'client>orders'),
+  )
 
   assert.deepEqual(
     findings.map(({ message }) => message),
-    ['orders>payments was taken and is declared nowhere'],
+    ['orders>payments was used but is not declared'],
   )
 })
 
 test('declared edges, operations, databases and brokers are not reported', () => {
-  const declared = resultCovering('orders>payments', 'payments.look', 'db:orders', 'broker:orders>payments')
+  const declared = resultCovering(
+    'orders>payments',
+    'payments.look',
+    'db:orders',
+    'broker:orders>payments',
+  )
 
   assert.deepEqual(findUndeclaredEdgesInSimulation({ system: createShop(withEdge) }, declared), [])
-  assert.deepEqual(findUndeclaredEdgesInSimulation({ system: createShop(withoutEdge) }, resultCovering('broker:orders>payments')), [])
+  assert.deepEqual(
+    findUndeclaredEdgesInSimulation(
+      { system: createShop(withoutEdge) },
+      resultCovering('broker:orders>payments'),
+    ),
+    [],
+  )
 })
 
 test('an edge that only the previous version declares is not reported', () => {

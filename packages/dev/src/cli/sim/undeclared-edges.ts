@@ -22,8 +22,11 @@ export function findUndeclaredEdgesInSimulation(
   const observation = { ...new TelemetryAggregator().observation(), links }
   const findUndeclared = (each: System): readonly Finding[] =>
     buildMap(each, { observation }).findings.filter(({ code }) => code === 'undeclared-edge')
-  const undeclaredBefore = previous && new Set(findUndeclared(previous).map(({ location }) => location))
-  return findUndeclared(system).filter(({ location }) => undeclaredBefore === undefined || undeclaredBefore.has(location))
+  const undeclaredBefore =
+    previous && new Set(findUndeclared(previous).map(({ location }) => location))
+  return findUndeclared(system).filter(
+    ({ location }) => undeclaredBefore === undefined || undeclaredBefore.has(location),
+  )
 }
 
 /**

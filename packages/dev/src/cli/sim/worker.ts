@@ -29,7 +29,10 @@ export type WorkerResponse =
 
 if (import.meta.main) {
   onFatalStall((error) => process.send?.(toStalledResponse(error)))
-  process.on('message', (request: WorkerRequest) => void run(request).then((response) => process.send?.(response)))
+  process.on(
+    'message',
+    (request: WorkerRequest) => void run(request).then((response) => process.send?.(response)),
+  )
   // Ctrl-C reaches the whole process group, but the parent decides when its workers stop.
   process.on('SIGINT', () => undefined)
   process.once('disconnect', () => process.exit())
@@ -38,10 +41,20 @@ if (import.meta.main) {
 async function run(request: WorkerRequest): Promise<WorkerResponse> {
   try {
     const { system, scenario } = await loadTarget(request.path, request.previousPath)
-    const runOptions = 'token' in request ? parseReplayArgument(request.token) : { seeds: request.seeds }
-    const results = await simulateEach(system, { ...scenario, ...runOptions, postgres: openPgliteMemory })
+    const runOptions =
+      'token' in request ? parseReplayArgument(request.token) : { seeds: request.seeds }
+    const results = await simulateEach(system, {
+      ...scenario,
+      ...runOptions,
+      postgres: openPgliteMemory,
+    })
     const { heapUsed, external } = process.memoryUsage()
-    return { status: 'done', results, memoryBytes: heapUsed + external, sharedPackages: sharedPackages() }
+    return {
+      status: 'done',
+      results,
+      memoryBytes: heapUsed + external,
+      sharedPackages: sharedPackages(),
+    }
   } catch (error) {
     if (isHoldfastError(error) && error.code === 'HF_SIM_STALLED') return toStalledResponse(error)
     return { status: 'failed', message: error instanceof Error ? error.message : String(error) }

@@ -93,7 +93,10 @@ export function resultsOf({ each }: Pick<FinishedSeeds, 'each'>): readonly SeedR
 }
 
 /** Splits the seeds into batches that are small enough to give every worker some. */
-function splitIntoBatches(seeds: readonly number[], workers: number): readonly (readonly number[])[] {
+function splitIntoBatches(
+  seeds: readonly number[],
+  workers: number,
+): readonly (readonly number[])[] {
   const seedsPerWorker = Math.floor(seeds.length / workers)
   const size = Math.min(BATCH_SIZE_MAX, Math.max(1, seedsPerWorker))
   return Array.from({ length: Math.ceil(seeds.length / size) }, (_, batchIndex) =>

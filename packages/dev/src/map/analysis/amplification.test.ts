@@ -9,61 +9,61 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
-import { heaviestWay, type Load, loadsFrom } from './amplification.ts'
-import { at } from '../at.ts'
-import { type Calling, callingOf } from './call-graph.ts'
+import { findHeaviestPath, type Load, computeLoads } from './amplification.ts'
+import { at } from '../lookup.ts'
+import { type CallGraph, buildCallGraph } from './call-graph.ts'
 import { type Causes, type Graph, buildGraph } from '../graph.ts'
 import type { EdgePolicySummary } from '../edge-policy.ts'
 import { buildMap } from '../system-map.ts'
 
-function withPolicy(graph: Graph, change: Partial<EdgePolicySummary>): Calling {
+function withPolicy(graph: Graph, change: Partial<EdgePolicySummary>): CallGraph {
   const handlers = graph.handlers.map((handler) => ({
     ...handler,
-    calls: handler.calls.map(({ arrow, times }) => ({
+    calls: handler.calls.map(({ edge, times }) => ({
       times,
-      arrow: { ...arrow, policy: { ...arrow.policy, ...change } },
+      edge: { ...edge, policy: { ...edge.policy, ...change } },
     })),
   }))
-  return callingOf({ ...graph, handlers })
+  return buildCallGraph({ ...graph, handlers })
 }
 
-function load(calling: Calling, from: string, to: string): Load | undefined {
-  const place = (name: string): number =>
-    calling.handlers.findIndex((each) => each.name === `${name}.ask`)
-  return loadsFrom(calling, place(from)).get(place(to))
+function load(callGraph: CallGraph, from: string, to: string): Load | undefined {
+  const index = (name: string): number =>
+    callGraph.handlers.findIndex((each) => each.name === `${name}.get`)
+  return computeLoads(callGraph, index(from)).get(index(to))
 }
 
 const example = buildSystem(chain(['web', 'orders', 'inventory', 'pricing'], { maxAttempts: 3 }))
-const causes: Causes = { 'orders.ask': { calls: { 'orders>inventory.ask': 2 } } }
+const causes: Causes = { 'orders.get': { calls: { 'orders>inventory.get': 2 } } }
 
 test('three layers of three attempts turn one request into 27, or 1.33 with retry budgets, or 3 with retry suppression', () => {
   const map = buildMap(buildSystem(chain(['web', 'a', 'b', 'c'], { maxAttempts: 3 })))
-  const path = map.paths.find(({ name }) => name === 'web.ask')
+  const path = map.paths.find(({ name }) => name === 'web.get')
 
   assert.equal(path?.amplification.product, 27)
   assert.equal(path?.amplification.bounded.toFixed(3), '1.331')
   assert.equal(path?.amplification.down, 3)
-  assert.deepEqual(path?.amplification.path, ['web.ask', 'a.ask', 'b.ask', 'c.ask'])
+  assert.deepEqual(path?.amplification.path, ['web.get', 'a.get', 'b.get', 'c.get'])
   assert.equal(path?.depth.calls, 3)
 })
 
 test('the example makes 54 requests without protection', () => {
-  const naive = { budgetRatio: undefined, isStamped: false }
+  const naive = { budgetRatio: undefined, suppressesRetries: false }
   const found = load(withPolicy(buildGraph(example, causes), naive), 'web', 'pricing')
 
   assert.deepEqual([found?.base, found?.product, found?.bounded, found?.down], [2, 54, 54, 54])
 })
 
 test('the example makes 2.66 requests with a 10% retry budget on each edge', () => {
-  const calling = withPolicy(buildGraph(example, causes), { budgetRatio: 0.1 })
+  const callGraph = withPolicy(buildGraph(example, causes), { budgetRatio: 0.1 })
 
-  assert.equal(load(calling, 'web', 'pricing')?.bounded.toFixed(3), '2.662')
+  assert.equal(load(callGraph, 'web', 'pricing')?.bounded.toFixed(3), '2.662')
 })
 
 test('the example makes 6 requests with retry suppression while pricing is down', () => {
-  const calling = withPolicy(buildGraph(example, causes), { isStamped: true })
+  const callGraph = withPolicy(buildGraph(example, causes), { suppressesRetries: true })
 
-  assert.equal(load(calling, 'web', 'pricing')?.down, 6)
+  assert.equal(load(callGraph, 'web', 'pricing')?.down, 6)
 })
 
 test('M3: the load in a cycle and downstream of it is unbounded', () => {
@@ -73,26 +73,28 @@ test('M3: the load in a cycle and downstream of it is unbounded', () => {
     b: { calls: { a: {}, c: {} } },
     c: {},
   }
-  const calling = callingOf(buildGraph(buildSystem(plan)))
+  const callGraph = buildCallGraph(buildGraph(buildSystem(plan)))
 
-  for (const name of ['a', 'b', 'c']) assert.equal(load(calling, 'web', name)?.base, Infinity)
-  assert.equal(load(calling, 'b', 'b')?.product, Infinity)
-  assert.equal(load(calling, 'web', 'web')?.base, 1)
+  for (const name of ['a', 'b', 'c']) assert.equal(load(callGraph, 'web', name)?.base, Infinity)
+  assert.equal(load(callGraph, 'b', 'b')?.product, Infinity)
+  assert.equal(load(callGraph, 'web', 'web')?.base, 1)
 })
 
 /** Generates acyclic graphs, in which each service may call any later service. */
 const graphs = fc
   .record({
     count: fc.integer({ min: 2, max: 6 }),
-    arrows: fc.array(fc.integer({ min: 0, max: 3 }), { minLength: 15, maxLength: 15 }),
+    edges: fc.array(fc.integer({ min: 0, max: 3 }), { minLength: 15, maxLength: 15 }),
   })
-  .map(({ count, arrows }) => {
+  .map(({ count, edges }) => {
     const names = Array.from({ length: count }, (_, index) => `s${index}`)
     let next = 0
     const plan = names.map((name, index) => {
       const calls = names.slice(index + 1).flatMap((to) => {
-        const retry = arrows[next++] ?? 0
-        return retry === 1 || retry === 2 || retry === 3 ? [[to, { maxAttempts: retry }] as const] : []
+        const retry = edges[next++] ?? 0
+        return retry === 1 || retry === 2 || retry === 3
+          ? [[to, { maxAttempts: retry }] as const]
+          : []
       })
       return [name, { calls: Object.fromEntries(calls) }] as const
     })
@@ -100,11 +102,11 @@ const graphs = fc
   })
 
 /** Computes `product` by following every path separately. */
-function byPaths(graph: Graph, from: string, to: string): number {
+function productOverPaths(graph: Graph, from: string, to: string): number {
   const calls = graph.handlers.find(({ name }) => name === from)?.calls ?? []
   return calls.reduce(
-    (sum, { arrow, times }) =>
-      sum + times * arrow.policy.attemptsMax * byPaths(graph, `${arrow.target}.ask`, to),
+    (sum, { edge, times }) =>
+      sum + times * edge.policy.attemptsMax * productOverPaths(graph, `${edge.target}.get`, to),
     from === to ? 1 : 0,
   )
 }
@@ -112,14 +114,14 @@ function byPaths(graph: Graph, from: string, to: string): number {
 test('M1: one pass in topological order gives the same result as following every path', () => {
   fc.assert(
     fc.property(graphs, (graph) => {
-      const calling = callingOf(graph)
-      const root = calling.handlers.findIndex(({ name }) => name === 's0.ask')
+      const callGraph = buildCallGraph(graph)
+      const root = callGraph.handlers.findIndex(({ name }) => name === 's0.get')
 
-      for (const [place, found] of loadsFrom(calling, root)) {
-        const { name } = at(calling.handlers, place)
-        assert.equal(found.product, byPaths(graph, 's0.ask', name))
+      for (const [index, found] of computeLoads(callGraph, root)) {
+        const { name } = at(callGraph.handlers, index)
+        assert.equal(found.product, productOverPaths(graph, 's0.get', name))
         assert.ok(found.base <= found.bounded && found.bounded <= found.product)
-        assert.equal(heaviestWay(loadsFrom(calling, root), place)[0], root)
+        assert.equal(findHeaviestPath(computeLoads(callGraph, root), index)[0], root)
       }
     }),
     { numRuns: 200 },
@@ -129,14 +131,14 @@ test('M1: one pass in topological order gives the same result as following every
 test('M1: retry budgets and retry suppression never add requests', () => {
   const changes = fc.record({
     budgetRatio: fc.option(fc.double({ min: 0, max: 3, noNaN: true }), { nil: undefined }),
-    isStamped: fc.boolean(),
+    suppressesRetries: fc.boolean(),
   })
   fc.assert(
     fc.property(graphs, changes, (graph, change) => {
-      const calling = withPolicy(graph, change)
-      const root = calling.handlers.findIndex(({ name }) => name === 's0.ask')
+      const callGraph = withPolicy(graph, change)
+      const root = callGraph.handlers.findIndex(({ name }) => name === 's0.get')
 
-      for (const { base, product, bounded, down } of loadsFrom(calling, root).values()) {
+      for (const { base, product, bounded, down } of computeLoads(callGraph, root).values()) {
         assert.ok(base <= bounded + 1e-9 && bounded <= product + 1e-9)
         assert.ok(base <= down && down <= product)
       }

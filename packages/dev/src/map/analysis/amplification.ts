@@ -26,8 +26,8 @@
  * Based on Google, "Site Reliability Engineering", chapters 21 and 22, and on Finagle's
  * RetryBudget.
  */
-import { at } from '../at.ts'
-import type { Calling, Step } from './call-graph.ts'
+import { at } from '../lookup.ts'
+import type { CallGraph, CallStep } from './call-graph.ts'
 
 /** The number of requests that reach a handler for each request at the root. */
 export interface Load {
@@ -43,59 +43,62 @@ export interface Load {
   readonly heaviest: { readonly caller: number; readonly product: number } | undefined
 }
 
-const NONE = same(0)
-const ONE = same(1)
-const UNBOUNDED = same(Infinity)
+const NONE = uniformLoad(0)
+const ONE = uniformLoad(1)
+const UNBOUNDED = uniformLoad(Infinity)
 
-function same(count: number): Load {
+function uniformLoad(count: number): Load {
   return { base: count, product: count, bounded: count, down: count, heaviest: undefined }
 }
 
 /** Returns the load that one request at `root` puts on each handler that it reaches, by index. */
-export function loadsFrom(calling: Calling, root: number): ReadonlyMap<number, Load> {
-  const { handlers, steps, loopOf } = calling
+export function computeLoads(callGraph: CallGraph, root: number): ReadonlyMap<number, Load> {
+  const { handlers, steps, cycleOf } = callGraph
   const loads = new Map<number, Load>()
-  const flood = (loop: readonly number[]): void =>
-    loop.forEach((each) => loads.set(each, UNBOUNDED))
-  const ownLoop = loopOf.get(root)
-  if (ownLoop === undefined) loads.set(root, ONE)
-  else flood(ownLoop)
-  let passed = 0
-  for (let place = ownLoop?.[0] ?? root; place < handlers.length; place += 1) {
-    const load = loads.get(place)
+  const markUnbounded = (cycle: readonly number[]): void =>
+    cycle.forEach((each) => loads.set(each, UNBOUNDED))
+  const rootCycle = cycleOf.get(root)
+  if (rootCycle === undefined) loads.set(root, ONE)
+  else markUnbounded(rootCycle)
+  let visited = 0
+  for (let index = rootCycle?.[0] ?? root; index < handlers.length; index += 1) {
+    const load = loads.get(index)
     if (load === undefined) continue
-    for (const step of at(steps, place)) {
-      const loop = loopOf.get(step.to)
-      if (loop === undefined)
-        loads.set(step.to, added(loads.get(step.to) ?? NONE, load, place, step))
-      else flood(loop)
+    for (const step of at(steps, index)) {
+      const cycle = cycleOf.get(step.to)
+      if (cycle === undefined)
+        loads.set(step.to, addLoad(loads.get(step.to) ?? NONE, load, index, step))
+      else markUnbounded(cycle)
     }
-    passed += 1
+    visited += 1
     // Most paths are short, so stop early instead of scanning every handler of a large system.
-    if (passed === loads.size) break
+    if (visited === loads.size) break
   }
   return loads
 }
 
-function added(load: Load, from: Load, caller: number, { times, arrow }: Step): Load {
-  const { attemptsMax, budgetRatio, isStamped } = arrow.policy
+function addLoad(load: Load, from: Load, caller: number, { times, edge }: CallStep): Load {
+  const { attemptsMax, budgetRatio, suppressesRetries } = edge.policy
   const bounded = from.bounded * times * Math.min(attemptsMax, 1 + (budgetRatio ?? Infinity))
   const product = from.product * times * attemptsMax
   return {
     base: load.base + from.base * times,
     product: load.product + product,
     bounded: load.bounded + bounded,
-    down: load.down + (isStamped ? from.base : from.product) * times * attemptsMax,
+    down: load.down + (suppressesRetries ? from.base : from.product) * times * attemptsMax,
     heaviest: product > (load.heaviest?.product ?? 0) ? { caller, product } : load.heaviest,
   }
 }
 
 /** Returns the path from the root to `target` that carries the most requests. */
-export function heaviestWay(loads: ReadonlyMap<number, Load>, target: number): readonly number[] {
-  const way = [target]
+export function findHeaviestPath(
+  loads: ReadonlyMap<number, Load>,
+  target: number,
+): readonly number[] {
+  const path = [target]
   for (let each = loads.get(target); each?.heaviest !== undefined;) {
-    way.push(each.heaviest.caller)
+    path.push(each.heaviest.caller)
     each = loads.get(each.heaviest.caller)
   }
-  return way.toReversed()
+  return path.toReversed()
 }

@@ -10,7 +10,7 @@ function policy(deadlineMs: number, attemptsMax: number): EdgePolicySummary {
     attemptsMax,
     hasFallback: false,
     budgetRatio: undefined,
-    isStamped: false,
+    suppressesRetries: false,
   }
 }
 

@@ -28,8 +28,8 @@ const RETRY_MS_MIN = 1
 
 /** Returns the number of attempts that fit within the policy's deadline. */
 export function attemptsThatFit({ deadlineMs, attemptsMax }: EdgePolicySummary): AttemptsThatFit {
-  const leftMs = Math.floor(deadlineMs * (1 - FIRST_ATTEMPT_RATIO))
-  const hasSecond = attemptsMax > 1 && leftMs >= backoffMsMax(1) + RETRY_MS_MIN
+  const remainingMs = Math.floor(deadlineMs * (1 - FIRST_ATTEMPT_RATIO))
+  const hasSecond = attemptsMax > 1 && remainingMs >= backoffMsMax(1) + RETRY_MS_MIN
   let fast = 1
   let waitedMs = 0
   while (fast < attemptsMax) {

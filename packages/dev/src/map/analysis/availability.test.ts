@@ -8,7 +8,7 @@ import type { Path } from '../path.ts'
  * Makes the databases of the given services always available, so that they do not affect the
  * result.
  */
-const soundStores = (names: readonly string[]): MapOptions => ({
+const withPerfectStores = (names: readonly string[]): MapOptions => ({
   availability: Object.fromEntries(names.map((each) => [`db(${each})`, 1])),
 })
 
@@ -18,25 +18,28 @@ function path(plan: Plan, name: string, options?: MapOptions): Path {
   return found
 }
 
-function near(actual: number, expected: number): void {
+function assertClose(actual: number, expected: number): void {
   assert.ok(Math.abs(actual - expected) < 1e-12, `${actual} is not ${expected}`)
 }
 
 test('a chain of five services at 99.9% is available 99.501% of the time', () => {
   const names = ['a', 'b', 'c', 'd', 'e']
-  const { availability } = path(chain(names), 'a.ask', soundStores(names))
+  const { availability } = path(chain(names), 'a.get', withPerfectStores(names))
 
-  near(availability.withFallbacks.low, 0.999 ** 5)
+  assertClose(availability.withFallbacks.low, 0.999 ** 5)
 })
 
 test('a service that is reached through an event is asynchronous and does not affect availability', () => {
-  const called = path({ a: { calls: { b: {} } }, b: {} }, 'a.ask')
-  const heard = path({ a: { subscribesTo: ['b'] }, b: { subscribesTo: ['a'], route: 'GET /b' } }, 'b<a.told')
+  const viaCall = path({ a: { calls: { b: {} } }, b: {} }, 'a.get')
+  const viaEvent = path(
+    { a: { subscribesTo: ['b'] }, b: { subscribesTo: ['a'], route: 'GET /b' } },
+    'b<a.sent',
+  )
 
-  near(called.availability.withFallbacks.low, 0.999 ** 4)
-  near(heard.availability.withFallbacks.low, 0.999 ** 2)
-  assert.deepEqual(called.behind, [])
-  assert.deepEqual(heard.behind, ['a'])
+  assertClose(viaCall.availability.withFallbacks.low, 0.999 ** 4)
+  assertClose(viaEvent.availability.withFallbacks.low, 0.999 ** 2)
+  assert.deepEqual(viaCall.asyncDependencies, [])
+  assert.deepEqual(viaEvent.asyncDependencies, ['a'])
 })
 
 test('a database that is reached over two branches of a diamond is counted once', () => {
@@ -48,26 +51,26 @@ test('a database that is reached over two branches of a diamond is counted once'
     base: {},
   }
   const options = { availabilityDefault: 1, availability: { 'db(base)': 0.9 } }
-  const { availability } = path(plan, 'web.ask', options)
+  const { availability } = path(plan, 'web.get', options)
 
-  near(availability.withFallbacks.low, 0.9)
+  assertClose(availability.withFallbacks.low, 0.9)
   assert.equal(availability.needs[0], 'db(base)')
 })
 
 test('V1: a fallback removes a dependency, and availability is reported with and without it', () => {
   const plan: Plan = { web: { calls: { a: { hasFallback: true }, b: {} } }, a: {}, b: {} }
-  const { availability } = path(plan, 'web.ask')
+  const { availability } = path(plan, 'web.get')
 
-  near(availability.withFallbacks.low, 0.999 ** 4)
-  near(availability.withoutFallbacks.low, 0.999 ** 6)
+  assertClose(availability.withFallbacks.low, 0.999 ** 4)
+  assertClose(availability.withoutFallbacks.low, 0.999 ** 6)
   assert.ok(!availability.needs.includes('a'))
 })
 
 test('the calculation terminates on a cycle of calls', () => {
   const plan: Plan = { a: { calls: { b: {} }, route: 'GET /a' }, b: { calls: { a: {} } } }
 
-  near(path(plan, 'a.ask').availability.withFallbacks.low, 0.999 ** 4)
-  assert.equal(path(plan, 'a.ask').depth.calls, Infinity)
+  assertClose(path(plan, 'a.get').availability.withFallbacks.low, 0.999 ** 4)
+  assert.equal(path(plan, 'a.get').depth.calls, Infinity)
 })
 
 test('an option with an unknown name or an invalid value throws an error that names it', () => {
@@ -80,7 +83,7 @@ test('an option with an unknown name or an invalid value throws an error that na
     /the availability of 'default' must be greater than 0 and at most 1, but is 99\.9/,
   )
   assert.throws(
-    () => buildMap(buildSystem(chain(['a', 'b'])), { workMs: { 'c.ask': 5 } }),
-    /'c\.ask' is not a handler in this system/,
+    () => buildMap(buildSystem(chain(['a', 'b'])), { workMs: { 'c.get': 5 } }),
+    /'c\.get' is not a handler in this system/,
   )
 })

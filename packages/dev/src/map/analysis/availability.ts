@@ -12,9 +12,9 @@
  *   V2. Retries are not counted. They help with independent failures, but not with long outages.
  *       Leaving them out can only underestimate availability.
  */
-import { get } from '../at.ts'
+import { get } from '../lookup.ts'
 import type { Graph } from '../graph.ts'
-import { type Part, type Reliability, reliabilityOf } from './reliability.ts'
+import { type Component, type Reliability, computeReliability } from './reliability.ts'
 
 /**
  * The availability assumed for a service, external service or database that has none configured.
@@ -37,26 +37,32 @@ export interface PathAvailability {
 }
 
 /** Returns a function that computes the availability of any handler in the graph from its name. */
-export function availabilityIn(
+export function createAvailabilityCalculator(
   graph: Graph,
   availability: Availability,
 ): (handler: string) => PathAvailability {
   const names = [...graph.services, ...graph.stores].map(({ name }) => name)
   const all = [...names, ...graph.handlers.map(({ name }) => name)]
   const positions = new Map(all.map((name, index) => [name, index]))
-  const things: Part[] = names.map((name) => ({ availability: availability(name), needs: [] }))
-  const softened = [...things, ...handlerParts(graph, positions, (hasFallback) => !hasFallback)]
-  const strict = [...things, ...handlerParts(graph, positions, () => true)]
-  const isSoftened = graph.calls.some(({ policy }) => policy.hasFallback)
-  const byNeed = (a: string, b: string): number => availability(a) - availability(b)
+  const infrastructure: Component[] = names.map((name) => ({
+    availability: availability(name),
+    needs: [],
+  }))
+  const tolerant = [
+    ...infrastructure,
+    ...buildHandlerComponents(graph, positions, (hasFallback) => !hasFallback),
+  ]
+  const strict = [...infrastructure, ...buildHandlerComponents(graph, positions, () => true)]
+  const hasAnyFallback = graph.calls.some(({ policy }) => policy.hasFallback)
+  const byAvailability = (a: string, b: string): number => availability(a) - availability(b)
   return (handler) => {
     const root = get(positions, handler)
-    const withFallbacks = reliabilityOf(softened, root)
-    const needs = withFallbacks.certain.flatMap((each) => names[each] ?? [])
+    const withFallbacks = computeReliability(tolerant, root)
+    const needs = withFallbacks.required.flatMap((each) => names[each] ?? [])
     return {
       withFallbacks,
-      withoutFallbacks: isSoftened ? reliabilityOf(strict, root) : withFallbacks,
-      needs: needs.toSorted(byNeed),
+      withoutFallbacks: hasAnyFallback ? computeReliability(strict, root) : withFallbacks,
+      needs: needs.toSorted(byAvailability),
     }
   }
 }
@@ -65,17 +71,17 @@ export function availabilityIn(
  * Models each handler as a component that needs its service, its database, and the callees selected
  * by `isNeeded`.
  */
-function handlerParts(
+function buildHandlerComponents(
   { services, handlers }: Graph,
   positions: ReadonlyMap<string, number>,
   isNeeded: (hasFallback: boolean) => boolean,
-): Part[] {
+): Component[] {
   const storeOf = new Map(services.map(({ name, store }) => [name, store]))
   return handlers.map(({ service, calls }) => {
     const store = storeOf.get(service)
     const callees = calls
-      .filter(({ arrow }) => isNeeded(arrow.policy.hasFallback))
-      .map(({ arrow }) => `${arrow.target}.${arrow.operation}`)
+      .filter(({ edge }) => isNeeded(edge.policy.hasFallback))
+      .map(({ edge }) => `${edge.target}.${edge.operation}`)
     const needed = [service, ...(store === undefined ? [] : [store]), ...callees]
     return { availability: 1, needs: needed.map((name) => [get(positions, name)]) }
   })

@@ -10,49 +10,49 @@
  *       a cycle are adjacent in the order.
  */
 import { stronglyConnectedComponents } from '../../check/index.ts'
-import { at, get } from '../at.ts'
-import type { Graph, HandlerNode, Use } from '../graph.ts'
+import { at, get } from '../lookup.ts'
+import type { Graph, HandlerNode, HandlerCall } from '../graph.ts'
 
 /** A call from one handler to another. */
-export interface Step extends Use {
+export interface CallStep extends HandlerCall {
   /** The index of the callee. */
   readonly to: number
 }
 
 /** The calls of each handler, by index. */
-type Steps = readonly (readonly Step[])[]
+type CallSteps = readonly (readonly CallStep[])[]
 
 /** The handlers in topological order, with their calls and cycles. */
-export interface Calling {
+export interface CallGraph {
   readonly handlers: readonly HandlerNode[]
-  readonly steps: Steps
+  readonly steps: CallSteps
   /** For each handler in a cycle, all handlers in its strongly connected component. */
-  readonly loopOf: ReadonlyMap<number, readonly number[]>
+  readonly cycleOf: ReadonlyMap<number, readonly number[]>
   /** One shortest cycle for each strongly connected component that has any. */
-  readonly rings: readonly (readonly number[])[]
+  readonly shortestCycles: readonly (readonly number[])[]
 }
 
 /** Builds the call graph of a system. */
-export function callingOf(graph: Graph): Calling {
+export function buildCallGraph(graph: Graph): CallGraph {
   const targets = targetsOf(graph.handlers)
   const groups = stronglyConnectedComponents(targets).toReversed()
   const order = groups.flat()
-  const placeOf = new Map(order.map((index, place) => [index, place]))
+  const positionOf = new Map(order.map((index, position) => [index, position]))
   const handlers = order.map((index) => at(graph.handlers, index))
-  const steps = order.map((index, place) =>
-    at(handlers, place).calls.map((use, which) => ({
+  const steps = order.map((index, position) =>
+    at(handlers, position).calls.map((use, callIndex) => ({
       ...use,
-      to: get(placeOf, at(at(targets, index), which)),
+      to: get(positionOf, at(at(targets, index), callIndex)),
     })),
   )
-  const loops = groups
-    .map((group) => group.map((index) => get(placeOf, index)))
+  const cycles = groups
+    .map((group) => group.map((index) => get(positionOf, index)))
     .filter((group) => group.length > 1 || callsItself(steps, at(group, 0)))
   return {
     handlers,
     steps,
-    loopOf: new Map(loops.flatMap((loop) => loop.map((place) => [place, loop]))),
-    rings: loops.map((loop) => shortestRing(steps, at(loop, 0))),
+    cycleOf: new Map(cycles.flatMap((cycle) => cycle.map((position) => [position, cycle]))),
+    shortestCycles: cycles.map((cycle) => findShortestCycle(steps, at(cycle, 0))),
   }
 }
 
@@ -60,31 +60,35 @@ export function callingOf(graph: Graph): Calling {
 function targetsOf(handlers: readonly HandlerNode[]): number[][] {
   const positions = new Map(handlers.map(({ name }, index) => [name, index]))
   return handlers.map(({ calls }) =>
-    calls.map(({ arrow }) => get(positions, `${arrow.target}.${arrow.operation}`)),
+    calls.map(({ edge }) => get(positions, `${edge.target}.${edge.operation}`)),
   )
 }
 
-function callsItself(steps: Steps, place: number): boolean {
-  return at(steps, place).some(({ to }) => to === place)
+function callsItself(steps: CallSteps, position: number): boolean {
+  return at(steps, position).some(({ to }) => to === position)
 }
 
 /** Finds the shortest cycle through `start` by breadth-first search. `start` must be in a cycle. */
-function shortestRing(steps: Steps, start: number): readonly number[] {
-  const cameFrom = new Map<number, number>()
+function findShortestCycle(steps: CallSteps, start: number): readonly number[] {
+  const predecessors = new Map<number, number>()
   const queue = [start]
   for (const each of queue) {
     for (const { to } of at(steps, each)) {
-      if (to === start) return trail(cameFrom, start, each)
-      if (cameFrom.has(to)) continue
-      cameFrom.set(to, each)
+      if (to === start) return reconstructPath(predecessors, start, each)
+      if (predecessors.has(to)) continue
+      predecessors.set(to, each)
       queue.push(to)
     }
   }
   return [start]
 }
 
-function trail(cameFrom: ReadonlyMap<number, number>, start: number, end: number): number[] {
+function reconstructPath(
+  predecessors: ReadonlyMap<number, number>,
+  start: number,
+  end: number,
+): number[] {
   const found = [end]
-  for (let each = end; each !== start; found.push(each)) each = get(cameFrom, each)
+  for (let each = end; each !== start; found.push(each)) each = get(predecessors, each)
   return found.toReversed()
 }

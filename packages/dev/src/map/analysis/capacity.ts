@@ -10,7 +10,7 @@
  * Returns the number of calls in flight if `ratePerSecond` calls start each second and each takes
  * `holdMs`.
  */
-export function inFlight({
+export function computeInFlight({
   ratePerSecond,
   holdMs,
 }: {
@@ -25,7 +25,7 @@ export function inFlight({
  * alone cannot keep the callee overloaded after the original cause is gone. Below 1, it needs a
  * retry budget or must shed load.
  */
-export function stabilityMargin({
+export function computeHeadroom({
   capacityPerSecond,
   worstPerSecond,
 }: {

@@ -6,18 +6,18 @@
  *       plus 1.
  *   H2. A handler that reaches a cycle has unbounded depth.
  */
-import { at } from '../at.ts'
-import type { Calling } from './call-graph.ts'
+import { at } from '../lookup.ts'
+import type { CallGraph } from './call-graph.ts'
 
 /** Returns the call depth of each handler, by index. */
-export function depthsOf({ handlers, steps, loopOf }: Calling): readonly number[] {
+export function computeDepths({ handlers, steps, cycleOf }: CallGraph): readonly number[] {
   const depths: number[] = []
-  for (let place = handlers.length - 1; place >= 0; place -= 1) {
+  for (let index = handlers.length - 1; index >= 0; index -= 1) {
     // A handler in a cycle may have callees that are not computed yet, but its depth does not
     // depend on them.
-    depths[place] = loopOf.has(place)
+    depths[index] = cycleOf.has(index)
       ? Infinity
-      : at(steps, place).reduce((deepest, { to }) => Math.max(deepest, at(depths, to) + 1), 0)
+      : at(steps, index).reduce((deepest, { to }) => Math.max(deepest, at(depths, to) + 1), 0)
   }
   return depths
 }

@@ -19,8 +19,8 @@
  *   L3. A handler waits for the sum of the latencies of its calls.
  */
 import { backoffMsMax, FIRST_ATTEMPT_RATIO } from 'holdfast/internal'
-import { at } from '../at.ts'
-import type { Calling, Step } from './call-graph.ts'
+import { at } from '../lookup.ts'
+import type { CallGraph, CallStep } from './call-graph.ts'
 import type { EdgePolicySummary } from '../edge-policy.ts'
 
 /** The worst-case latency, with and without an overall deadline. */
@@ -37,7 +37,7 @@ export function callLatency(policy: EdgePolicySummary, callee: Latency): Latency
     enforcedMs: enforcedMs(policy, callee.enforcedMs),
     unenforcedMs:
       policy.attemptsMax * Math.min(policy.deadlineMs, callee.unenforcedMs) +
-      waitsMs(policy.attemptsMax),
+      totalBackoffMs(policy.attemptsMax),
   }
 }
 
@@ -53,7 +53,7 @@ function enforcedMs({ deadlineMs, attemptsMax }: EdgePolicySummary, calleeMs: nu
 }
 
 /** Returns the maximum total backoff between the given number of attempts. */
-function waitsMs(attempts: number): number {
+function totalBackoffMs(attempts: number): number {
   let sumMs = 0
   for (let retry = 1; retry < attempts; retry += 1) sumMs += backoffMsMax(retry)
   return sumMs
@@ -65,12 +65,12 @@ function waitsMs(attempts: number): number {
 export type WorkMs = (handler: string) => number | undefined
 
 /** Returns how long each handler may wait for its dependencies, by index. */
-export function waitsOf(calling: Calling, workMs: WorkMs): readonly Latency[] {
+export function computeWaits(callGraph: CallGraph, workMs: WorkMs): readonly Latency[] {
   const waits: Latency[] = []
   // Callees come after their callers, so iterating backward computes them first.
-  for (let place = calling.handlers.length - 1; place >= 0; place -= 1) {
-    waits[place] = sum(
-      at(calling.steps, place).map((step) => stepLatency(calling, waits, step, workMs)),
+  for (let index = callGraph.handlers.length - 1; index >= 0; index -= 1) {
+    waits[index] = sum(
+      at(callGraph.steps, index).map((step) => stepLatency(callGraph, waits, step, workMs)),
     )
   }
   return waits
@@ -78,20 +78,20 @@ export function waitsOf(calling: Calling, workMs: WorkMs): readonly Latency[] {
 
 /** Returns the worst-case latency of the calls in one step, made sequentially. */
 export function stepLatency(
-  { handlers, loopOf }: Calling,
+  { handlers, cycleOf }: CallGraph,
   waits: readonly Latency[],
-  { to, times, arrow }: Step,
+  { to, times, edge }: CallStep,
   workMs: WorkMs,
 ): Latency {
-  const work = loopOf.has(to) ? undefined : workMs(at(handlers, to).name)
-  const callee = work === undefined ? UNBOUNDED : sum([at(waits, to), both(work)])
-  const one = callLatency(arrow.policy, callee)
+  const work = cycleOf.has(to) ? undefined : workMs(at(handlers, to).name)
+  const callee = work === undefined ? UNBOUNDED : sum([at(waits, to), uniformLatency(work)])
+  const one = callLatency(edge.policy, callee)
   return { enforcedMs: times * one.enforcedMs, unenforcedMs: times * one.unenforcedMs }
 }
 
-const UNBOUNDED: Latency = both(Infinity)
+const UNBOUNDED: Latency = uniformLatency(Infinity)
 
-function both(ms: number): Latency {
+function uniformLatency(ms: number): Latency {
   return { enforcedMs: ms, unenforcedMs: ms }
 }
 

@@ -10,10 +10,10 @@
  *   D1. worstPerSecond ≥ ratePerSecond, because retries only add load.
  *   D2. Downstream of a cycle, both are unbounded.
  */
-import { loadsFrom } from './amplification.ts'
-import { at, get } from '../at.ts'
-import type { Calling } from './call-graph.ts'
-import { stabilityMargin } from './capacity.ts'
+import { computeLoads } from './amplification.ts'
+import { at, get } from '../lookup.ts'
+import type { CallGraph } from './call-graph.ts'
+import { computeHeadroom } from './capacity.ts'
 import type { Path } from '../path.ts'
 
 /** The load on one service. */
@@ -26,7 +26,7 @@ export interface Demand {
   /** The requests per second that the service can handle, if configured. */
   readonly capacityPerSecond: number | undefined
   /** The ratio of the capacity to `worstPerSecond`. */
-  readonly margin: number | undefined
+  readonly headroom: number | undefined
 }
 
 /**
@@ -35,43 +35,43 @@ export interface Demand {
  */
 export interface Demands {
   readonly services: readonly Demand[]
-  readonly taken: ReadonlyMap<string, number>
+  readonly callsPerEdge: ReadonlyMap<string, number>
 }
 
 /**
  * Computes the load on each service when every entry point receives `ratePerSecond` requests per
  * second.
  */
-export function demandsOf(
-  calling: Calling,
+export function computeDemands(
+  callGraph: CallGraph,
   paths: readonly Path[],
-  given: {
+  options: {
     readonly ratePerSecond: number
     readonly capacityPerSecond: Readonly<Record<string, number>>
   },
 ): Demands {
-  const places = new Map(calling.handlers.map(({ name }, place) => [name, place]))
-  const taken = new Map<string, number>()
+  const indexes = new Map(callGraph.handlers.map(({ name }, index) => [name, index]))
+  const callsPerEdge = new Map<string, number>()
   const sums = new Map<string, { base: number; bounded: number }>()
   for (const { name } of paths) {
-    for (const [place, { base, bounded }] of loadsFrom(calling, get(places, name))) {
-      const { service } = at(calling.handlers, place)
+    for (const [index, { base, bounded }] of computeLoads(callGraph, get(indexes, name))) {
+      const { service } = at(callGraph.handlers, index)
       const sum = sums.get(service) ?? { base: 0, bounded: 0 }
       sums.set(service, { base: sum.base + base, bounded: sum.bounded + bounded })
-      for (const { arrow, times } of at(calling.steps, place))
-        taken.set(arrow.name, (taken.get(arrow.name) ?? 0) + base * times)
+      for (const { edge, times } of at(callGraph.steps, index))
+        callsPerEdge.set(edge.name, (callsPerEdge.get(edge.name) ?? 0) + base * times)
     }
   }
   const services = [...sums].map(([service, { base, bounded }]): Demand => {
-    const worstPerSecond = bounded * given.ratePerSecond
-    const capacityPerSecond = given.capacityPerSecond[service]
+    const worstPerSecond = bounded * options.ratePerSecond
+    const capacityPerSecond = options.capacityPerSecond[service]
     return {
       service,
-      ratePerSecond: base * given.ratePerSecond,
+      ratePerSecond: base * options.ratePerSecond,
       worstPerSecond,
       capacityPerSecond,
-      margin: capacityPerSecond && stabilityMargin({ capacityPerSecond, worstPerSecond }),
+      headroom: capacityPerSecond && computeHeadroom({ capacityPerSecond, worstPerSecond }),
     }
   })
-  return { services, taken }
+  return { services, callsPerEdge }
 }

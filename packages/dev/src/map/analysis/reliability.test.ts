@@ -1,43 +1,53 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { at } from '../at.ts'
-import { type Part, reliabilityOf, SHARED_MAX } from './reliability.ts'
+import { at } from '../lookup.ts'
+import { type Component, computeReliability, SHARED_MAX } from './reliability.ts'
 
-const up = (availability: number): Part => ({ availability, needs: [] })
-const needs = (...all: readonly (readonly number[])[]): Part => ({ availability: 1, needs: all })
+const up = (availability: number): Component => ({ availability, needs: [] })
+const needs = (...all: readonly (readonly number[])[]): Component => ({
+  availability: 1,
+  needs: all,
+})
 
-function near(actual: number, expected: number): void {
+function assertClose(actual: number, expected: number): void {
   assert.ok(Math.abs(actual - expected) < 1e-9, `${actual} is not ${expected}`)
 }
 
 test('a chain of five services at 99.9% is available 99.501% of the time', () => {
-  const parts = [needs([1], [2], [3], [4], [5]), ...Array.from({ length: 5 }, () => up(0.999))]
+  const components = [needs([1], [2], [3], [4], [5]), ...Array.from({ length: 5 }, () => up(0.999))]
 
-  near(reliabilityOf(parts, 0).low, 0.999 ** 5)
+  assertClose(computeReliability(components, 0).low, 0.999 ** 5)
 })
 
 test('a database that two services share is counted once', () => {
   // The root needs left and right, and both need the database.
-  const parts = [needs([1], [2]), needs([3], [5]), needs([4], [5]), up(0.99), up(0.99), up(0.9)]
+  const components = [
+    needs([1], [2]),
+    needs([3], [5]),
+    needs([4], [5]),
+    up(0.99),
+    up(0.99),
+    up(0.9),
+  ]
   const naive = 0.99 * 0.9 * (0.99 * 0.9)
 
-  const { low, high, certain } = reliabilityOf(parts, 0)
+  const { low, high, required } = computeReliability(components, 0)
 
-  near(low, 0.99 * 0.99 * 0.9)
+  assertClose(low, 0.99 * 0.99 * 0.9)
   assert.equal(low, high)
   assert.ok(naive < low - 0.05)
-  assert.deepEqual(new Set(certain), new Set([0, 1, 2, 3, 4, 5]))
+  assert.deepEqual(new Set(required), new Set([0, 1, 2, 3, 4, 5]))
 })
 
 test('two alternatives that share a database are not independent', () => {
   // The root needs either left or right, and both need the database, which is 90% available.
-  const parts = [needs([1, 2]), needs([3], [5]), needs([4], [5]), up(0.99), up(0.99), up(0.9)]
+  const components = [needs([1, 2]), needs([3], [5]), needs([4], [5]), up(0.99), up(0.99), up(0.9)]
   const naive = 1 - (1 - 0.99 * 0.9) ** 2
 
-  const { low } = reliabilityOf(parts, 0)
+  const { low } = computeReliability(components, 0)
 
-  near(low, 0.9 * (1 - 0.01 ** 2))
+  assertClose(low, 0.9 * (1 - 0.01 ** 2))
   assert.ok(naive > low + 0.05)
 })
 
@@ -63,28 +73,28 @@ const systems = fc.integer({ min: 2, max: 9 }).chain((count) =>
 )
 
 /** Computes the reliability by enumerating all 2ⁿ states. */
-function enumerated(parts: readonly Part[]): number {
+function enumerateStates(components: readonly Component[]): number {
   let sum = 0
-  for (let state = 0; state < 2 ** parts.length; state += 1) {
+  for (let state = 0; state < 2 ** components.length; state += 1) {
     const isUp = (index: number): boolean => ((state >> index) & 1) === 1
     const works = (index: number): boolean =>
-      isUp(index) && at(parts, index).needs.every((need) => need.some(works))
-    const chance = parts.reduce(
+      isUp(index) && at(components, index).needs.every((need) => need.some(works))
+    const probability = components.reduce(
       (product, { availability }, index) =>
         product * (isUp(index) ? availability : 1 - availability),
       1,
     )
-    if (works(0)) sum += chance
+    if (works(0)) sum += probability
   }
   return sum
 }
 
 test('R1: the result equals the sum over all states', () => {
   fc.assert(
-    fc.property(systems, (parts) => {
-      const { low, high } = reliabilityOf(parts, 0)
+    fc.property(systems, (components) => {
+      const { low, high } = computeReliability(components, 0)
 
-      near(low, enumerated(parts))
+      assertClose(low, enumerateStates(components))
       assert.equal(low, high)
     }),
     { numRuns: 300 },
@@ -93,10 +103,11 @@ test('R1: the result equals the sum over all states', () => {
 
 test('the system fails whenever a required component fails', () => {
   fc.assert(
-    fc.property(systems, (parts) => {
-      for (const each of reliabilityOf(parts, 0).certain)
+    fc.property(systems, (components) => {
+      for (const each of computeReliability(components, 0).required)
         assert.equal(
-          reliabilityOf(parts.with(each, { ...at(parts, each), availability: 0 }), 0).high,
+          computeReliability(components.with(each, { ...at(components, each), availability: 0 }), 0)
+            .high,
           0,
         )
     }),
@@ -106,11 +117,11 @@ test('the system fails whenever a required component fails', () => {
 
 test('R3: improving a component never lowers the result', () => {
   fc.assert(
-    fc.property(systems, fc.nat(), (parts, which) => {
-      const index = which % parts.length
-      const better = parts.with(index, { ...at(parts, index), availability: 1 })
+    fc.property(systems, fc.nat(), (components, which) => {
+      const index = which % components.length
+      const better = components.with(index, { ...at(components, index), availability: 1 })
 
-      assert.ok(reliabilityOf(better, 0).low >= reliabilityOf(parts, 0).low - 1e-12)
+      assert.ok(computeReliability(better, 0).low >= computeReliability(components, 0).low - 1e-12)
     }),
     { numRuns: 100 },
   )
@@ -120,15 +131,15 @@ test('R3: improving a component never lowers the result', () => {
  * Builds a row of `count` components in which at least one of every two adjacent components must be
  * up.
  */
-function ladder(count: number): readonly Part[] {
+function adjacentPairs(count: number): readonly Component[] {
   const choices = Array.from({ length: count - 1 }, (_, index) => [1 + index, 2 + index])
   return [needs(...choices), ...Array.from({ length: count }, () => up(0.9))]
 }
 
 /** Computes the probability that no two adjacent components are down, using a recurrence. */
-function ladderChance(count: number): number {
+function adjacentPairsProbability(count: number): number {
   let [lastUp, lastDown] = [0.9, 0.1]
-  for (let rung = 1; rung < count; rung += 1) {
+  for (let index = 1; index < count; index += 1) {
     const sum = lastUp + lastDown
     lastDown = lastUp * 0.1
     lastUp = sum * 0.9
@@ -138,28 +149,28 @@ function ladderChance(count: number): number {
 
 test('R1: the result is exact with 20 shared components', () => {
   // The first and last components are needed only once, so they are not shared.
-  const { low, high } = reliabilityOf(ladder(SHARED_MAX + 2), 0)
+  const { low, high } = computeReliability(adjacentPairs(SHARED_MAX + 2), 0)
 
-  near(low, ladderChance(SHARED_MAX + 2))
+  assertClose(low, adjacentPairsProbability(SHARED_MAX + 2))
   assert.equal(low, high)
 })
 
 test('R1: the result is exact for any number of independent choices', () => {
   const root = needs(...Array.from({ length: 40 }, (_, index) => [1 + 2 * index, 2 + 2 * index]))
-  const { low, high } = reliabilityOf([root, ...Array.from({ length: 80 }, () => up(0.9))], 0)
+  const { low, high } = computeReliability([root, ...Array.from({ length: 80 }, () => up(0.9))], 0)
 
-  near(low, 0.99 ** 40)
+  assertClose(low, 0.99 ** 40)
   assert.equal(low, high)
 })
 
 test('R2: with more shared components, the interval contains the true value for about 95% of seeds', () => {
-  const parts = ladder(SHARED_MAX + 5)
-  const truth = ladderChance(SHARED_MAX + 5)
+  const components = adjacentPairs(SHARED_MAX + 5)
+  const truth = adjacentPairsProbability(SHARED_MAX + 5)
 
-  const hits = Array.from({ length: 20 }, (_, seed) => reliabilityOf(parts, 0, seed)).filter(
-    ({ low, high }) => low <= truth && truth <= high && low < high && high - low < 0.02,
-  )
+  const hits = Array.from({ length: 20 }, (_, seed) =>
+    computeReliability(components, 0, seed),
+  ).filter(({ low, high }) => low <= truth && truth <= high && low < high && high - low < 0.02)
 
   assert.ok(hits.length >= 17, `${hits.length} of 20 intervals contain ${truth}`)
-  assert.deepEqual(reliabilityOf(parts, 0, 7), reliabilityOf(parts, 0, 7))
+  assert.deepEqual(computeReliability(components, 0, 7), computeReliability(components, 0, 7))
 })

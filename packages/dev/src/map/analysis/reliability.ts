@@ -18,11 +18,11 @@
  * interval (1927).
  */
 import { assert } from 'holdfast/internal'
-import { at } from '../at.ts'
-import { diceFrom } from '../prng.ts'
+import { at } from '../lookup.ts'
+import { createPrng } from '../prng.ts'
 
 /** A component, which works if it is up and each of its needs is met. */
-export interface Part {
+export interface Component {
   /** The probability that the component itself is up, independently of all others. */
   readonly availability: number
   /** Each need lists the indexes of its alternatives, and is met if at least one of them works. */
@@ -33,15 +33,15 @@ export interface Part {
 type Choice = readonly number[]
 
 /** A probability as a 95% confidence interval. The bounds are equal if the value is exact. */
-export interface Chance {
+export interface Probability {
   readonly low: number
   readonly high: number
 }
 
 /** The probability that a component works, and the components that it always requires. */
-export interface Reliability extends Chance {
+export interface Reliability extends Probability {
   /** The indexes of the component's single points of failure, including itself. */
-  readonly certain: readonly number[]
+  readonly required: readonly number[]
 }
 
 /**
@@ -56,40 +56,47 @@ const Z = 1.959_964
 /**
  * Computes the reliability of the component at `root`. Asserts that choices do not form a cycle.
  */
-export function reliabilityOf(parts: readonly Part[], root: number, seed = 1): Reliability {
-  const { certain, choices } = certainParts(parts, root)
-  const base = [...certain].reduce((product, each) => product * at(parts, each).availability, 1)
-  const rest = choiceChance(parts, choices, certain, seed)
-  return { low: base * rest.low, high: base * rest.high, certain: [...certain] }
+export function computeReliability(
+  components: readonly Component[],
+  root: number,
+  seed = 1,
+): Reliability {
+  const { required, choices } = findRequired(components, root)
+  const base = [...required].reduce(
+    (product, each) => product * at(components, each).availability,
+    1,
+  )
+  const rest = choicesProbability(components, choices, required, seed)
+  return { low: base * rest.low, high: base * rest.high, required: [...required] }
 }
 
 /** Returns the components that the root always requires, and the choices that remain. */
-function certainParts(
-  parts: readonly Part[],
+function findRequired(
+  components: readonly Component[],
   root: number,
-): { readonly certain: ReadonlySet<number>; readonly choices: readonly Choice[] } {
-  const certain = new Set([root])
-  for (const each of certain) {
-    for (const need of at(parts, each).needs) if (need.length === 1) certain.add(at(need, 0))
+): { readonly required: ReadonlySet<number>; readonly choices: readonly Choice[] } {
+  const required = new Set([root])
+  for (const each of required) {
+    for (const need of at(components, each).needs) if (need.length === 1) required.add(at(need, 0))
   }
-  const open = [...certain].flatMap((each) =>
-    at(parts, each).needs.filter((need) => need.length > 1),
+  const open = [...required].flatMap((each) =>
+    at(components, each).needs.filter((need) => need.length > 1),
   )
-  return { certain, choices: open.filter((need) => !need.some((each) => certain.has(each))) }
+  return { required, choices: open.filter((need) => !need.some((each) => required.has(each))) }
 }
 
 /** Returns the probability that every choice is met, given that the required components work. */
-function choiceChance(
-  parts: readonly Part[],
+function choicesProbability(
+  components: readonly Component[],
   choices: readonly Choice[],
-  certain: ReadonlySet<number>,
+  required: ReadonlySet<number>,
   seed: number,
-): Chance {
+): Probability {
   if (choices.length === 0) return { low: 1, high: 1 }
-  const given = parts.map((part, index) => (certain.has(index) ? SURE : part))
-  return independent(given, choices).reduce(
+  const given = components.map((component, index) => (required.has(index) ? INFALLIBLE : component))
+  return groupIndependent(given, choices).reduce(
     (product, group) => {
-      const { low, high } = groupChance(given, group, seed)
+      const { low, high } = groupProbability(given, group, seed)
       return { low: product.low * low, high: product.high * high }
     },
     { low: 1, high: 1 },
@@ -100,48 +107,58 @@ function choiceChance(
  * Splits choices into groups with no component in common, so that their probabilities can be
  * multiplied.
  */
-function independent(parts: readonly Part[], choices: readonly Choice[]): readonly Choice[][] {
-  let groups: { readonly reach: ReadonlySet<number>; readonly choices: Choice[] }[] = []
+function groupIndependent(
+  components: readonly Component[],
+  choices: readonly Choice[],
+): readonly Choice[][] {
+  let groups: { readonly reachable: ReadonlySet<number>; readonly choices: Choice[] }[] = []
   for (const choice of choices) {
-    const own = reachOf(parts, choice)
-    const met = groups.filter(({ reach }) => [...own].some((each) => reach.has(each)))
+    const own = findReachable(components, choice)
+    const overlapping = groups.filter(({ reachable }) =>
+      [...own].some((each) => reachable.has(each)),
+    )
     const merged = {
-      reach: new Set([...own, ...met.flatMap(({ reach }) => [...reach])]),
-      choices: [...met.flatMap((group) => group.choices), choice],
+      reachable: new Set([...own, ...overlapping.flatMap(({ reachable }) => [...reachable])]),
+      choices: [...overlapping.flatMap((group) => group.choices), choice],
     }
-    groups = [...groups.filter((group) => !met.includes(group)), merged]
+    groups = [...groups.filter((group) => !overlapping.includes(group)), merged]
   }
   return groups.map((group) => group.choices)
 }
 
 /** Returns the components that are reachable from a choice and can fail. */
-function reachOf(parts: readonly Part[], choice: Choice): ReadonlySet<number> {
-  const reach = new Set(choice)
-  for (const each of reach) for (const next of at(parts, each).needs.flat()) reach.add(next)
-  return new Set([...reach].filter((each) => !isSure(at(parts, each))))
+function findReachable(components: readonly Component[], choice: Choice): ReadonlySet<number> {
+  const reachable = new Set(choice)
+  for (const each of reachable)
+    for (const next of at(components, each).needs.flat()) reachable.add(next)
+  return new Set([...reachable].filter((each) => !isInfallible(at(components, each))))
 }
 
-function groupChance(parts: readonly Part[], choices: readonly Choice[], seed: number): Chance {
-  const root = parts.length
-  const whole = [...parts, { availability: 1, needs: choices }]
-  const order = calleesFirst(whole, root)
-  const shared = sharedIn(whole, order)
-  if (shared.length > SHARED_MAX) return sampled(whole, order, seed)
-  const exact = conditioned(whole, [...shared, root], [])
+function groupProbability(
+  components: readonly Component[],
+  choices: readonly Choice[],
+  seed: number,
+): Probability {
+  const root = components.length
+  const withRoot = [...components, { availability: 1, needs: choices }]
+  const order = postOrder(withRoot, root)
+  const shared = findShared(withRoot, order)
+  if (shared.length > SHARED_MAX) return estimateBySampling(withRoot, order, seed)
+  const exact = conditionOnShared(withRoot, [...shared, root], [])
   return { low: exact, high: exact }
 }
 
-const SURE: Part = { availability: 1, needs: [] }
+const INFALLIBLE: Component = { availability: 1, needs: [] }
 
 /** Returns the components reachable from `root`, each after everything that it needs. */
-function calleesFirst(parts: readonly Part[], root: number): readonly number[] {
+function postOrder(components: readonly Component[], root: number): readonly number[] {
   const found = new Set<number>()
   const open = new Set<number>()
   const visit = (each: number): void => {
     if (found.has(each)) return
     assert(!open.has(each), 'component dependencies have no cycles')
     open.add(each)
-    for (const need of at(parts, each).needs) need.forEach(visit)
+    for (const need of at(components, each).needs) need.forEach(visit)
     found.add(each)
   }
   visit(root)
@@ -149,15 +166,17 @@ function calleesFirst(parts: readonly Part[], root: number): readonly number[] {
 }
 
 /** Returns the components that can fail and are needed more than once, deepest first. */
-function sharedIn(parts: readonly Part[], order: readonly number[]): readonly number[] {
-  const places = new Map<number, number>()
+function findShared(components: readonly Component[], order: readonly number[]): readonly number[] {
+  const referenceCounts = new Map<number, number>()
   for (const each of order)
-    for (const target of at(parts, each).needs.flat())
-      places.set(target, (places.get(target) ?? 0) + 1)
-  return order.filter((each) => (places.get(each) ?? 0) > 1 && !isSure(at(parts, each)))
+    for (const target of at(components, each).needs.flat())
+      referenceCounts.set(target, (referenceCounts.get(target) ?? 0) + 1)
+  return order.filter(
+    (each) => (referenceCounts.get(each) ?? 0) > 1 && !isInfallible(at(components, each)),
+  )
 }
 
-function isSure({ availability, needs }: Part): boolean {
+function isInfallible({ availability, needs }: Component): boolean {
   return availability === 1 && needs.length === 0
 }
 
@@ -165,18 +184,18 @@ function isSure({ availability, needs }: Part): boolean {
  * Conditions on each component of `pending` in turn, and returns the probability that the last one
  * works.
  */
-function conditioned(
-  parts: readonly Part[],
-  ahead: readonly number[],
+function conditionOnShared(
+  components: readonly Component[],
+  pending: readonly number[],
   fixed: (number | undefined)[],
   depth = 0,
 ): number {
-  const each = at(ahead, depth)
-  const works = treeChance(parts, each, fixed)
-  if (depth === ahead.length - 1) return works
+  const each = at(pending, depth)
+  const works = treeProbability(components, each, fixed)
+  if (depth === pending.length - 1) return works
   const given = (state: number): number => {
     fixed[each] = state
-    return conditioned(parts, ahead, fixed, depth + 1)
+    return conditionOnShared(components, pending, fixed, depth + 1)
   }
   const ifUp = works > 0 ? works * given(1) : 0
   const ifDown = works < 1 ? (1 - works) * given(0) : 0
@@ -188,15 +207,16 @@ function conditioned(
  * Returns the probability that a component works. All shared components below it must be in
  * `fixed`, so that the rest form a tree.
  */
-function treeChance(
-  parts: readonly Part[],
+function treeProbability(
+  components: readonly Component[],
   each: number,
   fixed: readonly (number | undefined)[],
 ): number {
-  const { availability, needs } = at(parts, each)
+  const { availability, needs } = at(components, each)
   return needs.reduce((product, need) => {
     const allFail = need.reduce(
-      (chance, one) => chance * (1 - (fixed[one] ?? treeChance(parts, one, fixed))),
+      (probability, one) =>
+        probability * (1 - (fixed[one] ?? treeProbability(components, one, fixed))),
       1,
     )
     return product * (1 - allFail)
@@ -204,25 +224,29 @@ function treeChance(
 }
 
 /** Estimates the probability by Monte Carlo sampling, and returns its confidence interval. */
-function sampled(parts: readonly Part[], order: readonly number[], seed: number): Chance {
-  const dice = diceFrom(seed)
+function estimateBySampling(
+  components: readonly Component[],
+  order: readonly number[],
+  seed: number,
+): Probability {
+  const random = createPrng(seed)
   const works: boolean[] = []
   let count = 0
   for (let sample = 0; sample < SAMPLES; sample += 1) {
     for (const each of order) {
-      const { availability, needs } = at(parts, each)
-      const isUp = dice() < availability
+      const { availability, needs } = at(components, each)
+      const isUp = random() < availability
       works[each] = isUp && needs.every((need) => need.some((one) => works[one] === true))
     }
     if (works[at(order, order.length - 1)] === true) count += 1
   }
-  return interval(count / SAMPLES)
+  return wilsonInterval(count / SAMPLES)
 }
 
-function interval(share: number): Chance {
+function wilsonInterval(ratio: number): Probability {
   const weight = Z ** 2 / SAMPLES
-  const middle = (share + weight / 2) / (1 + weight)
+  const middle = (ratio + weight / 2) / (1 + weight)
   const half =
-    (Z / (1 + weight)) * Math.sqrt((share * (1 - share)) / SAMPLES + weight / 4 / SAMPLES)
+    (Z / (1 + weight)) * Math.sqrt((ratio * (1 - ratio)) / SAMPLES + weight / 4 / SAMPLES)
   return { low: Math.max(0, middle - half), high: Math.min(1, middle + half) }
 }

@@ -11,6 +11,6 @@
  * Returns the fraction of requests with a slow call, if each of `calls` calls is slow with
  * probability `slowRatio`.
  */
-export function tailShare(calls: number, slowShare = 0.01): number {
-  return 1 - (1 - slowShare) ** calls
+export function slowRequestRatio(calls: number, slowRatio = 0.01): number {
+  return 1 - (1 - slowRatio) ** calls
 }

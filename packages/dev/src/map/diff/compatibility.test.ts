@@ -20,7 +20,7 @@ import {
 import type { Operations } from '../../../../holdfast/src/model/contract.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
-import { schemaGaps } from './schema-compatibility.ts'
+import { findSchemaMismatches } from './schema-compatibility.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
 
@@ -30,9 +30,9 @@ const db = sql({ migrations: new URL('file:///nowhere/') })
  */
 function shop(operations: Operations): System {
   const named = contract('shop', operations)
-  const { '~contract': promised } = named
-  const sold = promised.operations['sold']
-  const hears = sold?.kind === 'event' ? [subscribe(sold, () => undefined)] : []
+  const { '~contract': declared } = named
+  const sold = declared.operations['sold']
+  const subscriptions = sold?.kind === 'event' ? [subscribe(sold, () => undefined)] : []
   // The operations differ in each test, so the handlers cannot be typed.
   const handle = Object.fromEntries(
     Object.entries(operations).flatMap(([name, { kind }]) =>
@@ -45,15 +45,17 @@ function shop(operations: Operations): System {
       service(contract('web', {}), db, {
         handlers: {},
         uses: [edge(named, { deadline: '1s' })],
-        subscriptions: hears,
+        subscriptions,
       }),
     ],
   })
 }
 
 /** Returns each breaking change as `kind: message`. */
-function said(before: Operations, after: Operations): readonly string[] {
-  return findBreakingChanges(shop(before), shop(after)).map(({ kind, message }) => `${kind}: ${message}`)
+function changes(before: Operations, after: Operations): readonly string[] {
+  return findBreakingChanges(shop(before), shop(after)).map(
+    ({ kind, message }) => `${kind}: ${message}`,
+  )
 }
 
 const Order = z.object({ id: z.string(), note: z.string().max(20).optional() })
@@ -65,15 +67,17 @@ function statuses(...all: readonly [string, ...string[]]): Operations {
   return buy(Order, z.object({ status: z.enum(all) }))
 }
 
-function many(inner: z.ZodType): Operations {
+function collectionsOf(inner: z.ZodType): Operations {
   return buy(z.object({ list: z.array(inner), record: z.record(z.string(), inner) }))
 }
 
-function refusing(refuses: Readonly<Record<string, z.ZodType>>): Operations {
+function withRefusals(refuses: Readonly<Record<string, z.ZodType>>): Operations {
   return { buy: command({ input: Order, refuses }) }
 }
 
-function keyed(idempotencyKey: ((input: { readonly id: string }) => string) | 'from-caller'): Operations {
+function withKey(
+  idempotencyKey: ((input: { readonly id: string }) => string) | 'from-caller',
+): Operations {
   return { buy: command({ input: z.object({ id: z.string() }), idempotencyKey }) }
 }
 
@@ -91,13 +95,13 @@ function unionOf(...all: readonly [z.ZodObject, ...z.ZodObject[]]): JsonObject {
 test('adding an optional input field or widening a bound is compatible', () => {
   const wider = Order.extend({ gift: z.boolean().optional(), note: z.string().max(99).optional() })
 
-  assert.deepEqual(said(buy(Order), buy(wider)), [])
+  assert.deepEqual(changes(buy(Order), buy(wider)), [])
 })
 
 test('a narrowed input is reported for each field', () => {
   const narrower = z.object({ id: z.int(), note: z.string().max(9).optional(), cents: z.int() })
 
-  assert.deepEqual(said(buy(Order), buy(narrower)), [
+  assert.deepEqual(changes(buy(Order), buy(narrower)), [
     'input-narrowed: the input field `cents` is now required',
     'input-narrowed: the input field `id` rejects previously valid values: string, not integer',
     'input-narrowed: the input field `note` rejects previously valid values: maxLength 20, not 9',
@@ -108,11 +112,11 @@ test('a minimum may be lowered but not raised, and a new format is reported once
   const atLeast = (min: number): Operations => buy(z.object({ n: z.int().min(min) }))
   const [text, uuid] = [z.object({ id: z.string() }), z.object({ id: z.uuid() })]
 
-  assert.deepEqual(said(atLeast(5), atLeast(2)), [])
-  assert.deepEqual(said(atLeast(2), atLeast(5)), [
+  assert.deepEqual(changes(atLeast(5), atLeast(2)), [])
+  assert.deepEqual(changes(atLeast(2), atLeast(5)), [
     'input-narrowed: the input field `n` rejects previously valid values: minimum 2, not 5',
   ])
-  assert.deepEqual(said(buy(text), buy(uuid)), [
+  assert.deepEqual(changes(buy(text), buy(uuid)), [
     'input-narrowed: the input field `id` rejects previously valid values: format none, not "uuid"',
   ])
 })
@@ -120,15 +124,15 @@ test('a minimum may be lowered but not raised, and a new format is reported once
 test('removing an input field is breaking only if the object is strict', () => {
   const less = z.object({ id: z.string() })
 
-  assert.deepEqual(said(buy(Order), buy(less)), [])
-  assert.deepEqual(said(buy(Order), buy(less.strict())), [
+  assert.deepEqual(changes(buy(Order), buy(less)), [])
+  assert.deepEqual(changes(buy(Order), buy(less.strict())), [
     'input-narrowed: the input field `note` is no longer accepted',
   ])
 })
 
 test('array items and record values are compared', () => {
-  assert.deepEqual(said(many(z.int()), many(z.number())), [])
-  assert.deepEqual(said(many(z.number()), many(z.int())), [
+  assert.deepEqual(changes(collectionsOf(z.int()), collectionsOf(z.number())), [])
+  assert.deepEqual(changes(collectionsOf(z.number()), collectionsOf(z.int())), [
     'input-narrowed: the input field `list[]` rejects previously valid values: number, not integer',
     'input-narrowed: the input field `record.*` rejects previously valid values: number, not integer',
   ])
@@ -137,9 +141,10 @@ test('array items and record values are compared', () => {
 test('removing a default makes an input field required', () => {
   const [filled, sent] = [z.boolean().default(false), z.boolean()]
 
-  assert.deepEqual(said(buy(Order.extend({ gift: filled })), buy(Order.extend({ gift: sent }))), [
-    'input-narrowed: the input field `gift` is now required',
-  ])
+  assert.deepEqual(
+    changes(buy(Order.extend({ gift: filled })), buy(Order.extend({ gift: sent }))),
+    ['input-narrowed: the input field `gift` is now required'],
+  )
 })
 
 test('removing a service breaks its callers', () => {
@@ -155,8 +160,8 @@ test('removing a service breaks its callers', () => {
 test('a response may gain fields but not lose them', () => {
   const more = Order.extend({ cents: z.int() })
 
-  assert.deepEqual(said(buy(Order, Order), buy(Order, more)), [])
-  assert.deepEqual(said(buy(Order, more), buy(Order, Order)), [
+  assert.deepEqual(changes(buy(Order, Order), buy(Order, more)), [])
+  assert.deepEqual(changes(buy(Order, more), buy(Order, Order)), [
     'output-widened: `cents` of the response may now be missing',
   ])
 })
@@ -164,26 +169,27 @@ test('a response may gain fields but not lose them', () => {
 test('a new default is compatible in an input, but an old caller does not apply it to an output', () => {
   const defaulted = Order.extend({ gift: z.boolean().default(false) })
 
-  assert.deepEqual(said(buy(Order), buy(defaulted)), [])
-  assert.deepEqual(said(buy(Order, Order.extend({ gift: z.boolean() })), buy(Order, defaulted)), [
-    'output-widened: `gift` of the response may now be missing',
-  ])
+  assert.deepEqual(changes(buy(Order), buy(defaulted)), [])
+  assert.deepEqual(
+    changes(buy(Order, Order.extend({ gift: z.boolean() })), buy(Order, defaulted)),
+    ['output-widened: `gift` of the response may now be missing'],
+  )
 })
 
 test('adding an enum value to a response is breaking, and removing one is not', () => {
-  assert.deepEqual(said(statuses('paid'), statuses('paid', 'lost')), [
+  assert.deepEqual(changes(statuses('paid'), statuses('paid', 'lost')), [
     'output-widened: `status` of the response may have a value that old consumers reject: "lost"',
   ])
-  assert.deepEqual(said(statuses('paid', 'lost'), statuses('paid')), [])
+  assert.deepEqual(changes(statuses('paid', 'lost'), statuses('paid')), [])
 })
 
 test('adding a refusal is breaking, and removing one is not', () => {
   const broke = z.object({ reason: z.string() })
 
-  assert.deepEqual(said(refusing({}), refusing({ broke })), [
+  assert.deepEqual(changes(withRefusals({}), withRefusals({ broke })), [
     'refusal-added: the refusal `broke` was added',
   ])
-  assert.deepEqual(said(refusing({ broke }), refusing({})), [])
+  assert.deepEqual(changes(withRefusals({ broke }), withRefusals({})), [])
 })
 
 test('changing the key, the kind or the route of an operation is breaking', () => {
@@ -193,14 +199,14 @@ test('changing the key, the kind or the route of an operation is breaking', () =
   const input = z.object({ id: z.string() })
 
   assert.match(
-    said(
-      keyed((i) => i.id),
-      keyed('from-caller'),
+    changes(
+      withKey((i) => i.id),
+      withKey('from-caller'),
     ).join(),
     /^key-changed: .* to the caller's key$/,
   )
-  assert.match(said(at('GET /a'), at('GET /b')).join(), /^route-changed: .*`GET \/a`.*`GET \/b`/)
-  assert.deepEqual(said({ buy: command({ input }) }, { buy: query({ input, output: Order }) }), [
+  assert.match(changes(at('GET /a'), at('GET /b')).join(), /^route-changed: .*`GET \/a`.*`GET \/b`/)
+  assert.deepEqual(changes({ buy: command({ input }) }, { buy: query({ input, output: Order }) }), [
     'kind-changed: the command is now a query',
   ])
 })
@@ -209,24 +215,24 @@ test('narrowing a shared schema is breaking in an input, but not in an output', 
   const Cents = z.int().min(0).meta({ id: 'Cents' })
   const [any, some] = [z.object({ cents: Cents }), z.object({ cents: Cents.min(100) })]
 
-  assert.deepEqual(said(buy(any), buy(some)), [
+  assert.deepEqual(changes(buy(any), buy(some)), [
     'input-narrowed: the input field `cents` rejects previously valid values: minimum 0, not 100',
   ])
-  assert.deepEqual(said(buy(Order, any), buy(Order, some)), [])
+  assert.deepEqual(changes(buy(Order, any), buy(Order, some)), [])
 })
 
 test('adding a field to a strict response is breaking', () => {
   const [less, more] = [z.strictObject({}), z.strictObject({ cents: z.int() })]
 
-  assert.deepEqual(said(buy(Order, less), buy(Order, more)), [
+  assert.deepEqual(changes(buy(Order, less), buy(Order, more)), [
     'output-widened: `cents` of the response may have a value that old consumers reject: no value is allowed here',
   ])
 })
 
 test('long key functions are compared in full, although they are shown truncated', () => {
-  assert.deepEqual(said(keyed(longRule('a')), keyed(longRule('a'))), [])
+  assert.deepEqual(changes(withKey(longRule('a')), withKey(longRule('a'))), [])
   assert.match(
-    said(keyed(longRule('a')), keyed(longRule('b'))).join(),
+    changes(withKey(longRule('a')), withKey(longRule('b'))).join(),
     /^key-changed: the key changed from `x{199}…` to a function that differs after the part shown$/,
   )
 })
@@ -255,7 +261,7 @@ test('each breaking change lists the affected consumers', () => {
   )
 })
 
-function told(payload: z.ZodType, options: Omit<Parameters<typeof event>[0], 'payload'> = {}) {
+function soldEvent(payload: z.ZodType, options: Omit<Parameters<typeof event>[0], 'payload'> = {}) {
   return { sold: event({ payload, ...options }) }
 }
 
@@ -265,7 +271,7 @@ test('K4: a new default in an event breaks old subscribers, because events are s
     z.object({ priority: z.int().default(0) }),
   ]
 
-  assert.deepEqual(said(told(sent), told(filled)), [
+  assert.deepEqual(changes(soldEvent(sent), soldEvent(filled)), [
     'payload-widened: `priority` of the event may now be missing',
   ])
 })
@@ -274,19 +280,19 @@ test('K4: a new required field in an event needs a new version with an upcaster'
   const [less, more] = [z.object({ id: z.string() }), z.object({ id: z.string(), cents: z.int() })]
   const upcast = { 1: (old: unknown) => ({ ...Object(old), cents: 0 }) }
 
-  assert.deepEqual(said(told(less), told(more)), [
+  assert.deepEqual(changes(soldEvent(less), soldEvent(more)), [
     'payload-narrowed: `cents` of the event is now required, but events in flight may lack it',
   ])
-  assert.deepEqual(said(told(less), told(more, { version: 2 })), [
+  assert.deepEqual(changes(soldEvent(less), soldEvent(more, { version: 2 })), [
     'payload-narrowed: events of version 1 may still arrive, and version 2 has no upcaster for them',
   ])
-  assert.deepEqual(said(told(less), told(more, { version: 2, upcast })), [])
+  assert.deepEqual(changes(soldEvent(less), soldEvent(more, { version: 2, upcast })), [])
 })
 
 test('a schema without a JSON form is reported as unclear', () => {
   const tagged = buy(z.object({ tags: z.set(z.string()) }), z.object({}))
 
-  assert.deepEqual(said(tagged, tagged), [
+  assert.deepEqual(changes(tagged, tagged), [
     'unclear: the input schema was not compared, because zod cannot convert it to JSON Schema',
   ])
 })
@@ -301,12 +307,12 @@ test('K3: keywords that cannot be compared are a mismatch, and comparing recursi
   const shape = z.toJSONSchema(Tree)
   const longer = z.toJSONSchema(Tree.extend({ name: z.string().min(2) }))
 
-  assert.deepEqual(schemaGaps({ not: { type: 'null' } }, { not: {} }), [
+  assert.deepEqual(findSchemaMismatches({ not: { type: 'null' } }, { not: {} }), [
     { at: '', kind: 'unclear', detail: '`not`' },
   ])
-  assert.deepEqual(schemaGaps({ $ref: 'http://elsewhere' }, {})[0]?.kind, 'unclear')
-  assert.deepEqual(schemaGaps(shape, shape), [])
-  assert.deepEqual(schemaGaps(shape, longer)[0], {
+  assert.deepEqual(findSchemaMismatches({ $ref: 'http://elsewhere' }, {})[0]?.kind, 'unclear')
+  assert.deepEqual(findSchemaMismatches(shape, shape), [])
+  assert.deepEqual(findSchemaMismatches(shape, longer)[0], {
     at: 'name',
     kind: 'bound',
     detail: 'minLength none, not 2',
@@ -325,7 +331,7 @@ test('S4: a rejected union variant does not affect the next one', () => {
     z.object({ amount: capped }),
   ])
 
-  assert.deepEqual(schemaGaps(z.toJSONSchema(before), z.toJSONSchema(after)), [
+  assert.deepEqual(findSchemaMismatches(z.toJSONSchema(before), z.toJSONSchema(after)), [
     { at: 'amount', kind: 'bound', detail: 'maximum 100, not 10' },
   ])
 })
@@ -340,7 +346,7 @@ test('S4: a result that relied on an incompatible recursive reference is recompu
   const near = { type: 'object', properties: { leaf } }
 
   assert.deepEqual(
-    schemaGaps(
+    findSchemaMismatches(
       { $defs: sized(9), type: 'object', properties: { node, leaf } },
       { $defs: sized(5), anyOf: [far, near] },
     ),
@@ -351,9 +357,9 @@ test('S4: a result that relied on an incompatible recursive reference is recompu
 test('a union variant is compared with the variant that has the same discriminator', () => {
   const card = z.object({ by: z.literal('card'), number: z.string() })
   const cash = z.object({ by: z.literal('cash') })
-  assert.deepEqual(schemaGaps(unionOf(card), unionOf(card, cash)), [])
+  assert.deepEqual(findSchemaMismatches(unionOf(card), unionOf(card, cash)), [])
   assert.deepEqual(
-    schemaGaps(
+    findSchemaMismatches(
       unionOf(card, cash),
       unionOf(card.extend({ cvc: z.int(), name: z.string(), zip: z.string() }), cash),
     ),

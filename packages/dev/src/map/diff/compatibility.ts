@@ -20,11 +20,11 @@
  * expects.
  */
 import type { Contract, Operation, Schema, System } from 'holdfast/internal'
-import { jsonSchemaOf, type Side } from '../json-schema.ts'
-import { type Gap, schemaGaps } from './schema-compatibility.ts'
+import { toJsonSchema, type SchemaSide } from '../json-schema.ts'
+import { type Mismatch, findSchemaMismatches } from './schema-compatibility.ts'
 
 /** The type of a breaking change. `unclear` means that compatibility could not be determined. */
-export type BreakKind =
+export type BreakingChangeKind =
   | 'contract-removed'
   | 'operation-removed'
   | 'kind-changed'
@@ -40,7 +40,7 @@ export type BreakKind =
 
 /** A contract change that may break callers or subscribers. */
 export interface BreakingChange {
-  readonly kind: BreakKind
+  readonly kind: BreakingChangeKind
   /** The operation or event, such as `orders.place`. */
   readonly location: string
   readonly message: string
@@ -56,21 +56,31 @@ type Change = Omit<BreakingChange, 'affected' | 'location'> & { readonly isPubli
 
 /** Returns the breaking changes between two versions of a system, grouped by contract. */
 export function findBreakingChanges(before: System, after: System): readonly BreakingChange[] {
-  const now = new Map(after.services.map(({ name, contract }) => [name, contract]))
+  const current = new Map(after.services.map(({ name, contract }) => [name, contract]))
   return before.services.flatMap(({ name, contract }) => {
-    const promised = operationsOf(now.get(name))
-    return Object.values(operationsOf(contract)).flatMap((old) => {
-      const changes = now.has(name) ? changesOf(old, promised[old.name]) : [gone]
+    const operations = operationsOf(current.get(name))
+    return Object.values(operationsOf(contract)).flatMap((previous) => {
+      const changes = current.has(name)
+        ? compareOperations(previous, operations[previous.name])
+        : [CONTRACT_REMOVED]
       return distinct(changes).map(({ isPublicOnly, kind, message }): BreakingChange => {
-        const location = `${name}.${old.name}`
-        return { kind, location, message, affected: isPublicOnly ? [PUBLIC] : usersOf(before, old) }
+        const location = `${name}.${previous.name}`
+        return {
+          kind,
+          location,
+          message,
+          affected: isPublicOnly ? [EXTERNAL_CLIENTS] : findConsumers(before, previous),
+        }
       })
     })
   })
 }
 
-const PUBLIC = 'external clients'
-const gone: Change = { kind: 'contract-removed', message: 'the service was removed from the system' }
+const EXTERNAL_CLIENTS = 'external clients'
+const CONTRACT_REMOVED: Change = {
+  kind: 'contract-removed',
+  message: 'the service was removed from the system',
+}
 
 /**
  * Removes duplicates, which occur when a schema is used in several places or is compared in both
@@ -88,7 +98,7 @@ function operationsOf(contract: Contract | undefined): Readonly<Record<string, O
  * Returns the services with an edge or a subscription to an operation, plus external clients if it
  * has a public route.
  */
-function usersOf({ services }: System, operation: Operation): readonly string[] {
+function findConsumers({ services }: System, operation: Operation): readonly string[] {
   const { contract, name } = operation
   if (operation.kind === 'event') {
     return services
@@ -100,53 +110,70 @@ function usersOf({ services }: System, operation: Operation): readonly string[] 
   const callers = services.filter(({ uses }) =>
     uses.some((edge) => edge['~edge'].target === contract),
   )
-  return [...callers.map((each) => each.name), ...(operation.http === undefined ? [] : [PUBLIC])]
-}
-
-function changesOf(old: Operation, now: Operation | undefined): readonly Change[] {
-  if (now === undefined)
-    return [{ kind: 'operation-removed', message: `the ${old.kind} was removed from the contract` }]
-  if (old.kind === 'event' && now.kind === 'event')
-    return [...payloadChanges(old, now), ...keyChanges(old.orderingKey, now.orderingKey)]
-  if (old.kind === 'event' || now.kind === 'event' || old.kind !== now.kind)
-    return [{ kind: 'kind-changed', message: `the ${old.kind} is now ${now.kind === 'event' ? 'an' : 'a'} ${now.kind}` }]
   return [
-    ...inputChanges(old.input, now.input),
-    ...outputChanges(old.output, now.output),
-    ...refusalChanges(old, now),
-    ...(old.kind === 'command' && now.kind === 'command' ? keyChanges(old.idempotencyKey, now.idempotencyKey) : []),
-    ...routeChanges(old, now),
+    ...callers.map((each) => each.name),
+    ...(operation.http === undefined ? [] : [EXTERNAL_CLIENTS]),
   ]
 }
 
-type Asked = Extract<Operation, { readonly kind: 'command' | 'query' }>
-type Told = Extract<Operation, { readonly kind: 'event' }>
+function compareOperations(previous: Operation, current: Operation | undefined): readonly Change[] {
+  if (current === undefined)
+    return [
+      { kind: 'operation-removed', message: `the ${previous.kind} was removed from the contract` },
+    ]
+  if (previous.kind === 'event' && current.kind === 'event')
+    return [
+      ...payloadChanges(previous, current),
+      ...keyChanges(previous.orderingKey, current.orderingKey),
+    ]
+  if (previous.kind === 'event' || current.kind === 'event' || previous.kind !== current.kind)
+    return [
+      {
+        kind: 'kind-changed',
+        message: `the ${previous.kind} is now ${current.kind === 'event' ? 'an' : 'a'} ${current.kind}`,
+      },
+    ]
+  return [
+    ...inputChanges(previous.input, current.input),
+    ...outputChanges(previous.output, current.output),
+    ...refusalChanges(previous, current),
+    ...(previous.kind === 'command' && current.kind === 'command'
+      ? keyChanges(previous.idempotencyKey, current.idempotencyKey)
+      : []),
+    ...routeChanges(previous, current),
+  ]
+}
+
+type CallOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
+type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 type KeyRule = Extract<Operation, { readonly kind: 'command' }>['idempotencyKey']
 
-function inputChanges(old: Schema, now: Schema): readonly Change[] {
-  return shapeChanges([old, 'input'], [now, 'input'], 'input-narrowed', (gap) => {
-    const field = gap.at === '' ? 'the input' : `the input field \`${gap.at}\``
-    if (gap.kind === 'missing') return `${field} is now required`
-    if (gap.kind === 'unknown-field') return `${field} is no longer accepted`
-    return `${field} rejects previously valid values: ${gap.detail}`
+function inputChanges(previous: Schema, current: Schema): readonly Change[] {
+  return schemaChanges([previous, 'input'], [current, 'input'], 'input-narrowed', (mismatch) => {
+    const field = mismatch.at === '' ? 'the input' : `the input field \`${mismatch.at}\``
+    if (mismatch.kind === 'missing') return `${field} is now required`
+    if (mismatch.kind === 'unknown-field') return `${field} is no longer accepted`
+    return `${field} rejects previously valid values: ${mismatch.detail}`
   })
 }
 
-function outputChanges(old: Schema, now: Schema): readonly Change[] {
-  return answerChanges([old, now], 'output-widened', 'the response')
+function outputChanges(previous: Schema, current: Schema): readonly Change[] {
+  return responseChanges([previous, current], 'output-widened', 'the response')
 }
 
 /** The new provider sends its schema's input, and the caller parses it with the old schema. */
-function answerChanges(
-  [old, now]: readonly [Schema, Schema],
-  kind: BreakKind,
-  what: string,
+function responseChanges(
+  [previous, current]: readonly [Schema, Schema],
+  kind: BreakingChangeKind,
+  subject: string,
 ): readonly Change[] {
-  return shapeChanges([now, 'input'], [old, 'input'], kind, (gap) => readText(gap, what))
+  return schemaChanges([current, 'input'], [previous, 'input'], kind, (mismatch) =>
+    describeForConsumer(mismatch, subject),
+  )
 }
 
-function readText({ at, kind, detail }: Gap, what: string): string {
-  const field = at === '' ? what : `\`${at}\` of ${what}`
+function describeForConsumer({ at, kind, detail }: Mismatch, subject: string): string {
+  const field = at === '' ? subject : `\`${at}\` of ${subject}`
   if (kind === 'missing') return `${field} may now be missing`
   return `${field} may have a value that old consumers reject: ${detail}`
 }
@@ -155,19 +182,21 @@ function readText({ at, kind, detail }: Gap, what: string): string {
  * Across versions, old subscribers postpone events of a newer version, and new subscribers upcast
  * events of an older one.
  */
-function payloadChanges(old: Told, now: Told): readonly Change[] {
-  if (old.version in now.upcast) return []
-  if (old.version !== now.version) {
-    const message = `events of version ${old.version} may still arrive, and version ${now.version} has no upcaster for them`
+function payloadChanges(previous: EventOperation, current: EventOperation): readonly Change[] {
+  if (previous.version in current.upcast) return []
+  if (previous.version !== current.version) {
+    const message = `events of version ${previous.version} may still arrive, and version ${current.version} has no upcaster for them`
     return [{ kind: 'payload-narrowed', message }]
   }
-  const [was, is]: readonly [Sided, Sided] = [
-    [old.payload, 'input'],
-    [now.payload, 'input'],
+  const [oldValue, newValue]: readonly [SchemaWithSide, SchemaWithSide] = [
+    [previous.payload, 'input'],
+    [current.payload, 'input'],
   ]
   return [
-    ...shapeChanges(is, was, 'payload-widened', (gap) => readText(gap, 'the event')),
-    ...shapeChanges(was, is, 'payload-narrowed', ({ at, kind, detail }) => {
+    ...schemaChanges(newValue, oldValue, 'payload-widened', (mismatch) =>
+      describeForConsumer(mismatch, 'the event'),
+    ),
+    ...schemaChanges(oldValue, newValue, 'payload-narrowed', ({ at, kind, detail }) => {
       const field = at === '' ? 'the event' : `\`${at}\` of the event`
       if (kind === 'missing') return `${field} is now required, but events in flight may lack it`
       return `${field} rejects values that events in flight may have: ${detail}`
@@ -175,48 +204,51 @@ function payloadChanges(old: Told, now: Told): readonly Change[] {
   ]
 }
 
-function refusalChanges(old: Asked, now: Asked): readonly Change[] {
-  return Object.entries(now.refuses).flatMap(([code, shape]): readonly Change[] => {
-    const known = Object.hasOwn(old.refuses, code) ? old.refuses[code] : undefined
+function refusalChanges(previous: CallOperation, current: CallOperation): readonly Change[] {
+  return Object.entries(current.refuses).flatMap(([code, schema]): readonly Change[] => {
+    const known = Object.hasOwn(previous.refuses, code) ? previous.refuses[code] : undefined
     if (known === undefined)
       return [{ kind: 'refusal-added', message: `the refusal \`${code}\` was added` }]
-    return answerChanges([known, shape], 'refusal-widened', `the refusal \`${code}\``)
+    return responseChanges([known, schema], 'refusal-widened', `the refusal \`${code}\``)
   })
 }
 
-type Sided = readonly [schema: Schema, side: Side]
+type SchemaWithSide = readonly [schema: Schema, side: SchemaSide]
 
-function shapeChanges(
-  written: Sided,
-  accepted: Sided,
-  kind: BreakKind,
-  say: (gap: Gap) => string,
+function schemaChanges(
+  writer: SchemaWithSide,
+  reader: SchemaWithSide,
+  kind: BreakingChangeKind,
+  describe: (mismatch: Mismatch) => string,
 ): readonly Change[] {
-  const [from, to] = [jsonSchemaOf(...written), jsonSchemaOf(...accepted)]
+  const [from, to] = [toJsonSchema(...writer), toJsonSchema(...reader)]
   if (from === undefined || to === undefined) {
-    const which = from === undefined ? written : accepted
-    const { vendor } = which[0]['~standard']
+    const unconvertible = from === undefined ? writer : reader
+    const { vendor } = unconvertible[0]['~standard']
     const message = `the ${kind.split('-', 1)[0]} schema was not compared, because ${vendor} cannot convert it to JSON Schema`
     return [{ kind: 'unclear', message }]
   }
-  return schemaGaps(from, to).map((gap) =>
-    gap.kind === 'unclear'
-      ? { kind: 'unclear', message: `${gap.detail} in ${gap.at || 'the schema'} cannot be compared` }
-      : { kind, message: say(gap) },
+  return findSchemaMismatches(from, to).map((mismatch) =>
+    mismatch.kind === 'unclear'
+      ? {
+          kind: 'unclear',
+          message: `${mismatch.detail} in ${mismatch.at || 'the schema'} cannot be compared`,
+        }
+      : { kind, message: describe(mismatch) },
   )
 }
 
 /** The maximum number of characters of a key function that a message shows. */
-const RULE_MAX = 200
+const RULE_LENGTH_MAX = 200
 
 /**
  * If the key function changes, a request that is retried across the deployment may take effect
  * twice.
  */
-function keyChanges(old: KeyRule, now: KeyRule): readonly Change[] {
-  const [was, is] = [ruleText(old), ruleText(now)]
-  if (was === is) return []
-  const [before, after] = [shortened(was), shortened(is)]
+function keyChanges(previous: KeyRule, current: KeyRule): readonly Change[] {
+  const [oldValue, newValue] = [ruleText(previous), ruleText(current)]
+  if (oldValue === newValue) return []
+  const [before, after] = [truncate(oldValue), truncate(newValue)]
   const message =
     before === after
       ? `the key changed from ${before} to a function that differs after the part shown`
@@ -231,15 +263,25 @@ function ruleText(rule: KeyRule): string {
 }
 
 /** Truncates a long key function for display. The comparison uses the full text. */
-function shortened(rule: string): string {
-  return rule.length <= RULE_MAX ? rule : `${rule.slice(0, RULE_MAX)}…\``
+function truncate(rule: string): string {
+  return rule.length <= RULE_LENGTH_MAX ? rule : `${rule.slice(0, RULE_LENGTH_MAX)}…\``
 }
 
-function routeChanges({ http: old }: Asked, { http: now }: Asked): readonly Change[] {
-  if (old === undefined) return []
-  const status = (each: typeof now): number => each?.status ?? 200
-  const was = `\`${old.route}\` with status ${status(old)}`
-  const is = now === undefined ? 'none' : `\`${now.route}\` with status ${status(now)}`
-  if (was === is) return []
-  return [{ kind: 'route-changed', message: `the route changed from ${was} to ${is}`, isPublicOnly: true }]
+function routeChanges(
+  { http: previous }: CallOperation,
+  { http: current }: CallOperation,
+): readonly Change[] {
+  if (previous === undefined) return []
+  const status = (each: typeof current): number => each?.status ?? 200
+  const oldValue = `\`${previous.route}\` with status ${status(previous)}`
+  const newValue =
+    current === undefined ? 'none' : `\`${current.route}\` with status ${status(current)}`
+  if (oldValue === newValue) return []
+  return [
+    {
+      kind: 'route-changed',
+      message: `the route changed from ${oldValue} to ${newValue}`,
+      isPublicOnly: true,
+    },
+  ]
 }

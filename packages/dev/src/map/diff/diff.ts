@@ -11,7 +11,7 @@ import type { HandlerNode } from '../graph.ts'
 import type { Path } from '../path.ts'
 import type { SystemMap } from '../system-map.ts'
 import { formatCount, formatDuration, formatPercent } from 'holdfast/internal'
-import type { CallNumbers } from '../metrics.ts'
+import type { CallMetrics } from '../metrics.ts'
 
 /** An item on the map that was added, removed or changed. */
 export interface Difference {
@@ -24,19 +24,19 @@ export interface Difference {
 }
 
 /** The items on a map, keyed by kind and name. */
-type Sayings = ReadonlyMap<string, Saying>
+type MapItems = ReadonlyMap<string, MapItem>
 
-interface Saying {
+interface MapItem {
   readonly kind: Difference['kind']
   readonly name: string
-  readonly facts: Readonly<Record<string, string>>
+  readonly attributes: Readonly<Record<string, string>>
 }
 
 /** Returns the differences between two maps, with services first and findings last. */
 export function diffMaps(before: SystemMap, after: SystemMap): readonly Difference[] {
-  const [was, is] = [sayingsOf(before), sayingsOf(after)]
-  const keys = new Set([...was.keys(), ...is.keys()])
-  const all = [...keys].flatMap((key) => differenceOf(was.get(key), is.get(key)))
+  const [previous, current] = [collectItems(before), collectItems(after)]
+  const keys = new Set([...previous.keys(), ...current.keys()])
+  const all = [...keys].flatMap((key) => diffItem(previous.get(key), current.get(key)))
   return all.toSorted((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
 }
 
@@ -49,91 +49,99 @@ const KINDS: readonly Difference['kind'][] = [
   'finding',
 ]
 
-function differenceOf(was: Saying | undefined, is: Saying | undefined): readonly Difference[] {
-  const thing = is ?? was
-  if (thing === undefined) return []
-  const { kind, name } = thing
-  const labels = new Set([...Object.keys(was?.facts ?? {}), ...Object.keys(is?.facts ?? {})])
-  const differing = [...labels].filter((each) => was?.facts[each] !== is?.facts[each])
-  if (was !== undefined && is !== undefined && differing.length === 0) return []
-  const told = (saying: Saying | undefined): readonly string[] =>
-    differing.flatMap((each) => labelled(each, saying?.facts[each]))
-  const change = was === undefined ? 'added' : is === undefined ? 'removed' : 'changed'
-  return [{ change, kind, name, before: told(was), after: told(is) }]
+function diffItem(
+  previous: MapItem | undefined,
+  current: MapItem | undefined,
+): readonly Difference[] {
+  const either = current ?? previous
+  if (either === undefined) return []
+  const { kind, name } = either
+  const labels = new Set([
+    ...Object.keys(previous?.attributes ?? {}),
+    ...Object.keys(current?.attributes ?? {}),
+  ])
+  const differing = [...labels].filter(
+    (each) => previous?.attributes[each] !== current?.attributes[each],
+  )
+  if (previous !== undefined && current !== undefined && differing.length === 0) return []
+  const describe = (item: MapItem | undefined): readonly string[] =>
+    differing.flatMap((each) => withLabel(each, item?.attributes[each]))
+  const change = previous === undefined ? 'added' : current === undefined ? 'removed' : 'changed'
+  return [{ change, kind, name, before: describe(previous), after: describe(current) }]
 }
 
-function labelled(label: string, fact: string | undefined): readonly string[] {
-  if (fact === undefined) return []
-  return [label === '' ? fact : `${label} ${fact}`]
+function withLabel(label: string, value: string | undefined): readonly string[] {
+  if (value === undefined) return []
+  return [label === '' ? value : `${label} ${value}`]
 }
 
-function sayingsOf({ graph, calls, paths, findings, broker }: SystemMap): Sayings {
+function collectItems({ graph, calls, paths, findings, broker }: SystemMap): MapItems {
   const handlers = new Map(graph.handlers.map((each) => [each.name, each]))
-  const sayings: readonly Saying[] = [
-    ...graph.services.map(({ name, isForeign, store }): Saying => {
-      const owned = isForeign ? 'external' : `owns ${store ?? 'no database'}`
-      return { kind: 'service', name, facts: { '': owned } }
+  const items: readonly MapItem[] = [
+    ...graph.services.map(({ name, isExternal, store }): MapItem => {
+      const owned = isExternal ? 'external' : `owns ${store ?? 'no database'}`
+      return { kind: 'service', name, attributes: { '': owned } }
     }),
-    ...graph.stores.map(({ name, owners }): Saying => {
-      return { kind: 'store', name, facts: { 'owned by': owners.join(', ') } }
+    ...graph.stores.map(({ name, owners }): MapItem => {
+      return { kind: 'store', name, attributes: { 'owned by': owners.join(', ') } }
     }),
     ...calls.map((each) => {
-      const { target, operation } = each.arrow
-      return callSaying(each, handlers.get(`${target}.${operation}`))
+      const { target, operation } = each.edge
+      return toCallItem(each, handlers.get(`${target}.${operation}`))
     }),
-    ...graph.events.map((each): Saying => {
-      return { kind: 'event', name: each.name, facts: { '': describeEvent(each, broker) } }
+    ...graph.events.map((each): MapItem => {
+      return { kind: 'event', name: each.name, attributes: { '': describeEvent(each, broker) } }
     }),
-    ...paths.map((each) => pathSaying(each, handlers.get(each.name))),
-    ...findings.map((each): Saying => {
+    ...paths.map((each) => toPathItem(each, handlers.get(each.name))),
+    ...findings.map((each): MapItem => {
       const name = `${each.code} at ${each.location}`
-      return { kind: 'finding', name, facts: { '': formatFinding(each) } }
+      return { kind: 'finding', name, attributes: { '': formatFinding(each) } }
     }),
   ]
-  return numbered(sayings)
+  return indexByName(items)
 }
 
 /**
  * Indexes items by kind and name. Two edges to the same target produce the same name, so the second
  * gets the suffix `(2)`.
  */
-function numbered(sayings: readonly Saying[]): Sayings {
-  const groups = Map.groupBy(sayings, ({ kind, name }) => `${kind} ${name}`)
-  const all = [...groups].flatMap(([key, sharing]) =>
-    sharing.map((each, index) => {
-      const number = index === 0 ? '' : ` (${index + 1})`
-      return [key + number, { ...each, name: each.name + number }] as const
+function indexByName(items: readonly MapItem[]): MapItems {
+  const groups = Map.groupBy(items, ({ kind, name }) => `${kind} ${name}`)
+  const all = [...groups].flatMap(([key, duplicates]) =>
+    duplicates.map((each, index) => {
+      const suffix = index === 0 ? '' : ` (${index + 1})`
+      return [key + suffix, { ...each, name: each.name + suffix }] as const
     }),
   )
   return new Map(all)
 }
 
-function callSaying(numbers: CallNumbers, callee: HandlerNode | undefined): Saying {
-  const { arrow, enforcedMs, unenforcedMs } = numbers
-  const { hasFallback, budgetRatio, isStamped } = arrow.policy
+function toCallItem(metrics: CallMetrics, callee: HandlerNode | undefined): MapItem {
+  const { edge, enforcedMs, unenforcedMs } = metrics
+  const { hasFallback, budgetRatio, suppressesRetries } = edge.policy
   return {
     kind: 'call',
-    name: arrow.name,
-    facts: {
-      '': `${arrow.kind}, ${describeCall(numbers, callee?.key)}`,
+    name: edge.name,
+    attributes: {
+      '': `${edge.kind}, ${describeCall(metrics, callee?.key)}`,
       'waits at most': formatDuration(enforcedMs),
       'with per-attempt timeouts': formatDuration(unenforcedMs),
-      'idempotent:': arrow.isRepeatable ? 'yes' : 'no',
+      'idempotent:': edge.isIdempotent ? 'yes' : 'no',
       'fallback:': hasFallback ? 'a declared value' : 'none',
       'budget:': budgetRatio === undefined ? 'none' : formatPercent(budgetRatio),
-      'suppresses retries:': isStamped ? 'yes' : 'no',
+      'suppresses retries:': suppressesRetries ? 'yes' : 'no',
     },
   }
 }
 
-function pathSaying(path: Path, handler: HandlerNode | undefined): Saying {
-  const { name, entrance, waits, amplification, depth, availability, behind } = path
+function toPathItem(path: Path, handler: HandlerNode | undefined): MapItem {
+  const { name, entryPoint, waits, amplification, depth, availability, asyncDependencies } = path
   const { withFallbacks, withoutFallbacks, needs } = availability
   return {
     kind: 'path',
     name,
-    facts: {
-      '': handler === undefined ? entrance : `${entrance}; ${describeEntryPoint(handler)}`,
+    attributes: {
+      '': handler === undefined ? entryPoint : `${entryPoint}; ${describeEntryPoint(handler)}`,
       'waits at most': formatDuration(waits.enforcedMs),
       amplification: formatCount(amplification.product),
       'average amplification': formatCount(amplification.bounded),
@@ -141,7 +149,7 @@ function pathSaying(path: Path, handler: HandlerNode | undefined): Saying {
       available: formatPercent(withFallbacks.low),
       'available without fallbacks': formatPercent(withoutFallbacks.low),
       needs: needs.join(', '),
-      'asynchronous:': behind.join(', ') || 'none',
+      'asynchronous:': asyncDependencies.join(', ') || 'none',
     },
   }
 }

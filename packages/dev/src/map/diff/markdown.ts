@@ -11,8 +11,8 @@ import { plural } from 'holdfast/internal'
 const SIGNS = { added: '+', removed: '−', changed: '~' } as const
 
 /** Renders the differences between two maps as a table, or as a short message if there are none. */
-export function differenceTable(all: readonly Difference[], revision: string): string {
-  const heading = `### Map changes since ${cell(revision)}`
+export function renderDifferences(all: readonly Difference[], revision: string): string {
+  const heading = `### Map changes since ${escapeCell(revision)}`
   if (all.length === 0) return `${heading}\n\nNo changes.`
   const rows = all.map(({ change, kind, name, before, after }) => [
     SIGNS[change],
@@ -21,20 +21,24 @@ export function differenceTable(all: readonly Difference[], revision: string): s
     before.join('<br>'),
     after.join('<br>'),
   ])
-  return [heading, '', ...table(['', '', 'name', 'before', 'after'], rows), '', counted(all)].join(
-    '\n',
-  )
+  return [
+    heading,
+    '',
+    ...table(['', '', 'name', 'before', 'after'], rows),
+    '',
+    summarize(all),
+  ].join('\n')
 }
 
-function counted(all: readonly Difference[]): string {
-  const of = (wanted: Difference['change']): number =>
-    all.filter(({ change }) => change === wanted).length
-  return `${of('added')} added, ${of('removed')} removed, ${of('changed')} changed.`
+function summarize(all: readonly Difference[]): string {
+  const count = (kind: Difference['change']): number =>
+    all.filter(({ change }) => change === kind).length
+  return `${count('added')} added, ${count('removed')} removed, ${count('changed')} changed.`
 }
 
 /** Renders breaking contract changes as a table, or as a short message if there are none. */
-export function breakTable(all: readonly BreakingChange[], revision: string): string {
-  const heading = `### Contract changes since ${cell(revision)}`
+export function renderBreakingChanges(all: readonly BreakingChange[], revision: string): string {
+  const heading = `### Contract changes since ${escapeCell(revision)}`
   if (all.length === 0) return `${heading}\n\nNo breaking changes.`
   const rows = all.map(({ kind, location, message, affected }) => [
     kind,
@@ -42,13 +46,13 @@ export function breakTable(all: readonly BreakingChange[], revision: string): st
     message,
     affected.length === 0 ? 'no service in this system' : affected.join(', '),
   ])
-  const felt = all.filter(({ affected }) => affected.length > 0).length
+  const affectedCount = all.filter(({ affected }) => affected.length > 0).length
   return [
     heading,
     '',
     ...table(['change', 'location', 'description', 'affects'], rows),
     '',
-    `${plural(all.length, 'breaking change')}, ${felt} with affected consumers.`,
+    `${plural(all.length, 'breaking change')}, ${affectedCount} with affected consumers.`,
   ].join('\n')
 }
 
@@ -57,9 +61,9 @@ function table(head: readonly string[], rows: readonly (readonly string[])[]): r
 }
 
 function row(cells: readonly string[]): string {
-  return `| ${cells.map(cell).join(' | ')} |`
+  return `| ${cells.map(escapeCell).join(' | ')} |`
 }
 
-function cell(text: string): string {
+function escapeCell(text: string): string {
   return text.replaceAll('|', String.raw`\|`).replaceAll(/[\r\n]+/g, ' ')
 }

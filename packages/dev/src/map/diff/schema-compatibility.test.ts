@@ -5,17 +5,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { schemaGaps } from './schema-compatibility.ts'
+import { findSchemaMismatches } from './schema-compatibility.ts'
 
 /**
  * Returns the mismatches as strings, for a field `value` that is written with one schema and read
  * with another.
  */
-function gaps(written: z.ZodType, accepted: z.ZodType): readonly string[] {
-  const [from, to] = [written, accepted].map((value) =>
+function mismatches(writer: z.ZodType, reader: z.ZodType): readonly string[] {
+  const [from, to] = [writer, reader].map((value) =>
     z.toJSONSchema(z.object({ value }), { io: 'input' }),
   )
-  return schemaGaps(from ?? {}, to ?? {}).map(({ at, kind, detail }) => `${kind} ${at}: ${detail}`)
+  return findSchemaMismatches(from ?? {}, to ?? {}).map(
+    ({ at, kind, detail }) => `${kind} ${at}: ${detail}`,
+  )
 }
 
 function sku(max: number): z.ZodString {
@@ -25,32 +27,32 @@ function sku(max: number): z.ZodString {
 test('keywords next to a reference narrow its target', () => {
   const Cents = z.int().min(0).meta({ id: 'Cents' })
 
-  assert.deepEqual(gaps(Cents, Cents.min(100)), ['bound value: minimum 0, not 100'])
-  assert.deepEqual(gaps(Cents.min(100), Cents), [])
-  assert.deepEqual(gaps(Cents.min(100), Cents.min(100).describe('at least a euro')), [])
+  assert.deepEqual(mismatches(Cents, Cents.min(100)), ['bound value: minimum 0, not 100'])
+  assert.deepEqual(mismatches(Cents.min(100), Cents), [])
+  assert.deepEqual(mismatches(Cents.min(100), Cents.min(100).describe('at least a euro')), [])
 })
 
 test('S2: a keyword that appears both next to a reference and in its target is unclear', () => {
   const fields = { $defs: { Base: { required: ['id'] } }, $ref: '#/$defs/Base', required: ['name'] }
 
-  assert.deepEqual(schemaGaps({ required: ['name'] }, fields), [
+  assert.deepEqual(findSchemaMismatches({ required: ['name'] }, fields), [
     { at: '', kind: 'unclear', detail: 'a reference' },
   ])
 })
 
 test('S5: identical keywords are compatible only if the schemas that they reference are', () => {
-  const holders: readonly ((inner: z.ZodString) => z.ZodType)[] = [
+  const containers: readonly ((inner: z.ZodString) => z.ZodType)[] = [
     (inner) => z.record(inner, z.int()),
     (inner) => z.tuple([inner]),
     (inner) => z.intersection(inner, z.string()),
   ]
 
-  for (const holding of holders) {
+  for (const wrap of containers) {
     assert.match(
-      gaps(holding(sku(9)), holding(sku(5))).join(),
+      mismatches(wrap(sku(9)), wrap(sku(5))).join(),
       /^bound value.*: maxLength 9, not 5$/,
     )
-    assert.deepEqual(gaps(holding(sku(5)), holding(sku(9))), [])
+    assert.deepEqual(mismatches(wrap(sku(5)), wrap(sku(9))), [])
   }
 })
 
@@ -60,19 +62,19 @@ test('S2: a reference under a negation is unclear', () => {
     not: { $ref: '#/$defs/Sku' },
   }))
 
-  assert.deepEqual(schemaGaps(short ?? {}, long ?? {}), [
+  assert.deepEqual(findSchemaMismatches(short ?? {}, long ?? {}), [
     { at: '', kind: 'unclear', detail: '`not`' },
   ])
 })
 
 test('inclusive and exclusive bounds are compared with each other', () => {
-  assert.deepEqual(gaps(z.int().positive(), z.int()), [])
-  assert.deepEqual(gaps(z.int().negative(), z.int()), [])
-  assert.deepEqual(gaps(z.int().min(0), z.int().positive()), [
+  assert.deepEqual(mismatches(z.int().positive(), z.int()), [])
+  assert.deepEqual(mismatches(z.int().negative(), z.int()), [])
+  assert.deepEqual(mismatches(z.int().min(0), z.int().positive()), [
     'bound value: minimum 0, not exclusiveMinimum 0',
   ])
-  assert.deepEqual(gaps(z.number().gt(1), z.number().min(1)), [])
-  assert.deepEqual(gaps(z.number().max(1), z.number().lt(1)), [
+  assert.deepEqual(mismatches(z.number().gt(1), z.number().min(1)), [])
+  assert.deepEqual(mismatches(z.number().max(1), z.number().lt(1)), [
     'bound value: maximum 1, not exclusiveMaximum 1',
   ])
 })
@@ -80,8 +82,8 @@ test('inclusive and exclusive bounds are compared with each other', () => {
 test('"greater than 0" equals "at least 1" for integers, but not for other numbers', () => {
   const [above, from] = [z.int().gt(0).lt(9), z.int().min(1).max(8)]
 
-  assert.deepEqual([...gaps(above, from), ...gaps(from, above)], [])
-  assert.deepEqual(gaps(z.number().gt(0), z.number().min(1)), [
+  assert.deepEqual([...mismatches(above, from), ...mismatches(from, above)], [])
+  assert.deepEqual(mismatches(z.number().gt(0), z.number().min(1)), [
     'bound value: exclusiveMinimum 0, not minimum 1',
   ])
 })
@@ -90,15 +92,15 @@ test('an unchanged closed tuple is compatible when other fields change', () => {
   const at = z.tuple([z.number(), z.number()])
   const [noted, plain] = [z.object({ at, note: z.string() }), z.object({ at })]
 
-  assert.deepEqual(gaps(noted, plain), [])
-  assert.deepEqual(gaps(plain, noted), ['missing value.note: '])
+  assert.deepEqual(mismatches(noted, plain), [])
+  assert.deepEqual(mismatches(plain, noted), ['missing value.note: '])
 })
 
 test('a closed tuple rejects additional items', () => {
   const [open, closed] = [z.tuple([z.number()], z.string()), z.tuple([z.number()])]
 
-  assert.deepEqual(gaps(closed, open), [])
-  assert.deepEqual(gaps(open, closed), [
+  assert.deepEqual(mismatches(closed, open), [])
+  assert.deepEqual(mismatches(open, closed), [
     'bound value: maxItems none, not 1',
     'unknown-field value[]: no value is allowed here',
   ])
@@ -107,9 +109,9 @@ test('a closed tuple rejects additional items', () => {
 test('a list of types is treated as a union', () => {
   const [plain, described] = [z.string(), z.string().describe('as printed')]
 
-  assert.deepEqual(gaps(plain.nullable(), described.nullable()), [])
-  assert.deepEqual(gaps(described.nullable(), plain.nullable()), [])
-  assert.deepEqual(gaps(plain.nullable(), z.union([described, z.int()])), [
+  assert.deepEqual(mismatches(plain.nullable(), described.nullable()), [])
+  assert.deepEqual(mismatches(described.nullable(), plain.nullable()), [])
+  assert.deepEqual(mismatches(plain.nullable(), z.union([described, z.int()])), [
     'type value: null, not string',
   ])
 })

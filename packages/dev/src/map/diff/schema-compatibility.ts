@@ -19,10 +19,10 @@
  * Based on JSON Schema 2020-12. Containment is undecidable in general, so only the listed keywords
  * are compared.
  */
-import { isObject, type JsonObject, referred, sameJson } from '../json-schema.ts'
+import { isObject, type JsonObject, resolvePointer, jsonEquals } from '../json-schema.ts'
 
 /** A location where the writer may send a value that the reader rejects. */
-export interface Gap {
+export interface Mismatch {
   /** The field path, such as `lines[].quantity`. It is empty for the root value. */
   readonly at: string
   readonly kind: 'missing' | 'unknown-field' | 'type' | 'value' | 'bound' | 'unclear'
@@ -30,80 +30,90 @@ export interface Gap {
   readonly detail: string
 }
 
-const GAPS_MAX = 50
+const MISMATCHES_MAX = 50
 
 /**
  * Returns the mismatches between the writer's and the reader's schemas. The result is empty if they
  * are compatible.
  */
-export function schemaGaps(written: JsonObject, accepted: JsonObject): readonly Gap[] {
-  if (sameJson(written, accepted)) return []
-  const known = new Map<string, readonly Gap[]>()
-  return gaps({ written, accepted, known }, written, accepted, '').slice(0, GAPS_MAX)
+export function findSchemaMismatches(writer: JsonObject, reader: JsonObject): readonly Mismatch[] {
+  if (jsonEquals(writer, reader)) return []
+  const known = new Map<string, readonly Mismatch[]>()
+  return compare({ writer, reader, known }, writer, reader, '').slice(0, MISMATCHES_MAX)
 }
 
 interface Comparison {
-  readonly written: JsonObject
-  readonly accepted: JsonObject
+  readonly writer: JsonObject
+  readonly reader: JsonObject
   /**
    * The mismatches of each referenced pair of schemas. The entry is empty while the pair is being
    * compared.
    */
-  readonly known: Map<string, readonly Gap[]>
+  readonly known: Map<string, readonly Mismatch[]>
 }
 
-function gaps(
-  whole: Comparison,
-  fromWritten: unknown,
-  fromAccepted: unknown,
+function compare(
+  comparison: Comparison,
+  rawWriter: unknown,
+  rawReader: unknown,
   at: string,
-): readonly Gap[] {
+): readonly Mismatch[] {
   // The schema `false` allows no value. It appears, for example, after the last item of a closed
   // tuple.
-  if (fromWritten === false) return []
-  if (fromAccepted === false) return [{ at, kind: 'unknown-field', detail: 'no value is allowed here' }]
-  const written = resolved(whole.written, fromWritten)
-  const accepted = resolved(whole.accepted, fromAccepted)
-  if (written === undefined || accepted === undefined) return [unclear(at, 'a reference')]
-  const isOwn = written === fromWritten && accepted === fromAccepted
-  if (isOwn) return shapeGaps(whole, written, accepted, at)
-  return sharedGaps(whole, written, accepted).map((gap) => ({ ...gap, at: joined(at, gap.at) }))
+  if (rawWriter === false) return []
+  if (rawReader === false)
+    return [{ at, kind: 'unknown-field', detail: 'no value is allowed here' }]
+  const writer = resolveSchema(comparison.writer, rawWriter)
+  const reader = resolveSchema(comparison.reader, rawReader)
+  if (writer === undefined || reader === undefined) return [unclear(at, 'a reference')]
+  const isInline = writer === rawWriter && reader === rawReader
+  if (isInline) return compareResolved(comparison, writer, reader, at)
+  return compareReferenced(comparison, writer, reader).map((mismatch) => ({
+    ...mismatch,
+    at: joinPaths(at, mismatch.at),
+  }))
 }
 
 /** Compares a referenced pair of schemas once, and caches the result for its other locations. */
-function sharedGaps(whole: Comparison, written: JsonObject, accepted: JsonObject): readonly Gap[] {
-  const { known } = whole
-  const pair = `${JSON.stringify(written)} ${JSON.stringify(accepted)}`
+function compareReferenced(
+  comparison: Comparison,
+  writer: JsonObject,
+  reader: JsonObject,
+): readonly Mismatch[] {
+  const { known } = comparison
+  const pair = `${JSON.stringify(writer)} ${JSON.stringify(reader)}`
   const before = known.get(pair)
   if (before !== undefined) return before
   const earlier = new Set(known.keys())
   known.set(pair, [])
-  const found = shapeGaps(whole, written, accepted, '').slice(0, GAPS_MAX)
+  const found = compareResolved(comparison, writer, reader, '').slice(0, MISMATCHES_MAX)
   if (found.length === 0) return found
   known.set(pair, found)
   // Pairs found compatible in the meantime may have relied on this pair being compatible (S4).
-  for (const [each, its] of known) if (its.length === 0 && !earlier.has(each)) known.delete(each)
+  for (const [each, mismatches] of known)
+    if (mismatches.length === 0 && !earlier.has(each)) known.delete(each)
   return found
 }
 
-function shapeGaps(
-  whole: Comparison,
-  written: JsonObject,
-  accepted: JsonObject,
+function compareResolved(
+  comparison: Comparison,
+  writer: JsonObject,
+  reader: JsonObject,
   at: string,
-): readonly Gap[] {
-  const variants = variantsOf(written)
-  if (variants !== undefined) return variants.flatMap((each) => gaps(whole, each, accepted, at))
-  const choices = variantsOf(accepted)
+): readonly Mismatch[] {
+  const variants = variantsOf(writer)
+  if (variants !== undefined)
+    return variants.flatMap((each) => compare(comparison, each, reader, at))
+  const choices = variantsOf(reader)
   if (choices !== undefined)
-    return typesApart(written).flatMap((each) => choiceGaps(whole, each, choices, at))
-  const own = [...typeGaps(written, accepted, at), ...valueGaps(written, accepted, at)]
+    return splitTypes(writer).flatMap((each) => compareWithUnion(comparison, each, choices, at))
+  const own = [...compareTypes(writer, reader, at), ...compareValues(writer, reader, at)]
   if (own.length > 0) return own
   return [
-    ...boundGaps(written, accepted, at),
-    ...fieldGaps(whole, written, accepted, at),
-    ...itemGaps(whole, written, accepted, at),
-    ...unclearGaps(whole, written, accepted, at),
+    ...compareBounds(writer, reader, at),
+    ...compareFields(comparison, writer, reader, at),
+    ...compareItems(comparison, writer, reader, at),
+    ...compareOpaqueKeywords(comparison, writer, reader, at),
   ]
 }
 
@@ -114,21 +124,22 @@ const HOPS_MAX = 16
  * Keywords that cannot be merged by overriding if they appear both next to a `$ref` and in its
  * target.
  */
-const JOINT = ['properties', 'required', 'anyOf', 'oneOf']
+const UNMERGEABLE = ['properties', 'required', 'anyOf', 'oneOf']
 
 /**
  * Resolves a local `$ref` and merges in its sibling keywords, which are assumed to be narrower. For
  * example, Zod writes `Cents.min(100)` as a reference to `Cents` with `minimum: 100` next to it.
  */
-function resolved(root: JsonObject, shape: unknown, hops = 0): JsonObject | undefined {
-  if (shape === true || shape === undefined) return {}
-  if (!isObject(shape)) return undefined
-  const { $ref: reference, ...beside } = shape
-  if (typeof reference !== 'string') return shape
-  const target = hops < HOPS_MAX ? referred(root, reference) : undefined
-  const found = target === undefined ? undefined : resolved(root, target, hops + 1)
-  if (found === undefined || JOINT.some((each) => each in found && each in beside)) return undefined
-  return { ...found, ...beside }
+function resolveSchema(root: JsonObject, schema: unknown, hops = 0): JsonObject | undefined {
+  if (schema === true || schema === undefined) return {}
+  if (!isObject(schema)) return undefined
+  const { $ref: reference, ...siblings } = schema
+  if (typeof reference !== 'string') return schema
+  const target = hops < HOPS_MAX ? resolvePointer(root, reference) : undefined
+  const found = target === undefined ? undefined : resolveSchema(root, target, hops + 1)
+  if (found === undefined || UNMERGEABLE.some((each) => each in found && each in siblings))
+    return undefined
+  return { ...found, ...siblings }
 }
 
 function variantsOf({ anyOf, oneOf }: JsonObject): readonly unknown[] | undefined {
@@ -140,46 +151,46 @@ function variantsOf({ anyOf, oneOf }: JsonObject): readonly unknown[] | undefine
  * Splits a list of types into one schema per type, because each may match a different union
  * variant.
  */
-function typesApart(shape: JsonObject): readonly JsonObject[] {
-  const { type } = shape
-  return Array.isArray(type) ? type.map((each: unknown) => ({ ...shape, type: each })) : [shape]
+function splitTypes(schema: JsonObject): readonly JsonObject[] {
+  const { type } = schema
+  return Array.isArray(type) ? type.map((each: unknown) => ({ ...schema, type: each })) : [schema]
 }
 
 /** One matching variant is enough. If none matches, returns the mismatches of the closest one. */
-function choiceGaps(
-  whole: Comparison,
-  written: JsonObject,
+function compareWithUnion(
+  comparison: Comparison,
+  writer: JsonObject,
   choices: readonly unknown[],
   at: string,
-): readonly Gap[] {
-  const tried = choices.map((each) => gaps(whole, written, each, at))
+): readonly Mismatch[] {
+  const tried = choices.map((each) => compare(comparison, writer, each, at))
   const [nearest] = tried.toSorted((a, b) => distance(a) - distance(b))
   return nearest ?? [unclear(at, 'an empty union')]
 }
 
 /** A variant with a different type or discriminator ranks below one with many small mismatches. */
-function distance(all: readonly Gap[]): number {
+function distance(all: readonly Mismatch[]): number {
   const isFar = all.some(({ kind }) => kind === 'type' || kind === 'value')
-  return all.length + (isFar ? GAPS_MAX : 0)
+  return all.length + (isFar ? MISMATCHES_MAX : 0)
 }
 
 const TYPES = ['null', 'boolean', 'object', 'array', 'number', 'string', 'integer'] as const
 
-function typeGaps(written: JsonObject, accepted: JsonObject, at: string): readonly Gap[] {
-  if (accepted['type'] === undefined) return []
-  const takes = listed(accepted['type'])
-  const gives = typesOf(written)
-  const lost = gives.filter(
-    (each) => !takes.includes(each) && !(each === 'integer' && takes.includes('number')),
+function compareTypes(writer: JsonObject, reader: JsonObject, at: string): readonly Mismatch[] {
+  if (reader['type'] === undefined) return []
+  const readerSide = toList(reader['type'])
+  const writerSide = typesOf(writer)
+  const rejected = writerSide.filter(
+    (each) => !readerSide.includes(each) && !(each === 'integer' && readerSide.includes('number')),
   )
-  if (lost.length === 0) return []
-  const found = gives.length === TYPES.length ? 'anything' : gives.join(' or ')
-  return [{ at, kind: 'type', detail: `${found}, not ${takes.join(' or ')}` }]
+  if (rejected.length === 0) return []
+  const found = writerSide.length === TYPES.length ? 'anything' : writerSide.join(' or ')
+  return [{ at, kind: 'type', detail: `${found}, not ${readerSide.join(' or ')}` }]
 }
 
-function typesOf(shape: JsonObject): readonly unknown[] {
-  if (shape['type'] !== undefined) return listed(shape['type'])
-  const values = valuesOf(shape)
+function typesOf(schema: JsonObject): readonly unknown[] {
+  if (schema['type'] !== undefined) return toList(schema['type'])
+  const values = valuesOf(schema)
   if (values === undefined) return TYPES
   return [...new Set(values.map(typeOfValue))]
 }
@@ -190,23 +201,23 @@ function typeOfValue(value: unknown): string {
   return Number.isInteger(value) ? 'integer' : typeof value
 }
 
-function listed(type: unknown): readonly unknown[] {
+function toList(type: unknown): readonly unknown[] {
   return Array.isArray(type) ? type : [type]
 }
 
-function valuesOf(shape: JsonObject): readonly unknown[] | undefined {
-  if ('const' in shape) return [shape['const']]
-  return Array.isArray(shape['enum']) ? shape['enum'] : undefined
+function valuesOf(schema: JsonObject): readonly unknown[] | undefined {
+  if ('const' in schema) return [schema['const']]
+  return Array.isArray(schema['enum']) ? schema['enum'] : undefined
 }
 
-function valueGaps(written: JsonObject, accepted: JsonObject, at: string): readonly Gap[] {
-  const takes = valuesOf(accepted)
-  if (takes === undefined) return []
-  const gives = valuesOf(written)
-  const known = takes.map((each) => JSON.stringify(each)).join(', ')
-  if (gives === undefined) return [{ at, kind: 'value', detail: `values other than ${known}` }]
-  const lost = gives.filter((each) => !takes.some((one) => sameJson(one, each)))
-  return lost.map((each) => ({ at, kind: 'value', detail: JSON.stringify(each) }))
+function compareValues(writer: JsonObject, reader: JsonObject, at: string): readonly Mismatch[] {
+  const readerSide = valuesOf(reader)
+  if (readerSide === undefined) return []
+  const writerSide = valuesOf(writer)
+  const known = readerSide.map((each) => JSON.stringify(each)).join(', ')
+  if (writerSide === undefined) return [{ at, kind: 'value', detail: `values other than ${known}` }]
+  const rejected = writerSide.filter((each) => !readerSide.some((one) => jsonEquals(one, each)))
+  return rejected.map((each) => ({ at, kind: 'value', detail: JSON.stringify(each) }))
 }
 
 const LOWER = ['minimum', 'exclusiveMinimum', 'minLength', 'minItems', 'minProperties']
@@ -214,7 +225,7 @@ const UPPER = ['maximum', 'exclusiveMaximum', 'maxLength', 'maxItems', 'maxPrope
 const EQUAL = ['pattern', 'format', 'multipleOf', 'uniqueItems', 'contentEncoding']
 
 /** Maps each inclusive bound to its exclusive counterpart, and the reverse. */
-const TWINS: Readonly<Record<string, string>> = {
+const COUNTERPARTS: Readonly<Record<string, string>> = {
   minimum: 'exclusiveMinimum',
   exclusiveMinimum: 'minimum',
   maximum: 'exclusiveMaximum',
@@ -222,16 +233,21 @@ const TWINS: Readonly<Record<string, string>> = {
 }
 
 /** Compares bounds and formats. Enumerated values were already compared individually. */
-function boundGaps(written: JsonObject, accepted: JsonObject, at: string): readonly Gap[] {
-  const broken = [...LOWER, ...UPPER, ...EQUAL].filter((each) => !isKept(each, written, accepted))
+function compareBounds(writer: JsonObject, reader: JsonObject, at: string): readonly Mismatch[] {
+  const violated = [...LOWER, ...UPPER, ...EQUAL].filter(
+    (each) => !isWithinBound(each, writer, reader),
+  )
   // Zod writes both a format and its equivalent pattern, so report only the format.
-  const named = broken.includes('format') ? broken.filter((each) => each !== 'pattern') : broken
-  return named.map((keyword) => {
-    const word = [keyword, TWINS[keyword] ?? ''].find((each) => each in written) ?? keyword
-    const was = JSON.stringify(written[word]) ?? 'none'
-    const limit = JSON.stringify(accepted[keyword])
-    const is = word === keyword ? limit : `${keyword} ${limit}`
-    return { at, kind: 'bound', detail: `${word} ${was}, not ${is}` }
+  const reported = violated.includes('format')
+    ? violated.filter((each) => each !== 'pattern')
+    : violated
+  return reported.map((keyword) => {
+    const writerKeyword =
+      [keyword, COUNTERPARTS[keyword] ?? ''].find((each) => each in writer) ?? keyword
+    const writerBound = JSON.stringify(writer[writerKeyword]) ?? 'none'
+    const limit = JSON.stringify(reader[keyword])
+    const readerBound = writerKeyword === keyword ? limit : `${keyword} ${limit}`
+    return { at, kind: 'bound', detail: `${writerKeyword} ${writerBound}, not ${readerBound}` }
   })
 }
 
@@ -239,66 +255,67 @@ function boundGaps(written: JsonObject, accepted: JsonObject, at: string): reado
  * Returns true if the writer stays within one of the reader's bounds, whether its own bound is
  * inclusive or exclusive.
  */
-function isKept(keyword: string, written: JsonObject, accepted: JsonObject): boolean {
-  const [given, limit] = [written[keyword], accepted[keyword]]
-  if (limit === undefined || sameJson(given, limit)) return true
+function isWithinBound(keyword: string, writer: JsonObject, reader: JsonObject): boolean {
+  const [given, limit] = [writer[keyword], reader[keyword]]
+  if (limit === undefined || jsonEquals(given, limit)) return true
   const sign = LOWER.includes(keyword) ? 1 : UPPER.includes(keyword) ? -1 : undefined
   if (typeof limit !== 'number' || sign === undefined) return false
   if (typeof given === 'number' && sign * given >= sign * limit) return true
-  const twin = written[TWINS[keyword] ?? '']
-  if (typeof twin !== 'number') return false
-  if (keyword.startsWith('exclusive')) return sign * twin > sign * limit
+  const counterpart = writer[COUNTERPARTS[keyword] ?? '']
+  if (typeof counterpart !== 'number') return false
+  if (keyword.startsWith('exclusive')) return sign * counterpart > sign * limit
   // For integers, an exclusive minimum of 0 equals an inclusive minimum of 1.
-  const nearest = written['type'] === 'integer' ? Math.floor(sign * twin) + 1 : sign * twin
+  const nearest =
+    writer['type'] === 'integer' ? Math.floor(sign * counterpart) + 1 : sign * counterpart
   return nearest >= sign * limit
 }
 
-function fieldGaps(
-  whole: Comparison,
-  written: JsonObject,
-  accepted: JsonObject,
+function compareFields(
+  comparison: Comparison,
+  writer: JsonObject,
+  reader: JsonObject,
   at: string,
-): readonly Gap[] {
-  const gives = isObject(written['properties']) ? written['properties'] : {}
-  const takes = isObject(accepted['properties']) ? accepted['properties'] : {}
-  const always = listed(written['required'] ?? [])
-  const needed = listed(accepted['required'] ?? []).map(String)
-  const rest = accepted['additionalProperties']
-  const missing = needed.filter((each) => !always.includes(each))
+): readonly Mismatch[] {
+  const writerSide = isObject(writer['properties']) ? writer['properties'] : {}
+  const readerSide = isObject(reader['properties']) ? reader['properties'] : {}
+  const writerRequired = toList(writer['required'] ?? [])
+  const readerRequired = toList(reader['required'] ?? []).map(String)
+  const rest = reader['additionalProperties']
+  const missing = readerRequired.filter((each) => !writerRequired.includes(each))
   return [
-    ...missing.map((each): Gap => ({ at: under(at, each), kind: 'missing', detail: '' })),
-    ...Object.entries(gives).flatMap(([name, shape]): readonly Gap[] => {
-      const place = under(at, name)
-      if (name in takes) return gaps(whole, shape, takes[name], place)
-      return rest === undefined ? [] : gaps(whole, shape, rest, place)
+    ...missing.map((each): Mismatch => ({ at: fieldPath(at, each), kind: 'missing', detail: '' })),
+    ...Object.entries(writerSide).flatMap(([name, schema]): readonly Mismatch[] => {
+      const path = fieldPath(at, name)
+      if (name in readerSide) return compare(comparison, schema, readerSide[name], path)
+      return rest === undefined ? [] : compare(comparison, schema, rest, path)
     }),
-    ...restGaps(whole, written, accepted, at),
+    ...compareAdditionalProperties(comparison, writer, reader, at),
   ]
 }
 
 /** Compares `additionalProperties`, which describes the values of a record. */
-function restGaps(
-  whole: Comparison,
-  written: JsonObject,
-  accepted: JsonObject,
+function compareAdditionalProperties(
+  comparison: Comparison,
+  writer: JsonObject,
+  reader: JsonObject,
   at: string,
-): readonly Gap[] {
-  const [gives, takes] = [written['additionalProperties'], accepted['additionalProperties']]
-  if (!isObject(gives) || takes === undefined) return []
-  return gaps(whole, gives, takes, under(at, '*'))
+): readonly Mismatch[] {
+  const [writerSide, readerSide] = [writer['additionalProperties'], reader['additionalProperties']]
+  if (!isObject(writerSide) || readerSide === undefined) return []
+  return compare(comparison, writerSide, readerSide, fieldPath(at, '*'))
 }
 
-function itemGaps(
-  whole: Comparison,
-  written: JsonObject,
-  accepted: JsonObject,
+function compareItems(
+  comparison: Comparison,
+  writer: JsonObject,
+  reader: JsonObject,
   at: string,
-): readonly Gap[] {
-  if (accepted['items'] === undefined || written['items'] === undefined) return []
-  return gaps(whole, written['items'], accepted['items'], `${at}[]`)
+): readonly Mismatch[] {
+  if (reader['items'] === undefined || writer['items'] === undefined) return []
+  return compare(comparison, writer['items'], reader['items'], `${at}[]`)
 }
 
-const UNCOMPARED = [
+const OPAQUE_KEYWORDS = [
   'allOf',
   'not',
   'if',
@@ -317,40 +334,40 @@ const UNCOMPARED = [
  * Checks the keywords that are not analyzed. They must be identical, and the schemas that they
  * reference must be compatible.
  */
-function unclearGaps(
-  whole: Comparison,
-  written: JsonObject,
-  accepted: JsonObject,
+function compareOpaqueKeywords(
+  comparison: Comparison,
+  writer: JsonObject,
+  reader: JsonObject,
   at: string,
-): readonly Gap[] {
-  return UNCOMPARED.flatMap((keyword) => {
-    const said = { [keyword]: written[keyword] }
-    const references = referencesIn(said)
+): readonly Mismatch[] {
+  return OPAQUE_KEYWORDS.flatMap((keyword) => {
+    const fragment = { [keyword]: writer[keyword] }
+    const references = findReferences(fragment)
     // Under a negation, a referenced schema would have to be compatible in the opposite direction.
-    const isTurned = references.length > 0 && /"(?:not|if)":/.test(JSON.stringify(said))
-    if (isTurned || !sameJson(said, { [keyword]: accepted[keyword] }))
+    const isNegated = references.length > 0 && /"(?:not|if)":/.test(JSON.stringify(fragment))
+    if (isNegated || !jsonEquals(fragment, { [keyword]: reader[keyword] }))
       return [unclear(at, `\`${keyword}\``)]
-    const place = keyword === 'prefixItems' ? `${at}[]` : at
-    return references.flatMap((each) => gaps(whole, each, each, place))
+    const path = keyword === 'prefixItems' ? `${at}[]` : at
+    return references.flatMap((each) => compare(comparison, each, each, path))
   })
 }
 
-function referencesIn(shape: unknown): readonly JsonObject[] {
-  if (Array.isArray(shape)) return shape.flatMap(referencesIn)
-  if (!isObject(shape)) return []
-  if (typeof shape['$ref'] === 'string') return [shape]
-  return Object.values(shape).flatMap(referencesIn)
+function findReferences(schema: unknown): readonly JsonObject[] {
+  if (Array.isArray(schema)) return schema.flatMap(findReferences)
+  if (!isObject(schema)) return []
+  if (typeof schema['$ref'] === 'string') return [schema]
+  return Object.values(schema).flatMap(findReferences)
 }
 
-function unclear(at: string, what: string): Gap {
+function unclear(at: string, what: string): Mismatch {
   return { at, kind: 'unclear', detail: what }
 }
 
-function under(at: string, name: string): string {
+function fieldPath(at: string, name: string): string {
   return at === '' ? name : `${at}.${name}`
 }
 
 /** Appends a path within a schema to the path of that schema. */
-function joined(at: string, inner: string): string {
-  return inner === '' || inner.startsWith('[]') ? at + inner : under(at, inner)
+function joinPaths(at: string, inner: string): string {
+  return inner === '' || inner.startsWith('[]') ? at + inner : fieldPath(at, inner)
 }

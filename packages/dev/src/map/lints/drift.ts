@@ -8,33 +8,35 @@
  */
 import { FIRST_ATTEMPT_RATIO, formatDuration, plural } from 'holdfast/internal'
 import type { Finding } from './finding.ts'
-import { type CallEdge, type EventEdge, type Graph, loosestByName } from '../graph.ts'
+import { type CallEdge, type EventEdge, type Graph, mergeEdgesByName } from '../graph.ts'
 import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import { wasUsed, type Observation, type ObservedCalls } from '../observed/aggregate.ts'
-import type { Numbers } from '../metrics.ts'
+import type { SystemMetrics } from '../metrics.ts'
 
 /**
  * Timers can fire late and histograms round up, so a deadline counts as exceeded only beyond this
  * tolerance.
  */
-const SLACK_MS = 50
-const SLACK_SHARE = 1.02
+const TOLERANCE_MS = 50
+const TOLERANCE_RATIO = 1.02
 
 /** Returns the findings from comparing an observation with the declarations. */
-export function contradictions({ graph }: Numbers, seen: Observation): readonly Finding[] {
-  const arrows = [...loosestByName(graph.calls).values()]
+export function lintDrift({ graph }: SystemMetrics, observed: Observation): readonly Finding[] {
+  const edges = [...mergeEdgesByName(graph.calls).values()]
   return [
-    ...ghosts(graph, seen),
-    ...arrows.flatMap((each) => {
-      const found = seen.calls.get(each.name)
-      return found === undefined ? [] : [...broken(each, found), ...tooShort(each, found)]
+    ...lintUndeclaredEdges(graph, observed),
+    ...edges.flatMap((each) => {
+      const found = observed.calls.get(each.name)
+      return found === undefined
+        ? []
+        : [...lintExceededLimits(each, found), ...lintFirstAttemptTimeout(each, found)]
     }),
-    ...dead(seen),
-    ...unseen([...arrows, ...graph.events], seen),
+    ...lintDeadLetters(observed),
+    ...lintUnusedEdges([...edges, ...graph.events], observed),
   ]
 }
 
-function ghosts(graph: Graph, observation: Observation): Finding[] {
+function lintUndeclaredEdges(graph: Graph, observation: Observation): Finding[] {
   return findUndeclaredEdges(graph, observation).map(({ name, count }) => ({
     code: 'undeclared-edge',
     severity: 'error',
@@ -45,28 +47,33 @@ function ghosts(graph: Graph, observation: Observation): Finding[] {
   }))
 }
 
-function broken({ name, policy }: CallEdge, seen: ObservedCalls): Finding[] {
+function lintExceededLimits({ name, policy }: CallEdge, observed: ObservedCalls): Finding[] {
   const { deadlineMs, attemptsMax } = policy
-  const isLate = seen.p99Ms > deadlineMs * SLACK_SHARE + SLACK_MS
-  const facts = [
+  const isLate = observed.p99Ms > deadlineMs * TOLERANCE_RATIO + TOLERANCE_MS
+  const messages = [
     ...(isLate
-      ? [`p99 latency was ${formatDuration(seen.p99Ms)}, but the deadline is ${formatDuration(deadlineMs)}`]
+      ? [
+          `p99 latency was ${formatDuration(observed.p99Ms)}, but the deadline is ${formatDuration(deadlineMs)}`,
+        ]
       : []),
-    ...(seen.attemptsMax > attemptsMax
-      ? [`a call made ${seen.attemptsMax} attempts, but the limit is ${attemptsMax}`]
+    ...(observed.attemptsMax > attemptsMax
+      ? [`a call made ${observed.attemptsMax} attempts, but the limit is ${attemptsMax}`]
       : []),
   ]
-  return facts.map((says) => ({
+  return messages.map((message) => ({
     code: 'limit-exceeded',
     severity: 'error',
     location: name,
     path: [],
-    message: says,
+    message,
     fix: 'Check that the running code was built from this declaration. If it was, report a bug in Holdfast.',
   }))
 }
 
-function tooShort({ name, policy }: CallEdge, { count, p50Ms }: ObservedCalls): Finding[] {
+function lintFirstAttemptTimeout(
+  { name, policy }: CallEdge,
+  { count, p50Ms }: ObservedCalls,
+): Finding[] {
   const { deadlineMs, attemptsMax } = policy
   const firstMs = deadlineMs * FIRST_ATTEMPT_RATIO
   if (attemptsMax === 1 || count < 20 || p50Ms <= firstMs) return []
@@ -82,21 +89,24 @@ function tooShort({ name, policy }: CallEdge, { count, p50Ms }: ObservedCalls): 
   ]
 }
 
-function dead({ events }: Observation): Finding[] {
+function lintDeadLetters({ events }: Observation): Finding[] {
   return [...events]
-    .filter(([, seen]) => seen.dead > 0)
-    .map(([name, seen]) => ({
+    .filter(([, observed]) => observed.dead > 0)
+    .map(([name, observed]) => ({
       code: 'dead-letters',
       severity: 'warning',
       location: name,
       path: [],
-      message: `${plural(seen.dead, 'event')} could not be delivered and ${seen.dead === 1 ? 'was' : 'were'} dead-lettered`,
+      message: `${plural(observed.dead, 'event')} could not be delivered and ${observed.dead === 1 ? 'was' : 'were'} dead-lettered`,
       fix: 'Run `holdfast dead-letters list`. Later events with the same ordering key are blocked.',
     }))
 }
 
-function unseen(arrows: readonly (CallEdge | EventEdge)[], observation: Observation): Finding[] {
-  return arrows
+function lintUnusedEdges(
+  edges: readonly (CallEdge | EventEdge)[],
+  observation: Observation,
+): Finding[] {
+  return edges
     .filter(({ name }) => !wasUsed(observation, name))
     .map(({ name }) => ({
       code: 'unused-edge',

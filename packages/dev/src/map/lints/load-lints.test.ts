@@ -17,22 +17,22 @@ const diamond: Plan = {
   stock: {},
 }
 
-function says(map: SystemMap, code: FindingCode): readonly string[] {
+function messages(map: SystemMap, code: FindingCode): readonly string[] {
   return map.findings.filter((each) => each.code === code).map((each) => each.message)
 }
 
-function drawn(options: MapOptions): SystemMap {
+function buildDiamondMap(options: MapOptions): SystemMap {
   return buildMap(buildSystem(diamond), options)
 }
 
 /** Builds a plan in which `count` services call the same service. */
-function callers(count: number): Plan {
+function fanIn(count: number): Plan {
   const names = Array.from({ length: count }, (_, index) => `c${index}`)
   return { ...Object.fromEntries(names.map((each) => [each, { calls: { stock: {} } }])), stock: {} }
 }
 
 /** Builds a plan in which one service calls `count` others. */
-function fan(count: number): Plan {
+function fanOut(count: number): Plan {
   const names = Array.from({ length: count }, (_, index) => `s${index}`)
   return {
     web: { calls: Object.fromEntries(names.map((each) => [each, {}])) },
@@ -41,52 +41,52 @@ function fan(count: number): Plan {
 }
 
 test('the load on a service is the sum of its entry points plus retries', () => {
-  const map = drawn({ ratePerSecond: 100, capacityPerSecond: { stock: 330 } })
+  const map = buildDiamondMap({ ratePerSecond: 100, capacityPerSecond: { stock: 330 } })
   const stock = map.demands.find(({ service }) => service === 'stock')
 
   assert.equal(stock?.ratePerSecond, 200)
   assert.ok(Math.abs(stock.worstPerSecond - 220) < 1e-9)
-  assert.ok(Math.abs((stock.margin ?? 0) - 1.5) < 1e-9)
+  assert.ok(Math.abs((stock.headroom ?? 0) - 1.5) < 1e-9)
   assert.match(
     renderText(map).join('\n'),
     /stock +200 requests\/s, 220 with retries; capacity 330, headroom 1\.5/,
   )
-  assert.deepEqual(says(map, 'retry-storm-risk'), [])
+  assert.deepEqual(messages(map, 'retry-storm-risk'), [])
 })
 
 test('a service is at risk of a retry storm if retries can exceed its capacity', () => {
-  const map = drawn({ ratePerSecond: 100, capacityPerSecond: { stock: 210 } })
+  const map = buildDiamondMap({ ratePerSecond: 100, capacityPerSecond: { stock: 210 } })
 
-  assert.deepEqual(says(map, 'retry-storm-risk'), [
+  assert.deepEqual(messages(map, 'retry-storm-risk'), [
     'stock can receive 220 requests per second including retries, but its capacity is 210, so only admission control protects it during a failure',
   ])
 })
 
 test('a bulkhead of 64 is too small for 100 calls in flight with one instance, but not with two', () => {
-  const one = drawn({ ratePerSecond: 100 })
-  const two = drawn({ ratePerSecond: 100, instances: { web: 2, app: 2 } })
+  const one = buildDiamondMap({ ratePerSecond: 100 })
+  const two = buildDiamondMap({ ratePerSecond: 100, instances: { web: 2, app: 2 } })
 
-  assert.equal(says(one, 'bulkhead-too-small').length, 2)
+  assert.equal(messages(one, 'bulkhead-too-small').length, 2)
   assert.match(
-    says(one, 'bulkhead-too-small')[0] ?? '',
+    messages(one, 'bulkhead-too-small')[0] ?? '',
     /up to 100 calls can be in flight, but the edge allows 64 across all instances of web/,
   )
-  assert.deepEqual(says(two, 'bulkhead-too-small'), [])
+  assert.deepEqual(messages(two, 'bulkhead-too-small'), [])
 })
 
 test('seven callers oversubscribe one instance, and six do not', () => {
-  assert.deepEqual(says(buildMap(buildSystem(callers(7))), 'callee-must-shed'), [
+  assert.deepEqual(messages(buildMap(buildSystem(fanIn(7))), 'callee-must-shed'), [
     '7 callers can send 448 concurrent requests to stock, which admits 256 and rejects the rest',
   ])
-  assert.deepEqual(says(buildMap(buildSystem(callers(6))), 'callee-must-shed'), [])
+  assert.deepEqual(messages(buildMap(buildSystem(fanIn(6))), 'callee-must-shed'), [])
 })
 
 test('a fan-out of eleven calls is reported, and a fan-out of three is not', () => {
   assert.match(
-    says(buildMap(buildSystem(fan(11))), 'wide-fan-out')[0] ?? '',
+    messages(buildMap(buildSystem(fanOut(11))), 'wide-fan-out')[0] ?? '',
     /one request makes 11 calls, so 10\.5% of requests/,
   )
-  assert.deepEqual(says(buildMap(buildSystem(fan(3))), 'wide-fan-out'), [])
+  assert.deepEqual(messages(buildMap(buildSystem(fanOut(3))), 'wide-fan-out'), [])
 })
 
 test('D2: the load downstream of a cycle is reported as unbounded', () => {
@@ -94,7 +94,7 @@ test('D2: the load downstream of a cycle is reported as unbounded', () => {
   const { demands } = buildMap(buildSystem(loop), { ratePerSecond: 1, capacityPerSecond: { a: 5 } })
 
   assert.deepEqual(
-    demands.map(({ ratePerSecond, margin }) => [ratePerSecond, margin]),
+    demands.map(({ ratePerSecond, headroom }) => [ratePerSecond, headroom]),
     [
       [Infinity, 0],
       [Infinity, undefined],
@@ -103,6 +103,12 @@ test('D2: the load downstream of a cycle is reported as unbounded', () => {
 })
 
 test('a capacity for an unknown service, or zero instances, throws an error that names the service', () => {
-  assert.throws(() => drawn({ capacityPerSecond: { shop: 1 } }), /'shop' is not a service in this system/)
-  assert.throws(() => drawn({ instances: { stock: 0 } }), /'stock' .* 0 is not greater than 0/)
+  assert.throws(
+    () => buildDiamondMap({ capacityPerSecond: { shop: 1 } }),
+    /'shop' is not a service in this system/,
+  )
+  assert.throws(
+    () => buildDiamondMap({ instances: { stock: 0 } }),
+    /'stock' .* 0 is not greater than 0/,
+  )
 })

@@ -12,51 +12,60 @@ import { BREAKER_WINDOW_MS, FIRST_ATTEMPT_RATIO, formatDuration } from 'holdfast
 import type { Finding } from './finding.ts'
 import type { CallEdge, HandlerNode } from '../graph.ts'
 import type { WorkMs } from '../analysis/latency.ts'
-import type { CallNumbers, Numbers } from '../metrics.ts'
+import type { CallMetrics, SystemMetrics } from '../metrics.ts'
 
 /** Returns the findings about the policies of individual edges. */
-export function policyLints({ graph, calls }: Numbers, workMs: WorkMs): readonly Finding[] {
+export function lintPolicies({ graph, calls }: SystemMetrics, workMs: WorkMs): readonly Finding[] {
   return [
-    ...calls.flatMap((each) => [...blind(each), ...lateHedge(each), ...tooShort(each, workMs)]),
-    ...inversions(graph.handlers, graph.calls),
+    ...calls.flatMap((each) => [
+      ...lintBreakerWindow(each),
+      ...lintHedgeDelay(each),
+      ...lintAttemptTimeout(each, workMs),
+    ]),
+    ...lintCriticalityInversions(graph.handlers, graph.calls),
   ]
 }
 
 /** Returns the timeout of the first attempt. */
-function attemptMs({ policy: { deadlineMs, attemptsMax } }: CallEdge): number {
+function firstAttemptTimeoutMs({ policy: { deadlineMs, attemptsMax } }: CallEdge): number {
   return attemptsMax > 1 ? deadlineMs * FIRST_ATTEMPT_RATIO : deadlineMs
 }
 
 /**
  * A circuit breaker cannot count enough failures if one timeout takes more than half of its window.
  */
-function blind({ arrow }: CallNumbers): Finding[] {
-  const longMs = attemptMs(arrow)
-  if (arrow.resolved.breaker === undefined || 2 * longMs <= BREAKER_WINDOW_MS) return []
+function lintBreakerWindow({ edge }: CallMetrics): Finding[] {
+  const timeoutMs = firstAttemptTimeoutMs(edge)
+  if (edge.resolved.breaker === undefined || 2 * timeoutMs <= BREAKER_WINDOW_MS) return []
   return [
     {
       code: 'breaker-window-too-short',
       severity: 'note',
-      location: arrow.name,
+      location: edge.name,
       path: [],
-      message: `an attempt can take ${formatDuration(longMs)}, but the circuit breaker window is only ${formatDuration(BREAKER_WINDOW_MS)}, so the breaker is slow to detect an unresponsive callee`,
+      message: `an attempt can take ${formatDuration(timeoutMs)}, but the circuit breaker window is only ${formatDuration(BREAKER_WINDOW_MS)}, so the breaker is slow to detect an unresponsive callee`,
       fix: 'Lower the deadline to less than half of the window, or set `breaker: false`.',
     },
   ]
 }
 
 /** A hedge counts as an attempt, and must start while the first attempt is still in flight. */
-function lateHedge({ arrow }: CallNumbers): Finding[] {
-  const { hedge, attemptsMax } = arrow.resolved
-  const finding = { code: 'hedge-too-late', severity: 'warning', location: arrow.name, path: [] } as const
+function lintHedgeDelay({ edge }: CallMetrics): Finding[] {
+  const { hedge, attemptsMax } = edge.resolved
+  const finding = {
+    code: 'hedge-too-late',
+    severity: 'warning',
+    location: edge.name,
+    path: [],
+  } as const
   if (hedge !== undefined && attemptsMax === 1) {
     const message =
       'the hedge is never sent, because it counts as an attempt and only one attempt is allowed'
     return [{ ...finding, message, fix: 'Set `maxAttempts: 2`, or remove `hedge`.' }]
   }
-  const [delayMs, givenUpMs] = [hedge?.delayMs, attemptMs(arrow)]
-  if (delayMs === undefined || delayMs < givenUpMs) return []
-  const message = `the hedge is never sent, because it would start after ${formatDuration(delayMs)} and the first attempt times out after ${formatDuration(givenUpMs)}`
+  const [delayMs, timeoutMs] = [hedge?.delayMs, firstAttemptTimeoutMs(edge)]
+  if (delayMs === undefined || delayMs < timeoutMs) return []
+  const message = `the hedge is never sent, because it would start after ${formatDuration(delayMs)} and the first attempt times out after ${formatDuration(timeoutMs)}`
   const fix = 'Shorten the `hedge` delay, or set `hedge: true` to derive it from measured latency.'
   return [{ ...finding, message, fix }]
 }
@@ -64,17 +73,17 @@ function lateHedge({ arrow }: CallNumbers): Finding[] {
 /**
  * If the callee is known to take longer than the first attempt's timeout, every call is retried.
  */
-function tooShort({ arrow }: CallNumbers, workMs: WorkMs): Finding[] {
-  const callee = `${arrow.target}.${arrow.operation}`
-  const takesMs = workMs(callee)
-  if (takesMs === undefined || takesMs < attemptMs(arrow)) return []
+function lintAttemptTimeout({ edge }: CallMetrics, workMs: WorkMs): Finding[] {
+  const callee = `${edge.target}.${edge.operation}`
+  const calleeMs = workMs(callee)
+  if (calleeMs === undefined || calleeMs < firstAttemptTimeoutMs(edge)) return []
   return [
     {
       code: 'attempt-too-short',
       severity: 'warning',
-      location: arrow.name,
+      location: edge.name,
       path: [],
-      message: `${callee} takes ${formatDuration(takesMs)}, but the first attempt times out after ${formatDuration(attemptMs(arrow))}`,
+      message: `${callee} takes ${formatDuration(calleeMs)}, but the first attempt times out after ${formatDuration(firstAttemptTimeoutMs(edge))}`,
       fix: 'Raise the deadline, so that the retry does not start while the callee is still working.',
     },
   ]
@@ -87,20 +96,23 @@ const LEVEL_DEFAULT = LEVELS.indexOf('critical')
 /**
  * Finds handlers that depend on a call with a lower criticality than their own, without a fallback.
  */
-function inversions(handlers: readonly HandlerNode[], calls: readonly CallEdge[]): Finding[] {
+function lintCriticalityInversions(
+  handlers: readonly HandlerNode[],
+  calls: readonly CallEdge[],
+): Finding[] {
   const incoming = Map.groupBy(calls, ({ target, operation }) => `${target}.${operation}`)
   return handlers.flatMap((handler) => {
-    const claimed = (incoming.get(handler.name) ?? []).map(levelOf)
-    const isWayIn = claimed.length === 0 || handler.route !== undefined
-    const level = Math.max(...claimed, ...(isWayIn ? [LEVEL_DEFAULT] : []))
+    const incomingLevels = (incoming.get(handler.name) ?? []).map(levelOf)
+    const isEntryPoint = incomingLevels.length === 0 || handler.route !== undefined
+    const level = Math.max(...incomingLevels, ...(isEntryPoint ? [LEVEL_DEFAULT] : []))
     return handler.calls
-      .filter(({ arrow }) => levelOf(arrow) < level && !arrow.policy.hasFallback)
-      .map(({ arrow }): Finding => ({
+      .filter(({ edge }) => levelOf(edge) < level && !edge.policy.hasFallback)
+      .map(({ edge }): Finding => ({
         code: 'criticality-inversion',
         severity: 'warning',
-        location: arrow.name,
-        path: [handler.name, `${arrow.target}.${arrow.operation}`],
-        message: `${handler.name} is called as '${LEVELS[level] ?? ''}' but depends on a '${LEVELS[levelOf(arrow)] ?? ''}' call, so it fails when that call is shed under overload`,
+        location: edge.name,
+        path: [handler.name, `${edge.target}.${edge.operation}`],
+        message: `${handler.name} is called as '${LEVELS[level] ?? ''}' but depends on a '${LEVELS[levelOf(edge)] ?? ''}' call, so it fails when that call is shed under overload`,
         fix: 'Raise the criticality of the edge, or give it a `fallback`.',
       }))
   })

@@ -13,7 +13,7 @@ import type { SystemMap } from '../system-map.ts'
 import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 
 /** The thresholds to check. Those that are omitted are not checked. */
-export interface Limits {
+export interface Thresholds {
   readonly amplificationMax?: number
   readonly latencyMsMax?: number
   readonly depthMax?: number
@@ -22,7 +22,7 @@ export interface Limits {
 }
 
 /** A path that violates a threshold. */
-export interface Breach {
+export interface ThresholdViolation {
   readonly threshold: 'amplification' | 'latency' | 'depth' | 'availability'
   readonly entryPoint: string
   readonly path: readonly string[]
@@ -30,53 +30,75 @@ export interface Breach {
 }
 
 /** Returns all threshold violations, grouped by threshold, with the worst first in each group. */
-export function checkThresholds({ paths }: SystemMap, limits: Limits): readonly Breach[] {
+export function checkThresholds(
+  { paths }: SystemMap,
+  thresholds: Thresholds,
+): readonly ThresholdViolation[] {
   return [
-    ...over(paths, limits.amplificationMax, ({ amplification }) => amplification.product, loud),
-    ...over(paths, limits.latencyMsMax, ({ waits }) => waits.enforcedMs, slow),
-    ...over(paths, limits.depthMax, ({ depth }) => depth.calls, tall),
-    ...under(paths, limits.availabilityMin),
+    ...checkMaximum(
+      paths,
+      thresholds.amplificationMax,
+      ({ amplification }) => amplification.product,
+      amplificationViolation,
+    ),
+    ...checkMaximum(
+      paths,
+      thresholds.latencyMsMax,
+      ({ waits }) => waits.enforcedMs,
+      latencyViolation,
+    ),
+    ...checkMaximum(paths, thresholds.depthMax, ({ depth }) => depth.calls, depthViolation),
+    ...checkAvailability(paths, thresholds.availabilityMin),
   ]
 }
 
-function over(
+function checkMaximum(
   paths: readonly Path[],
   limit: number | undefined,
   measure: (path: Path) => number,
-  breach: (path: Path, limit: number) => Breach,
-): readonly Breach[] {
+  toViolation: (path: Path, limit: number) => ThresholdViolation,
+): readonly ThresholdViolation[] {
   if (limit === undefined) return []
   return paths
     .filter((path) => measure(path) > limit)
     .toSorted((a, b) => measure(b) - measure(a))
-    .map((path) => breach(path, limit))
+    .map((path) => toViolation(path, limit))
 }
 
-function loud({ name, amplification: { product, path } }: Path, limit: number): Breach {
+function amplificationViolation(
+  { name, amplification: { product, path } }: Path,
+  limit: number,
+): ThresholdViolation {
   const message = `one request can become ${formatCount(product)} requests (limit ${formatCount(limit)}): ${path.join(' > ')}`
   return { threshold: 'amplification', entryPoint: name, path, message }
 }
 
-function slow({ name, waits: { enforcedMs, path } }: Path, limitMs: number): Breach {
+function latencyViolation(
+  { name, waits: { enforcedMs, path } }: Path,
+  limitMs: number,
+): ThresholdViolation {
   const message = `worst-case latency is ${formatDuration(enforcedMs)} (limit ${formatDuration(limitMs)}): ${path.join(' > ')}`
   return { threshold: 'latency', entryPoint: name, path, message }
 }
 
-function tall({ name, depth: { calls, path } }: Path, limit: number): Breach {
-  const height = Number.isFinite(calls) ? `${plural(calls, 'call')} deep` : 'unbounded'
-  const message = `call depth is ${height} (limit ${limit}): ${path.join(' > ')}`
+function depthViolation({ name, depth: { calls, path } }: Path, limit: number): ThresholdViolation {
+  const depthText = Number.isFinite(calls) ? plural(calls, 'call') : 'unbounded'
+  const message = `call depth is ${depthText} (limit ${limit}): ${path.join(' > ')}`
   return { threshold: 'depth', entryPoint: name, path, message }
 }
 
-function under(paths: readonly Path[], least: number | undefined): readonly Breach[] {
-  if (least === undefined) return []
+function checkAvailability(
+  paths: readonly Path[],
+  minimum: number | undefined,
+): readonly ThresholdViolation[] {
+  if (minimum === undefined) return []
   return paths
-    .filter(({ availability }) => availability.withFallbacks.low < least)
+    .filter(({ availability }) => availability.withFallbacks.low < minimum)
     .toSorted((a, b) => a.availability.withFallbacks.low - b.availability.withFallbacks.low)
     .map(({ name, availability: { withFallbacks, needs } }) => ({
       threshold: 'availability',
       entryPoint: name,
       path: needs,
-      message: `availability is ${formatPercent(withFallbacks.low)} (minimum ${formatPercent(least)}): ${formatList(needs, ' x ')}`,
+      message: `availability is ${formatPercent(withFallbacks.low)} (minimum ${formatPercent(minimum)}): ${formatList(needs, ' x ')}`,
     }))
 }

@@ -28,7 +28,7 @@ function delivered(edge: string, event: string, lagMs: number): TelemetryEvent {
 
 const plan = {
   ...chain(['web', 'orders'], { deadline: '1s', maxAttempts: 3 }),
-  mail: { hears: ['orders'] },
+  mail: { subscribesTo: ['orders'] },
 }
 
 function mapWith(...telemetry: readonly AnyTelemetryEvent[]): SystemMap {
@@ -43,9 +43,9 @@ function codes({ findings }: SystemMap): readonly string[] {
 
 test('call events are aggregated into counts, percentiles and attempts per edge', () => {
   const telemetry = Array.from({ length: 100 }, (_, index) =>
-    callEvent('web>orders.ask', index + 1, index < 10 ? 2 : 1),
+    callEvent('web>orders.get', index + 1, index < 10 ? 2 : 1),
   )
-  const found = aggregateTelemetry(telemetry).calls.get('web>orders.ask')
+  const found = aggregateTelemetry(telemetry).calls.get('web>orders.get')
 
   assert.equal(found?.count, 100)
   assert.equal(found?.attemptsMean, 1.1)
@@ -55,21 +55,24 @@ test('call events are aggregated into counts, percentiles and attempts per edge'
 })
 
 test('a fallback in the caller counts as degraded, but a degraded response from the callee does not', () => {
-  const edge = 'web>orders.ask'
+  const edge = 'web>orders.get'
   const calleeDegraded = { ...callEvent(edge, 1), degraded: 'fallback' } as const
   const callerFallback = { ...calleeDegraded, code: 'HF_CALL_TIMEOUT' } as const
 
-  assert.equal(aggregateTelemetry([calleeDegraded, calleeDegraded, callerFallback]).calls.get(edge)?.degraded, 1)
+  assert.equal(
+    aggregateTelemetry([calleeDegraded, calleeDegraded, callerFallback]).calls.get(edge)?.degraded,
+    1,
+  )
 })
 
 test('deliveries, duplicates and dead letters are counted per event edge', () => {
   const edge = 'orders>mail'
   const found = aggregateTelemetry([
-    delivered(edge, 'orders.told', 40),
-    { type: 'event.consumed', service: 'mail', edge, event: 'orders.told', duplicate: true },
-    { type: 'event.delivery_failed', service: 'orders', edge, event: 'orders.told', attempts: 12 },
-    { type: 'event.delivery_failed', service: 'orders', edge, event: 'orders.told', retryInMs: 5 },
-  ]).events.get('orders>mail.told')
+    delivered(edge, 'orders.sent', 40),
+    { type: 'event.consumed', service: 'mail', edge, event: 'orders.sent', duplicate: true },
+    { type: 'event.delivery_failed', service: 'orders', edge, event: 'orders.sent', attempts: 12 },
+    { type: 'event.delivery_failed', service: 'orders', edge, event: 'orders.sent', retryInMs: 5 },
+  ]).events.get('orders>mail.sent')
 
   assert.deepEqual(
     [found?.count, found?.duplicates, found?.dead, found?.attemptsMax],
@@ -81,7 +84,7 @@ test('the order of events does not matter, and unrelated events are skipped', ()
   const telemetry = fc.array(
     fc.oneof(
       fc.integer({ min: 0, max: 9_999 }).map((ms) => callEvent('a>b.c', ms)),
-      fc.integer({ min: 0, max: 9_999 }).map((ms) => delivered('a>b', 'a.told', ms)),
+      fc.integer({ min: 0, max: 9_999 }).map((ms) => delivered('a>b', 'a.sent', ms)),
       fc.constant({ type: 'lease', name: 'relay' }),
       fc.constant({ type: 'call.completed' }),
     ),
@@ -110,32 +113,39 @@ test('Q1: a quantile is never below the true one and at most 2 % above', () => {
 })
 
 test('a declared edge that stays within its limits produces no findings', () => {
-  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 400, 2))), [])
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.get', 400, 2))), [])
 })
 
 test('an observed edge that is not declared is reported', () => {
-  const map = mapWith(callEvent('orders>bank.charge', 10), delivered('web>orders', 'web.told', 5))
+  const map = mapWith(callEvent('orders>bank.charge', 10), delivered('web>orders', 'web.sent', 5))
 
-  assert.deepEqual(codes(map), ['undeclared-edge orders>bank.charge', 'undeclared-edge web>orders.told'])
+  assert.deepEqual(codes(map), [
+    'undeclared-edge orders>bank.charge',
+    'undeclared-edge web>orders.sent',
+  ])
 })
 
 test('exceeding the deadline or the attempt limit is reported', () => {
-  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 1_200))), ['limit-exceeded web>orders.ask'])
-  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 10, 4))), ['limit-exceeded web>orders.ask'])
-  assert.deepEqual(codes(mapWith(callEvent('web>orders.ask', 1_010))), [])
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.get', 1_200))), [
+    'limit-exceeded web>orders.get',
+  ])
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.get', 10, 4))), [
+    'limit-exceeded web>orders.get',
+  ])
+  assert.deepEqual(codes(mapWith(callEvent('web>orders.get', 1_010))), [])
 })
 
 test('a first-attempt timeout that most calls exceed is reported', () => {
-  const telemetry = Array.from({ length: 20 }, () => callEvent('web>orders.ask', 700, 2))
+  const telemetry = Array.from({ length: 20 }, () => callEvent('web>orders.get', 700, 2))
 
-  assert.deepEqual(codes(mapWith(...telemetry)), ['first-attempt-too-short web>orders.ask'])
+  assert.deepEqual(codes(mapWith(...telemetry)), ['first-attempt-too-short web>orders.get'])
 })
 
 test('a declared edge that was never used is reported as a note', () => {
-  const { findings } = mapWith(callEvent('web>orders.ask', 10))
+  const { findings } = mapWith(callEvent('web>orders.get', 10))
 
   assert.deepEqual(
     findings.filter(({ code }) => code === 'unused-edge').map(({ location }) => location),
-    ['orders>mail.told'],
+    ['orders>mail.sent'],
   )
 })

@@ -153,7 +153,10 @@ export class TelemetryAggregator {
   #recordCall(record: AnyTelemetryEvent): void {
     const stats = this.#statsFor('calls', stringField(record, 'edge'))
     if (stats === undefined) return
-    const [attempts, outcome] = [numberField(record, 'attempts'), stringField(record, 'outcome') ?? 'unknown']
+    const [attempts, outcome] = [
+      numberField(record, 'attempts'),
+      stringField(record, 'outcome') ?? 'unknown',
+    ]
     stats.durations.add(numberField(record, 'durationMs'))
     stats.attempts += attempts
     stats.attemptsMax = Math.max(stats.attemptsMax, attempts)
@@ -188,13 +191,18 @@ export class TelemetryAggregator {
     if (record.type === 'event.delivered') stats.durations.add(numberField(record, 'lagMs'))
     if (record['duplicate'] === true) stats.duplicates += 1
     else if (record.type === 'event.consumed')
-      this.#statsFor('handlers', `${stringField(record, 'service')}<${event}`)?.durations.add(numberField(record, 'durationMs'))
+      this.#statsFor('handlers', `${stringField(record, 'service')}<${event}`)?.durations.add(
+        numberField(record, 'durationMs'),
+      )
     if (record.type !== 'event.delivery_failed') return
     stats.failed += 1
     if (record['retryInMs'] === undefined) stats.dead += 1
   }
 
-  #statsFor(kind: 'calls' | 'events' | 'handlers', name: string | undefined): EdgeStats | undefined {
+  #statsFor(
+    kind: 'calls' | 'events' | 'handlers',
+    name: string | undefined,
+  ): EdgeStats | undefined {
     if (name === undefined) return undefined
     const statsByName = this.#stats[kind]
     const known = statsByName.get(name)

@@ -5,26 +5,48 @@ import { type AnyTelemetryEvent, aggregateTelemetry } from './aggregate.ts'
 import { observedTable } from './observed-table.ts'
 import { buildMap } from '../system-map.ts'
 
-const plan = { web: { calls: { orders: {} } }, orders: {}, mail: { hears: ['orders', 'web'] } }
+const plan = {
+  web: { calls: { orders: {} } },
+  orders: {},
+  mail: { subscribesTo: ['orders', 'web'] },
+}
 
 function rows(telemetry: readonly AnyTelemetryEvent[]): readonly string[] {
-  const table = observedTable(buildMap(buildSystem(plan), { observation: aggregateTelemetry(telemetry) }))
+  const table = observedTable(
+    buildMap(buildSystem(plan), { observation: aggregateTelemetry(telemetry) }),
+  )
   const widths = new Set(table.split('\n').map(({ length }) => length))
   assert.equal(widths.size, 1, 'all lines must have the same width')
   return table.split('\n').map((line) => line.replaceAll(/ +/g, ' '))
 }
 
 test('the table has a row for each call, each consumer and each undeclared edge', () => {
-  const delivered = { type: 'event.delivered', edge: 'orders>mail', event: 'orders.told', lagMs: 50 }
-  const redelivered = { type: 'event.consumed', edge: 'web>mail', event: 'web.told', duplicate: true }
-  const called = { type: 'call.completed', edge: 'web>orders.ask', outcome: 'ok', attempts: 2, durationMs: 9 }
+  const delivered = {
+    type: 'event.delivered',
+    edge: 'orders>mail',
+    event: 'orders.sent',
+    lagMs: 50,
+  }
+  const redelivered = {
+    type: 'event.consumed',
+    edge: 'web>mail',
+    event: 'web.sent',
+    duplicate: true,
+  }
+  const called = {
+    type: 'call.completed',
+    edge: 'web>orders.get',
+    outcome: 'ok',
+    attempts: 2,
+    durationMs: 9,
+  }
   const failed = { ...called, outcome: 'unknown', durationMs: 30 }
-  const undeclared = { ...called, edge: 'mail>web.ask' }
+  const undeclared = { ...called, edge: 'mail>web.get' }
 
   assert.deepEqual(rows([delivered, redelivered, called, failed, undeclared]).slice(2), [
-    '| `web ==ask==> orders` | deadline 1 s, up to 3 attempts | max 30 ms; 2 attempts; 50.00 % of 2 completed |',
-    '| `~~told~~> mail` | at least once, ordered by key | max lag 50 ms; 1 delivered; 1 duplicate ignored |',
-    '| `mail ..ask..> web` | **undeclared** | 1 observed |',
+    '| `web ==get==> orders` | deadline 1 s, up to 3 attempts | max 30 ms; 2 attempts; 50.00 % of 2 completed |',
+    '| `~~sent~~> mail` | at least once, ordered by key | max lag 50 ms; 1 delivered; 1 duplicate ignored |',
+    '| `mail ..get..> web` | **undeclared** | 1 observed |',
   ])
 })
 

@@ -15,19 +15,36 @@ import { formatCount, formatDuration } from 'holdfast/internal'
  */
 export function observedTable({ graph, calls, observation }: SystemMap): string {
   const callRows = calls.map((each) => {
-    const { name, source, target, operation } = each.arrow
+    const { name, source, target, operation } = each.edge
     const arrow = `\`${source} ==${operation}==> ${target}\``
     return [arrow, formatCallPolicy(each), describeObservedCall(observation, name)]
   })
-  const eventRows = groupWithFirst(graph.events, ({ target }) => target).map(([{ target }, all]) => {
-    const names = [...new Set(all.map(({ event }) => event))].join(', ')
-    const observed = all.flatMap(({ name }) => observation?.events.get(name) ?? [])
-    return [`\`~~${names}~~> ${target}\``, `at least once, ${describeOrdering(all)}`, describeObservedEvents(observed)]
-  })
-  const undeclaredRows = findUndeclaredEdges(graph, observation).map(({ source, target, operation, count }) => {
-    return [`\`${source} ..${operation ?? ''}..> ${target}\``, '**undeclared**', `${count} observed`]
-  })
-  return formatTable([['edge', 'declared', 'observed'], ...callRows, ...eventRows, ...undeclaredRows])
+  const eventRows = groupWithFirst(graph.events, ({ target }) => target).map(
+    ([{ target }, all]) => {
+      const names = [...new Set(all.map(({ event }) => event))].join(', ')
+      const observed = all.flatMap(({ name }) => observation?.events.get(name) ?? [])
+      return [
+        `\`~~${names}~~> ${target}\``,
+        `at least once, ${describeOrdering(all)}`,
+        describeObservedEvents(observed),
+      ]
+    },
+  )
+  const undeclaredRows = findUndeclaredEdges(graph, observation).map(
+    ({ source, target, operation, count }) => {
+      return [
+        `\`${source} ..${operation ?? ''}..> ${target}\``,
+        '**undeclared**',
+        `${count} observed`,
+      ]
+    },
+  )
+  return formatTable([
+    ['edge', 'declared', 'observed'],
+    ...callRows,
+    ...eventRows,
+    ...undeclaredRows,
+  ])
 }
 
 function describeOrdering(edges: readonly EventEdge[]): string {

@@ -60,7 +60,12 @@ export function readOtlp(text: string, file: string): TraceExport {
       else spans.push(span)
     }
     if (spans.length > SPANS_MAX)
-      throwInvalid(file, line, `the export has more than ${SPANS_MAX} spans`, 'Export a shorter time range.')
+      throwInvalid(
+        file,
+        line,
+        `the export has more than ${SPANS_MAX} spans`,
+        'Export a shorter time range.',
+      )
   }
   return { spans, invalidSpans }
 }
@@ -109,7 +114,13 @@ function parseWholeFile(text: string, file: string, lines: number): unknown {
     const [, line] = /\(line (\d+) column/.exec(String(error)) ?? []
     // A parse error without a position means that the input ended early.
     const at = line === undefined ? lines : Number(line)
-    return throwInvalid(file, at, describeInvalidJson(text.split('\n')[at - 1] ?? ''), undefined, error)
+    return throwInvalid(
+      file,
+      at,
+      describeInvalidJson(text.split('\n')[at - 1] ?? ''),
+      undefined,
+      error,
+    )
   }
 }
 
@@ -120,7 +131,12 @@ function describeInvalidJson(line: string): string {
 
 function rawSpans(document: unknown, { file, line }: FileLocation): readonly unknown[] {
   if (!isObject(document) || !Array.isArray(document['resourceSpans']))
-    return throwInvalid(file, line, '`resourceSpans` is missing', 'Export the traces in OTLP JSON format.')
+    return throwInvalid(
+      file,
+      line,
+      '`resourceSpans` is missing',
+      'Export the traces in OTLP JSON format.',
+    )
   return document['resourceSpans'].flatMap((resource: unknown) => {
     const service = serviceOf(resource)
     return listIn(resource, 'scopeSpans')

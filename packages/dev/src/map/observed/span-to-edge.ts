@@ -35,14 +35,16 @@ export function* extractEdgeSamples(
 ): Generator<EdgeSample> {
   const serverSpanByParent = new Map<string, Span>()
   for (const each of spans) {
-    if (each.kind === 'server' && each.parent !== undefined) serverSpanByParent.set(each.parent, each)
+    if (each.kind === 'server' && each.parent !== undefined)
+      serverSpanByParent.set(each.parent, each)
   }
   const serviceByAddress = mapAddressesToServices(spans, serverSpanByParent)
   for (const each of spans) {
     const serverSpan = serverSpanByParent.get(each.id)
     // A successful call without a server span may have reached a different, uninstrumented service
     // at the same address.
-    const targetService = serverSpan?.service ?? (each.isFailed ? serviceByAddress.get(addressOf(each)) : undefined)
+    const targetService =
+      serverSpan?.service ?? (each.isFailed ? serviceByAddress.get(addressOf(each)) : undefined)
     const sample = toEdgeSample(each, byId, { serverSpan, targetService })
     if (sample !== undefined) yield sample
   }
@@ -124,7 +126,9 @@ function fromConsumerSpan(span: Span, byId: ReadonlyMap<string, Span>): EdgeSamp
   }
 }
 
-function commonFields(span: Span): Pick<EdgeSample, 'startMs' | 'durationMs' | 'isFailed' | 'parent' | 'resendCount'> {
+function commonFields(
+  span: Span,
+): Pick<EdgeSample, 'startMs' | 'durationMs' | 'isFailed' | 'parent' | 'resendCount'> {
   const resendCount = span.attributes.get('http.request.resend_count')
   return {
     startMs: span.startMs,
@@ -136,11 +140,19 @@ function commonFields(span: Span): Pick<EdgeSample, 'startMs' | 'durationMs' | '
 }
 
 /** The attributes that can name a call's target, with the newest semantic conventions first. */
-const PEER_ATTRIBUTES = ['peer.service', 'server.address', 'net.peer.name', 'db.system.name', 'db.system']
+const PEER_ATTRIBUTES = [
+  'peer.service',
+  'server.address',
+  'net.peer.name',
+  'db.system.name',
+  'db.system',
+]
 
 /** Returns the name that a client span gives to its target. */
 export function peerOf({ attributes }: Span): string {
-  const named = PEER_ATTRIBUTES.map((each) => attributes.get(each)).find((each) => each !== undefined)
+  const named = PEER_ATTRIBUTES.map((each) => attributes.get(each)).find(
+    (each) => each !== undefined,
+  )
   return String(named ?? 'unknown')
 }
 
@@ -149,7 +161,9 @@ export function peerOf({ attributes }: Span): string {
  * port or type.
  */
 function addressOf({ attributes }: Span): string {
-  const parts = [...PEER_ATTRIBUTES, 'server.port', 'net.peer.port'].map((each) => attributes.get(each) ?? '')
+  const parts = [...PEER_ATTRIBUTES, 'server.port', 'net.peer.port'].map(
+    (each) => attributes.get(each) ?? '',
+  )
   return parts.join(' ').trim()
 }
 

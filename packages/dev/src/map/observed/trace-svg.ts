@@ -60,7 +60,11 @@ function mergeEdges(traceEdges: readonly ObservedTraceEdge[]): readonly DiagramE
         lines: [
           ...truncateLines(all, ({ operation }) => name(operation)),
           observedLine(`${kind === 'event' ? 'lag ' : ''}p99 ${formatDuration(slowest)}`),
-          observedLine(attempts > 1 ? `${count} observed, ${formatCount(attempts)} attempts` : `${count} observed`),
+          observedLine(
+            attempts > 1
+              ? `${count} observed, ${formatCount(attempts)} attempts`
+              : `${count} observed`,
+          ),
           ...(isIncomplete ? [{ text: 'no spans from one end', tone: 'status' } as const] : []),
         ],
       }

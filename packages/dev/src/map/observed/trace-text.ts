@@ -34,10 +34,16 @@ export function renderTraceText(
       shown.filter(({ kind }) => kind === 'event'),
       paint,
     ),
-    ...(omitted > 0 ? ['', `  and ${omitted} more with less traffic; use --json to list all edges`] : []),
+    ...(omitted > 0
+      ? ['', `  and ${omitted} more with less traffic; use --json to list all edges`]
+      : []),
     '',
     `${paint('heading', 'depth')}  ${formatCount(depth.calls)}: ${formatList(depth.path, ' > ', 12)}`,
-    ...skippedLine(paint, invalidSpans, `${plural(invalidSpans, 'span')} without a valid id or timestamps`),
+    ...skippedLine(
+      paint,
+      invalidSpans,
+      `${plural(invalidSpans, 'span')} without a valid id or timestamps`,
+    ),
     ...skippedLine(paint, dropped, `${plural(dropped, 'call')} on edges beyond the first 20,000`),
   ]
 }
@@ -46,9 +52,15 @@ function skippedLine(paint: Paint, count: number, text: string): readonly string
   return count === 0 ? [] : [paint('warning', `skipped: ${text}`)]
 }
 
-function section(name: string, edges: readonly ObservedTraceEdge[], paint: Paint): readonly string[] {
+function section(
+  name: string,
+  edges: readonly ObservedTraceEdge[],
+  paint: Paint,
+): readonly string[] {
   if (edges.length === 0) return []
-  const rows = edges.map((each) => [each.source, formatArrow(each), each.target, formatStats(each)] as const)
+  const rows = edges.map(
+    (each) => [each.source, formatArrow(each), each.target, formatStats(each)] as const,
+  )
   const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)))
   return [
     '',
@@ -66,7 +78,15 @@ function formatArrow({ kind, operation, missingEnd }: ObservedTraceEdge): string
   return `${line}${operation}${line}>`
 }
 
-function formatStats({ count, p50Ms, p99Ms, kind, failed, attemptsMean, missingEnd }: ObservedTraceEdge): string {
+function formatStats({
+  count,
+  p50Ms,
+  p99Ms,
+  kind,
+  failed,
+  attemptsMean,
+  missingEnd,
+}: ObservedTraceEdge): string {
   return [
     `${kind === 'event' ? 'lag ' : ''}p50 ${formatDuration(p50Ms)}, p99 ${formatDuration(p99Ms)}`,
     ...(kind === 'call' ? [`${formatCount(attemptsMean)} attempts per call`] : []),

@@ -129,7 +129,9 @@ class EdgeStats {
 const STEPS_MAX = 200
 
 function findMaxDepth(spans: readonly Span[], byId: ReadonlyMap<string, Span>): TraceMap['depth'] {
-  const parentsOfServerSpans = new Set(spans.flatMap(({ kind, parent }) => (kind === 'server' ? [parent] : [])))
+  const parentsOfServerSpans = new Set(
+    spans.flatMap(({ kind, parent }) => (kind === 'server' ? [parent] : [])),
+  )
   let deepest: readonly string[] = []
   for (const each of spans) {
     if (each.kind !== 'server' && each.kind !== 'client') continue
@@ -151,7 +153,10 @@ function pathTo(span: Span, byId: ReadonlyMap<string, Span>): readonly string[] 
   for (let steps = 0; steps < STEPS_MAX && current.kind !== 'consumer'; steps += 1) {
     const parent = current.parent === undefined ? undefined : byId.get(current.parent)
     if (parent === undefined) break
-    if (current.kind === 'server' && (parent.service !== current.service || parent.kind === 'client'))
+    if (
+      current.kind === 'server' &&
+      (parent.service !== current.service || parent.kind === 'client')
+    )
       path.push(parent.service)
     current = parent
   }

@@ -12,11 +12,16 @@ const graph = buildGraph(
   buildSystem({ web: { calls: { orders: {} } }, orders: {}, mail: { subscribesTo: ['orders'] } }),
 )
 
-function findUndeclared(telemetry: readonly AnyTelemetryEvent[], links: readonly string[] = []): readonly string[] {
+function findUndeclared(
+  telemetry: readonly AnyTelemetryEvent[],
+  links: readonly string[] = [],
+): readonly string[] {
   const aggregator = new TelemetryAggregator()
   for (const each of telemetry) aggregator.record(each)
   for (const each of links) aggregator.recordLink(each)
-  return findUndeclaredEdges(graph, aggregator.observation()).map(({ kind, name }) => `${kind} ${name}`)
+  return findUndeclaredEdges(graph, aggregator.observation()).map(
+    ({ kind, name }) => `${kind} ${name}`,
+  )
 }
 
 function served(caller: string, operation: string): AnyTelemetryEvent {
@@ -24,13 +29,14 @@ function served(caller: string, operation: string): AnyTelemetryEvent {
 }
 
 test('an undeclared call is detected from caller telemetry', () => {
-  assert.deepEqual(findUndeclared([{ type: 'call.completed', edge: 'orders>bank.charge', attempts: 1 }]), [
-    'call orders>bank.charge',
-  ])
+  assert.deepEqual(
+    findUndeclared([{ type: 'call.completed', edge: 'orders>bank.charge', attempts: 1 }]),
+    ['call orders>bank.charge'],
+  )
 })
 
 test('an undeclared call is detected from callee telemetry', () => {
-  assert.deepEqual(findUndeclared([served('mail', 'orders.ask')]), ['call mail>orders.ask'])
+  assert.deepEqual(findUndeclared([served('mail', 'orders.get')]), ['call mail>orders.get'])
 })
 
 test('traffic between services with no declared edge is detected from the network', () => {
@@ -38,19 +44,19 @@ test('traffic between services with no declared edge is detected from the networ
 })
 
 test('an undeclared edge is reported once, from the most detailed source', () => {
-  const called = { type: 'call.completed', edge: 'mail>orders.ask', attempts: 1 }
+  const called = { type: 'call.completed', edge: 'mail>orders.get', attempts: 1 }
 
-  assert.deepEqual(findUndeclared([called, served('mail', 'orders.ask')], ['mail>orders']), [
-    'call mail>orders.ask',
+  assert.deepEqual(findUndeclared([called, served('mail', 'orders.get')], ['mail>orders']), [
+    'call mail>orders.get',
   ])
 })
 
 test('H1, H2: declared edges and external callers are not reported', () => {
-  const declared = { type: 'call.completed', edge: 'web>orders.ask', attempts: 1 }
-  const outside = { type: 'call.completed', edge: 'client>web.ask', attempts: 1 }
+  const declared = { type: 'call.completed', edge: 'web>orders.get', attempts: 1 }
+  const outside = { type: 'call.completed', edge: 'client>web.get', attempts: 1 }
 
   assert.deepEqual(
-    findUndeclared([declared, outside, served('anonymous', 'orders.ask')], ['client>web']),
+    findUndeclared([declared, outside, served('anonymous', 'orders.get')], ['client>web']),
     [],
   )
 })

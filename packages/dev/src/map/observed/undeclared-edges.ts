@@ -28,31 +28,47 @@ export interface UndeclaredEdge {
 }
 
 /** Returns the undeclared edges in an observation, or an empty list if there is no observation. */
-export function findUndeclaredEdges(graph: Graph, observation: Observation | undefined): readonly UndeclaredEdge[] {
+export function findUndeclaredEdges(
+  graph: Graph,
+  observation: Observation | undefined,
+): readonly UndeclaredEdge[] {
   if (observation === undefined) return []
   const { calls, events, served, links } = observation
-  const internal = new Set(graph.services.filter((each) => !each.isForeign).map(({ name }) => name))
+  const internal = new Set(
+    graph.services.filter((each) => !each.isExternal).map(({ name }) => name),
+  )
   const known = new Set(graph.services.map(({ name }) => name))
   const declared = new Set([...graph.calls, ...graph.events].map(({ name }) => name))
-  const fromCallers = [...calls].flatMap(([name, observed]) => parseEdge('call', name, observed.count, observed))
+  const fromCallers = [...calls].flatMap(([name, observed]) =>
+    parseEdge('call', name, observed.count, observed),
+  )
   const fromCallees = [...served].flatMap(([name, count]) => parseEdge('call', name, count))
   const fromEvents = [...events].flatMap(([name, { count }]) => parseEdge('event', name, count))
   const named = [
-    ...[...new Map([...fromCallees, ...fromCallers].map((each) => [each.name, each])).values()].filter(
-      ({ name, source }) => internal.has(source) && !declared.has(name),
-    ),
+    ...[
+      ...new Map([...fromCallees, ...fromCallers].map((each) => [each.name, each])).values(),
+    ].filter(({ name, source }) => internal.has(source) && !declared.has(name)),
     ...fromEvents.filter(
-      ({ name, source, target }) => (internal.has(source) || internal.has(target)) && !declared.has(name),
+      ({ name, source, target }) =>
+        (internal.has(source) || internal.has(target)) && !declared.has(name),
     ),
   ]
   const connectedPairs = new Set([...graph.calls, ...graph.events, ...named].map(pairOf))
   const fromNetwork = [...links]
     .flatMap(([name, count]) => parseEdge('call', name, count))
-    .filter((each) => internal.has(each.source) && known.has(each.target) && !connectedPairs.has(pairOf(each)))
+    .filter(
+      (each) =>
+        internal.has(each.source) && known.has(each.target) && !connectedPairs.has(pairOf(each)),
+    )
   return [...named, ...fromNetwork]
 }
 
-function parseEdge(kind: UndeclaredEdge['kind'], name: string, count: number, observed?: ObservedCalls): UndeclaredEdge[] {
+function parseEdge(
+  kind: UndeclaredEdge['kind'],
+  name: string,
+  count: number,
+  observed?: ObservedCalls,
+): UndeclaredEdge[] {
   const [, source, target, operation] = /^([^>]+)>([^.]+)(?:\.(.+))?$/.exec(name) ?? []
   if (source === undefined || target === undefined || source === target) return []
   return [{ name, kind, source, target, operation, count, observed }]

@@ -10,7 +10,7 @@ import { type UndeclaredEdge, findUndeclaredEdges } from '../observed/undeclared
 import type { ServiceNode } from '../graph.ts'
 import { wasUsed, type Observation } from '../observed/aggregate.ts'
 import type { SystemMap } from '../system-map.ts'
-import type { CallNumbers } from '../metrics.ts'
+import type { CallMetrics } from '../metrics.ts'
 
 /**
  * How an edge compares with the telemetry. `declared` means that there is no telemetry, and
@@ -54,11 +54,17 @@ const NAMES_MAX = 5
 /** Builds the diagram of a map, with one node per service. */
 export function buildDiagram(map: SystemMap): Diagram {
   const undeclared = findUndeclaredEdges(map.graph, map.observation)
-  const edges = [...buildCallEdges(map), ...buildEventEdges(map), ...undeclared.map(buildUndeclaredEdge)]
+  const edges = [
+    ...buildCallEdges(map),
+    ...buildEventEdges(map),
+    ...undeclared.map(buildUndeclaredEdge),
+  ]
   const unknownNodes = findUnknownNodes(map, edges)
   const entryPoints = findEntryPoints(map)
   const nodes = [
-    ...map.graph.services.map((each) => buildServiceNode(each, map, entryPoints.get(each.name) ?? [])),
+    ...map.graph.services.map((each) =>
+      buildServiceNode(each, map, entryPoints.get(each.name) ?? []),
+    ),
     ...unknownNodes,
   ]
   return { nodes, edges: edges.filter(({ source, target }) => source !== target) }
@@ -88,18 +94,21 @@ function findEntryPoints({ graph, paths }: SystemMap): ReadonlyMap<string, reado
   const services = new Map(graph.handlers.map((each) => [each.name, each.service]))
   const requestPaths = paths.filter(({ isEvent }) => !isEvent)
   const byService = Map.groupBy(requestPaths, (each) => services.get(each.name) ?? '')
-  return new Map([...byService].map(([each, all]) => [each, all.map(({ entrance }) => entrance)]))
+  return new Map(
+    [...byService].map(([each, all]) => [each, all.map(({ entryPoint }) => entryPoint)]),
+  )
 }
 
 function buildServiceNode(
-  { name: title, isForeign, store }: ServiceNode,
+  { name: title, isExternal, store }: ServiceNode,
   { graph }: SystemMap,
   entryPoints: readonly string[],
 ): DiagramNode {
-  if (isForeign) return { name: title, kind: 'external', lines: [declaredLine('external')] }
+  if (isExternal) return { name: title, kind: 'external', lines: [declaredLine('external')] }
   const owners = graph.stores.find((each) => each.name === store)?.owners ?? []
   const shared = owners.filter((each) => each !== title)
-  const databaseText = shared.length === 0 ? 'own database' : `database shared with ${shared.join(', ')}`
+  const databaseText =
+    shared.length === 0 ? 'own database' : `database shared with ${shared.join(', ')}`
   return {
     name: title,
     kind: 'service',
@@ -111,39 +120,46 @@ function buildCallEdges({ calls, observation, findings }: SystemMap): DiagramEdg
   const violated = new Set(
     findings.filter(({ code }) => code === 'limit-exceeded').map(({ location }) => location),
   )
-  return groupWithFirst(calls, ({ arrow }) => `${arrow.source}>${arrow.target}`).map(([first, all]) => {
-    const { source, target } = first.arrow
-    const observed = all.flatMap(({ arrow }) => observation?.calls.get(arrow.name) ?? [])
-    const lines = [
-      ...callLines(all, observation),
-      ...failureRateLines(
-        observed.map((each) => ({ count: each.count, failed: each.count - countCompleted(each) })),
-      ),
-    ]
-    const isViolated = all.some(({ arrow }) => violated.has(arrow.name))
-    const names = all.map(({ arrow }) => arrow.name)
-    const status = isViolated ? 'violated' : statusOf(observation, names)
-    return { kind: 'call', source, target, status, lines: withStatusLine(status, lines) }
-  })
+  return groupWithFirst(calls, ({ edge }) => `${edge.source}>${edge.target}`).map(
+    ([first, all]) => {
+      const { source, target } = first.edge
+      const observed = all.flatMap(({ edge }) => observation?.calls.get(edge.name) ?? [])
+      const lines = [
+        ...callLines(all, observation),
+        ...failureRateLines(
+          observed.map((each) => ({
+            count: each.count,
+            failed: each.count - countCompleted(each),
+          })),
+        ),
+      ]
+      const isViolated = all.some(({ edge }) => violated.has(edge.name))
+      const names = all.map(({ edge }) => edge.name)
+      const status = isViolated ? 'violated' : statusOf(observation, names)
+      return { kind: 'call', source, target, status, lines: withStatusLine(status, lines) }
+    },
+  )
 }
 
 /** Lists operations that have the same policy together, followed by that policy. */
-function callLines(all: readonly CallNumbers[], observation: Observation | undefined): TextLine[] {
-  const latencyLines = ({ arrow }: CallNumbers): TextLine[] => {
-    const observed = observation?.calls.get(arrow.name)
+function callLines(all: readonly CallMetrics[], observation: Observation | undefined): TextLine[] {
+  const latencyLines = ({ edge }: CallMetrics): TextLine[] => {
+    const observed = observation?.calls.get(edge.name)
     if (observed === undefined) return []
-    return [observedLine(`p50 ${formatDuration(observed.p50Ms)} p99 ${formatDuration(observed.p99Ms)}`)]
+    return [
+      observedLine(`p50 ${formatDuration(observed.p50Ms)} p99 ${formatDuration(observed.p99Ms)}`),
+    ]
   }
   return groupWithFirst(all, policyText).flatMap(([first, group]) => [
-    ...truncateLines(group, (each) => name(each.arrow.operation)),
+    ...truncateLines(group, (each) => name(each.edge.operation)),
     declaredLine(policyText(first)),
     ...(group.length === 1 ? latencyLines(first) : []),
   ])
 }
 
-function policyText(numbers: CallNumbers): string {
-  const fallback = numbers.arrow.policy.hasFallback ? ' · fallback' : ''
-  const { deadlineMs, attemptsMax } = numbers.arrow.policy
+function policyText(numbers: CallMetrics): string {
+  const fallback = numbers.edge.policy.hasFallback ? ' · fallback' : ''
+  const { deadlineMs, attemptsMax } = numbers.edge.policy
   return `${formatDuration(deadlineMs)} · ${plural(attemptsMax, 'attempt')}${fallback}`
 }
 
@@ -172,9 +188,13 @@ function buildEventEdges({ graph, observation, broker }: SystemMap): DiagramEdge
 }
 
 /** Returns a line with the failure rate, or no lines if nothing failed. */
-function failureRateLines(all: readonly { readonly count: number; readonly failed: number }[]): TextLine[] {
+function failureRateLines(
+  all: readonly { readonly count: number; readonly failed: number }[],
+): TextLine[] {
   const sum = (of: 'count' | 'failed'): number => all.reduce((total, each) => total + each[of], 0)
-  return sum('failed') === 0 ? [] : [observedLine(`${formatPercent(sum('failed') / sum('count'))} failed`)]
+  return sum('failed') === 0
+    ? []
+    : [observedLine(`${formatPercent(sum('failed') / sum('count'))} failed`)]
 }
 
 function buildUndeclaredEdge({ kind, source, target, operation }: UndeclaredEdge): DiagramEdge {
@@ -197,7 +217,10 @@ function statusOf(observation: Observation | undefined, edgeNames: readonly stri
 }
 
 /** Appends a status line to an edge's label, unless the status is normal. */
-export function withStatusLine(status: EdgeStatus, lines: readonly TextLine[]): readonly TextLine[] {
+export function withStatusLine(
+  status: EdgeStatus,
+  lines: readonly TextLine[],
+): readonly TextLine[] {
   const labels = {
     declared: '',
     used: '',

@@ -14,25 +14,27 @@ import {
 } from 'holdfast/internal'
 import type { EventEdge, HandlerNode } from '../graph.ts'
 import type { ObservedCalls, ObservedEvents, Percentiles } from '../observed/aggregate.ts'
-import type { CallNumbers } from '../metrics.ts'
+import type { CallMetrics } from '../metrics.ts'
 
 /** Formats the deadline and attempt limit of a call edge: `deadline 2 s, up to 3 attempts`. */
-export function formatCallPolicy({ arrow: { policy } }: CallNumbers): string {
+export function formatCallPolicy({ edge: { policy } }: CallMetrics): string {
   const { deadlineMs, attemptsMax } = policy
   const time = formatDuration(deadlineMs)
-  return attemptsMax === 1 ? `deadline ${time}, 1 attempt` : `deadline ${time}, up to ${attemptsMax} attempts`
+  return attemptsMax === 1
+    ? `deadline ${time}, 1 attempt`
+    : `deadline ${time}, up to ${attemptsMax} attempts`
 }
 
 /** Describes what the caller of an edge can rely on. */
-export function describeCall(numbers: CallNumbers, key: string | undefined): string {
-  const { arrow, fit, inFlight } = numbers
-  const { attemptsMax, hasFallback } = arrow.policy
+export function describeCall(numbers: CallMetrics, key: string | undefined): string {
+  const { edge, fit, inFlight } = numbers
+  const { attemptsMax, hasFallback } = edge.policy
   const slow = fit.slow < attemptsMax ? ` (${fit.slow} if they time out)` : ''
   return [
     formatCallPolicy(numbers) + slow,
-    describeRetrySafety(arrow.kind, key),
+    describeRetrySafety(edge.kind, key),
     ...(hasFallback ? ['fallback on failure'] : []),
-    ...describeOptions(arrow.resolved),
+    ...describeOptions(edge.resolved),
     ...(inFlight === undefined ? [] : [`up to ${formatCount(inFlight)} in flight`]),
   ].join('; ')
 }
@@ -90,11 +92,11 @@ export function describeEvent(arrow: EventEdge, broker: BrokerGuarantees): strin
  * broker.
  */
 function describeBroker(
-  { acknowledged }: Pick<EventEdge, 'acknowledged'>,
+  { ack }: Pick<EventEdge, 'ack'>,
   { name, ack: brokerAck, durability }: BrokerGuarantees,
 ): string | undefined {
   if (brokerAck === 'end-to-end') return undefined
-  if (acknowledged === 'end-to-end') return `via ${name}, acknowledged by the consumer`
+  if (ack === 'end-to-end') return `via ${name}, acknowledged by the consumer`
   return `acknowledged by ${name}; LOST if ${durability}`
 }
 
@@ -103,17 +105,18 @@ function describeBroker(
  * ack`.
  */
 export function formatBrokerLabel(
-  { acknowledged }: Pick<EventEdge, 'acknowledged'>,
+  { ack }: Pick<EventEdge, 'ack'>,
   { name, ack: brokerAck }: BrokerGuarantees,
 ): string | undefined {
   if (brokerAck === 'end-to-end') return undefined
-  return acknowledged === 'end-to-end' ? `${name} · end-to-end ack` : `${name} · broker ack`
+  return ack === 'end-to-end' ? `${name} · end-to-end ack` : `${name} · broker ack`
 }
 
 /** Describes what an external client can rely on at an entry point. */
 export function describeEntryPoint({ kind, key }: HandlerNode): string {
   if (kind === 'query') return 'read-only'
-  const retrySafety = key === undefined ? 'no idempotency key, unsafe to retry' : idempotencyKeyText(key)
+  const retrySafety =
+    key === undefined ? 'no idempotency key, unsafe to retry' : idempotencyKeyText(key)
   return `one transaction; ${retrySafety}`
 }
 

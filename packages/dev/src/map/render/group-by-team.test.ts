@@ -57,9 +57,15 @@ test('P1: every edge between two nodes is counted in exactly one merged edge', (
 
 test('P2: violated limits and undeclared edges stay visible after grouping', () => {
   const observation = aggregateTelemetry([
-    { type: 'call.completed', edge: 'web>stock.ask', outcome: 'ok', attempts: 1, durationMs: 9_000 },
-    { type: 'call.completed', edge: 'cart>stock.ask', outcome: 'ok', attempts: 1, durationMs: 9 },
-    { type: 'call.completed', edge: 'mail>web.ask', outcome: 'ok', attempts: 1, durationMs: 1 },
+    {
+      type: 'call.completed',
+      edge: 'web>stock.get',
+      outcome: 'ok',
+      attempts: 1,
+      durationMs: 9_000,
+    },
+    { type: 'call.completed', edge: 'cart>stock.get', outcome: 'ok', attempts: 1, durationMs: 9 },
+    { type: 'call.completed', edge: 'mail>web.get', outcome: 'ok', attempts: 1, durationMs: 1 },
   ])
   const observedMap = buildMap(buildSystem(plan), { observation })
   const { edges } = groupByTeam(buildDiagram(observedMap), observedMap, undefined)
@@ -73,7 +79,7 @@ test('P2: violated limits and undeclared edges stay visible after grouping', () 
 test('P3: an undeclared edge is never merged with declared edges', () => {
   const called = { type: 'call.completed', outcome: 'ok', attempts: 1, durationMs: 1 }
   const observation = aggregateTelemetry([
-    { ...called, edge: 'stock>mail.ask' },
+    { ...called, edge: 'stock>mail.get' },
     { ...called, edge: 'web>cart.pay' },
   ])
   const observedMap = buildMap(buildSystem(plan), { observation })
@@ -82,7 +88,7 @@ test('P3: an undeclared edge is never merged with declared edges', () => {
       .edges.filter(({ status }) => status === 'undeclared')
       .map((edge) => `${edge.target}: ${edge.lines.map(({ text }) => text).join(', ')}`)
 
-  assert.deepEqual(undeclaredLabels(), ['team no team: ask, undeclared'])
+  assert.deepEqual(undeclaredLabels(), ['team no team: get, undeclared'])
   assert.deepEqual(undeclaredLabels('shop'), ['cart: pay, undeclared'])
 })
 

@@ -11,7 +11,7 @@
  *   P3. Undeclared edges are never merged, because the label of a merged edge counts only declared
  *       edges.
  */
-import { get } from '../at.ts'
+import { get } from '../lookup.ts'
 import type { ServiceNode } from '../graph.ts'
 import {
   type DiagramNode,
@@ -36,26 +36,42 @@ export function listTeams({ graph }: SystemMap): readonly string[] {
 }
 
 /** Replaces the services of each team with a single node, except for those of `expandedTeam`. */
-export function groupByTeam(diagram: Diagram, map: SystemMap, expandedTeam: string | undefined): Diagram {
+export function groupByTeam(
+  diagram: Diagram,
+  map: SystemMap,
+  expandedTeam: string | undefined,
+): Diagram {
   const nodeByService = new Map(
     diagram.nodes.map((each) => [each.name, each.kind === 'service' ? '' : each.name]),
   )
   for (const each of map.graph.services)
-    if (!each.isForeign) nodeByService.set(each.name, isInTeam(expandedTeam, each) ? each.name : teamNodeName(each))
+    if (!each.isExternal)
+      nodeByService.set(each.name, isInTeam(expandedTeam, each) ? each.name : teamNodeName(each))
   const isExpanded = (node: string): boolean => nodeByService.get(node) === node
   const remapped = diagram.edges
-    .map((edge) => ({ ...edge, source: get(nodeByService, edge.source), target: get(nodeByService, edge.target) }))
+    .map((edge) => ({
+      ...edge,
+      source: get(nodeByService, edge.source),
+      target: get(nodeByService, edge.target),
+    }))
     .filter(({ source, target }) => source !== target)
   const undeclared = remapped.filter(({ status }) => status === 'undeclared')
   const declaredEdges = remapped.filter(({ status }) => status !== 'undeclared')
-  const edges = [...mergeEdges(declaredEdges, map, { nodeByService, isExpanded }), ...undeclared].filter(
+  const edges = [
+    ...mergeEdges(declaredEdges, map, { nodeByService, isExpanded }),
+    ...undeclared,
+  ].filter(
     ({ source, target }) => expandedTeam === undefined || isExpanded(source) || isExpanded(target),
   )
   const connected = new Set(edges.flatMap(({ source, target }) => [source, target]))
   return {
     nodes: [
-      ...diagram.nodes.filter((node) => isExpanded(node.name) && isShown(node, connected, expandedTeam)),
-      ...buildTeamNodes(map, nodeByService).filter((node) => isShown(node, connected, expandedTeam)),
+      ...diagram.nodes.filter(
+        (node) => isExpanded(node.name) && isShown(node, connected, expandedTeam),
+      ),
+      ...buildTeamNodes(map, nodeByService).filter((node) =>
+        isShown(node, connected, expandedTeam),
+      ),
     ],
     edges,
   }
@@ -70,13 +86,20 @@ function teamNodeName({ team = NO_TEAM }: ServiceNode): string {
 }
 
 /** When one team is expanded, nodes that have no edge to it are omitted. */
-function isShown(node: DiagramNode, connected: ReadonlySet<string>, expandedTeam: string | undefined): boolean {
+function isShown(
+  node: DiagramNode,
+  connected: ReadonlySet<string>,
+  expandedTeam: string | undefined,
+): boolean {
   return expandedTeam === undefined || node.kind === 'service' || connected.has(node.name)
 }
 
-function buildTeamNodes({ graph }: SystemMap, nodeByService: ReadonlyMap<string, string>): DiagramNode[] {
+function buildTeamNodes(
+  { graph }: SystemMap,
+  nodeByService: ReadonlyMap<string, string>,
+): DiagramNode[] {
   const members = graph.services.filter(
-    (each) => !each.isForeign && nodeByService.get(each.name) !== each.name,
+    (each) => !each.isExternal && nodeByService.get(each.name) !== each.name,
   )
   return groupWithFirst(members, teamNodeName).map(([first, all]) => {
     const names = truncateLines(all, (each) => declaredLine(each.name))
@@ -102,7 +125,7 @@ function mergeEdges(
 ): DiagramEdge[] {
   const pairOf = ({ source, target }: { source: string; target: string }): string =>
     `${nodeByService.get(source) ?? source}>${nodeByService.get(target) ?? target}`
-  const callsByPair = Map.groupBy(calls, ({ arrow }) => pairOf(arrow))
+  const callsByPair = Map.groupBy(calls, ({ edge }) => pairOf(edge))
   const eventsByPair = Map.groupBy(graph.events, pairOf)
   return groupWithFirst(edges, ({ kind, source, target }) => `${kind} ${source}>${target}`).map(
     ([first, all]) => {
@@ -113,7 +136,10 @@ function mergeEdges(
       const longestMs = Math.max(0, ...members.map(({ enforcedMs }) => enforcedMs))
       const lines =
         kind === 'call'
-          ? [name(plural(members.length, 'call')), declaredLine(`up to ${formatDuration(longestMs)}`)]
+          ? [
+              name(plural(members.length, 'call')),
+              declaredLine(`up to ${formatDuration(longestMs)}`),
+            ]
           : [name(plural(eventsByPair.get(pair)?.length ?? 0, 'event'))]
       const status = worstStatus(all)
       return { kind, source, target, status, lines: withStatusLine(status, lines) }

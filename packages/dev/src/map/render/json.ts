@@ -10,9 +10,9 @@ import type { Finding } from '../lints/finding.ts'
 import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import type { Observation } from '../observed/aggregate.ts'
 import type { Path } from '../path.ts'
-import type { Chance } from '../analysis/reliability.ts'
+import type { Probability } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
-import type { CallNumbers } from '../metrics.ts'
+import type { CallMetrics } from '../metrics.ts'
 
 /** A JSON value. */
 export type Json =
@@ -29,22 +29,22 @@ export function toJson(map: SystemMap): Json {
   return {
     version: 1,
     system: graph.system,
-    services: graph.services.map(({ name, isForeign, team, store }) => ({
+    services: graph.services.map(({ name, isExternal, team, store }) => ({
       name,
-      external: isForeign,
+      external: isExternal,
       team: team ?? null,
       store: store ?? null,
     })),
     stores: graph.stores.map(({ name, owners }) => ({ name, owners })),
     calls: calls.map((each) => callJson(each, observation)),
     broker: { ...broker },
-    events: graph.events.map(({ name, source, target, event, orderedBy, acknowledged }) => ({
+    events: graph.events.map(({ name, source, target, event, orderedBy, ack }) => ({
       name,
       source,
       target,
       event,
       orderedBy: orderedBy ?? null,
-      ack: broker.ack === 'end-to-end' ? 'end-to-end' : acknowledged,
+      ack: broker.ack === 'end-to-end' ? 'end-to-end' : ack,
       observed: observedEventJson(name, observation),
     })),
     undeclaredEdges: findUndeclaredEdges(graph, observation).map(({ name }) => name),
@@ -63,23 +63,23 @@ export function toJson(map: SystemMap): Json {
 }
 
 function callJson(
-  { arrow, fit, inFlight, enforcedMs, unenforcedMs }: CallNumbers,
+  { edge, fit, inFlight, enforcedMs, unenforcedMs }: CallMetrics,
   observation: Observation | undefined,
 ): Json {
-  const { name, source, target, operation, kind, isRepeatable, policy } = arrow
+  const { name, source, target, operation, kind, isIdempotent, policy } = edge
   return {
     name,
     source,
     target,
     operation,
     kind,
-    repeatable: isRepeatable,
+    repeatable: isIdempotent,
     policy: {
       deadlineMs: policy.deadlineMs,
       attemptsMax: policy.attemptsMax,
       fallback: policy.hasFallback,
       budgetRatio: policy.budgetRatio ?? null,
-      suppressesRetries: policy.isStamped,
+      suppressesRetries: policy.suppressesRetries,
     },
     attemptsThatFit: { slow: fit.slow, fast: fit.fast },
     worstMs: { enforced: bounded(enforcedMs), unenforced: bounded(unenforcedMs) },
@@ -103,11 +103,11 @@ function observedEventJson(name: string, observation: Observation | undefined): 
 }
 
 function pathJson(path: Path): Json {
-  const { name, entrance, isEvent, waits, amplification, depth, fanOut, availability } = path
+  const { name, entryPoint, isEvent, waits, amplification, depth, fanOut, availability } = path
   const { base, product, bounded: atMost, down, path: heaviest, deliveries } = amplification
   return {
     name,
-    entryPoint: entrance,
+    entryPoint,
     event: isEvent,
     waitsMs: {
       enforced: bounded(waits.enforcedMs),
@@ -123,28 +123,28 @@ function pathJson(path: Path): Json {
       path: heaviest,
     },
     depth: { calls: bounded(depth.calls), path: depth.path },
-    fanOut: { calls: bounded(fanOut.calls), tailRatio: fanOut.tailShare },
+    fanOut: { calls: bounded(fanOut.calls), tailRatio: fanOut.tailRatio },
     availability: {
       withFallbacks: probabilityJson(availability.withFallbacks),
       withoutFallbacks: probabilityJson(availability.withoutFallbacks),
       needs: availability.needs,
     },
-    asyncDependencies: path.behind,
+    asyncDependencies: path.asyncDependencies,
   }
 }
 
 function demandJson(demand: Demand): Json {
-  const { service, ratePerSecond, worstPerSecond, capacityPerSecond, margin } = demand
+  const { service, ratePerSecond, worstPerSecond, capacityPerSecond, headroom } = demand
   return {
     service,
     ratePerSecond: bounded(ratePerSecond),
     worstPerSecond: bounded(worstPerSecond),
     capacityPerSecond: capacityPerSecond ?? null,
-    headroom: margin === undefined ? null : bounded(margin),
+    headroom: headroom === undefined ? null : bounded(headroom),
   }
 }
 
-function probabilityJson({ low, high }: Chance): Json {
+function probabilityJson({ low, high }: Probability): Json {
   return { low, high }
 }
 

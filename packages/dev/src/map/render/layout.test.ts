@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { at, get } from '../at.ts'
+import { at, get } from '../lookup.ts'
 import { type LayoutEdge, type LayoutNode, layOut, type Point, type Size } from './layout.ts'
 
 interface Rectangle extends Point, Size {}

@@ -12,7 +12,7 @@
  */
 import { Graph, layout } from '@dagrejs/dagre'
 import { assert } from 'holdfast/internal'
-import { at, get } from '../at.ts'
+import { at, get } from '../lookup.ts'
 
 /** A position in pixels, measured from the top left corner of the layout. */
 export interface Point {

@@ -20,7 +20,7 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
     ...graph.services.map(nodeLine),
     ...stores,
     ...calls.map((each) => {
-      const { source, target, operation } = each.arrow
+      const { source, target, operation } = each.edge
       return `  s_${source} == "${operation}<br/>${formatCallPolicy(each)}" ==> s_${target}`
     }),
     ...events.flatMap((group) => {
@@ -34,8 +34,8 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
   ].join('\n')
 }
 
-function nodeLine({ name, isForeign }: ServiceNode): string {
-  return isForeign ? `  s_${name}(["${name}<br/>external"]):::external` : `  s_${name}["${name}"]`
+function nodeLine({ name, isExternal }: ServiceNode): string {
+  return isExternal ? `  s_${name}(["${name}<br/>external"]):::external` : `  s_${name}["${name}"]`
 }
 
 function storeLines({ name, owners }: Store, index: number): string[] {

@@ -4,7 +4,7 @@
  * Labels never overlap, and the same diagram always produces the same bytes. `<title>` and `<desc>`
  * describe every edge in text for screen readers.
  */
-import { at } from '../at.ts'
+import { at } from '../lookup.ts'
 import {
   type Layout,
   type LayoutEdge,
@@ -77,11 +77,17 @@ function toLayoutNode({ name, lines }: DiagramNode, edges: readonly DiagramEdge[
     edges.filter(({ source }) => source === name).length,
     edges.filter(({ target }) => target === name).length,
   )
-  const widths = [textWidth(name, NAME_FONT_SIZE, SANS_WIDTH_RATIO), ...lines.map(({ text }) => monoWidth(text))]
+  const widths = [
+    textWidth(name, NAME_FONT_SIZE, SANS_WIDTH_RATIO),
+    ...lines.map(({ text }) => monoWidth(text)),
+  ]
   return {
     id: name,
     width: Math.max(110, ...widths) + 2 * PADDING,
-    height: Math.max((ports + 1) * PORT_SPACING, 2 * PADDING + NAME_HEIGHT + lines.length * LINE_HEIGHT),
+    height: Math.max(
+      (ports + 1) * PORT_SPACING,
+      2 * PADDING + NAME_HEIGHT + lines.length * LINE_HEIGHT,
+    ),
   }
 }
 
@@ -130,7 +136,12 @@ function buildArrowhead(points: readonly Point[]): string {
   return `M${formatPoint(tip)}L${upper}L${lower}Z`
 }
 
-function renderNode(node: DiagramNode, { width, height }: LayoutNode, layout: Layout, index: number): string {
+function renderNode(
+  node: DiagramNode,
+  { width, height }: LayoutNode,
+  layout: Layout,
+  index: number,
+): string {
   const { x, y } = at(layout.nodes, index)
   const top = y + (height - NAME_HEIGHT - node.lines.length * LINE_HEIGHT) / 2
   return [

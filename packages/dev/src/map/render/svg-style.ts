@@ -68,7 +68,17 @@ export const style: string = `${BASE_RULES}${colorRules(light)}
 @media print {${colorRules({ ...light, background: '#ffffff' })}}
 `
 
-function colorRules({ background, node, border, text, faint, call, event, observed, error }: Palette): string {
+function colorRules({
+  background,
+  node,
+  border,
+  text,
+  faint,
+  call,
+  event,
+  observed,
+  error,
+}: Palette): string {
   return `
 .background { fill: ${background}; }
 .node { fill: ${node}; stroke: ${border}; }

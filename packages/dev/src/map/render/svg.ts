@@ -13,7 +13,7 @@ import {
 import { groupByTeam, listTeams } from './group-by-team.ts'
 import { fitsSizeLimits, type Diagram, buildDiagram, assertFitsSizeLimits } from './diagram.ts'
 import { renderSvgPage } from './svg-page.ts'
-import type { Assumed, SystemMap } from '../system-map.ts'
+import type { MapAssumptions, SystemMap } from '../system-map.ts'
 import { renderText } from './text.ts'
 
 /** Options for `renderSvg`. */
@@ -51,7 +51,10 @@ function selectDiagram(map: SystemMap, team: string | undefined): Diagram {
   if (team !== undefined && !teams.includes(team)) {
     throw new HoldfastError('HF_USAGE', {
       detail: `${map.graph.system} has no team '${team}'`,
-      fix: teams.length === 0 ? NO_TEAMS_FIX : `Use one of these teams: ${formatList(teams, ', ', 12)}.`,
+      fix:
+        teams.length === 0
+          ? NO_TEAMS_FIX
+          : `Use one of these teams: ${formatList(teams, ', ', 12)}.`,
     })
   }
   if (team === undefined && (fitsSizeLimits(full) || teams.length === 0)) {
@@ -67,7 +70,7 @@ const NO_TEAMS_FIX =
   'Declare a `team` on each service to group the diagram by team, or print the map as text or JSON.'
 
 function buildHeader({ graph, findings }: SystemMap, { nodes, edges }: Diagram): readonly string[] {
-  const externalCount = graph.services.filter(({ isForeign }) => isForeign).length
+  const externalCount = graph.services.filter(({ isExternal }) => isExternal).length
   const errorCount = findings.filter(({ severity }) => severity === 'error').length
   const isGrouped = nodes.some(({ kind }) => kind === 'team')
   const isObserved = edges.some(({ lines }) => lines.some(({ tone }) => tone === 'observed'))
@@ -103,8 +106,10 @@ function buildFooter({ paths, assumed }: SystemMap): readonly string[] {
 }
 
 /** Formats the assumed availability: `99.90 %, except provider 99.50 %`. */
-function formatAvailability({ availabilityDefault, availability }: Assumed): string {
-  const overrides = Object.entries(availability).map(([name, ratio]) => `${name} ${formatPercent(ratio)}`)
+function formatAvailability({ availabilityDefault, availability }: MapAssumptions): string {
+  const overrides = Object.entries(availability).map(
+    ([name, ratio]) => `${name} ${formatPercent(ratio)}`,
+  )
   const defaultText = formatPercent(availabilityDefault)
   return overrides.length === 0 ? defaultText : `${defaultText}, except ${formatList(overrides)}`
 }

@@ -18,7 +18,7 @@ import type { Finding } from '../lints/finding.ts'
 import { findUndeclaredEdges } from '../observed/undeclared-edges.ts'
 import type { HandlerNode } from '../graph.ts'
 import type { Path } from '../path.ts'
-import type { Chance } from '../analysis/reliability.ts'
+import type { Probability } from '../analysis/reliability.ts'
 import type { SystemMap } from '../system-map.ts'
 import { formatCount, formatDuration, formatList, plural, formatPercent } from 'holdfast/internal'
 
@@ -49,7 +49,7 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
 }
 
 function headline({ graph, paths }: SystemMap, paint: Paint): string {
-  const externalCount = graph.services.filter(({ isForeign }) => isForeign).length
+  const externalCount = graph.services.filter(({ isExternal }) => isExternal).length
   const counts = [
     plural(graph.services.length - externalCount, 'service'),
     ...(externalCount > 0 ? [`${externalCount} external`] : []),
@@ -88,10 +88,10 @@ function identity(text: string): string {
 
 function entryPointRows({ graph, paths }: SystemMap, paint: Paint): readonly Row[] {
   const handlers = new Map(graph.handlers.map((each) => [each.name, each]))
-  return paths.flatMap(({ name, isEvent, entrance }): Row[] => {
+  return paths.flatMap(({ name, isEvent, entryPoint }): Row[] => {
     const handler = handlers.get(name)
     if (isEvent || handler === undefined) return []
-    const guarantees = `${entrance}; ${describeEntryPoint(handler)}; bounded by the caller's deadline`
+    const guarantees = `${entryPoint}; ${describeEntryPoint(handler)}; bounded by the caller's deadline`
     return [edgeRow('caller', `==${operationOf(handler)}==>`, handler.service, guarantees, paint)]
   })
 }
@@ -121,10 +121,13 @@ function edgeRow(
 function callRows(map: SystemMap, paint: Paint): readonly Row[] {
   const keys = new Map(map.graph.handlers.map(({ name, key }) => [name, key]))
   const declared = map.calls.map((each) => {
-    const { name, source, target, operation } = each.arrow
+    const { name, source, target, operation } = each.edge
     const guarantees = describeCall(each, keys.get(`${target}.${operation}`))
     const observed = map.observation?.calls.get(name)
-    const description = observed === undefined ? guarantees : `${guarantees}; observed: ${formatObservedCalls(observed)}`
+    const description =
+      observed === undefined
+        ? guarantees
+        : `${guarantees}; observed: ${formatObservedCalls(observed)}`
     return edgeRow(source, `==${operation}==>`, target, description, paint)
   })
   return [...declared, ...undeclaredRows(map, paint)]
@@ -132,24 +135,30 @@ function callRows(map: SystemMap, paint: Paint): readonly Row[] {
 
 /** Returns a row with a dotted arrow for each edge that was observed but not declared. */
 function undeclaredRows({ graph, observation }: SystemMap, paint: Paint): readonly Row[] {
-  return findUndeclaredEdges(graph, observation).map(({ source, target, operation, count, observed }) => {
-    const measured = observed === undefined ? plural(count, 'time') : formatObservedCalls(observed)
-    const description = `UNDECLARED; observed: ${measured}`
-    return edgeRow(source, `..${operation ?? ''}..>`, target, description, paint)
-  })
+  return findUndeclaredEdges(graph, observation).map(
+    ({ source, target, operation, count, observed }) => {
+      const measured =
+        observed === undefined ? plural(count, 'time') : formatObservedCalls(observed)
+      const description = `UNDECLARED; observed: ${measured}`
+      return edgeRow(source, `..${operation ?? ''}..>`, target, description, paint)
+    },
+  )
 }
 
 function eventRows({ graph, observation, broker }: SystemMap, paint: Paint): readonly Row[] {
   return graph.events.map((each) => {
     const observed = observation?.events.get(each.name)
     const guarantees = describeEvent(each, broker)
-    const description = observed === undefined ? guarantees : `${guarantees}; observed: ${formatObservedEvents(observed)}`
+    const description =
+      observed === undefined
+        ? guarantees
+        : `${guarantees}; observed: ${formatObservedEvents(observed)}`
     return edgeRow(each.source, `~~${each.event}~~>`, each.target, description, paint)
   })
 }
 
 function pathRow(path: Path, { observation }: SystemMap, paint: Paint): Row {
-  const { name, waits, amplification, depth, fanOut, availability, behind } = path
+  const { name, waits, amplification, depth, fanOut, availability, asyncDependencies } = path
   const metrics =
     fanOut.calls === 0
       ? ['no synchronous dependencies']
@@ -159,10 +168,14 @@ function pathRow(path: Path, { observation }: SystemMap, paint: Paint): Row {
           `depth ${formatCount(depth.calls)}`,
           ...(fanOut.calls > 1 ? [tailText(fanOut)] : []),
         ]
-  const asyncText = behind.length === 0 ? [] : [`asynchronous: ${formatList(behind)}`]
+  const asyncText =
+    asyncDependencies.length === 0 ? [] : [`asynchronous: ${formatList(asyncDependencies)}`]
   const latency = observation?.handlers.get(name)
-  const observed = latency === undefined ? [] : [`observed: ${formatPercentiles(latency)}, ${latency.count} runs`]
-  const description = [...metrics, availabilityText(availability), ...asyncText, ...observed].join('; ')
+  const observed =
+    latency === undefined ? [] : [`observed: ${formatPercentiles(latency)}, ${latency.count} runs`]
+  const description = [...metrics, availabilityText(availability), ...asyncText, ...observed].join(
+    '; ',
+  )
   return [
     { text: name, paint: (text) => paint(path.isEvent ? 'event' : 'call', text) },
     { text: description },
@@ -171,17 +184,17 @@ function pathRow(path: Path, { observation }: SystemMap, paint: Paint): Row {
 
 /** Returns a row such as `110 requests/s, 121 with retries; capacity 200, headroom 1.65`. */
 function demandRow(demand: Demand): Row {
-  const { service, ratePerSecond, worstPerSecond, capacityPerSecond, margin } = demand
+  const { service, ratePerSecond, worstPerSecond, capacityPerSecond, headroom } = demand
   const capacityText =
-    margin === undefined || capacityPerSecond === undefined
+    headroom === undefined || capacityPerSecond === undefined
       ? ''
-      : `; capacity ${formatCount(capacityPerSecond)}, headroom ${formatCount(margin)}`
+      : `; capacity ${formatCount(capacityPerSecond)}, headroom ${formatCount(headroom)}`
   const description = `${formatCount(ratePerSecond)} requests/s, ${formatCount(worstPerSecond)} with retries${capacityText}`
   return [{ text: service }, { text: description }]
 }
 
-function tailText({ calls, tailShare }: Path['fanOut']): string {
-  return `${formatCount(calls)} calls, so ${formatPercent(tailShare)} of requests include a call slower than its p99`
+function tailText({ calls, tailRatio }: Path['fanOut']): string {
+  return `${formatCount(calls)} calls, so ${formatPercent(tailRatio)} of requests include a call slower than its p99`
 }
 
 /**
@@ -213,7 +226,7 @@ function availabilityText({
   return `availability ${formatProbability(withFallbacks)}${without} = ${formatList(needs, ' x ')}`
 }
 
-function formatProbability({ low, high }: Chance): string {
+function formatProbability({ low, high }: Probability): string {
   return low === high ? formatPercent(low) : `${formatPercent(low)} to ${formatPercent(high)}`
 }
 
@@ -238,7 +251,9 @@ function assumptionLines({ assumed }: SystemMap): readonly string[] {
       (each) => `maximum processing time per handler: ${each}`,
     ),
     ...formatEntries(instances, String).map((each) => `instances per service: ${each}`),
-    ...(ratePerSecond === undefined ? [] : [`each entry point receives ${ratePerSecond} requests/s`]),
+    ...(ratePerSecond === undefined
+      ? []
+      : [`each entry point receives ${ratePerSecond} requests/s`]),
   ]
 }
 

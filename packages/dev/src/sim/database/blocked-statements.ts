@@ -89,5 +89,7 @@ export class BlockedStatements {
 
 /** Creates the error for a client whose suspended transaction cannot be resumed. */
 export function replayFailedError(): ConnectionLostError {
-  return new ConnectionLostError('this transaction had to wait for another one and could not be replayed afterward')
+  return new ConnectionLostError(
+    'this transaction had to wait for another one and could not be replayed afterward',
+  )
 }

@@ -159,7 +159,8 @@ function classify(original: string): StatementInfo {
   const text = normalize(original)
   const isolation = ISOLATION.exec(text)?.[1]?.toLowerCase()
   // A snapshot can be imported only before the first savepoint.
-  const isScript = SECOND_STATEMENT.test(text) && (isolation === 'repeatable' || !CONTROL_SEQUENCE.test(text))
+  const isScript =
+    SECOND_STATEMENT.test(text) && (isolation === 'repeatable' || !CONTROL_SEQUENCE.test(text))
   const isOpaque = isScript || !KNOWN_KEYWORD.test(text)
   const isUnsafeToReplay = !FRAMEWORK_WRITE.test(text) && WRITES_WHAT_IT_READS.test(text)
   const keepsBackend = isOpaque || (!FRAMEWORK_WRITE.test(text) && KEEPS_BACKEND.test(text))
@@ -174,7 +175,8 @@ function classify(original: string): StatementInfo {
     usesSessionLock: SESSION_LOCK.test(text),
     rollsBackToSavepoint: ROLLBACK_TO_SAVEPOINT.test(text),
     claimsInboxKey: CLAIM.test(text),
-    writes: isUnsafeToReplay || keepsBackend || LOCKS.test(text) || LOCK_OR_SEQUENCE_CALL.test(text),
+    writes:
+      isUnsafeToReplay || keepsBackend || LOCKS.test(text) || LOCK_OR_SEQUENCE_CALL.test(text),
     isUnsafeToReplay,
     keepsBackend,
     callsFunction: !NO_SNAPSHOT.test(text) && CALLS.test(text),
@@ -191,7 +193,11 @@ function classify(original: string): StatementInfo {
     isUserStatement: USER_WRITE.test(text) || !FRAMEWORK.test(text),
     injectableErrors: listInjectableErrors(text),
     textWithoutTimeouts: original.replaceAll(TIMEOUT_SETTINGS, ''),
-    summary: original.replace(LEADING_COMMENTS, '').replaceAll(/\s+/g, ' ').trim().slice(0, SUMMARY_LENGTH_MAX),
+    summary: original
+      .replace(LEADING_COMMENTS, '')
+      .replaceAll(/\s+/g, ' ')
+      .trim()
+      .slice(0, SUMMARY_LENGTH_MAX),
   }
 }
 

@@ -7,7 +7,13 @@ import { RandomStream } from '../prng.ts'
 import type { DatabaseContext } from './server-clock.ts'
 import type { Postgres } from './postgres.ts'
 import { classifyStatement } from './classify-statement.ts'
-import { type QueryResult, runQuery, ABORT_QUERY, type StatementContext, type Query } from './transaction-state.ts'
+import {
+  type QueryResult,
+  runQuery,
+  ABORT_QUERY,
+  type StatementContext,
+  type Query,
+} from './transaction-state.ts'
 
 /**
  * Executes a statement synchronously.
@@ -25,7 +31,11 @@ export const WOULD_BLOCK: Error = new Error('this statement has to wait for a lo
 export type ExecutionOutcome = { readonly result: QueryResult } | { readonly error: unknown }
 
 /** Executes a statement and returns its result or error. */
-export function execute(run: QueryRunner, query: Query, context?: StatementContext): ExecutionOutcome {
+export function execute(
+  run: QueryRunner,
+  query: Query,
+  context?: StatementContext,
+): ExecutionOutcome {
   try {
     return { result: run(query, context) }
   } catch (error) {
@@ -66,7 +76,11 @@ export function withoutLockWait({ text, ...query }: Query): Query {
  * Creates the query runner for a database. Lock waits fail immediately, because no other session
  * could release the lock.
  */
-export function createQueryRunner(postgres: Postgres, actor: DatabaseContext, seed: number): QueryRunner {
+export function createQueryRunner(
+  postgres: Postgres,
+  actor: DatabaseContext,
+  seed: number,
+): QueryRunner {
   const selectRandomStream = (number: number): void => {
     const stream = new RandomStream(seed, `${actor.name} ${number}`)
     postgres.seed(() => stream.bits())

@@ -80,7 +80,9 @@ export class InstancePool {
    * Returns one database for each list of migrations, with those migrations applied and no other
    * data.
    */
-  async resetDatabases(migrationLists: readonly (readonly Migration[])[]): Promise<readonly Postgres[]> {
+  async resetDatabases(
+    migrationLists: readonly (readonly Migration[])[],
+  ): Promise<readonly Postgres[]> {
     const databases: Postgres[] = []
     for (const [index, migrations] of migrationLists.entries()) {
       // oxlint-disable-next-line no-await-in-loop -- Booting uses a whole core.
@@ -156,7 +158,10 @@ async function resetInstance(
  * Takes a snapshot in which the framework's statements are prepared and the application's tables
  * are in the catalog cache.
  */
-async function takeWarmSnapshot(postgres: Postgres, statements: readonly string[]): Promise<DatabaseSnapshot> {
+async function takeWarmSnapshot(
+  postgres: Postgres,
+  statements: readonly string[],
+): Promise<DatabaseSnapshot> {
   const { rows } = postgres.query(TABLES, [])
   const tableQueries = rows.map(({ name }) => `select * from ${String(name)} where false`)
   return postgres.takeSnapshot([...statements, ...tableQueries])
@@ -190,7 +195,9 @@ function fingerprint(postgres: Postgres): string {
   return JSON.stringify(rows)
 }
 
-async function runInBootContext<T>(action: (world: DatabaseContext['world']) => Promise<T>): Promise<T> {
+async function runInBootContext<T>(
+  action: (world: DatabaseContext['world']) => Promise<T>,
+): Promise<T> {
   const actor = new DatabaseContext('boot', 0, { nowUs: BOOT_US })
   return runAs(actor, async () => action(actor.world))
 }

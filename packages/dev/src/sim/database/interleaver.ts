@@ -22,7 +22,7 @@
  *   E1. A transaction that has written is suspended at most once, unless it waits for a lock or has
  *       been idle for `IDLE_US`.
  *   E2. PostgreSQL could produce every interleaving. A REPEATABLE READ transaction resumes with its
- *       original snapshot (`snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to replay
+ *       original snapshot (`mvcc-snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to replay
  *       (a write with a subquery, or a routine that reads) is suspended in only two cases. If it is
  *       idle, no other transaction may write until it resumes. If it waits for a lock, every result
  *       since the unsafe statement must be the same on replay.
@@ -36,10 +36,16 @@
 import { StoredRoutines } from './stored-routines.ts'
 import { SessionStateSwitcher } from './session-state.ts'
 import { PreparedTransactions } from './prepared-transactions.ts'
-import { type ExecutionOutcome, execute, executeUnlessItWaits, type QueryRunner, withoutLockWait } from './execute.ts'
+import {
+  type ExecutionOutcome,
+  execute,
+  executeUnlessItWaits,
+  type QueryRunner,
+  withoutLockWait,
+} from './execute.ts'
 import { InterleavingRules } from './interleaving-rules.ts'
 import { readSequenceValues, withSequenceValues } from './sequences.ts'
-import { MvccSnapshots } from './snapshots.ts'
+import { MvccSnapshots } from './mvcc-snapshots.ts'
 import { SERIALIZATION_FAILURE, DEADLOCK, type InjectedError, buildRaiseSql } from './sql-error.ts'
 import { classifyStatement } from './classify-statement.ts'
 import {
@@ -68,7 +74,8 @@ export type AttemptOutcome =
 export const IDLE_US = 20_000
 
 /** The trace entry for a read-write race. */
-export const RACE_TRACE_DETAIL = 'a transaction wrote after a concurrent write that followed its read'
+export const RACE_TRACE_DETAIL =
+  'a transaction wrote after a concurrent write that followed its read'
 
 const EMPTY_RESULT: QueryResult = { rows: [], rowCount: 0 }
 const BEGIN: Query = { text: 'begin', params: undefined }
@@ -114,7 +121,12 @@ export class Interleaver {
     this.#sessionSwitcher = new SessionStateSwitcher(options.run)
     this.#snapshots = new MvccSnapshots(options.run)
     this.#prepared = new PreparedTransactions(options.run)
-    this.#rules = new InterleavingRules(this.#routines, this.#sessionSwitcher, this.#prepared, this.#snapshots)
+    this.#rules = new InterleavingRules(
+      this.#routines,
+      this.#sessionSwitcher,
+      this.#prepared,
+      this.#snapshots,
+    )
   }
 
   /**
@@ -126,7 +138,8 @@ export class Interleaver {
     const { hasUserSavepoint } = transaction
     const { commits } = classifyStatement(query.text)
     const outcome = this.attempt(transaction, query)
-    const isRolledBack = 'status' in outcome && outcome.status === 'lost' && transaction.state === 'none'
+    const isRolledBack =
+      'status' in outcome && outcome.status === 'lost' && transaction.state === 'none'
     if (!isRolledBack || transaction.isLost || (hasUserSavepoint && !commits)) return outcome
     this.#note('a suspended transaction could not be resumed and fails with a deadlock error')
     // A failed COMMIT ends the transaction, so there is nothing to reopen.
@@ -150,10 +163,12 @@ export class Interleaver {
     this.#releaseOrphans()
     if (this.#owner === undefined) this.#sessionSwitcher.switchTo(transaction)
     const info = classifyStatement(query.text)
-    const isCall = !info.writes && !transaction.isFailed && this.#routines.callsWritingRoutine(query.text)
+    const isCall =
+      !info.writes && !transaction.isFailed && this.#routines.callsWritingRoutine(query.text)
     const writes = info.writes || isCall
     const isRollingBack = transaction.state === 'suspended' && info.rollsBack
-    if (!isRollingBack && this.#rules.mustWait(transaction, info, writes)) return this.#defer(transaction, query)
+    if (!isRollingBack && this.#rules.mustWait(transaction, info, writes))
+      return this.#defer(transaction, query)
     if (transaction.isCommitting || isRollingBack) return this.#finish(transaction, query)
     // The transaction is ordered after pending commits, so this statement would have to see their
     // writes.
@@ -169,11 +184,20 @@ export class Interleaver {
     if (transaction.state === 'none' && info.begins) transaction.beganAtUs = this.#nowUs()
     transaction.hasSnapshot ||= info.takesSnapshot
     const { hasWritten } = transaction
-    if (transaction.state === 'open' && writes && !info.claimsInboxKey && !hasWritten && !transaction.isFailed) {
+    if (
+      transaction.state === 'open' &&
+      writes &&
+      !info.claimsInboxKey &&
+      !hasWritten &&
+      !transaction.isFailed
+    ) {
       transaction.hasUnconfirmedWrites = isCall
       this.#onFirstWrite(transaction)
     }
-    const context = writes || info.callsFunction ? { atUs: this.#nowUs(), randomStream: ++this.#randomStreamCount } : {}
+    const context =
+      writes || info.callsFunction
+        ? { atUs: this.#nowUs(), randomStream: ++this.#randomStreamCount }
+        : {}
     const useSavepoint = this.#isInTransaction() && !transaction.isFailed && !info.ends
     let outcome = this.#rules.mayWait(info)
       ? executeUnlessItWaits(this.#run, query, context, useSavepoint)
@@ -243,11 +267,14 @@ export class Interleaver {
    * and succeed immediately. Everything else is blocked.
    */
   #defer(transaction: TransactionState, query: Query): AttemptOutcome {
-    const { begins, isControl, claimsInboxKey, isSerializable, isRepeatableRead, takesSnapshot } = classifyStatement(query.text)
+    const { begins, isControl, claimsInboxKey, isSerializable, isRepeatableRead, takesSnapshot } =
+      classifyStatement(query.text)
     const isFirst = transaction.state === 'none' && begins
-    if (!isFirst && (transaction.state !== 'suspended' || !isControl || claimsInboxKey)) return { status: 'blocked' }
+    if (!isFirst && (transaction.state !== 'suspended' || !isControl || claimsInboxKey))
+      return { status: 'blocked' }
     if (isFirst) transaction.beganAtUs = this.#nowUs()
-    if (isSerializable || transaction.isFailed || (transaction.isRepeatableRead && takesSnapshot)) return { status: 'blocked' }
+    if (isSerializable || transaction.isFailed || (transaction.isRepeatableRead && takesSnapshot))
+      return { status: 'blocked' }
     transaction.isRepeatableRead ||= isRepeatableRead
     transaction.state = 'suspended'
     transaction.log.push({ query, context: { atUs: transaction.beganAtUs } })
@@ -280,12 +307,14 @@ export class Interleaver {
    */
   #waitForLock(transaction: TransactionState, query: Query): AttemptOutcome {
     const isOpen = this.#isInTransaction()
-    const isDeadlock = this.#prepared.hasOnly(this.#waiting) && !this.#sessionSwitcher.hasLockHolders
+    const isDeadlock =
+      this.#prepared.hasOnly(this.#waiting) && !this.#sessionSwitcher.hasLockHolders
     if (isOpen && transaction.isSerializable) return this.#raise(transaction, SERIALIZATION_FAILURE)
     if (isOpen && isDeadlock) return this.#raise(transaction, DEADLOCK)
     this.#waiting.add(transaction)
     // A transaction that cannot be suspended would block the lock holder that it is waiting for.
-    if (isOpen && !this.#suspend(transaction, { waits: true })) return this.#raise(transaction, DEADLOCK)
+    if (isOpen && !this.#suspend(transaction, { waits: true }))
+      return this.#raise(transaction, DEADLOCK)
     return this.#releaseOrphans() ? this.#attempt(transaction, query) : { status: 'blocked' }
   }
 
@@ -299,22 +328,34 @@ export class Interleaver {
   #record(
     transaction: TransactionState,
     query: Query,
-    { outcome, ...execution }: Omit<CompletedStatement, 'result'> & { readonly outcome: ExecutionOutcome },
+    {
+      outcome,
+      ...execution
+    }: Omit<CompletedStatement, 'result'> & { readonly outcome: ExecutionOutcome },
   ): void {
     const info = classifyStatement(query.text)
     if (info.changesSchema) this.#routines.invalidate()
     if ('result' in outcome && this.#isInTransaction())
-      transaction.isUnsafeToReplay ||= this.#rules.isConditionalWrite(info, query.text, info.writes || execution.isCall)
-    const hasOvertaken = this.#races.recordStatement(transaction, info) || this.#rules.overtakesCommit(transaction, info)
+      transaction.isUnsafeToReplay ||= this.#rules.isConditionalWrite(
+        info,
+        query.text,
+        info.writes || execution.isCall,
+      )
+    const hasOvertaken =
+      this.#races.recordStatement(transaction, info) ||
+      this.#rules.overtakesCommit(transaction, info)
     if (info.isUserStatement && hasOvertaken) this.#note(RACE_TRACE_DETAIL)
-    if ('result' in outcome) this.#sessionSwitcher.record(transaction, query, this.#isInTransaction())
+    if ('result' in outcome)
+      this.#sessionSwitcher.record(transaction, query, this.#isInTransaction())
     transaction.activeAtUs = this.#nowUs()
     if (this.#isInTransaction()) {
       this.#owner = transaction
       transaction.state = 'open'
-      if ('result' in outcome) transaction.record(query, info, { result: outcome.result, ...execution })
+      if ('result' in outcome)
+        transaction.record(query, info, { result: outcome.result, ...execution })
       else this.#markFailed(transaction)
-      transaction.yieldsAfterWrite = transaction.hasWritten && !transaction.wasPrepared && this.#shouldYield()
+      transaction.yieldsAfterWrite =
+        transaction.hasWritten && !transaction.wasPrepared && this.#shouldYield()
       return
     }
     this.#owner = undefined
@@ -356,7 +397,9 @@ export class Interleaver {
     if (isUnsafeToReplay && !waits) this.#rules.unsafeSuspended = owner
     this.#races.onSuspend(owner)
     this.#owner = undefined
-    this.#note(`a transaction that has ${hasWritten ? 'written' : 'only read'} is suspended so that others can run`)
+    this.#note(
+      `a transaction that has ${hasWritten ? 'written' : 'only read'} is suspended so that others can run`,
+    )
     return true
   }
 
@@ -365,8 +408,15 @@ export class Interleaver {
    * Returns false if the commit is immediate.
    */
   #startCommit(transaction: TransactionState): boolean {
-    if (transaction.hasUnconfirmedWrites && !transaction.isFailed && !holdsLocks(this.#run)) transaction.markReadOnly()
-    if (!transaction.isUnsafeToReplay || transaction.isFailed || transaction.keepsBackend || transaction.isSerializable || !this.#prepare(transaction))
+    if (transaction.hasUnconfirmedWrites && !transaction.isFailed && !holdsLocks(this.#run))
+      transaction.markReadOnly()
+    if (
+      !transaction.isUnsafeToReplay ||
+      transaction.isFailed ||
+      transaction.keepsBackend ||
+      transaction.isSerializable ||
+      !this.#prepare(transaction)
+    )
       return false
     transaction.isCommitting = true
     transaction.state = 'suspended'
@@ -376,7 +426,8 @@ export class Interleaver {
 
   /** Ends a suspended transaction by committing or rolling back its prepared transaction. */
   #finish(transaction: TransactionState, query: Query): AttemptOutcome {
-    if (transaction.followsPendingCommits && this.#prepared.committing.indexOf(transaction) > 0) return { status: 'blocked' }
+    if (transaction.followsPendingCommits && this.#prepared.committing.indexOf(transaction) > 0)
+      return { status: 'blocked' }
     // The transaction may have been prepared under a role other than the session's.
     this.#sessionSwitcher.switchTo(undefined)
     if (transaction.isCommitting) this.#prepared.commit(transaction)
@@ -422,7 +473,8 @@ export class Interleaver {
    * were released.
    */
   #releaseOrphans(): boolean {
-    if (this.#isInTransaction() || !(this.#prepared.hasOrphans || this.#snapshots.isPinUnused)) return false
+    if (this.#isInTransaction() || !(this.#prepared.hasOrphans || this.#snapshots.isPinUnused))
+      return false
     // The current session's role may not have permission to do this.
     this.#sessionSwitcher.switchTo(undefined)
     this.#snapshots.removeUnusedPin()
@@ -440,7 +492,11 @@ export class Interleaver {
  * Runs an autocommit statement as BEGIN, the statement and COMMIT, so that other transactions can run
  * during its commit (E5). If a step has to wait, the next call resumes at that step.
  */
-function attemptAutocommit(transaction: TransactionState, query: Query, attempt: (query: Query) => AttemptOutcome): AttemptOutcome {
+function attemptAutocommit(
+  transaction: TransactionState,
+  query: Query,
+  attempt: (query: Query) => AttemptOutcome,
+): AttemptOutcome {
   const { autocommit = {} } = transaction
   if (transaction.state === 'none') attempt(BEGIN)
   if (autocommit.result === undefined) {
@@ -457,20 +513,30 @@ function attemptAutocommit(transaction: TransactionState, query: Query, attempt:
  * Replays a suspended transaction with its original clock, randomness, sequence values and snapshot.
  * If any result differs from the original, rolls back and returns false.
  */
-function replay(run: QueryRunner, transaction: TransactionState, snapshots: MvccSnapshots): boolean {
+function replay(
+  run: QueryRunner,
+  transaction: TransactionState,
+  snapshots: MvccSnapshots,
+): boolean {
   return withSequenceValues(run, transaction.sequenceValues, () => {
     if (transaction.snapshot !== undefined) snapshots.exportSnapshot(transaction.snapshot)
     return transaction.log.every((entry) => {
       const isSame = replayStatement(run, entry)
       if (!isSame) run({ text: 'rollback', params: undefined })
-      else if (transaction.snapshot !== undefined && classifyStatement(entry.query.text).isRepeatableRead)
+      else if (
+        transaction.snapshot !== undefined &&
+        classifyStatement(entry.query.text).isRepeatableRead
+      )
         snapshots.importSnapshot()
       return isSame
     })
   })
 }
 
-function replayStatement(run: QueryRunner, { query, context, resultHash, fails = false }: LoggedStatement): boolean {
+function replayStatement(
+  run: QueryRunner,
+  { query, context, resultHash, fails = false }: LoggedStatement,
+): boolean {
   const outcome = execute(run, query, context)
   if ('error' in outcome) return fails
   return !fails && (resultHash === undefined || hashResult(outcome.result) === resultHash)
@@ -504,7 +570,10 @@ class RaceDetector {
   }
 
   /** Records an executed statement. Returns true if it is the write that completes a race. */
-  recordStatement(transaction: TransactionState, { writes }: { readonly writes: boolean }): boolean {
+  recordStatement(
+    transaction: TransactionState,
+    { writes }: { readonly writes: boolean },
+  ): boolean {
     if (!writes) {
       transaction.hasRead = true
       return false

@@ -5,7 +5,7 @@
 import type { StoredRoutines } from './stored-routines.ts'
 import type { SessionStateSwitcher } from './session-state.ts'
 import type { PreparedTransactions } from './prepared-transactions.ts'
-import type { MvccSnapshots } from './snapshots.ts'
+import type { MvccSnapshots } from './mvcc-snapshots.ts'
 import type { StatementInfo } from './classify-statement.ts'
 import type { TransactionState } from './transaction-state.ts'
 
@@ -18,7 +18,12 @@ export class InterleavingRules {
   readonly #prepared: PreparedTransactions
   readonly #snapshots: MvccSnapshots
 
-  constructor(routines: StoredRoutines, sessionSwitcher: SessionStateSwitcher, prepared: PreparedTransactions, snapshots: MvccSnapshots) {
+  constructor(
+    routines: StoredRoutines,
+    sessionSwitcher: SessionStateSwitcher,
+    prepared: PreparedTransactions,
+    snapshots: MvccSnapshots,
+  ) {
     this.#routines = routines
     this.#sessionSwitcher = sessionSwitcher
     this.#prepared = prepared
@@ -37,7 +42,8 @@ export class InterleavingRules {
     if (needsPin && this.#prepared.committing.length > 0) return true
     if (this.unsafeSuspended !== undefined && this.unsafeSuspended !== transaction)
       return writes || isSerializable || transaction.hasWritten
-    const isFirstWrite = writes && !claimsInboxKey && !transaction.hasWritten && transaction.state !== 'none'
+    const isFirstWrite =
+      writes && !claimsInboxKey && !transaction.hasWritten && transaction.state !== 'none'
     return isFirstWrite && this.#prepared.isFull
   }
 
@@ -46,7 +52,9 @@ export class InterleavingRules {
    * session.
    */
   mayWait({ isControl, isReadOnly }: StatementInfo): boolean {
-    return !isControl && !isReadOnly && (!this.#prepared.isEmpty || this.#sessionSwitcher.hasLockHolders)
+    return (
+      !isControl && !isReadOnly && (!this.#prepared.isEmpty || this.#sessionSwitcher.hasLockHolders)
+    )
   }
 
   /**
@@ -55,7 +63,12 @@ export class InterleavingRules {
    */
   needsSlowCommit(info: StatementInfo, text: string, writes: boolean): boolean {
     const { isUserStatement, keepsBackend } = info
-    return isUserStatement && !keepsBackend && !this.#prepared.isFull && this.isConditionalWrite(info, text, writes)
+    return (
+      isUserStatement &&
+      !keepsBackend &&
+      !this.#prepared.isFull &&
+      this.isConditionalWrite(info, text, writes)
+    )
   }
 
   /**
@@ -80,6 +93,12 @@ export class InterleavingRules {
    */
   canSkipLockWait(transaction: TransactionState, { emitsEvents }: StatementInfo): boolean {
     const areCommitting = this.#prepared.hasOnly(new Set(this.#prepared.committing))
-    return emitsEvents && transaction.isUnsafeToReplay && !transaction.keepsBackend && areCommitting && !this.#sessionSwitcher.hasLockHolders
+    return (
+      emitsEvents &&
+      transaction.isUnsafeToReplay &&
+      !transaction.keepsBackend &&
+      areCommitting &&
+      !this.#sessionSwitcher.hasLockHolders
+    )
   }
 }

@@ -44,7 +44,11 @@ export interface Postgres {
    *
    * @throws An error with the SQLSTATE in `code`.
    */
-  query(text: string, params: readonly unknown[], shape?: ResultShape): Rows<Record<string, unknown>>
+  query(
+    text: string,
+    params: readonly unknown[],
+    shape?: ResultShape,
+  ): Rows<Record<string, unknown>>
   /** Runs statements without parameters and returns the result of each. */
   script(text: string): readonly TextResult[]
   /** True between BEGIN and the end of the transaction, even if it has failed. */

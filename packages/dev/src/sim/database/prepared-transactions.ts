@@ -13,7 +13,7 @@ import type { TransactionState } from './transaction-state.ts'
 
 /**
  * The maximum number of prepared transactions. Of the 16 slots (`max_prepared_transactions`), one
- * is reserved for the pin in `snapshots.ts`, four for the locks in `session-state.ts`, and one for
+ * is reserved for the pin in `mvcc-snapshots.ts`, four for the locks in `session-state.ts`, and one for
  * the backend's owner.
  */
 const PREPARED_MAX = 10
@@ -50,7 +50,10 @@ export class PreparedTransactions {
 
   /** Returns true if every prepared transaction is in `others`. */
   hasOnly(others: ReadonlySet<TransactionState>): boolean {
-    return this.#orphans.length === 0 && [...this.#transactions].every((transaction) => others.has(transaction))
+    return (
+      this.#orphans.length === 0 &&
+      [...this.#transactions].every((transaction) => others.has(transaction))
+    )
   }
 
   /**
@@ -68,7 +71,8 @@ export class PreparedTransactions {
 
   /** Rolls back the session's prepared transaction, if it has one. */
   rollBack(transaction: TransactionState): void {
-    if (this.#transactions.delete(transaction)) this.#script(`rollback prepared '${transaction.gid}'`)
+    if (this.#transactions.delete(transaction))
+      this.#script(`rollback prepared '${transaction.gid}'`)
   }
 
   /**

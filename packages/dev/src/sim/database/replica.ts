@@ -185,7 +185,8 @@ export class Replica {
     const stale = this.#stale
     return runAs(this.#actor, async () => {
       this.#actor.begin()
-      if (stale === undefined || stale.commits === server.commits) return runReadOnly(postgres, query)
+      if (stale === undefined || stale.commits === server.commits)
+        return runReadOnly(postgres, query)
       const current = await postgres.takeSnapshot([])
       await postgres.restore(stale.snapshot)
       const outcome = runReadOnly(postgres, query)
@@ -196,7 +197,10 @@ export class Replica {
   }
 }
 
-function runReadOnly(postgres: Postgres, query: Query): Exclude<AttemptOutcome, { readonly status: unknown }> {
+function runReadOnly(
+  postgres: Postgres,
+  query: Query,
+): Exclude<AttemptOutcome, { readonly status: unknown }> {
   postgres.script('begin transaction read only')
   try {
     return { result: runQuery(postgres, query) }

@@ -30,7 +30,11 @@ export function readSequenceValues(run: QueryRunner): SequenceValues {
  * Runs `action` with the sequences rewound to `values`. Afterward, no sequence is behind its
  * previous position (Q1).
  */
-export function withSequenceValues<T>(run: QueryRunner, values: SequenceValues, action: () => T): T {
+export function withSequenceValues<T>(
+  run: QueryRunner,
+  values: SequenceValues,
+  action: () => T,
+): T {
   if (values.length === 0) return action()
   const moved = new Set(values.map(({ id }) => id))
   const before = readSequenceValues(run).filter(({ id }) => moved.has(id))

@@ -39,7 +39,7 @@ export function chooseConnectionsMax(seed: number, name: string): number {
  * embedded database may not.
  */
 export function isPipelined(seed: number, name: string): boolean {
-  return randomFor(seed, `how much at once ${name}`) < PIPELINING_PROBABILITY
+  return randomFor(seed, `pipelining ${name}`) < PIPELINING_PROBABILITY
 }
 
 /**
@@ -48,7 +48,7 @@ export function isPipelined(seed: number, name: string): boolean {
  */
 export function chooseLatencyUs(seed: number, name: string): number {
   const { min, max } = LATENCY_US
-  return min * (max / min) ** randomFor(seed, `how far ${name}`)
+  return min * (max / min) ** randomFor(seed, `latency ${name}`)
 }
 
 /**
@@ -65,5 +65,5 @@ export function chooseCommitUs(seed: number, name: string, ordinal: number): num
  * ordinal.
  */
 export function shouldYield(seed: number, name: string, ordinal: number): boolean {
-  return randomFor(seed, `makes room ${name}`, ordinal) < YIELD_PROBABILITY
+  return randomFor(seed, `preempts ${name}`, ordinal) < YIELD_PROBABILITY
 }

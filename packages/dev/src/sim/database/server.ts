@@ -24,7 +24,11 @@ import {
   shouldYield,
 } from './server-parameters.ts'
 import { DatabaseContext } from './server-clock.ts'
-import { type BlockedStatement, replayFailedError, BlockedStatements } from './blocked-statements.ts'
+import {
+  type BlockedStatement,
+  replayFailedError,
+  BlockedStatements,
+} from './blocked-statements.ts'
 import { Interleaver, type AttemptOutcome } from './interleaver.ts'
 import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { Faults } from '../faults/fault.ts'
@@ -71,7 +75,10 @@ export class DatabaseServer {
   readonly #blocked: BlockedStatements
   readonly #connectionsMax: number
   readonly #latencyUs: number
-  readonly #peekCache = new Map<string, { readonly commits: number; readonly rows: QueryResult['rows'] }>()
+  readonly #peekCache = new Map<
+    string,
+    { readonly commits: number; readonly rows: QueryResult['rows'] }
+  >()
   #statements = 0
   #commits = 0
   #changes = 0
@@ -104,7 +111,9 @@ export class DatabaseServer {
     this.#latencyUs = chooseLatencyUs(seed, name)
     this.isPipelined = isPipelined(seed, name)
     this.#connectionQueue = new ConnectionQueue(scheduler, name)
-    this.#blocked = new BlockedStatements(scheduler, name, (blocked) => this.#executeOrWait(blocked))
+    this.#blocked = new BlockedStatements(scheduler, name, (blocked) =>
+      this.#executeOrWait(blocked),
+    )
     this.#run = createQueryRunner(options.postgres, this.#actor, seed)
     this.#interleaver = new Interleaver({
       run: this.#run,
@@ -278,7 +287,10 @@ export class DatabaseServer {
    */
   acquire(client: Incarnation, waitMsMax: number, isUserManaged: boolean): Promise<TextConnection> {
     if (this.#connectionQueue.sessions.length >= WAITING_MAX) {
-      throw unreachableError(this.name, `${WAITING_MAX} clients are already waiting for a connection`)
+      throw unreachableError(
+        this.name,
+        `${WAITING_MAX} clients are already waiting for a connection`,
+      )
     }
     const { promise, resolve, reject } = Promise.withResolvers<TextConnection>()
     const session = new Session(this, client, resolve, { isUserManaged })
@@ -311,7 +323,9 @@ export class DatabaseServer {
   #execute(session: Session, statement: Statement, trip: RoundTrip): void {
     if (!session.isPending(statement)) return
     const weight = connectionLossWeight(statement)
-    if (this.#faults.maybeInject('db-connection-lost', `before ${this.name}`, trip.ordinal, weight)) {
+    if (
+      this.#faults.maybeInject('db-connection-lost', `before ${this.name}`, trip.ordinal, weight)
+    ) {
       return this.#dropConnection(session, statement, trip)
     }
     const replacement = chooseErrorQuery(statement, {
@@ -332,7 +346,8 @@ export class DatabaseServer {
     const outcome = this.#attempt(session, blocked.replacement ?? statement)
     if ('status' in outcome) {
       session.requeue(statement)
-      if (outcome.status === 'lost') return this.#dropConnection(session, statement, trip, replayFailedError())
+      if (outcome.status === 'lost')
+        return this.#dropConnection(session, statement, trip, replayFailedError())
       if (outcome.status === 'blocked') return this.#block(blocked)
       this.#unblock()
       return this.#blocked.retryAfter(blocked, chooseCommitUs(this.#seed, this.name, trip.ordinal))
@@ -347,11 +362,16 @@ export class DatabaseServer {
   #reply(
     session: Session,
     statement: Statement,
-    { outcome, ...trip }: RoundTrip & { readonly outcome: Exclude<AttemptOutcome, { status: unknown }> },
+    {
+      outcome,
+      ...trip
+    }: RoundTrip & { readonly outcome: Exclude<AttemptOutcome, { status: unknown }> },
   ): void {
     if (session.client.isDead) return
     const weight = connectionLossWeight(statement)
-    if (this.#faults.maybeInject('db-connection-lost', `after ${this.name}`, trip.ordinal, weight)) {
+    if (
+      this.#faults.maybeInject('db-connection-lost', `after ${this.name}`, trip.ordinal, weight)
+    ) {
       return this.#dropConnection(session, statement, trip)
     }
     const run = (): void =>
@@ -411,13 +431,21 @@ export class DatabaseServer {
     const { mayHaveChanged, client } = session
     session.mayHaveChanged = false
     this.#unblock()
-    if (!isSuccess || (classifyStatement(text).commitsNothing && !this.#interleaver.callsWritingRoutine(text))) return
+    if (
+      !isSuccess ||
+      (classifyStatement(text).commitsNothing && !this.#interleaver.callsWritingRoutine(text))
+    )
+      return
     if (mayHaveChanged) this.#changes += 1
     this.#onCommit(this.#commits++, client)
   }
 
   #note(text: string, outcome: string): void {
-    this.#scheduler.note(this.#actor.name, 'sql', `${classifyStatement(text).summary} -> ${outcome}`)
+    this.#scheduler.note(
+      this.#actor.name,
+      'sql',
+      `${classifyStatement(text).summary} -> ${outcome}`,
+    )
   }
 }
 
@@ -449,5 +477,7 @@ export function createConnectionPool(
 }
 
 function unreachableError(name: string, reason: string): HoldfastError {
-  return new HoldfastError('HF_DB_UNREACHABLE', { detail: `cannot connect to the database of '${name}': ${reason}` })
+  return new HoldfastError('HF_DB_UNREACHABLE', {
+    detail: `cannot connect to the database of '${name}': ${reason}`,
+  })
 }

@@ -70,7 +70,8 @@ export class SessionStateSwitcher {
     if (usesSessionLock) this.#lockHolders.add(transaction)
     if (isInTransaction || (ends && commitsNothing)) return
     const { settings } = transaction.sessionState
-    const executed = transaction.state === 'none' ? [query] : transaction.log.map((entry) => entry.query)
+    const executed =
+      transaction.state === 'none' ? [query] : transaction.log.map((entry) => entry.query)
     for (const each of executed.filter(isSetting).flatMap(extractSettings)) {
       const name = parseSettingName(each)
       settings.delete(name)
@@ -99,7 +100,10 @@ export class SessionStateSwitcher {
 
   #save(transaction: TransactionState): void {
     // ROLLBACK reverts a transaction's settings, but PREPARE TRANSACTION does not.
-    if (transaction.sessionState.settings.size > 0 || transaction.log.some(({ query }) => isSetting(query)))
+    if (
+      transaction.sessionState.settings.size > 0 ||
+      transaction.log.some(({ query }) => isSetting(query))
+    )
       this.#script(RESET)
     if (!this.#lockHolders.has(transaction)) return
     const locks = this.#run({ text: LOCKS, params: [] }).rows.map(formatLockCall)

@@ -29,7 +29,10 @@ export interface TextConnection extends Connection {
 }
 
 /** Converts the result of a query with the shape `texts` to one result per statement. */
-export function toTextResults({ params }: Pick<Query, 'params'>, result: Rows<unknown>): readonly TextResult[] {
+export function toTextResults(
+  { params }: Pick<Query, 'params'>,
+  result: Rows<unknown>,
+): readonly TextResult[] {
   // With this shape, each row of a script's result is the result of one statement.
   return (params === undefined ? result.rows : [result]) as readonly TextResult[]
 }
@@ -74,7 +77,8 @@ export class Session implements TextConnection {
     this.client = client
     this.isUserManaged = isUserManaged
     this.#onOpen = onOpen
-    const sendPipeline: Session['runPipelined'] = async (statements) => this.#sendPipeline(statements.map(toQuery))
+    const sendPipeline: Session['runPipelined'] = async (statements) =>
+      this.#sendPipeline(statements.map(toQuery))
     if (server.isPipelined) this.runPipelined = sendPipeline
   }
 
@@ -95,7 +99,10 @@ export class Session implements TextConnection {
     return (await this.#send({ text, params, shape })) as Rows<Row>
   }
 
-  async texts(text: string, params: readonly unknown[] | undefined): Promise<readonly TextResult[]> {
+  async texts(
+    text: string,
+    params: readonly unknown[] | undefined,
+  ): Promise<readonly TextResult[]> {
     return toTextResults({ params }, await this.#send({ text, params, shape: 'texts' }))
   }
 
@@ -110,7 +117,9 @@ export class Session implements TextConnection {
   release({ broken }: { readonly broken: boolean }): void {
     if (this.client.isDead || this.#phase.kind !== 'open') return
     if (this.isUserManaged && !broken && this.transaction.state !== 'none')
-      return this.client.onUncaughtError(new Error('a connection was released with an open transaction'))
+      return this.client.onUncaughtError(
+        new Error('a connection was released with an open transaction'),
+      )
     // The server rolls back any transaction that the session left open.
     this.#server.end(this)
   }

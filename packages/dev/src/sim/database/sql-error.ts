@@ -54,7 +54,9 @@ const WRITES = /\b(?:insert|update|delete|merge|truncate|create|alter|drop|lock)
 /** Returns the errors that can be raised in place of this statement. */
 export function listInjectableErrors(text: string): readonly InjectedError[] {
   if (CONTROL.test(text)) return []
-  return WRITES.test(text) ? INJECTED_ERRORS : INJECTED_ERRORS.filter(({ affectsReads }) => affectsReads)
+  return WRITES.test(text)
+    ? INJECTED_ERRORS
+    : INJECTED_ERRORS.filter(({ affectsReads }) => affectsReads)
 }
 
 /**

@@ -88,7 +88,11 @@ export class Standby {
 
   async #promote(restore: () => Promise<void>, replicatedCommits: number): Promise<void> {
     const lost = this.#server.commits - replicatedCommits
-    this.#context.scheduler.note(`db:${this.name}`, 'failover', `the last ${lost} commits were lost`)
+    this.#context.scheduler.note(
+      `db:${this.name}`,
+      'failover',
+      `the last ${lost} commits were lost`,
+    )
     this.#server.disconnectAll()
     await restore()
     this.#context.onPromote(this.name)

@@ -31,7 +31,10 @@ export function pauseWeight({ text }: Pick<Query, 'text'>): number {
 }
 
 /** A failed COMMIT ends its transaction, so this rolls back before it raises the error. */
-const FAILED_COMMIT: Query = { text: `rollback; ${buildRaiseSql(SERIALIZATION_FAILURE)}`, params: undefined }
+const FAILED_COMMIT: Query = {
+  text: `rollback; ${buildRaiseSql(SERIALIZATION_FAILURE)}`,
+  params: undefined,
+}
 
 /**
  * Returns the query to run in place of a statement if an `sql-error` fault fires for it. A
@@ -53,7 +56,8 @@ export function chooseErrorQuery(
   if (commits && isSerializable) {
     return faults.maybeInject('sql-error', server, ordinal) ? FAILED_COMMIT : undefined
   }
-  if (injectableErrors.length === 0 || !faults.maybeInject('sql-error', server, ordinal)) return undefined
+  if (injectableErrors.length === 0 || !faults.maybeInject('sql-error', server, ordinal))
+    return undefined
   const random = randomFor(seed, `sql-error how ${server}`, ordinal)
   const error = injectableErrors[Math.floor(random * injectableErrors.length)]
   return error && { text: buildRaiseSql(error), params: undefined }

@@ -34,7 +34,8 @@ export class ConnectionLostError extends Error {
   readonly isSimulatorLimit: boolean
 
   constructor(limit?: string) {
-    const suffix = limit === undefined ? '' : `: a limit of the simulation was reached because ${limit}`
+    const suffix =
+      limit === undefined ? '' : `: a limit of the simulation was reached because ${limit}`
     super(`Connection terminated unexpectedly${suffix}`)
     this.isSimulatorLimit = limit !== undefined
   }

@@ -175,14 +175,17 @@ export class TransactionState {
 
   /** True if the transaction is open and would give up the backend to one that is committing. */
   get canYield(): boolean {
-    const mustKeepBackend = this.keepsBackend || this.isUnsafeToReplay || this.isSerializable || this.isFailed
+    const mustKeepBackend =
+      this.keepsBackend || this.isUnsafeToReplay || this.isSerializable || this.isFailed
     return this.state !== 'none' && !mustKeepBackend
   }
 
   /** True if the application, rather than the framework, has set a savepoint. */
   get hasUserSavepoint(): boolean {
     return this.log.some(({ query }) =>
-      splitStatements(query).some((part) => part.startsWith('savepoint ') && !part.includes(' hf_')),
+      splitStatements(query).some(
+        (part) => part.startsWith('savepoint ') && !part.includes(' hf_'),
+      ),
     )
   }
 

@@ -5,7 +5,12 @@ import type { SeedResult } from '../options.ts'
 import type { TraceStep } from '../trace.ts'
 import { summarizeFailure } from './explanation.ts'
 
-const step = (kind: string, detail: string): TraceStep => ({ atUs: 0, source: 'db:shop', kind, detail })
+const step = (kind: string, detail: string): TraceStep => ({
+  atUs: 0,
+  source: 'db:shop',
+  kind,
+  detail,
+})
 
 /** A trace with a stale read and a reordered event. Both also occur in healthy runs. */
 const STEPS: readonly TraceStep[] = [

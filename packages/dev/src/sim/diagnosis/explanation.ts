@@ -22,7 +22,11 @@ export function summarizeFailure(shrunk: ShrinkResult): readonly [string, string
 }
 
 /** Returns the steps to draw for the failing run and, if there is one, the closest passing run. */
-export function selectDiagramSteps({ result, passing, faults }: ShrinkResult): Pick<ReportInput, 'steps' | 'passing'> {
+export function selectDiagramSteps({
+  result,
+  passing,
+  faults,
+}: ShrinkResult): Pick<ReportInput, 'steps' | 'passing'> {
   const [last] = faults.slice(-1)
   const without = last === undefined ? 'the last client' : 'the last fault'
   const steps = result.steps ?? []
@@ -43,7 +47,9 @@ const SOURCE_LOCATION = / \([^()\s]+:\d+\)$/
 /** Returns true if the failure needs no fault and is not about data, such as an error thrown by a handler. */
 function isPlainError({ faults, result }: ShrinkResult): boolean {
   const [violation] = result.violations
-  const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant)$/.test(violation?.kind ?? '')
+  const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant)$/.test(
+    violation?.kind ?? '',
+  )
   return faults.length === 0 && !isDataInvariant
 }
 
@@ -59,7 +65,8 @@ function describeReproduction(shrunk: ShrinkResult): string {
       : `Reproduces with no injected faults${withClients}. Concurrent requests are enough, so this is a race condition.`
   }
   const described = faults.slice(0, DESCRIBED_FAULTS_MAX).map(describeFault).join('; ')
-  const more = faults.length > DESCRIBED_FAULTS_MAX ? `; and ${faults.length - DESCRIBED_FAULTS_MAX} more` : ''
+  const more =
+    faults.length > DESCRIBED_FAULTS_MAX ? `; and ${faults.length - DESCRIBED_FAULTS_MAX} more` : ''
   if (!shrunk.isMinimal)
     return `Reproduces with ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}. Shrinking ran out of budget, so fewer faults may be enough.`
   return `The failure needs ${faults.length} of ${pluralize(faultsBefore, 'injected fault')}${withClients}: ${described}${more}.`
@@ -110,9 +117,11 @@ const FAULT_DESCRIPTIONS: Readonly<Record<string, (target: string) => string>> =
   'connection-refused': requestFault('a connection', 'was refused'),
   'connection-reset': requestFault('a connection', 'was reset'),
   'response-corruption': responseFault('a response', 'was corrupted'),
-  'client-disconnect': (target) => `the client disconnected while waiting for ${splitEndpoints(target)[1]}`,
+  'client-disconnect': (target) =>
+    `the client disconnected while waiting for ${splitEndpoints(target)[1]}`,
   'slow-link': linkFault('was slow'),
-  'dns-misroute': (target) => `DNS gave ${splitEndpoints(target)[0]} the wrong address for ${splitEndpoints(target)[1]}`,
+  'dns-misroute': (target) =>
+    `DNS gave ${splitEndpoints(target)[0]} the wrong address for ${splitEndpoints(target)[1]}`,
   'discovery-flap': (target) =>
     `service discovery gave ${splitEndpoints(target)[0]} an incorrect list of ${splitEndpoints(target)[1]} instances`,
   crash: (target) =>

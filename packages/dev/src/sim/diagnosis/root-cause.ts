@@ -47,7 +47,12 @@ interface Evidence {
 type Heuristic = (evidence: Evidence) => string | undefined
 
 /** The heuristics that need a passing run for comparison, most reliable first (B2). */
-const COMPARATIVE_HEURISTICS: readonly Heuristic[] = [explainRace, explainReordering, explainIgnoredOutcome, explainNoOpWrite]
+const COMPARATIVE_HEURISTICS: readonly Heuristic[] = [
+  explainRace,
+  explainReordering,
+  explainIgnoredOutcome,
+  explainNoOpWrite,
+]
 
 /** The heuristics to use when no other one applies. */
 const FALLBACK_HEURISTICS: readonly Heuristic[] = [explainLastFault, explainLastWrite]
@@ -124,7 +129,10 @@ function explainLastWrite({ steps }: Evidence): string | undefined {
  * Picks the repeated request that most likely caused the failure: one that wrote more than in the
  * passing run, or one that a fault affected.
  */
-function findSuspectRepeat({ faults, passing }: ShrinkResult, steps: readonly TraceStep[]): RepeatedRequest | undefined {
+function findSuspectRepeat(
+  { faults, passing }: ShrinkResult,
+  steps: readonly TraceStep[],
+): RepeatedRequest | undefined {
   const faultedExchanges = new Set(faults.map((name) => name.slice(name.indexOf(':') + 1)))
   const targets = new Set(faults.flatMap(parseFaultTargets))
   const repeated = findRepeatedRequests(steps)
@@ -134,9 +142,11 @@ function findSuspectRepeat({ faults, passing }: ShrinkResult, steps: readonly Tr
   const suspects = repeated.filter(
     ({ edge }) => targets.has(edge) && (passing === undefined || !hasDatabase(steps, edge)),
   )
-  const wasFaulted = ({ exchanges }: RepeatedRequest): boolean => exchanges.some((each) => faultedExchanges.has(each))
+  const wasFaulted = ({ exchanges }: RepeatedRequest): boolean =>
+    exchanges.some((each) => faultedExchanges.has(each))
   // A repeated request also repeats its downstream calls, so prefer the last edge in the chain.
-  const isLast = ({ edge }: RepeatedRequest): boolean => !harmful.some((each) => isDownstream(each.edge, edge))
+  const isLast = ({ edge }: RepeatedRequest): boolean =>
+    !harmful.some((each) => isDownstream(each.edge, edge))
   return (
     harmful.find(wasFaulted) ?? harmful.findLast(isLast) ?? suspects.find(wasFaulted) ?? suspects[0]
   )
@@ -160,13 +170,18 @@ function explainFault(fault: string, steps: readonly TraceStep[]): string {
     return `Look at ${target}: the connection was lost after \`${statement}\`, so the service could not know whether it took effect.`
   }
   const slow = findSlowStatement(steps, fault)
-  const uncommitted = COMMIT_STATEMENT.test(slow ?? '') ? findLastWriteBefore(steps, fault) : undefined
+  const uncommitted = COMMIT_STATEMENT.test(slow ?? '')
+    ? findLastWriteBefore(steps, fault)
+    : undefined
   if (uncommitted !== undefined)
     return `Look at ${target}: other work continued while \`${uncommitted}\` was still uncommitted.`
-  if (slow !== undefined) return `Look at ${target}: other work continued while \`${slow}\` was delayed.`
+  if (slow !== undefined)
+    return `Look at ${target}: other work continued while \`${slow}\` was delayed.`
   const write = describeLastWrite(steps)
   const lastWriteNote =
-    write === undefined ? '' : `. The last write to the data that this invariant reads came from ${write}`
+    write === undefined
+      ? ''
+      : `. The last write to the data that this invariant reads came from ${write}`
   return `Look at ${target}: ${CONSEQUENCES[kindOf(fault)] ?? DEFAULT_CONSEQUENCE}${lastWriteNote}.`
 }
 
@@ -196,7 +211,8 @@ const CONSEQUENCES: Readonly<Record<string, string>> = {
   'response-loss': 'the caller never learned the outcome of its request',
   'response-corruption': 'the caller never learned the outcome of its request',
   'connection-reset': 'the caller never learned the outcome of its request',
-  'client-disconnect': 'the client disconnected, and its request was either left incomplete or completed without its knowledge',
+  'client-disconnect':
+    'the client disconnected, and its request was either left incomplete or completed without its knowledge',
   duplicate: 'a request that arrives twice is processed twice',
   delay: 'the result depends on how long a message takes to arrive',
   'slow-link': 'the result depends on how long a message takes to arrive',

@@ -64,7 +64,10 @@ test('a request handled twice is harmful if both attempts wrote data that the in
 
 test('the last write is attributed to the request being handled, and unrelated tables are ignored', () => {
   assert.equal(describeLastWrite(chargedTwice(1)), 'POST /pay on shop>psp')
-  assert.equal(describeLastWrite(parseSteps('db:psp sql select 1 from charge -> 1 00000000')), undefined)
+  assert.equal(
+    describeLastWrite(parseSteps('db:psp sql select 1 from charge -> 1 00000000')),
+    undefined,
+  )
 })
 
 test('detects a successful request whose response never arrived', () => {
@@ -143,7 +146,8 @@ test('a write that changed no rows is reported only if it always changes rows in
   assert.equal(findNoOpWrite(parseSteps(`${poll} -> 0`), passing), undefined)
 })
 
-const SERVED = 'shop telemetry type=request.completed operation=shop.buy status=200 replayed=false ms=1 traceId=a1'
+const SERVED =
+  'shop telemetry type=request.completed operation=shop.buy status=200 replayed=false ms=1 traceId=a1'
 
 function called(outcome: string): string {
   return `shop telemetry type=call.completed edge=shop>psp outcome=${outcome} attempts=3 degraded=undefined traceId=a1`

@@ -30,7 +30,8 @@ export interface RepeatedRequest {
 const RACE_WINDOW_US = 100_000
 
 /** Matches a statement that changes rows, and captures the table. */
-const WRITE_STATEMENT = /\b(?:insert\s+into|update|delete\s+from|merge\s+into)\s+(?:only\s+)?"?([\w.]+)/i
+const WRITE_STATEMENT =
+  /\b(?:insert\s+into|update|delete\s+from|merge\s+into)\s+(?:only\s+)?"?([\w.]+)/i
 
 /**
  * These match the idempotency key of a request, and the statement with which an inbox claims a key.
@@ -42,7 +43,8 @@ const INBOX_CLAIM = /^insert into hf\.inbox\b/i
 const ERROR_EVENT = /^type=error operation=(\S+) .*?\berror=(.*) traceId=(\w+)$/s
 
 /** These match a completed call, and a successful response that was not replayed. */
-const CALL_COMPLETED = /^type=call\.completed edge=(\S+) outcome=(\S+) .*\bdegraded=(\S+) .*\btraceId=(\S+)/
+const CALL_COMPLETED =
+  /^type=call\.completed edge=(\S+) outcome=(\S+) .*\bdegraded=(\S+) .*\btraceId=(\S+)/
 const REQUEST_SUCCEEDED =
   /^type=request\.completed operation=(\S+) .*\bstatus=2\d\d .*\breplayed=false .*\btraceId=(\S+)/
 
@@ -56,7 +58,9 @@ const STATEMENT_LENGTH_MAX = 48
 export function findRepeatedRequests(steps: readonly TraceStep[]): readonly RepeatedRequest[] {
   const sent = new Map<string, string>()
   const served = new Map<string, string[]>()
-  const databases = new Set(steps.filter(({ detail }) => INBOX_CLAIM.test(detail)).map(({ source }) => source))
+  const databases = new Set(
+    steps.filter(({ detail }) => INBOX_CLAIM.test(detail)).map(({ source }) => source),
+  )
   const known = new Set<string>()
   for (const { source, kind, detail } of steps) {
     if (kind === 'send' && !READ_ONLY_REQUEST.test(detail)) sent.set(source, detail)
@@ -64,7 +68,8 @@ export function findRepeatedRequests(steps: readonly TraceStep[]): readonly Repe
     const request = exchange && sent.get(exchange)
     if (exchange === undefined || request === undefined) continue
     // A callee with an inbox deduplicates requests that have the same idempotency key.
-    const isKeyed = IDEMPOTENCY_KEY.test(request) && databases.has(`db:${calleeOf(edgeOf(exchange))}`)
+    const isKeyed =
+      IDEMPOTENCY_KEY.test(request) && databases.has(`db:${calleeOf(edgeOf(exchange))}`)
     const signature = `${edgeOf(exchange)} ${request}`
     if (isKeyed && known.has(signature)) continue
     known.add(signature)
@@ -94,9 +99,12 @@ export function isHarmful(
   const isRelevant = createRelevantChangeFilter(failing)
   const endUs = violationTimeUs(failing)
   const count = (steps: readonly TraceStep[]): number =>
-    steps.filter((step) => step.source === database && step.atUs <= endUs && isRelevant(step)).length
+    steps.filter((step) => step.source === database && step.atUs <= endUs && isRelevant(step))
+      .length
   const writing = exchanges.filter((exchange) =>
-    stepsWhileServing(failing, exchange).some((step) => step.source === database && isRelevant(step)),
+    stepsWhileServing(failing, exchange).some(
+      (step) => step.source === database && isRelevant(step),
+    ),
   )
   return writing.length > 1 && count(failing) > count(passing)
 }
@@ -126,15 +134,21 @@ export function describeLastRequest(steps: readonly TraceStep[]): string | undef
 }
 
 /** Returns the write or commit after which this fault broke the database connection. */
-export function findInterruptedStatement(steps: readonly TraceStep[], fault: string): string | undefined {
+export function findInterruptedStatement(
+  steps: readonly TraceStep[],
+  fault: string,
+): string | undefined {
   const [, database] = /:after (\S+)#\d+$/.exec(fault) ?? []
   const index = steps.findIndex(({ kind, detail }) => kind === 'fault' && detail === fault)
   if (database === undefined || index < 0) return undefined
   const interrupted = steps
     .slice(0, index)
     .findLast(({ source, kind }) => kind === 'sql' && source === `db:${database}`)
-  const hasEffect = interrupted !== undefined && /^commit\b|^(?!.*\bhf\.).* -> [1-9]/i.test(interrupted.detail)
-  return hasEffect && !/^select\b/i.test(interrupted.detail) ? formatStatement(interrupted) : undefined
+  const hasEffect =
+    interrupted !== undefined && /^commit\b|^(?!.*\bhf\.).* -> [1-9]/i.test(interrupted.detail)
+  return hasEffect && !/^select\b/i.test(interrupted.detail)
+    ? formatStatement(interrupted)
+    : undefined
 }
 
 /** Returns the statement that this fault delayed, if it is a `slow-statement` fault. */
@@ -151,14 +165,20 @@ export function findSlowStatement(steps: readonly TraceStep[], fault: string): s
 }
 
 /** Returns the application's last write before this fault in the affected database. */
-export function findLastWriteBefore(steps: readonly TraceStep[], fault: string): string | undefined {
+export function findLastWriteBefore(
+  steps: readonly TraceStep[],
+  fault: string,
+): string | undefined {
   const [, database] = /:(\S+)#\d+$/.exec(fault) ?? []
   const index = steps.findIndex(({ kind, detail }) => kind === 'fault' && detail === fault)
   const found = steps
     .slice(0, Math.max(index, 0))
     .findLast(
       ({ source, kind, detail }) =>
-        kind === 'sql' && source === `db:${database}` && WRITE_STATEMENT.test(detail) && !/\bhf\./.test(detail),
+        kind === 'sql' &&
+        source === `db:${database}` &&
+        WRITE_STATEMENT.test(detail) &&
+        !/\bhf\./.test(detail),
     )
   return found && formatStatement(found)
 }
@@ -170,7 +190,8 @@ export function findRace(
   const end = steps.find(({ kind }) => kind === 'violation')
   const sinceUs = end?.detail.startsWith('always:') === true ? end.atUs - RACE_WINDOW_US : 0
   const index = steps.findLastIndex(
-    ({ atUs, kind, detail }) => kind === 'engine' && detail === RACE_TRACE_DETAIL && atUs >= sinceUs,
+    ({ atUs, kind, detail }) =>
+      kind === 'engine' && detail === RACE_TRACE_DETAIL && atUs >= sinceUs,
   )
   const database = steps[index]?.source
   const write = steps.slice(index).find(({ source, kind }) => kind === 'sql' && source === database)
@@ -185,7 +206,8 @@ export function findLoggedError(
 ): { readonly operation: string; readonly error: string } | undefined {
   const [, trace] = /\bat trace (\w+)/.exec(violationDetail) ?? []
   for (const { kind, detail } of trace === undefined ? [] : steps) {
-    const [, operation = '', error = '', traceId] = (kind === 'telemetry' && ERROR_EVENT.exec(detail)) || []
+    const [, operation = '', error = '', traceId] =
+      (kind === 'telemetry' && ERROR_EVENT.exec(detail)) || []
     if (traceId === trace) return { operation, error }
   }
   return undefined
@@ -201,7 +223,9 @@ export function findNoOpWrite(
   const [isRelevant, endUs] = [createRelevantWriteFilter(failing), violationTimeUs(failing)]
   const [changed, unchanged] = [/ -> [1-9]/, / -> 0\b/].map(
     (outcome) =>
-      new Set(passing.filter((step) => isRelevant(step) && outcome.test(step.detail)).map(statementKey)),
+      new Set(
+        passing.filter((step) => isRelevant(step) && outcome.test(step.detail)).map(statementKey),
+      ),
   )
   const found = failing.findLast(
     (step) =>
@@ -227,8 +251,11 @@ export function findIgnoredUnknownOutcome(
     const call = `${trace} ${edge}`
     if (outcome === 'unknown' && degraded === 'undefined') open.set(call, edge)
     else open.delete(call)
-    const [, operation = '', traceId = ''] = (kind === 'telemetry' && REQUEST_SUCCEEDED.exec(detail)) || []
-    const found = [...open].find(([each]) => operation !== '' && each.startsWith(`${traceId} `))?.[1]
+    const [, operation = '', traceId = ''] =
+      (kind === 'telemetry' && REQUEST_SUCCEEDED.exec(detail)) || []
+    const found = [...open].find(
+      ([each]) => operation !== '' && each.startsWith(`${traceId} `),
+    )?.[1]
     if (found?.startsWith(`${operation.split('.', 1)[0]}>`) === true)
       return { edge: found, operation }
   }
@@ -241,9 +268,12 @@ export function findIgnoredUnknownOutcome(
  */
 export function wasResponseLost(steps: readonly TraceStep[], exchange: string): boolean {
   const exchangeSteps = steps.filter(({ source }) => source === exchange)
-  const isDone = exchangeSteps.some(({ kind, detail }) => kind === 'response' && detail.startsWith('2'))
+  const isDone = exchangeSteps.some(
+    ({ kind, detail }) => kind === 'response' && detail.startsWith('2'),
+  )
   return (
-    isDone && !exchangeSteps.some(({ kind, detail }) => kind === 'end' && detail.startsWith('received 2'))
+    isDone &&
+    !exchangeSteps.some(({ kind, detail }) => kind === 'end' && detail.startsWith('received 2'))
   )
 }
 
@@ -312,7 +342,10 @@ function createRelevantWriteFilter(steps: readonly TraceStep[]): (step: TraceSte
     const [, table = 'hf.'] = WRITE_STATEMENT.exec(detail) ?? []
     if (table.startsWith('hf.')) return false
     const isTable = new RegExp(`\\b${table}\\b`, 'i')
-    return reads.length === 0 || reads.some((read) => read.source === source && isTable.test(read.detail))
+    return (
+      reads.length === 0 ||
+      reads.some((read) => read.source === source && isTable.test(read.detail))
+    )
   }
 }
 
@@ -323,5 +356,7 @@ function statementKey({ source, detail }: TraceStep): string {
 
 function formatStatement({ detail }: TraceStep): string {
   const text = detail.replace(/ -> .*$/, '').trim()
-  return text.length > STATEMENT_LENGTH_MAX ? `${text.slice(0, STATEMENT_LENGTH_MAX).trimEnd()}…` : text
+  return text.length > STATEMENT_LENGTH_MAX
+    ? `${text.slice(0, STATEMENT_LENGTH_MAX).trimEnd()}…`
+    : text
 }

@@ -67,7 +67,14 @@ const KINDS_BY_TARGET: Readonly<
   Record<'operation' | 'edge' | 'process' | 'database', readonly FaultKind[]>
 > = {
   operation: MESSAGE_FAULTS,
-  edge: [...MESSAGE_FAULTS, 'one-way-partition', 'partition', 'flapping', 'slow-link', 'dns-misroute'],
+  edge: [
+    ...MESSAGE_FAULTS,
+    'one-way-partition',
+    'partition',
+    'flapping',
+    'slow-link',
+    'dns-misroute',
+  ],
   process: ['crash', 'process-pause', 'clock-skew', 'clock-jump'],
   database: ['db-connection-lost', 'sql-error', 'slow-statement', 'clock-skew', 'clock-jump'],
 }
@@ -110,7 +117,9 @@ export function computeCoverage(input: {
     const applicable = kinds.filter((kind) => allowed.includes(kind))
     return {
       target,
-      faults: Object.fromEntries(applicable.map((kind) => [kind, counts.get(`${kind} ${target}`) ?? 0])),
+      faults: Object.fromEntries(
+        applicable.map((kind) => [kind, counts.get(`${kind} ${target}`) ?? 0]),
+      ),
     }
   }
   return [
@@ -124,17 +133,24 @@ export function computeCoverage(input: {
     ...unique(databases).map((name) =>
       row(
         `db:${name}`,
-        input.standbys.includes(name) ? [...KINDS_BY_TARGET.database, 'failover'] : KINDS_BY_TARGET.database,
+        input.standbys.includes(name)
+          ? [...KINDS_BY_TARGET.database, 'failover']
+          : KINDS_BY_TARGET.database,
       ),
     ),
   ]
 }
 
 /** Only the client disconnects, and only services with several instances use service discovery. */
-function listEdgeFaultKinds(edge: string, multiInstanceServices: readonly string[]): readonly FaultKind[] {
+function listEdgeFaultKinds(
+  edge: string,
+  multiInstanceServices: readonly string[],
+): readonly FaultKind[] {
   const [from = '', to = ''] = edge.split('>')
   if (from === 'client') return [...KINDS_BY_TARGET.edge, 'client-disconnect']
-  return multiInstanceServices.includes(to) ? [...KINDS_BY_TARGET.edge, 'discovery-flap'] : KINDS_BY_TARGET.edge
+  return multiInstanceServices.includes(to)
+    ? [...KINDS_BY_TARGET.edge, 'discovery-flap']
+    : KINDS_BY_TARGET.edge
 }
 
 /** Returns the kind of a fault, such as `response-loss` for `response-loss:orders>payments#4`. */
@@ -155,7 +171,7 @@ export function parseFaultTargets(name: string): readonly string[] {
   if (database !== undefined) return [`db:${database}`]
   if (DATABASE_FAULTS.has(kindOf(name))) return [`db:${location}`]
   if (location.endsWith(' sending')) return [location.slice(0, location.indexOf('>'))]
-  return [location.replace(/ at (?:commit|request|answer)$/, '')]
+  return [location.replace(/ at (?:commit|request|response)$/, '')]
 }
 
 function unique(names: readonly string[]): readonly string[] {

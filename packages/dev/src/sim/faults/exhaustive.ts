@@ -21,7 +21,10 @@ export type ExhaustiveFaultKind = 'crash' | 'one-way-partition'
 /** Tries one kind of fault at every injection point of one seed. */
 export async function simulateExhaustively(
   system: System,
-  options: SimulateOptionsWithEngine & { readonly kind: ExhaustiveFaultKind; readonly runsMax: number },
+  options: SimulateOptionsWithEngine & {
+    readonly kind: ExhaustiveFaultKind
+    readonly runsMax: number
+  },
 ): Promise<SimulationResult> {
   const startedMs = stopwatchMs()
   const { kind, runsMax } = options

@@ -17,7 +17,7 @@ const OUTAGE_MS = { min: 50, usual: 3_000, long: 40_000 }
  */
 export function outageMs(seed: number, quantile: number): number {
   const { min, usual, long } = OUTAGE_MS
-  const max = randomFor(seed, 'how long outages last') < LONG_OUTAGE_PROBABILITY ? long : usual
+  const max = randomFor(seed, 'fault duration') < LONG_OUTAGE_PROBABILITY ? long : usual
   // Round, because the last digit of a power differs between machines.
   return Math.round(min * (max / min) ** quantile)
 }

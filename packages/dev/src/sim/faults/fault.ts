@@ -190,7 +190,8 @@ export class Faults {
   maybeInject(kind: FaultKind, target: string, ordinal: number, weight = 1): boolean {
     if (this.#plan !== undefined) return this.#injectIfPlanned(kind, `${kind}:${target}#${ordinal}`)
     const probability = this.probability(kind) * weight
-    if (probability === 0 || randomFor(this.#seed, `${kind}:${target}`, ordinal) >= probability) return false
+    if (probability === 0 || randomFor(this.#seed, `${kind}:${target}`, ordinal) >= probability)
+      return false
     return this.inject(`${kind}:${target}#${ordinal}`)
   }
 
@@ -215,7 +216,8 @@ export class Faults {
   maybeInjectPermanent(kind: FaultKind, target: string): boolean {
     const name = `${kind}:${target}`
     const probability = this.probability(kind)
-    if (probability === 0 || randomFor(this.#seed, name) >= probability || !this.#isPermitted(name)) return false
+    if (probability === 0 || randomFor(this.#seed, name) >= probability || !this.#isPermitted(name))
+      return false
     this.#fired.push(name)
     this.#onInject(name)
     return true
@@ -265,11 +267,16 @@ export function shortHash(name: string): string {
 }
 
 /** Chooses a seed's swarm configuration. If only one kind is allowed, it is always enabled. */
-function chooseSwarmConfiguration(seed: number, allowed: readonly FaultKind[]): ReadonlyMap<FaultKind, number> {
+function chooseSwarmConfiguration(
+  seed: number,
+  allowed: readonly FaultKind[],
+): ReadonlyMap<FaultKind, number> {
   const isEnabled = (kind: FaultKind): boolean =>
-    allowed.length === 1 || randomFor(seed, `weather ${kind}`) < ENABLE_PROBABILITY
+    allowed.length === 1 || randomFor(seed, `swarm ${kind}`) < ENABLE_PROBABILITY
   const strength = (kind: FaultKind): number => 0.1 + 0.9 * randomFor(seed, `strength ${kind}`)
   return new Map(
-    allowed.filter(isEnabled).map((kind) => [kind, PROBABILITY_MAX[kind] * strength(kind)] as const),
+    allowed
+      .filter(isEnabled)
+      .map((kind) => [kind, PROBABILITY_MAX[kind] * strength(kind)] as const),
   )
 }

@@ -137,31 +137,43 @@ const LINK_FAULTS: ReadonlySet<FaultKind> = new Set([
  */
 function computeSizeFactor({ crashable, processes }: NemesisContext, kind: FaultKind): number {
   const links = (processes.length * (processes.length - 1)) / 2
-  return Math.min(1, LINK_FAULTS.has(kind) ? links / REFERENCE_LINK_COUNT : crashable.length / REFERENCE_PROCESS_COUNT)
+  return Math.min(
+    1,
+    LINK_FAULTS.has(kind)
+      ? links / REFERENCE_LINK_COUNT
+      : crashable.length / REFERENCE_PROCESS_COUNT,
+  )
 }
 
 function injectCrash({ seed, faults, crashable }: NemesisContext, ordinal: number): void {
-  const process = pick(crashable, randomFor(seed, 'crash whom', ordinal))
+  const process = pick(crashable, randomFor(seed, 'crash target', ordinal))
   if (process?.alive === undefined) return
   const name = `crash:${process.name}#${ordinal}`
   if (!faults.inject(name)) return
   process.crash('killed')
-  process.start(faults.scaleDuration(name, sampleLogUniform(DOWN_MS, randomFor(seed, 'crash how long', ordinal))))
+  process.start(
+    faults.scaleDuration(
+      name,
+      sampleLogUniform(DOWN_MS, randomFor(seed, 'crash duration', ordinal)),
+    ),
+  )
 }
 
 function injectPause({ seed, faults, crashable }: NemesisContext, ordinal: number): void {
-  const process = pick(crashable, randomFor(seed, 'process-pause whom', ordinal))
+  const process = pick(crashable, randomFor(seed, 'process-pause target', ordinal))
   if (process?.alive === undefined) return
   const name = `process-pause:${process.name}#${ordinal}`
   if (!faults.inject(name)) return
-  process.pause(faults.scaleDuration(name, outageMs(seed, randomFor(seed, 'process-pause how long', ordinal))))
+  process.pause(
+    faults.scaleDuration(name, outageMs(seed, randomFor(seed, 'process-pause duration', ordinal))),
+  )
 }
 
 function injectPartition(context: NemesisContext, ordinal: number): void {
   const [one, other] = pickPair(context, 'partition', ordinal)
   const name = `partition:${one.name}|${other.name}#${ordinal}`
   if (!context.faults.inject(name)) return
-  const forMs = outageMs(context.seed, randomFor(context.seed, 'partition how long', ordinal))
+  const forMs = outageMs(context.seed, randomFor(context.seed, 'partition duration', ordinal))
   context.network.links.cut(one.name, other.name, context.faults.scaleDuration(name, forMs))
 }
 
@@ -169,7 +181,10 @@ function injectOneWayPartition(context: NemesisContext, ordinal: number): void {
   const [from, to] = pickPair(context, 'one-way-partition', ordinal)
   const name = `one-way-partition:${from.name}>${to.name}#${ordinal}`
   if (!context.faults.inject(name)) return
-  const forMs = outageMs(context.seed, randomFor(context.seed, 'one-way-partition how long', ordinal))
+  const forMs = outageMs(
+    context.seed,
+    randomFor(context.seed, 'one-way-partition duration', ordinal),
+  )
   context.network.links.cutOneWay(from.name, to.name, context.faults.scaleDuration(name, forMs))
 }
 
@@ -189,34 +204,38 @@ function injectFlapping(context: NemesisContext, ordinal: number): void {
 }
 
 function injectClockJump({ seed, faults, clocks }: NemesisContext, ordinal: number): void {
-  const clock = pick(clocks, randomFor(seed, 'clock-jump whose', ordinal))
+  const clock = pick(clocks, randomFor(seed, 'clock-jump target', ordinal))
   if (clock === undefined) return
   const name = `clock-jump:${clock.name}#${ordinal}`
   if (!faults.inject(name)) return
   const sign = randomFor(seed, 'clock-jump where', ordinal) < 0.5 ? -1 : 1
-  const ms = sampleLogUniform(JUMP_MS, randomFor(seed, 'clock-jump how far', ordinal))
+  const ms = sampleLogUniform(JUMP_MS, randomFor(seed, 'clock-jump amount', ordinal))
   clock.jump(sign * faults.scaleDuration(name, ms))
 }
 
 /** Fails a primary database over to a standby that is missing the most recent commits. */
 function injectFailover({ seed, faults, standbys }: NemesisContext, ordinal: number): void {
-  const standby = pick(standbys, randomFor(seed, 'failover whose', ordinal))
+  const standby = pick(standbys, randomFor(seed, 'failover target', ordinal))
   if (standby === undefined) return
   const name = `failover:${standby.name}#${ordinal}`
   if (!faults.inject(name)) return
   const lag = { min: LAG_MS_MIN, max: Math.max(standby.lagMsMax, LAG_MS_MIN) }
-  standby.failOver(faults.scaleDuration(name, sampleLogUniform(lag, randomFor(seed, 'failover lag', ordinal))))
+  standby.failOver(
+    faults.scaleDuration(name, sampleLogUniform(lag, randomFor(seed, 'failover lag', ordinal))),
+  )
 }
 
 /** Stops replication to a read replica for a while, so that it returns stale data. */
 function injectReplicaLag({ seed, faults, replicas }: NemesisContext, ordinal: number): void {
-  const replica = pick(replicas, randomFor(seed, 'replica-lag whose', ordinal))
+  const replica = pick(replicas, randomFor(seed, 'replica-lag target', ordinal))
   if (replica === undefined) return
   const name = `replica-lag:${replica.name}#${ordinal}`
   if (!faults.inject(name)) return
   const { lagMsMax: max } = replica
   const lag = { min: max / LAG_RANGE_RATIO, max }
-  replica.startLag(faults.scaleDuration(name, sampleLogUniform(lag, randomFor(seed, 'replica-lag', ordinal))))
+  replica.startLag(
+    faults.scaleDuration(name, sampleLogUniform(lag, randomFor(seed, 'replica-lag', ordinal))),
+  )
 }
 
 /** Adds latency to every message on a link, as a congested router or a running backup would. */
@@ -225,8 +244,8 @@ function injectSlowLink(context: NemesisContext, ordinal: number): void {
   const [one, other] = pickPair(context, 'slow-link', ordinal)
   const name = `slow-link:${one.name}|${other.name}#${ordinal}`
   if (!faults.inject(name)) return
-  const extraMs = sampleLogUniform(EXTRA_LATENCY_MS, randomFor(seed, 'slow-link how much', ordinal))
-  const forMs = sampleLogUniform(SLOW_LINK_MS, randomFor(seed, 'slow-link how long', ordinal))
+  const extraMs = sampleLogUniform(EXTRA_LATENCY_MS, randomFor(seed, 'slow-link amount', ordinal))
+  const forMs = sampleLogUniform(SLOW_LINK_MS, randomFor(seed, 'slow-link duration', ordinal))
   network.links.slow(one.name, other.name, { extraMs, forMs: faults.scaleDuration(name, forMs) })
 }
 
@@ -238,17 +257,25 @@ function injectMisroute(context: NemesisContext, ordinal: number): void {
   if (!faults.inject(name)) return
   const others = processes.filter((each) => each !== to)
   const roll = randomFor(seed, 'dns-misroute where', ordinal)
-  const wrongProcess = roll < UNKNOWN_HOST_PROBABILITY ? undefined : pick(others, randomFor(seed, 'whose', ordinal))
-  const forMs = sampleLogUniform(MISROUTE_MS, randomFor(seed, 'dns-misroute how long', ordinal))
-  const misroute = { destination: wrongProcess ?? 'unknown', forMs: faults.scaleDuration(name, forMs) } as const
+  const wrongProcess =
+    roll < UNKNOWN_HOST_PROBABILITY ? undefined : pick(others, randomFor(seed, 'target', ordinal))
+  const forMs = sampleLogUniform(MISROUTE_MS, randomFor(seed, 'dns-misroute duration', ordinal))
+  const misroute = {
+    destination: wrongProcess ?? 'unknown',
+    forMs: faults.scaleDuration(name, forMs),
+  } as const
   network.links.misroute(from.name, to.name, misroute)
 }
 
 /** Picks two different processes. */
-function pickPair({ seed, processes }: NemesisContext, stream: string, ordinal: number): [Process, Process] {
-  const one = pick(processes, randomFor(seed, `${stream} whom`, ordinal))
+function pickPair(
+  { seed, processes }: NemesisContext,
+  stream: string,
+  ordinal: number,
+): [Process, Process] {
+  const one = pick(processes, randomFor(seed, `${stream} target`, ordinal))
   const others = processes.filter((each) => each !== one)
-  const other = pick(others, randomFor(seed, `${stream} from whom`, ordinal))
+  const other = pick(others, randomFor(seed, `${stream} source`, ordinal))
   assert(one !== undefined && other !== undefined, 'a link fault requires at least two processes')
   return [one, other]
 }
@@ -258,6 +285,9 @@ function pick<T>(items: readonly T[], quantile: number): T | undefined {
 }
 
 /** Samples a log-uniform distribution, in which each order of magnitude is equally likely. */
-function sampleLogUniform({ min, max }: { readonly min: number; readonly max: number }, quantile: number): number {
+function sampleLogUniform(
+  { min, max }: { readonly min: number; readonly max: number },
+  quantile: number,
+): number {
   return min * (max / min) ** quantile
 }

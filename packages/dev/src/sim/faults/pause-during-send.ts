@@ -21,7 +21,7 @@ export function maybePauseSender(
 ): number {
   const target = `${edge} sending`
   if (!faults.maybeInject('process-pause', target, ordinal, weight)) return 0
-  const randomMs = outageMs(seed, randomFor(seed, `how long ${target}`, ordinal))
+  const randomMs = outageMs(seed, randomFor(seed, `duration ${target}`, ordinal))
   const fullMs = faults.isPlanned ? PLANNED_PAUSE_MS : randomMs
   const pauseMs = faults.scaleDuration(`process-pause:${target}#${ordinal}`, fullMs)
   process.pause(pauseMs)

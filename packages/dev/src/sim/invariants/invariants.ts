@@ -169,13 +169,22 @@ export class ReadSet {
   }
 }
 
-function createCheckContext(servers: ReadonlyMap<string, DatabaseServer>, readSet: ReadSet): CheckContext {
-  const read = async (service: ServiceReference, text: string, params: readonly unknown[]): Promise<Row[]> => {
+function createCheckContext(
+  servers: ReadonlyMap<string, DatabaseServer>,
+  readSet: ReadSet,
+): CheckContext {
+  const read = async (
+    service: ServiceReference,
+    text: string,
+    params: readonly unknown[],
+  ): Promise<Row[]> => {
     const name = typeof service === 'string' ? service : service.name
     const server = servers.get(name)
     if (server === undefined) {
       const known = [...servers.keys()].join(', ')
-      throw new Error(`a check queried the database of the unknown service '${name}'; use one of: ${known}`)
+      throw new Error(
+        `a check queried the database of the unknown service '${name}'; use one of: ${known}`,
+      )
     }
     readSet.add(server, text)
     // The query would see the open transaction's uncommitted rows. The check runs again later.
@@ -216,7 +225,9 @@ export async function runCheck(
   })
   // oxlint-disable-next-line no-await-in-loop -- event-loop iterations are sequential.
   for (let count = 0; count < TICKS_MAX && !progress.isDone; count += 1) await yieldToEventLoop()
-  return progress.isDone ? outcome : 'the check waits for time to pass, but simulated time is stopped while checks run'
+  return progress.isDone
+    ? outcome
+    : 'the check waits for time to pass, but simulated time is stopped while checks run'
 }
 
 /**

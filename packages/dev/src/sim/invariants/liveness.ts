@@ -22,7 +22,10 @@ const buildOutboxQuery = (removed: readonly string[]): string => `
  * Returns the subscriptions of the previous version that the current one no longer declares, as
  * `edge event`.
  */
-export function findRemovedSubscriptions(system: System, previousVersion: System | undefined): readonly string[] {
+export function findRemovedSubscriptions(
+  system: System,
+  previousVersion: System | undefined,
+): readonly string[] {
   if (previousVersion === undefined) return []
   return subtractRoutes(declaredRoutes(previousVersion), declaredRoutes(system)).map(
     ({ edge, event }) => `${edge} ${event}`,
@@ -49,7 +52,9 @@ export function findUnfinishedWork(
 ): UnfinishedWork | undefined {
   const servers = [...cluster.servers.values()]
   if (!servers.every((server) => server.isIdle && !server.hasUncommittedWrites)) return undefined
-  const processProblems = isWorkloadFinished ? cluster.describeUnavailable() : ['the workload is still running', ...cluster.describeUnavailable()]
+  const processProblems = isWorkloadFinished
+    ? cluster.describeUnavailable()
+    : ['the workload is still running', ...cluster.describeUnavailable()]
   const outboxes = servers.flatMap((server) => server.peekCommitted(buildOutboxQuery(removed)))
   return {
     pending: [
@@ -70,7 +75,13 @@ function summarizeInFlight(requests: readonly string[]): readonly string[] {
   return more <= 0 ? listed : [...listed, `${more} more requests have no response yet`]
 }
 
-function describeUndelivered({ edge, dead, messages, attempts, error }: Record<string, unknown>): string {
+function describeUndelivered({
+  edge,
+  dead,
+  messages,
+  attempts,
+  error,
+}: Record<string, unknown>): string {
   const state = dead === true ? 'dead-lettered' : 'undelivered'
   const reason = typeof error === 'string' ? `, last error: ${error}` : ''
   return `${String(edge)}: ${String(messages)} events ${state} after ${String(attempts)} attempts${reason}`

@@ -51,7 +51,11 @@ export class DeadlineMonitor implements Monitor {
     const deadlines = this.#deadlinesMs.get(server) ?? new Map<string, number>()
     this.#deadlinesMs.set(server, deadlines)
     for (const trace of findTraceIds(request)) {
-      setBounded(deadlines, trace, Math.max(deadlines.get(trace) ?? 0, nowMsOf(server) + remainingMs))
+      setBounded(
+        deadlines,
+        trace,
+        Math.max(deadlines.get(trace) ?? 0, nowMsOf(server) + remainingMs),
+      )
     }
   }
 

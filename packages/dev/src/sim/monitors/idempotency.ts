@@ -22,7 +22,13 @@ import {
   type WireResponse,
 } from 'holdfast/internal'
 import { findOperationByRoute } from '../shrink/operations.ts'
-import { type MonitorViolation, edgeOf, type Monitor, setBounded, type ObservedMessage } from './observed-message.ts'
+import {
+  type MonitorViolation,
+  edgeOf,
+  type Monitor,
+  setBounded,
+  type ObservedMessage,
+} from './observed-message.ts'
 
 const CHECK_NAME = 'each idempotency key has at most one effect'
 
@@ -47,14 +53,18 @@ export class IdempotencyMonitor implements Monitor {
     if (!this.#startedAtMs.has(message)) this.#startedAtMs.set(message, this.#nowMs())
   }
 
-  onResponse(message: ObservedMessage, { status, headers }: WireResponse): MonitorViolation | undefined {
+  onResponse(
+    message: ObservedMessage,
+    { status, headers }: WireResponse,
+  ): MonitorViolation | undefined {
     const key = message.request.headers[header.key]
     if (key === undefined || status >= 300 || headers[header.replayed] === 'true') return undefined
     const operation = this.#findIdempotentCommand(message)
     if (operation === undefined) return undefined
     const { name } = operation
     if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
-    const owner = operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
+    const owner =
+      operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
     return this.#recordExecution(message.target.service, `${name} ${owner} ${key}`, {
       edge: edgeOf(message),
       description: `${message.target.service}.${name} was executed twice for the key ${key}`,
@@ -96,9 +106,16 @@ export class IdempotencyMonitor implements Monitor {
     return { edge, check: CHECK_NAME, detail: `${description}, ${edges}` }
   }
 
-  #findIdempotentCommand({ target, request }: ObservedMessage): (Operation & { readonly kind: 'command' }) | undefined {
+  #findIdempotentCommand({
+    target,
+    request,
+  }: ObservedMessage): (Operation & { readonly kind: 'command' }) | undefined {
     const isHoldfastService = this.#system.services.some(({ name }) => name === target.service)
-    const operation = isHoldfastService ? findOperationByRoute(this.#system, target.service, request) : undefined
-    return operation?.kind === 'command' && operation.idempotencyKey !== undefined ? operation : undefined
+    const operation = isHoldfastService
+      ? findOperationByRoute(this.#system, target.service, request)
+      : undefined
+    return operation?.kind === 'command' && operation.idempotencyKey !== undefined
+      ? operation
+      : undefined
   }
 }

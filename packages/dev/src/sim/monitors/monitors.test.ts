@@ -65,7 +65,10 @@ function createFixture(): Fixture {
   const process = (name: string): Process => new Process(name, () => {}, surroundings)
   const from = new Incarnation(process('orders'), 1, surroundings)
   const target = process('payments')
-  const createMessage = (headers: Record<string, string>, path = '/payments/charge'): ObservedMessage => {
+  const createMessage = (
+    headers: Record<string, string>,
+    path = '/payments/charge',
+  ): ObservedMessage => {
     const request: OutgoingRequest = {
       method: 'POST',
       path,
@@ -144,7 +147,9 @@ test('R2: each call gets one free retry of an attempt that was not sent', async 
   const { monitors, violations, createMessage } = createFixture()
 
   for (let call = 0; call < 100; call += 1) {
-    const [first, second] = [1, 2].map((attempt) => createMessage(attemptHeaders(`c${call}`, attempt)))
+    const [first, second] = [1, 2].map((attempt) =>
+      createMessage(attemptHeaders(`c${call}`, attempt)),
+    )
     assert.ok(first && second)
     monitors.onSend(first)
     monitors.onCallEnd(first, 'HF_CALL_NOT_SENT')
@@ -157,7 +162,9 @@ test('R2: each call gets one free retry of an attempt that was not sent', async 
 test('R3: a retry is a violation only before the Retry-After delay ends', async () => {
   const { monitors, violations, createMessage, advance } = createFixture()
   const refused = createResponse(503, { 'retry-after': '2' })
-  const [first, second, third] = [1, 2, 3].map((attempt) => createMessage(attemptHeaders('c', attempt)))
+  const [first, second, third] = [1, 2, 3].map((attempt) =>
+    createMessage(attemptHeaders('c', attempt)),
+  )
   assert.ok(first && second && third)
   monitors.onSend(first)
   monitors.onCallEnd(first, refused)
@@ -190,7 +197,9 @@ test('D3: a cached query may use the full deadline of its edge', () => {
   const { monitors, violations, createMessage, orders: process } = createFixture()
   monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
 
-  monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }, '/payments/rate'))
+  monitors.onSend(
+    createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }, '/payments/rate'),
+  )
 
   assert.deepEqual(violations, [])
 })
@@ -214,7 +223,10 @@ test('E2: executing a key twice is a violation, but replaying its response is no
   monitors.onResponse(keyed, createResponse(204, { 'idempotency-replayed': 'true' }))
   monitors.onResponse(keyed, createResponse(503))
   assert.equal(violations.length, 0)
-  monitors.onResponse(createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'who' }), createResponse(204))
+  monitors.onResponse(
+    createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'who' }),
+    createResponse(204),
+  )
 
   assert.equal(violations[0]?.check, 'each idempotency key has at most one effect')
 })
@@ -243,7 +255,8 @@ test('consuming an event twice is a violation, but a detected duplicate is not',
 
 test('E4: work that started before a failover does not count, even if it is reported later', async () => {
   const { monitors, violations, createMessage, orders: process, advance } = createFixture()
-  const keyed = (): ObservedMessage => createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
+  const keyed = (): ObservedMessage =>
+    createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
   const [late, again, twice] = [keyed(), keyed(), keyed()]
   monitors.onServe(late, process)
   await advance(10)

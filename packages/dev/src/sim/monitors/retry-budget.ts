@@ -94,17 +94,27 @@ export class RetryMonitor implements Monitor {
   onCallEnd(message: ObservedMessage, outcome: WireResponse | string): void {
     const { request, from, target } = message
     const callId = callIdOf(request)
-    if (callId === undefined || (typeof outcome !== 'string' && outcome.status < 400)) return undefined
+    if (callId === undefined || (typeof outcome !== 'string' && outcome.status < 400))
+      return undefined
     const known = this.#failedCalls.get(callId)
-    const failedCall: FailedCall = known ?? { wasNotSent: false, hadFreeRetry: false, notBefore: undefined }
+    const failedCall: FailedCall = known ?? {
+      wasNotSent: false,
+      hadFreeRetry: false,
+      notBefore: undefined,
+    }
     failedCall.wasNotSent = isPossiblyNotSent(outcome)
-    const retryAfterMs = typeof outcome === 'string' ? undefined : findRetryAfterMs(outcome, message)
+    const retryAfterMs =
+      typeof outcome === 'string' ? undefined : findRetryAfterMs(outcome, message)
     if (retryAfterMs !== undefined)
       failedCall.notBefore = { target: target.name, atMs: nowMsOf(from) + retryAfterMs }
     if (known === undefined) setBounded(this.#failedCalls, callId, failedCall)
   }
 
-  #checkRetry(message: ObservedMessage, usage: BudgetUsage, failedCall: FailedCall | undefined): MonitorViolation | undefined {
+  #checkRetry(
+    message: ObservedMessage,
+    usage: BudgetUsage,
+    failedCall: FailedCall | undefined,
+  ): MonitorViolation | undefined {
     if (failedCall === undefined) return undefined
     const { notBefore, wasNotSent, hadFreeRetry } = failedCall
     const earlyMs = notBefore === undefined ? 0 : notBefore.atMs - nowMsOf(message.from)
@@ -140,7 +150,10 @@ function callIdOf(request: ObservedMessage['request']): string | undefined {
     : headers[header.traceparent]?.slice(36, 52)
 }
 
-function checkBudget(message: ObservedMessage, { budgets, calls, retries }: BudgetUsage): MonitorViolation | undefined {
+function checkBudget(
+  message: ObservedMessage,
+  { budgets, calls, retries }: BudgetUsage,
+): MonitorViolation | undefined {
   const ms = nowMsOf(message.from)
   const allowed = budgets.reduce(
     (sum, { retriesMax, callsPerRetry, refillIntervalMs }) =>
@@ -173,7 +186,10 @@ function isPossiblyNotSent(outcome: WireResponse | string): boolean {
 }
 
 /** Returns how long the caller must wait before retrying on the same instance. */
-function findRetryAfterMs({ headers }: WireResponse, { target }: ObservedMessage): number | undefined {
+function findRetryAfterMs(
+  { headers }: WireResponse,
+  { target }: ObservedMessage,
+): number | undefined {
   const isElsewhere = headers[header.retry] === 'elsewhere' && target.name !== target.service
   if (isElsewhere) return undefined
   return readRetryAfterMs(headers[header.retryAfter], headers[header.date])

@@ -99,12 +99,17 @@ export class SimulatedBroker {
       return async (request) => {
         const { method, path, headers, readBody } = request
         const body = await readBody(GUARANTEES.messageBytesMax)
-        const observed = { from: incarnation, target: incarnation.process, request: { method, path, headers, body } }
+        const observed = {
+          from: incarnation,
+          target: incarnation.process,
+          request: { method, path, headers, body },
+        }
         this.#monitor.onServe?.(observed, incarnation)
         return inbox(request)
       }
     }
-    return (serviceContext) => withInbox(createQueuedBroker(serviceContext, this.#createQueues(incarnation)), withMonitoring)
+    return (serviceContext) =>
+      withInbox(createQueuedBroker(serviceContext, this.#createQueues(incarnation)), withMonitoring)
   }
 
   /** Describes the messages that are still stored, for liveness reports. */
@@ -117,7 +122,8 @@ export class SimulatedBroker {
   onCrash(incarnation: Incarnation): void {
     this.#responseListeners.delete(incarnation.name)
     for (const store of this.#stores.values()) {
-      for (const waiter of store.waiters) if (waiter.incarnation === incarnation) store.waiters.delete(waiter)
+      for (const waiter of store.waiters)
+        if (waiter.incarnation === incarnation) store.waiters.delete(waiter)
       for (const message of store.messages.filter(({ heldBy }) => heldBy === incarnation)) {
         message.heldBy = undefined
         message.redeliveries += 1
@@ -142,12 +148,16 @@ export class SimulatedBroker {
       reply: (replyTo, body) => {
         const at = replyTo.lastIndexOf('.')
         const [address, ticket] = [replyTo.slice(0, at), replyTo.slice(at + 1)]
-        this.#afterLatency('answer', () => this.#responseListeners.get(address)?.(ticket, body))
+        this.#afterLatency('response', () => this.#responseListeners.get(address)?.(ticket, body))
       },
     }
   }
 
-  async #put(incarnation: Incarnation, { edge, partition }: Partition, message: BrokerMessage): Promise<void> {
+  async #put(
+    incarnation: Incarnation,
+    { edge, partition }: Partition,
+    message: BrokerMessage,
+  ): Promise<void> {
     if (incarnation.isDead) return never()
     const ordinal = this.#nextOrdinal(edge)
     const store = this.#getStore(edge, partition)
@@ -191,7 +201,12 @@ export class SimulatedBroker {
       let isWaiting = true
       const stopWaiting = (): void => void waiter.take(undefined)
       const label = `take timeout ${store.name}`
-      const cancel = this.#scheduler.at({ afterUs: waitMs * 1_000, actor: incarnation, label, run: stopWaiting })
+      const cancel = this.#scheduler.at({
+        afterUs: waitMs * 1_000,
+        actor: incarnation,
+        label,
+        run: stopWaiting,
+      })
       const take = (delivery: ReceivedMessage | undefined): boolean => {
         if (!isWaiting) return false
         isWaiting = false
@@ -267,7 +282,11 @@ export class SimulatedBroker {
 
   #afterLatency(name: string, run: () => void, actor?: Incarnation): void {
     const { min, max } = LATENCY_US
-    const part = randomFor(this.#seed, `way to the broker ${name}`, this.#nextOrdinal(`way ${name}`))
+    const part = randomFor(
+      this.#seed,
+      `broker latency ${name}`,
+      this.#nextOrdinal(`round trip ${name}`),
+    )
     this.#scheduler.at({ afterUs: min + part * (max - min), actor, label: `broker ${name}`, run })
   }
 }

@@ -20,7 +20,10 @@ test('B1: a corrupted body is never valid JSON, for all three kinds of corruptio
 test('B1: a response without a body is replaced by a 502 from a proxy', () => {
   fc.assert(
     fc.property(fraction, (random) => {
-      const { status } = corruptResponse({ status: 204, headers: {}, body: new Uint8Array() }, random)
+      const { status } = corruptResponse(
+        { status: 204, headers: {}, body: new Uint8Array() },
+        random,
+      )
 
       assert.equal(status, 502)
     }),

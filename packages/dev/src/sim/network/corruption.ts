@@ -31,7 +31,10 @@ const INVALID_BYTE = 0xff
 const OPENING_BYTES = new Set(['{', '[', '"'].map((each) => each.charCodeAt(0)))
 
 /** Corrupts a response in one of three ways, selected by `random` in [0, 1). */
-export function corruptResponse({ status, headers, body }: WireResponse, random: number): WireResponse {
+export function corruptResponse(
+  { status, headers, body }: WireResponse,
+  random: number,
+): WireResponse {
   const [first] = body
   if (first === undefined || random < 1 / 3) return BAD_GATEWAY
   if (random < 2 / 3 && OPENING_BYTES.has(first)) {

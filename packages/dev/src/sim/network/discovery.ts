@@ -68,7 +68,10 @@ export class SimulatedDiscovery {
 }
 
 /** Returns no response (`undefined`), an empty list or a single origin, with equal probability. */
-function pickFaultyResult(origins: readonly string[], random: number): readonly string[] | undefined {
+function pickFaultyResult(
+  origins: readonly string[],
+  random: number,
+): readonly string[] | undefined {
   if (random < 1 / 3) return undefined
   if (random < 2 / 3) return []
   const index = Math.floor((3 * random - 2) * origins.length)

@@ -5,7 +5,8 @@ import type { ProcessMain } from '../process/process.ts'
 
 /** Creates a process that sends one request with the given deadline. */
 function singleRequestClient(responses: string[], deadlineMs: number): ProcessMain {
-  return async ({ world }) => void responses.push(await fetchText(world, 'http://b', '/', deadlineMs))
+  return async ({ world }) =>
+    void responses.push(await fetchText(world, 'http://b', '/', deadlineMs))
 }
 
 /** Creates a server that responds only after the caller has disconnected. */
@@ -22,7 +23,10 @@ function hangingServer(aborted: string[]): ProcessMain {
 test('X4: no duplicate of a request is served after its connection was refused', async () => {
   const [responses, served]: [string[], string[]] = [[], []]
   const plan = ['duplicate:a>b#0', 'connection-refused:a>b#0']
-  const world = smallWorld({ a: singleRequestClient(responses, 500), b: recordingService(served) }, { plan })
+  const world = smallWorld(
+    { a: singleRequestClient(responses, 500), b: recordingService(served) },
+    { plan },
+  )
 
   await world.run(1_000)
 
@@ -32,7 +36,10 @@ test('X4: no duplicate of a request is served after its connection was refused',
 test('X4: a request is not reported as not sent after a duplicate was served', async () => {
   const [responses, served]: [string[], string[]] = [[], []]
   const plan = ['duplicate:a>b#0', 'delay:a>b#0']
-  const world = smallWorld({ a: singleRequestClient(responses, 5_000), b: recordingService(served) }, { plan })
+  const world = smallWorld(
+    { a: singleRequestClient(responses, 5_000), b: recordingService(served) },
+    { plan },
+  )
 
   await world.run(150)
   world.processes.get('b')?.crash('test')
@@ -43,7 +50,10 @@ test('X4: a request is not reported as not sent after a duplicate was served', a
 
 test('X3: a server that receives a request after the caller aborted also sees the abort', async () => {
   const aborted: string[] = []
-  const world = smallWorld({ a: singleRequestClient([], 100), b: hangingServer(aborted) }, { plan: ['delay:a>b#0'] })
+  const world = smallWorld(
+    { a: singleRequestClient([], 100), b: hangingServer(aborted) },
+    { plan: ['delay:a>b#0'] },
+  )
 
   await world.run(3_000)
 

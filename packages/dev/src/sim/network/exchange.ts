@@ -168,7 +168,9 @@ export class Exchange implements AbortListener {
     const settledAtUs = this.#settledAtUs
     // An unmodified program has no deadlines that end its work, so it may finish at any time.
     if ([...this.#handlerRuns].some(({ owner }) => isProgram(owner))) return true
-    return settledAtUs === undefined || this.#network.scheduler.nowUs - settledAtUs < ABANDONED_US_MAX
+    return (
+      settledAtUs === undefined || this.#network.scheduler.nowUs - settledAtUs < ABANDONED_US_MAX
+    )
   }
 
   /** A description such as `orders has not responded to POST /orders from client`. */
@@ -180,7 +182,11 @@ export class Exchange implements AbortListener {
   /** Handles the caller's abort signal. */
   handleEvent(): void {
     this.#disconnect()
-    this.#fail('HF_CONNECTION_LOST', 'the caller aborted the request before the response arrived', this.#abort.reason)
+    this.#fail(
+      'HF_CONNECTION_LOST',
+      'the caller aborted the request before the response arrived',
+      this.#abort.reason,
+    )
   }
 
   /** Handles the crash of an incarnation, which may be the caller, a server or unrelated. */
@@ -200,7 +206,8 @@ export class Exchange implements AbortListener {
   #send(): void {
     const { edge, ordinal, request } = this.#routed
     const { faults } = this.#network
-    if (this.#abort.aborted) return this.#fail('HF_CALL_NOT_SENT', 'the request was aborted before it was sent')
+    if (this.#abort.aborted)
+      return this.#fail('HF_CALL_NOT_SENT', 'the request was aborted before it was sent')
     this.#abort.addEventListener('abort', this, { once: true })
     const key = request.headers[header.key]
     const keySuffix = key === undefined ? '' : ` key ${fnv1aString(key).toString(16)}`
@@ -217,7 +224,8 @@ export class Exchange implements AbortListener {
     if (this.#tryInject('connection-refused')) return this.#refuse('the connection was refused')
     this.#resetAt = this.#chooseResetPoint()
     if (this.#resetAt === 'request') return this.#failWithReset()
-    if (from.process.name === CLIENT && this.#tryInject('client-disconnect')) this.#scheduleClientDisconnect()
+    if (from.process.name === CLIENT && this.#tryInject('client-disconnect'))
+      this.#scheduleClientDisconnect()
     const isDelayed = this.#tryInject('delay')
     const rangeUs = DELAY_US.max - DELAY_US.min
     const delayUs = DELAY_US.min + this.#random('straggle') * rangeUs
@@ -254,14 +262,19 @@ export class Exchange implements AbortListener {
       this.#fail('HF_CONNECTION_LOST', 'the client disconnected')
     }
     const { min, max } = CLIENT_DISCONNECT_US
-    const afterUs = min * (max / min) ** this.#random('leave when')
-    this.#network.scheduler.at({ afterUs, actor: this.#routed.from, label: `leave ${this.#id}`, run })
+    const afterUs = min * (max / min) ** this.#random('disconnect time')
+    this.#network.scheduler.at({
+      afterUs,
+      actor: this.#routed.from,
+      label: `client-disconnect ${this.#id}`,
+      run,
+    })
   }
 
   #transmit(afterUs: number, isDuplicate: boolean): void {
     if (this.#isCut()) return
     this.#pendingArrivals += 1
-    const label = `${isDuplicate ? 'arrive again' : 'arrive'} ${this.#id}`
+    const label = `${isDuplicate ? 'duplicate' : 'arrive'} ${this.#id}`
     this.#network.scheduler.at({ afterUs, label, run: () => this.#arrive(isDuplicate) })
   }
 
@@ -271,13 +284,20 @@ export class Exchange implements AbortListener {
     if (openPort !== undefined && !this.#isRefused) this.#serve(openPort, isDuplicate)
     else if (!isDuplicate && !this.#isCut()) {
       const { name, service } = this.#routed.target
-      this.#refuse(this.#network.explainMissingListener?.(service) ?? `the connection was refused because ${name} is down`)
+      this.#refuse(
+        this.#network.explainMissingListener?.(service) ??
+          `the connection was refused because ${name} is down`,
+      )
     }
     this.#endIfDone()
   }
 
   #serve({ owner, handler }: OpenPort, isDuplicate: boolean): void {
-    const handlerRun = { owner, request: new SimulatedRequest(this.#routed.request, this.#body), isDuplicate }
+    const handlerRun = {
+      owner,
+      request: new SimulatedRequest(this.#routed.request, this.#body),
+      isDuplicate,
+    }
     this.#handlerRuns.add(handlerRun)
     this.#isServed = true
     if (this.#isCallerDisconnected) this.#notifyDisconnect(handlerRun)
@@ -306,16 +326,19 @@ export class Exchange implements AbortListener {
     this.#network.monitor.onResponse?.(this.#routed, response)
     const summary = `${response.status} ${digest(response.body)}`
     this.#trace('response', `${summary}${handlerRun.isDuplicate ? ' to the duplicate' : ''}`)
-    if (this.#network.faults.maybeInject('one-way-partition', `${edge} at answer`, ordinal, 0)) {
+    if (this.#network.faults.maybeInject('one-way-partition', `${edge} at response`, ordinal, 0)) {
       this.#network.links.cutOneWay(this.#routed.target.name, from.process.name, PLANNED_CUT_MS)
     }
-    const isLost = handlerRun.isDuplicate || this.#tryInject('response-loss') || this.#resetAt !== undefined
+    const isLost =
+      handlerRun.isDuplicate || this.#tryInject('response-loss') || this.#resetAt !== undefined
     if (!isLost && !this.#isReturnCut()) {
       const isCorrupted = this.#tryInject('response-corruption')
-      const delivered = isCorrupted ? corruptResponse(response, this.#random('corrupted how')) : response
+      const delivered = isCorrupted
+        ? corruptResponse(response, this.#random('corrupted how'))
+        : response
       const run = (): void => this.#receive(delivered)
-      const label = `answer ${this.#id}`
-      this.#network.scheduler.at({ afterUs: this.#latencyUs('answer'), actor: from, label, run })
+      const label = `response ${this.#id}`
+      this.#network.scheduler.at({ afterUs: this.#latencyUs('response'), actor: from, label, run })
     }
     this.#endIfDone()
   }
@@ -340,7 +363,11 @@ export class Exchange implements AbortListener {
 
   #resetAfterCrash(): void {
     if (this.#isReturnCut() || this.#random('reset') >= RESET_PROBABILITY) return
-    this.#failLater('reset', 'HF_CONNECTION_LOST', `the connection was reset because ${this.#routed.target.name} crashed`)
+    this.#failLater(
+      'reset',
+      'HF_CONNECTION_LOST',
+      `the connection was reset because ${this.#routed.target.name} crashed`,
+    )
   }
 
   #disconnect(): void {
@@ -350,10 +377,10 @@ export class Exchange implements AbortListener {
 
   #notifyDisconnect(handlerRun: HandlerRun): void {
     const { owner: actor, request } = handlerRun
-    const label = `hang-up ${this.#id}`
+    const label = `disconnect ${this.#id}`
     if (!this.#isCut()) {
       const run = (): void => request.onDisconnect()
-      this.#network.scheduler.at({ afterUs: this.#latencyUs('hang-up'), actor, label, run })
+      this.#network.scheduler.at({ afterUs: this.#latencyUs('disconnect'), actor, label, run })
     } else if (this.#handlerRuns.has(handlerRun)) {
       const run = (): void => this.#notifyDisconnect(handlerRun)
       this.#network.scheduler.at({ afterUs: DISCONNECT_RETRY_US, label, run })

@@ -63,7 +63,11 @@ export class Links {
   }
 
   /** Makes the name of `to` resolve incorrectly for requests sent by `from`. */
-  misroute(from: string, to: string, { destination, forMs }: { destination: Misroute; forMs: number }): void {
+  misroute(
+    from: string,
+    to: string,
+    { destination, forMs }: { destination: Misroute; forMs: number },
+  ): void {
     const where = destination === 'unknown' ? 'unknown host' : `to ${destination.name}`
     this.#scheduler.note(`${from}>${to}`, 'misroute', `${where} for ${forMs.toFixed(0)} ms`)
     this.#addFault(this.#misroutes, `${from}>${to}`, { value: destination, forMs })
@@ -96,8 +100,6 @@ export class Links {
     // This runs about ten times per message, and there is usually no fault on any link.
     if (faults.size === 0) return undefined
     const fault = faults.get(`${from}>${to}`)
-    return fault !== undefined && fault.untilUs > this.#scheduler.nowUs
-      ? fault.value
-      : undefined
+    return fault !== undefined && fault.untilUs > this.#scheduler.nowUs ? fault.value : undefined
   }
 }

@@ -161,7 +161,9 @@ export class SimulatedNetwork implements ExchangeNetwork {
   #send(from: Incarnation, origin: string, request: OutgoingRequest): Promise<WireResponse> {
     if (from.isDead) return never()
     const { hostname: urlHostname, port } = this.#parseOrigin(origin)
-    const hostname = LOOPBACK.has(urlHostname) ? (this.#loopbackServices.get(port) ?? urlHostname) : urlHostname
+    const hostname = LOOPBACK.has(urlHostname)
+      ? (this.#loopbackServices.get(port) ?? urlHostname)
+      : urlHostname
     const intended = this.#lookUp(from, hostname)
     if (intended === undefined) return this.#rejectUnknownHost(from, hostname)
     const edge = `${from.process.name}>${intended.name}`
@@ -214,9 +216,12 @@ export class SimulatedNetwork implements ExchangeNetwork {
     const port = requestedPort === 0 ? this.#findFreePort(host) : requestedPort
     const key = `${host}:${port}`
     if (this.findOpenPort(key) !== undefined) {
-      throw new HoldfastError('HF_PORT_IN_USE', { detail: `${key} is already in use by ${owner.name}` })
+      throw new HoldfastError('HF_PORT_IN_USE', {
+        detail: `${key} is already in use by ${owner.name}`,
+      })
     }
-    if (!this.#loopbackServices.has(`${port}`)) this.#loopbackServices.set(`${port}`, owner.process.service.toLowerCase())
+    if (!this.#loopbackServices.has(`${port}`))
+      this.#loopbackServices.set(`${port}`, owner.process.service.toLowerCase())
     this.#listened.add(owner.process.service)
     const openPort = { owner, handler }
     if (!owner.isDead) this.#ports.set(key, openPort)

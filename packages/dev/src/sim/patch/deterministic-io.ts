@@ -122,7 +122,8 @@ function currentIncarnation(): Incarnation | undefined {
 
 /** A read from a pipe or a terminal may never finish, and Node cannot cancel it or exit while it is pending. */
 function reportIfPipe(actor: Incarnation, file: unknown): void {
-  if (isPipe(file)) actor.onUnsimulatedIo('read from a pipe or a terminal', new Error('File read').stack)
+  if (isPipe(file))
+    actor.onUnsimulatedIo('read from a pipe or a terminal', new Error('File read').stack)
 }
 
 function isPipe(file: unknown): boolean {
@@ -137,12 +138,18 @@ function isPipe(file: unknown): boolean {
 }
 
 /** Starts the work outside the simulation, and delivers its result `IO_DURATION_MS` later in simulated time. */
-function runWithFixedDuration(actor: Incarnation, name: string, work: () => Promise<Settled>): Promise<Settled> {
+function runWithFixedDuration(
+  actor: Incarnation,
+  name: string,
+  work: () => Promise<Settled>,
+): Promise<Settled> {
   const real = runOutsideSimulation(work)
   const location = findUserLocation(new Error(name).stack)
   const description = `${name}, called by ${actor.name}${location === undefined ? '' : ` at ${location}`} (seed ${actor.seed})`
   return new Promise((resolve) => {
-    actor.holdTimeAfter(IO_DURATION_MS, async () => resolve(await watchWait(description, async () => real)))
+    actor.holdTimeAfter(IO_DURATION_MS, async () =>
+      resolve(await watchWait(description, async () => real)),
+    )
   })
 }
 

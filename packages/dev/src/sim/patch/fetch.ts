@@ -48,7 +48,9 @@ async function simulatedFetch(
     const body = await readBody(request)
     // oxlint-disable-next-line no-await-in-loop -- as above.
     const response = await send(actor, request, body)
-    const location = REDIRECT_STATUSES.has(response.status) ? response.headers.get('location') : null
+    const location = REDIRECT_STATUSES.has(response.status)
+      ? response.headers.get('location')
+      : null
     if (location === null || request.redirect === 'manual') {
       const descriptors = { url: { value: request.url }, redirected: { value: redirects > 0 } }
       return Object.defineProperties(response, descriptors)
@@ -78,7 +80,8 @@ function buildRedirectRequest(
   const headers = new Headers(previous.headers)
   const isGet = method !== 'HEAD' && (status === 303 || (status < 303 && method === 'POST'))
   if (isGet) for (const name of BODY_HEADERS) headers.delete(name)
-  if (url.origin !== new URL(previous.url).origin) for (const name of SAME_ORIGIN_HEADERS) headers.delete(name)
+  if (url.origin !== new URL(previous.url).origin)
+    for (const name of SAME_ORIGIN_HEADERS) headers.delete(name)
   const rest = isGet ? { method: 'GET' } : { method, body: body ?? null }
   return new Request(url, { headers, signal, ...rest })
 }
@@ -89,8 +92,14 @@ async function send(
   body: Uint8Array | undefined,
 ): Promise<Response> {
   const { origin, pathname, search } = new URL(request.url)
-  const createTimeoutError = (): Error => createErrorWithCode('UND_ERR_HEADERS_TIMEOUT', `No response within ${HEADERS_TIMEOUT_MS} ms.`)
-  const deadline = withDeadline(actor.world.timers, HEADERS_TIMEOUT_MS, createTimeoutError, request.signal)
+  const createTimeoutError = (): Error =>
+    createErrorWithCode('UND_ERR_HEADERS_TIMEOUT', `No response within ${HEADERS_TIMEOUT_MS} ms.`)
+  const deadline = withDeadline(
+    actor.world.timers,
+    HEADERS_TIMEOUT_MS,
+    createTimeoutError,
+    request.signal,
+  )
   try {
     const {
       status,
@@ -120,7 +129,9 @@ function createFetchError(cause: unknown): TypeError {
   const causeCode: unknown = Reflect.get(Object(cause.cause) as object, 'code')
   const defaultCode = cause.effect === 'none' ? 'ECONNREFUSED' : 'ECONNRESET'
   const code = typeof causeCode === 'string' ? causeCode : defaultCode
-  return new TypeError('fetch failed', { cause: createErrorWithCode(code, `${code}: ${cause.message}`) })
+  return new TypeError('fetch failed', {
+    cause: createErrorWithCode(code, `${code}: ${cause.message}`),
+  })
 }
 
 function createErrorWithCode(code: string, message: string): Error {

@@ -44,6 +44,9 @@ test('a file-backed database is rejected, because it survives a crash', async ()
 })
 
 test('reading a file and using an in-memory database are allowed', async () => {
-  assert.deepEqual(await collectViolations(() => fs.closeSync(fs.openSync(import.meta.filename, 'r'))), [])
+  assert.deepEqual(
+    await collectViolations(() => fs.closeSync(fs.openSync(import.meta.filename, 'r'))),
+    [],
+  )
   assert.deepEqual(await collectViolations(() => new DatabaseSync(':memory:').exec('select 1')), [])
 })

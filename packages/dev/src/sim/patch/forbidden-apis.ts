@@ -45,7 +45,8 @@ const CHILD_PROCESS_FUNCTIONS = [
 ] as const
 
 const FILE_VIOLATION = 'wrote a real file'
-const DATABASE_VIOLATION = 'used a database in a real file (use `:memory:`, which does not survive a crash)'
+const DATABASE_VIOLATION =
+  'used a database in a real file (use `:memory:`, which does not survive a crash)'
 const SOCKET_VIOLATION = 'opened a real socket (only `fetch` and HTTP servers are simulated)'
 
 const noop = (): void => {}
@@ -78,7 +79,9 @@ export function forbiddenApiPatches(): readonly Patch[] {
     // instead.
     ...(['exec', 'prepare'] as const).map((key) =>
       forbid(DatabaseSync.prototype, key, (_, database) =>
-        database instanceof DatabaseSync && database.location() === null ? undefined : DATABASE_VIOLATION,
+        database instanceof DatabaseSync && database.location() === null
+          ? undefined
+          : DATABASE_VIOLATION,
       ),
     ),
     forbid(nodeFs, 'createReadStream', () => 'streamed a real file (`readFile` is simulated)'),

@@ -100,7 +100,10 @@ class BufferingSocket extends Duplex {
   }
 }
 
-async function createRequest(incoming: IncomingRequest, socket: BufferingSocket): Promise<IncomingMessage> {
+async function createRequest(
+  incoming: IncomingRequest,
+  socket: BufferingSocket,
+): Promise<IncomingMessage> {
   const { method, path, readBody } = incoming
   const body = await readBody(BODY_BYTES_MAX)
   const length = body.length === 0 ? {} : { 'content-length': String(body.length) }

@@ -42,4 +42,6 @@ export interface Driver {
 /**
  * Holdfast's own copy of `pg`, whose error classes are the ones that the simulated database throws.
  */
-export const driver: Driver = runOutsideSimulation(() => createRequire(import.meta.url)('pg') as Driver)
+export const driver: Driver = runOutsideSimulation(
+  () => createRequire(import.meta.url)('pg') as Driver,
+)

@@ -56,7 +56,11 @@ const LINE_MAX = 500
 /** Returns the patches for `process`, the console, the host name and stack traces. */
 export function processPatches(): readonly Patch[] {
   return [
-    { target: process, key: 'env', value: perProcess(process.env, () => currentEnvironment()?.env) },
+    {
+      target: process,
+      key: 'env',
+      value: perProcess(process.env, () => currentEnvironment()?.env),
+    },
     { target: process, key: 'argv', value: perProcess(process.argv, currentArgv) },
     {
       target: process,
@@ -66,15 +70,27 @@ export function processPatches(): readonly Patch[] {
     { target: process, key: 'exit', value: wrapExit('exit', ([code = 0]) => String(code)) },
     { target: process, key: 'abort', value: wrapExit('abort', () => '') },
     { target: process, key: 'kill', value: wrapExit('kill', formatKillArgs) },
-    { target: process, key: 'pid', get: () => (simulatedHostname() === undefined ? PID : SIMULATED_PID) },
+    {
+      target: process,
+      key: 'pid',
+      get: () => (simulatedHostname() === undefined ? PID : SIMULATED_PID),
+    },
     { target: nodeOs, key: 'hostname', value: () => simulatedHostname() ?? hostname() },
     { target: Error, key: 'prepareStackTrace', value: prepareStack },
     ...LISTENER_METHODS.map((key) => ({ target: process, key, value: ignoreListeners(key) })),
-    ...CONSOLE_METHODS.map((key) => ({ target: console, key, value: wrapConsoleMethod(console[key].bind(console)) })),
+    ...CONSOLE_METHODS.map((key) => ({
+      target: console,
+      key,
+      value: wrapConsoleMethod(console[key].bind(console)),
+    })),
     { target: process.stdout, key: 'write', value: wrapStreamWrite(process.stdout) },
     { target: process.stderr, key: 'write', value: wrapStreamWrite(process.stderr) },
     { target: nodeFs, key: 'write', value: wrapDescriptorWrite(nodeFs.write, completeWrite) },
-    { target: nodeFs, key: 'writeSync', value: wrapDescriptorWrite(nodeFs.writeSync, (length) => length) },
+    {
+      target: nodeFs,
+      key: 'writeSync',
+      value: wrapDescriptorWrite(nodeFs.writeSync, (length) => length),
+    },
   ]
 }
 
@@ -175,7 +191,8 @@ function wrapConsoleMethod(real: (...args: unknown[]) => void): (...args: unknow
 function wrapStreamWrite(stream: NodeJS.WriteStream): unknown {
   const real = stream.write.bind(stream) as (...args: readonly unknown[]) => boolean
   return (...args: readonly unknown[]) => {
-    if (currentExecutionContext()?.captureOutput(toTraceLine(String(args[0]))) !== true) return real(...args)
+    if (currentExecutionContext()?.captureOutput(toTraceLine(String(args[0]))) !== true)
+      return real(...args)
     queueCallback(args)
     return true
   }

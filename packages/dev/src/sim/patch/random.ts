@@ -91,7 +91,12 @@ function randomInt(...args: readonly (number | Callback<number> | undefined)[]):
   actor.programTimers.after(0, () => callback(null, value))
 }
 
-function fill(actor: ExecutionContext, view: NodeJS.ArrayBufferView, offset = 0, size?: number): void {
+function fill(
+  actor: ExecutionContext,
+  view: NodeJS.ArrayBufferView,
+  offset = 0,
+  size?: number,
+): void {
   const bytes = new Uint8Array(view.buffer, view.byteOffset, view.byteLength)
   const end = size === undefined ? bytes.length : offset + size
   bytes.set(actor.world.random.bytes(end - offset), offset)

@@ -26,7 +26,10 @@ const HARMLESS_TYPES = new Set([
 
 /** Maps Node.js resource types to descriptions of the violation. The first match applies. */
 const DESCRIPTIONS: readonly (readonly [RegExp, string])[] = [
-  [/^(?:Timeout|Immediate)$/, 'started a real timer (using a function captured before the simulation)'],
+  [
+    /^(?:Timeout|Immediate)$/,
+    'started a real timer (using a function captured before the simulation)',
+  ],
   [/^(?:TCP|PIPE|UDP|TLS|HTTP|QUIC)/, 'opened a real socket'],
   [/^(?:GETADDRINFO|GETNAMEINFO|QUERYWRAP|DNSCHANNEL)/, 'made a real DNS query'],
   [/^(?:FS|FILEHANDLE|STATWATCHER|DIRHANDLE)/, 'accessed a real file'],
@@ -44,7 +47,10 @@ export function installRealIoDetector(): () => void {
       // An `AsyncResource` created by a library only carries context. It does not schedule
       // anything.
       if (HARMLESS_TYPES.has(type) || resource instanceof AsyncResource) return
-      currentExecutionContext()?.onUnsimulatedIo(`${describeResource(type)} (${type})`, captureDeepStack())
+      currentExecutionContext()?.onUnsimulatedIo(
+        `${describeResource(type)} (${type})`,
+        captureDeepStack(),
+      )
     },
   })
   hook.enable()
@@ -63,5 +69,7 @@ function captureDeepStack(): string | undefined {
 }
 
 function describeResource(type: string): string {
-  return DESCRIPTIONS.find(([pattern]) => pattern.test(type))?.[1] ?? 'used a real asynchronous resource'
+  return (
+    DESCRIPTIONS.find(([pattern]) => pattern.test(type))?.[1] ?? 'used a real asynchronous resource'
+  )
 }

@@ -102,7 +102,9 @@ class SimulatedServer extends EventEmitter {
   }
 
   async #listen(port: number): Promise<void> {
-    const handler = adaptNodeListener((request, response) => this.emit('request', request, response))
+    const handler = adaptNodeListener((request, response) =>
+      this.emit('request', request, response),
+    )
     try {
       this.#openPort = await this.#environment.listen(port, handler)
       this.listening = true
@@ -118,7 +120,8 @@ class SimulatedServer extends EventEmitter {
  * port.
  */
 function parsePort(requested: unknown): number {
-  if (typeof requested === 'object' && requested !== null && 'port' in requested) return parsePort(requested.port)
+  if (typeof requested === 'object' && requested !== null && 'port' in requested)
+    return parsePort(requested.port)
   const port = Number(requested)
   return Number.isInteger(port) && port > 0 ? port : 0
 }

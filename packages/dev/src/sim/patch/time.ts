@@ -41,7 +41,9 @@ function detectBusyWait(monotonicMs: number): number {
   readAtMs = monotonicMs
   if (readings <= READINGS_MAX) return monotonicMs
   readings = 0
-  throw new Error(`The clock was read ${READINGS_MAX} times without time passing. Use a timer instead of busy-waiting.`)
+  throw new Error(
+    `The clock was read ${READINGS_MAX} times without time passing. Use a timer instead of busy-waiting.`,
+  )
 }
 
 function now(): number {
@@ -62,11 +64,7 @@ function simulatedDate(): DateConstructor {
   return new Proxy(RealDate, {
     apply: () => new RealDate(now()).toString(),
     construct: (target, args, newTarget): object => {
-      const date: unknown = Reflect.construct(
-        target,
-        args.length === 0 ? [now()] : args,
-        newTarget,
-      )
+      const date: unknown = Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget)
       // `Reflect.construct` returns an object, although its type does not say so.
       return date as object
     },

@@ -105,7 +105,8 @@ async function sampleUntilProgress(shared: WatchdogData, alarms: AlarmSender): P
 
     if (idle.samples * SAMPLE_INTERVAL_MS >= IDLE_MS_MAX) {
       if (beat.age === 0) return alarms.reportStalledWait({ reason: 'idle', progress })
-      if (beat.age * SAMPLE_INTERVAL_MS >= IDLE_MS_MAX) return alarms.reportBlockedThread({ reason: 'idle', progress })
+      if (beat.age * SAMPLE_INTERVAL_MS >= IDLE_MS_MAX)
+        return alarms.reportBlockedThread({ reason: 'idle', progress })
     } else if (now - beat.cpuMs >= BUSY_CPU_MS_MAX) {
       return alarms.reportBlockedThread({ reason: 'busy', progress })
     } else if (now - beat.cpuMs >= (beat.pauses + 1) * CPU_MS_MAX) {

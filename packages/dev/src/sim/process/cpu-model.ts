@@ -51,7 +51,8 @@ export function resolveCpuCost(cost: Cost | undefined, kind: 'service' | 'progra
   if (cost === undefined) return ZERO_CPU_COST
   const { handler, request } = typeof cost === 'string' ? { handler: cost } : cost
   const handlerUs = durationMs(handler) * 1_000
-  const requestUs = request === undefined ? handlerUs * REQUEST_COST_RATIO : durationMs(request) * 1_000
+  const requestUs =
+    request === undefined ? handlerUs * REQUEST_COST_RATIO : durationMs(request) * 1_000
   if (kind === 'service') return { requestUs, handlerUs }
   return { requestUs: requestUs + handlerUs, handlerUs: 0 }
 }

@@ -34,16 +34,13 @@ export const PORT = 80
  * Creates the main function of a stub's process. Each incarnation is added to `ready` once it is
  * listening. Persistent state lasts for the whole run.
  */
-export function createStubMain(
-  name: string,
-  stub: Stub,
-  ready: WeakSet<Incarnation>,
-): ProcessMain {
+export function createStubMain(name: string, stub: Stub, ready: WeakSet<Incarnation>): ProcessMain {
   const disk = new Map<string, unknown>()
   return async (incarnation) => {
     const { world } = incarnation
     const stubHandler = stub({ name, world, persistent: createPersistentAccessor(disk) })
-    const handler = typeof stubHandler === 'function' ? stubHandler : adaptFetchHandler(stubHandler.fetch, name)
+    const handler =
+      typeof stubHandler === 'function' ? stubHandler : adaptFetchHandler(stubHandler.fetch, name)
     await world.network.listen({ host: name, port: PORT }, handler)
     ready.add(incarnation)
     await never()

@@ -38,7 +38,10 @@ function boundsOf(count: Instances[string]): readonly [number, number] {
 }
 
 /** Returns every name that a process of the service can have in any run. */
-export function possibleInstanceNames(service: string, count: Instances[string] = 1): readonly string[] {
+export function possibleInstanceNames(
+  service: string,
+  count: Instances[string] = 1,
+): readonly string[] {
   const names = boundsOf(count).flatMap((each) => instanceNames(service, each))
   return [...new Set(names)]
 }

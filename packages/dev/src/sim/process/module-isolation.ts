@@ -7,7 +7,10 @@ import { importFresh } from '../patch/modules.ts'
 import type { Version } from './rolling-deploy.ts'
 
 /** Returns the same service version, loaded from fresh module instances. */
-export async function loadIsolatedVersion(modules: URL, { service, system }: Version): Promise<Version> {
+export async function loadIsolatedVersion(
+  modules: URL,
+  { service, system }: Version,
+): Promise<Version> {
   const freshSystem = findSystem(await importFresh(modules))
   const found = freshSystem?.services.find(({ name }) => name === service.name)
   assert(

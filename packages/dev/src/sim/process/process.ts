@@ -12,7 +12,13 @@
  *       clock restarts with each incarnation.
  *   P4. Work that occupies the CPU is lost when its incarnation crashes.
  */
-import { isHoldfastError, findUserLocation, type Clock, type Timers, type World } from 'holdfast/internal'
+import {
+  isHoldfastError,
+  findUserLocation,
+  type Clock,
+  type Timers,
+  type World,
+} from 'holdfast/internal'
 import { type ExecutionContext, bindTimers, never } from '../current-process.ts'
 import { RandomStream } from '../prng.ts'
 import { ZERO_CPU_COST, type CpuCost } from './cpu-model.ts'
@@ -71,7 +77,7 @@ const RESTART_MS = 500
 const UNKNOWN_LOCATION = 'an unknown location'
 
 /** The event label of the program's own timers. Labels seed the scheduler's tie-breaking, so keep it stable. */
-export const PROGRAM_TIMER = 'timer of the program'
+export const PROGRAM_TIMER = 'program timer'
 
 /** One execution of a process's program, from start to crash. */
 export class Incarnation implements ExecutionContext {
@@ -93,7 +99,8 @@ export class Incarnation implements ExecutionContext {
     this.name = `${process.name}#${number}`
     this.startedAtUs = scheduler.nowUs
     this.#host = host
-    const timers = (label: string): Timers => createTimers(scheduler, this, process.clockError, label)
+    const timers = (label: string): Timers =>
+      createTimers(scheduler, this, process.clockError, label)
     this.programTimers = bindTimers(timers(PROGRAM_TIMER))
     this.world = {
       clock: createClock(scheduler, process.clockError),
@@ -185,7 +192,11 @@ export class Process {
     name: string,
     program: ProcessMain,
     host: ProcessHost,
-    { service = name, clockError = { offsetMs: 0, driftPpm: 0 }, cpuCost = ZERO_CPU_COST }: ProcessOptions = {},
+    {
+      service = name,
+      clockError = { offsetMs: 0, driftPpm: 0 },
+      cpuCost = ZERO_CPU_COST,
+    }: ProcessOptions = {},
   ) {
     this.name = name
     this.service = service

@@ -93,7 +93,9 @@ export class RollingDeploy {
     const service = system?.services.find((each) => each.name === name)
     if (system === undefined || service === undefined || this.#replaced.has(process))
       return undefined
-    return randomFor(this.#seed, `new ${process}`) < NEW_VERSION_RATIO ? undefined : { service, system }
+    return randomFor(this.#seed, `new ${process}`) < NEW_VERSION_RATIO
+      ? undefined
+      : { service, system }
   }
 }
 
@@ -105,7 +107,8 @@ export function describeContractMismatch(event: TelemetryEvent): string | undefi
   if (event.type !== 'call.completed' && event.type !== 'event.delivery_failed') return undefined
   const errorText = event.type === 'call.completed' ? (event.code ?? '') : event.error
   const isBetweenServices = !event.edge.startsWith('client>')
-  const isMismatch = isBetweenServices && CONTRACT_MISMATCH_CODES.some((code) => errorText.includes(code))
+  const isMismatch =
+    isBetweenServices && CONTRACT_MISMATCH_CODES.some((code) => errorText.includes(code))
   return isMismatch ? `${event.edge}: ${errorText}` : undefined
 }
 
@@ -118,5 +121,7 @@ export function allowedFaultKinds({
   previousVersion,
 }: Pick<SimulateOptions, 'faults' | 'previousVersion'>): readonly FaultKind[] {
   const misleading: readonly FaultKind[] = ['response-corruption', 'dns-misroute']
-  return previousVersion === undefined ? faults : faults.filter((kind) => !misleading.includes(kind))
+  return previousVersion === undefined
+    ? faults
+    : faults.filter((kind) => !misleading.includes(kind))
 }

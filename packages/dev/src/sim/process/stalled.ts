@@ -23,5 +23,7 @@ export function findStalledProcess(stack: string): StalledProcess | undefined {
   const actor = currentExecutionContext()
   if (!(actor instanceof Incarnation)) return undefined
   const location = findUserLocation(stack)
-  return location === undefined ? undefined : { processName: actor.name, seed: actor.seed, location }
+  return location === undefined
+    ? undefined
+    : { processName: actor.name, seed: actor.seed, location }
 }

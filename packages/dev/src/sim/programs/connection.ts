@@ -132,7 +132,8 @@ export class Connection extends EventEmitter {
     if (this.#isClosed) return
     if (outcome.status === 'fulfilled')
       for (const result of outcome.value ?? []) this.#emitResult(text, result)
-    else if (outcome.reason instanceof driver.DatabaseError) this.emit('errorMessage', outcome.reason)
+    else if (outcome.reason instanceof driver.DatabaseError)
+      this.emit('errorMessage', outcome.reason)
     else {
       // `pg` reports a closed connection with its own message, which would hide this one.
       if (outcome.reason instanceof ConnectionLostError && outcome.reason.isSimulatorLimit)

@@ -14,7 +14,11 @@
  */
 import { type Driver, driver, type TypeRegistry } from '../patch/pg-driver.ts'
 import { Connection } from './connection.ts'
-import { currentEnvironment, type ProcessEnvironment, type TypeParser } from './process-environment.ts'
+import {
+  currentEnvironment,
+  type ProcessEnvironment,
+  type TypeParser,
+} from './process-environment.ts'
 
 /** The type parser registry. A program's custom parsers are lost when it crashes. */
 export const types: TypeRegistry = {
@@ -76,7 +80,8 @@ export class Pool extends driver.Pool {
     const text = assertSupportedQuery(args[0])
     // A transaction started with `pool.query` can never be ended. It is reported here, where the
     // source line is known.
-    if (BEGIN_STATEMENT.test(text)) requireEnvironment().actor.onUncaughtError(new Error(OPEN_TRANSACTION_MESSAGE))
+    if (BEGIN_STATEMENT.test(text))
+      requireEnvironment().actor.onUncaughtError(new Error(OPEN_TRANSACTION_MESSAGE))
     return super.query(...args)
   }
 }
@@ -113,7 +118,9 @@ export const escapeLiteral: Driver['escapeLiteral'] = driver.escapeLiteral
 function requireEnvironment(): ProcessEnvironment {
   const environment = currentEnvironment()
   if (environment !== undefined) return environment
-  throw new Error('The simulated pg module can be used only by a program that runs in a simulation.')
+  throw new Error(
+    'The simulated pg module can be used only by a program that runs in a simulation.',
+  )
 }
 
 /** Returns the text of a statement, and throws if the simulator does not support it. */
@@ -121,7 +128,8 @@ function assertSupportedQuery(statement: unknown): string {
   if (typeof statement === 'string') return assertSupportedCommand(statement)
   if (typeof statement !== 'object' || statement === null) return ''
   const isCustomSubmittable = 'submit' in statement && !(statement instanceof driver.Query)
-  if (isCustomSubmittable || ('rows' in statement && statement.rows)) throwUnsupported('a pg cursor or stream')
+  if (isCustomSubmittable || ('rows' in statement && statement.rows))
+    throwUnsupported('a pg cursor or stream')
   return 'text' in statement ? assertSupportedCommand(String(statement.text)) : ''
 }
 
@@ -132,6 +140,9 @@ function assertSupportedCommand(text: string): string {
 
 function throwUnsupported(feature: string): never {
   const error = new Error(`The simulator does not support ${feature}.`)
-  requireEnvironment().actor.onUnsimulatedIo(`used ${feature}, which the simulator does not support,`, error.stack)
+  requireEnvironment().actor.onUnsimulatedIo(
+    `used ${feature}, which the simulator does not support,`,
+    error.stack,
+  )
   throw error
 }

@@ -21,7 +21,11 @@ import { adaptFetchHandler } from '../process/external-stub.ts'
 import { type ProcessEnvironment, registerEnvironment } from './process-environment.ts'
 import { adaptNodeListener, type NodeListener } from '../patch/listener.ts'
 import { importMain } from '../patch/modules.ts'
-import { describeErrorWithLocation, type Incarnation, type ProcessMain } from '../process/process.ts'
+import {
+  describeErrorWithLocation,
+  type Incarnation,
+  type ProcessMain,
+} from '../process/process.ts'
 import type { Replica } from '../database/replica.ts'
 import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
 
@@ -69,7 +73,8 @@ export function createProgramMain(options: {
     const environment = createEnvironment(incarnation, {
       env: { ...service.env },
       getPool: (host) =>
-        replicas.find(({ name }) => name === host)?.createConnectionPool(incarnation) ?? primaryPool,
+        replicas.find(({ name }) => name === host)?.createConnectionPool(incarnation) ??
+        primaryPool,
       onListen: listening.resolve,
     })
     registerEnvironment(environment)

@@ -76,7 +76,10 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
   const exchanges = collectExchanges(steps)
   const served = new Set(exchanges.filter(({ served: { size } }) => size > 0).map(({ id }) => id))
   const all = exchanges.flatMap((each) =>
-    toMessages(each, faults.some((fault) => fault.endsWith(`:${each.id}`)) ? 'faulted' : 'unaffected'),
+    toMessages(
+      each,
+      faults.some((fault) => fault.endsWith(`:${each.id}`)) ? 'faulted' : 'unaffected',
+    ),
   )
   const candidates = all.filter((message) => hasFault(message) || served.has(message.exchange))
   const around = faultSteps.flatMap(({ atUs }) => {
@@ -87,14 +90,21 @@ export function buildDiagramModel(steps: readonly TraceStep[]): DiagramModel {
   const near = new Set([...candidates.filter(hasFault), ...around].slice(0, MESSAGES_MAX / 2))
   const last = new Set(candidates.slice(-(MESSAGES_MAX - near.size)))
   const messages = candidates.filter((message) => near.has(message) || last.has(message))
-  const races = steps.filter(({ kind, detail }) => kind === 'engine' && detail === RACE_TRACE_DETAIL)
+  const races = steps.filter(
+    ({ kind, detail }) => kind === 'engine' && detail === RACE_TRACE_DETAIL,
+  )
   const marks = steps
     .flatMap(toMarks)
     .filter((mark) => isRelevant(mark, messages) || races.some((race) => isNearRace(mark, race)))
     .filter((mark, index, relevant) => !isRepeat(mark, relevant[index - 1]))
     .reduce(mergeSimultaneous, [])
     .slice(-MARKS_MAX)
-  return { lines: orderLifelines(messages, marks), messages, marks, omittedCount: all.length - messages.length }
+  return {
+    lines: orderLifelines(messages, marks),
+    messages,
+    marks,
+    omittedCount: all.length - messages.length,
+  }
 }
 
 function hasFault({ isFaulted }: Message): boolean {
@@ -117,15 +127,20 @@ function collectExchanges(steps: readonly TraceStep[]): readonly Exchange[] {
   for (const step of steps) {
     const { source, kind, detail } = step
     if (kind === 'send') {
-      const empty = { arrivals: [], served: new Set<TraceStep>(), responses: [], received: undefined }
+      const empty = {
+        arrivals: [],
+        served: new Set<TraceStep>(),
+        responses: [],
+        received: undefined,
+      }
       exchanges.set(source, { id: source, sent: step, ...empty })
     }
     if (kind === 'response') exchanges.get(source)?.responses.push(step)
-    const [, what, id = ''] = /^(arrive|arrive again|serve|answer) (\S+)$/.exec(detail) ?? []
+    const [, what, id = ''] = /^(arrive|duplicate|serve|response) (\S+)$/.exec(detail) ?? []
     const exchange = kind === 'event' ? exchanges.get(id) : undefined
     if (exchange === undefined) continue
     const { arrivals, served } = exchange
-    if (what === 'answer') exchange.received = step
+    if (what === 'response') exchange.received = step
     else if (what !== 'serve') arrivals.push(step)
     else {
       // An earlier arrival may have found no server, so match the latest unhandled one.
@@ -148,14 +163,15 @@ function toMessages(
     const status = served.has(step) ? deliveryStatus(step, sent) : 'lost'
     return { ...lost, arrivedUs: step.atUs, status }
   })
-  const isLost = !arrivals.some(({ detail }) => !detail.startsWith('arrive again'))
+  const isLost = !arrivals.some(({ detail }) => !detail.startsWith('duplicate'))
   if (isLost) requests.push({ ...lost, arrivedUs: sent.atUs + LOST_US, status: 'lost' })
   const responseMessages = responses
     .filter(({ detail }) => !detail.endsWith('to the duplicate'))
     .map((step): Message => {
       const text = step.detail.split(' ', 1)[0] ?? ''
       const response = { ...common, from: to, to: from, isResponse: true, sentUs: step.atUs, text }
-      if (received === undefined) return { ...response, arrivedUs: step.atUs + LOST_US, status: 'lost' }
+      if (received === undefined)
+        return { ...response, arrivedUs: step.atUs + LOST_US, status: 'lost' }
       const status = received.atUs - step.atUs > LATE_US ? 'late' : 'arrived'
       return { ...response, arrivedUs: received.atUs, status }
     })
@@ -163,7 +179,7 @@ function toMessages(
 }
 
 function deliveryStatus(arrival: TraceStep, sent: TraceStep): DeliveryStatus {
-  if (arrival.detail.startsWith('arrive again')) return 'duplicate'
+  if (arrival.detail.startsWith('duplicate')) return 'duplicate'
   return arrival.atUs - sent.atUs > LATE_US ? 'late' : 'arrived'
 }
 
@@ -193,7 +209,8 @@ function isNearRace({ line, atUs }: Mark, race: TraceStep): boolean {
 /** Merges marks with the same lifeline and time into one, which keeps the kind of the first. */
 function mergeSimultaneous(marks: readonly Mark[], mark: Mark): readonly Mark[] {
   const before = marks.at(-1)
-  const isSimultaneous = before?.line === mark.line && before.atUs === mark.atUs && mark.line !== '*'
+  const isSimultaneous =
+    before?.line === mark.line && before.atUs === mark.atUs && mark.line !== '*'
   if (!isSimultaneous) return [...marks, mark]
   return [...marks.slice(0, -1), { ...before, text: `${before.text}: ${mark.text}` }]
 }
@@ -209,22 +226,26 @@ function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
     return [{ line, atUs, kind: 'crash', text: `${source} ${detail}` }]
   }
   if (kind === 'pause' || kind === 'jump') {
-    return [
-      { line, atUs, kind, text: kind === 'pause' ? `paused ${detail}` : `clock ${detail}` },
-    ]
+    return [{ line, atUs, kind, text: kind === 'pause' ? `paused ${detail}` : `clock ${detail}` }]
   }
   if (kind === 'event' && detail === 'main') {
     return [{ line, atUs, kind: 'start', text: `${source} starts` }]
   }
   if (kind === 'partition')
     return [
-      { line: source.replace(/>.*$/, ''), atUs, kind: 'fault', text: `✂ ${source} partitioned for ${detail}` },
+      {
+        line: source.replace(/>.*$/, ''),
+        atUs,
+        kind: 'fault',
+        text: `✂ ${source} partitioned for ${detail}`,
+      },
     ]
   if (kind === 'failover') return [{ line, atUs, kind: 'fault', text: `fails over: ${detail}` }]
   if (kind === 'fault') return faultMark(atUs, detail)
   if (kind === 'sql') return sqlMark(line, atUs, detail)
   if (kind === 'engine') {
-    const text = detail === RACE_TRACE_DETAIL ? 'write after a stale read' : 'other transactions run first'
+    const text =
+      detail === RACE_TRACE_DETAIL ? 'write after a stale read' : 'other transactions run first'
     return [{ line, atUs, kind: 'fault', text }]
   }
   if (kind === 'violation') {
@@ -245,7 +266,8 @@ const STATEMENT_FAULT_LABELS: Readonly<Record<string, string>> = {
  */
 function faultMark(atUs: number, fault: string): readonly Mark[] {
   const [, prefix, name] =
-    /^(db-connection-lost:(?:before|after)|sql-error:|slow-statement:)(?: ?)(\w+)#/.exec(fault) ?? []
+    /^(db-connection-lost:(?:before|after)|sql-error:|slow-statement:)(?: ?)(\w+)#/.exec(fault) ??
+    []
   if (name === undefined) return []
   const text = STATEMENT_FAULT_LABELS[prefix ?? ''] ?? `connection lost ${prefix?.split(':')[1]}`
   return [{ line: `db:${name}`, atUs, kind: 'fault', text }]

@@ -68,9 +68,6 @@ const LEGEND = [
   ['duplicate', '→ duplicate message'],
 ]
   .map(([kind, label]) => `<span class="${kind}">${label}</span>`)
-  .concat(
-    '<span>● SQL statement</span>',
-    '<span>◉ commit</span>',
-  )
+  .concat('<span>● SQL statement</span>', '<span>◉ commit</span>')
   .concat('<span class="lost">✖ process crash</span>', '<span>┄ time skipped</span>')
   .join(' ')

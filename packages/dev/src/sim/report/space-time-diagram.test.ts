@@ -44,8 +44,8 @@ test('V1: a request that waits to be handled is not lost, but a duplicate that i
     step(2, '*', 'event', 'arrive a>b#0'),
     step(9, 'b#1', 'event', 'serve a>b#0'),
     step(10, 'a>b#0', 'response', '200 2 B 00000000'),
-    step(12, 'a#1', 'event', 'answer a>b#0'),
-    step(13, '*', 'event', 'arrive again a>b#0'),
+    step(12, 'a#1', 'event', 'response a>b#0'),
+    step(13, '*', 'event', 'duplicate a>b#0'),
   ])
 
   assert.deepEqual(

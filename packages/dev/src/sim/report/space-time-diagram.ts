@@ -51,14 +51,24 @@ const STEP_PX = { min: 13, perDecade: 9, max: 64 }
 const LABELED_GAP_US = 100_000
 
 /** Renders the failure report as an HTML document. */
-export function renderReport({ title, steps, summary, replayCommand, passing }: ReportInput): string {
+export function renderReport({
+  title,
+  steps,
+  summary,
+  replayCommand,
+  passing,
+}: ReportInput): string {
   const endUs = steps.at(-1)?.atUs ?? 0
   const passingSteps = passing?.steps.filter(({ atUs }) => atUs <= endUs)
   const { svg, omittedCount } = renderDiagram(buildDiagramModel(steps), 'fails')
   const figures = [{ caption: 'This run fails', kind: 'failing', svg }]
   if (passing !== undefined && passingSteps !== undefined) {
     const caption = `Without ${passing.without}, the same run passes`
-    figures.push({ caption, kind: 'passing', svg: renderDiagram(buildDiagramModel(passingSteps), 'passes').svg })
+    figures.push({
+      caption,
+      kind: 'passing',
+      svg: renderDiagram(buildDiagramModel(passingSteps), 'passes').svg,
+    })
   }
   return renderPage({ title, summary, replayCommand, figures, omittedCount })
 }
@@ -99,7 +109,10 @@ class DiagramLayout {
       this.#xs.set(line, x)
       x += lines[index + 1]?.startsWith('db:') === true ? COLUMN.database : COLUMN.usual
     }
-    const times = [...messages.flatMap((each) => [each.sentUs, each.arrivedUs]), ...marks.map(markTimeUs)]
+    const times = [
+      ...messages.flatMap((each) => [each.sentUs, each.arrivedUs]),
+      ...marks.map(markTimeUs),
+    ]
     this.#times = [...new Set(times)].toSorted((one, other) => one - other)
     let y = TOP
     for (const [index, time] of this.#times.entries()) {

@@ -38,7 +38,10 @@ test('items that were not involved in a failure are not tried again', async () =
   assert.deepEqual(tried, [[], [5, 6, 7, 8]])
 })
 
-async function assertFindsNeeded(needed: readonly number[], items: readonly number[]): Promise<void> {
+async function assertFindsNeeded(
+  needed: readonly number[],
+  items: readonly number[],
+): Promise<void> {
   const remaining = await ddmin(items, async (subset) =>
     needed.every((each) => subset.includes(each)) ? subset : undefined,
   )

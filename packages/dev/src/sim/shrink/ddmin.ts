@@ -36,16 +36,21 @@ export async function ddmin<Item>(
     // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous result.
     const reduced = await findFirstFailing(buildCandidates(remaining, chunkCount), testSubset)
     if (reduced !== undefined) {
-      chunkCount = reduced.length <= Math.ceil(remaining.length / chunkCount) ? 2 : Math.max(chunkCount - 1, 2)
+      chunkCount =
+        reduced.length <= Math.ceil(remaining.length / chunkCount) ? 2 : Math.max(chunkCount - 1, 2)
       remaining = reduced
-    } else if (chunkCount < remaining.length) chunkCount = Math.min(remaining.length, chunkCount * 2)
+    } else if (chunkCount < remaining.length)
+      chunkCount = Math.min(remaining.length, chunkCount * 2)
     else return remaining
   }
   return remaining
 }
 
 /** Returns the subsets to try: the chunks in reverse order, followed by their complements. */
-function buildCandidates<Item>(items: readonly Item[], chunkCount: number): readonly (readonly Item[])[] {
+function buildCandidates<Item>(
+  items: readonly Item[],
+  chunkCount: number,
+): readonly (readonly Item[])[] {
   const size = Math.ceil(items.length / chunkCount)
   const starts = Array.from({ length: Math.ceil(items.length / size) }, (_, index) => index * size)
   const chunks = starts.map((start) => items.slice(start, start + size)).toReversed()

@@ -55,10 +55,15 @@ export function findOperationByRoute(
   const [pathname = ''] = path.split('?', 1)
   return operationsByService(system)
     .get(target)
-    ?.find((operation) => routesOf(operation).some((each) => matchesRequest(each, method, pathname)))
+    ?.find((operation) =>
+      routesOf(operation).some((each) => matchesRequest(each, method, pathname)),
+    )
 }
 
-function operationsByService({ services, external }: System): ReadonlyMap<string, readonly Operation[]> {
+function operationsByService({
+  services,
+  external,
+}: System): ReadonlyMap<string, readonly Operation[]> {
   return new Map(
     [...services, ...external].map(({ name, contract }) => [
       name,

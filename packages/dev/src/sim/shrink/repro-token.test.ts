@@ -49,6 +49,9 @@ test('K1: a token can include the hash of the code that failed', () => {
   const subset = { faults: ['process-pause:a#1'], halvings: {}, clients: [0, 1], operations: 3 }
   const token = formatReproToken(7, subset, 'planned')
 
-  assert.deepEqual(parseReproToken(appendCodeHash(token, '1a2b3c4d')), { ...parseReproToken(token), code: '1a2b3c4d' })
+  assert.deepEqual(parseReproToken(appendCodeHash(token, '1a2b3c4d')), {
+    ...parseReproToken(token),
+    code: '1a2b3c4d',
+  })
   assert.equal(parseReproToken(`${token}.v1a2b`), undefined)
 })

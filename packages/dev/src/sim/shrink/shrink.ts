@@ -175,7 +175,9 @@ export class ShrinkSearch {
     const { faults } = this.violation
     this.#runner.setEventBudget(SINGLE_FAULT_EVENTS_MAX)
     if ((await this.#findInvolvedFaults([])) !== undefined) return this.#finish([])
-    const clocks = IMMEDIATE_VIOLATIONS.has(this.violation.kind) ? await this.#minimizeClockFaults() : undefined
+    const clocks = IMMEDIATE_VIOLATIONS.has(this.violation.kind)
+      ? await this.#minimizeClockFaults()
+      : undefined
     if (clocks?.length === 1) return this.#finish(clocks)
     const singleClient = await this.#shrinkToSingleClient(rankFaults(faults))
     if (singleClient !== undefined || faults.length === 0) return singleClient
@@ -213,9 +215,18 @@ export class ShrinkSearch {
     runner.setEventBudget(EVENTS_MAX)
     const withFewerFaults = { ...FULL_WORKLOAD, faults }
     const isMinimal = runner.isMinimal(withFewerFaults)
-    const withFewerClients = { ...withFewerFaults, clients: await minimizeClients(runner, withFewerFaults) }
-    const withShorterFaults = { ...withFewerClients, halvings: await shortenFaults(runner, withFewerClients) }
-    const subset = { ...withShorterFaults, operations: await minimizeOperations(runner, withShorterFaults) }
+    const withFewerClients = {
+      ...withFewerFaults,
+      clients: await minimizeClients(runner, withFewerFaults),
+    }
+    const withShorterFaults = {
+      ...withFewerClients,
+      halvings: await shortenFaults(runner, withFewerClients),
+    }
+    const subset = {
+      ...withShorterFaults,
+      operations: await minimizeOperations(runner, withShorterFaults),
+    }
     const result = await runner.reproduce(subset)
     if (result === undefined) return undefined
     const { seed } = this.violation
@@ -267,7 +278,10 @@ export class ShrinkSearch {
    * full timeout (K4).
    */
   async #confirmWithLongerTimeout(shrunk: ShrinkResult): Promise<ShrinkResult | undefined> {
-    const withTimeout = (recoveryTimeout: Duration): SimulateOptionsWithEngine => ({ ...this.#options, recoveryTimeout })
+    const withTimeout = (recoveryTimeout: Duration): SimulateOptionsWithEngine => ({
+      ...this.#options,
+      recoveryTimeout,
+    })
     const rerun = async (timeout: Duration): Promise<SeedResult | undefined> =>
       new TrialRunner(this.#system, withTimeout(timeout), this.violation).reproduce(shrunk)
     const mediumRun = await rerun(RECOVERY_TIMEOUT_MEDIUM)
@@ -283,13 +297,19 @@ export class ShrinkSearch {
  * Shortens the recovery timeout for violations that would otherwise wait for minutes without change
  * (K4).
  */
-export function withShortRecoveryTimeout(options: SimulateOptionsWithEngine, { kind }: Violation): SimulateOptionsWithEngine {
+export function withShortRecoveryTimeout(
+  options: SimulateOptionsWithEngine,
+  { kind }: Violation,
+): SimulateOptionsWithEngine {
   const shouldShorten = TIMEOUT_VIOLATIONS.has(kind) && options.recoveryTimeout === undefined
   return shouldShorten ? { ...options, recoveryTimeout: RECOVERY_TIMEOUT_SHORT } : options
 }
 
 /** Ends runs soon after the time of the original violation, if it is detected immediately (K5). */
-function withCutoff(options: SimulateOptionsWithEngine, { kind, atMs }: Violation): SimulateOptionsWithEngine {
+function withCutoff(
+  options: SimulateOptionsWithEngine,
+  { kind, atMs }: Violation,
+): SimulateOptionsWithEngine {
   return IMMEDIATE_VIOLATIONS.has(kind) ? { ...options, untilMs: atMs * CUTOFF_FACTOR } : options
 }
 
@@ -324,7 +344,10 @@ async function findSufficientKind(
   return undefined
 }
 
-async function minimizeClients(runner: TrialRunner, subset: RunSubset): Promise<RunSubset['clients']> {
+async function minimizeClients(
+  runner: TrialRunner,
+  subset: RunSubset,
+): Promise<RunSubset['clients']> {
   const count = Math.min(runner.smallest?.clients ?? 0, CLIENTS_MAX)
   if (count < 2) return undefined
   const all = range(count)
@@ -339,7 +362,10 @@ async function minimizeClients(runner: TrialRunner, subset: RunSubset): Promise<
   return reduced.length === all.length ? undefined : reduced
 }
 
-async function shortenFaults(runner: TrialRunner, subset: RunSubset): Promise<RunSubset['halvings']> {
+async function shortenFaults(
+  runner: TrialRunner,
+  subset: RunSubset,
+): Promise<RunSubset['halvings']> {
   let halvings: RunSubset['halvings'] = {}
   for (const name of subset.faults.filter((each) => FAULT_KINDS_WITH_DURATION.has(kindOf(each)))) {
     for (const times of HALVINGS) {
@@ -357,7 +383,10 @@ async function shortenFaults(runner: TrialRunner, subset: RunSubset): Promise<Ru
  * Finds the operation limit by binary search. Without faults K3 cannot be checked, so all
  * operations are kept.
  */
-async function minimizeOperations(runner: TrialRunner, subset: RunSubset): Promise<RunSubset['operations']> {
+async function minimizeOperations(
+  runner: TrialRunner,
+  subset: RunSubset,
+): Promise<RunSubset['operations']> {
   if (subset.faults.length === 0) return undefined
   let [sufficient, tooFew]: [number | undefined, number] = [undefined, 0]
   let next = Math.floor((runner.smallest?.operations ?? 0) / 2)

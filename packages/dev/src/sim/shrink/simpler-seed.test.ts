@@ -26,19 +26,30 @@ async function shrinkWithFailingRuns(
     if (failing.includes(runs)) throw new Error('workload failed')
   }
   const all = { postgres: openPgliteMemory, workload, ...options }
-  const shrunk = await shrinkSimplest(system('empty', { services: [] }), all, createViolation(1, count))
+  const shrunk = await shrinkSimplest(
+    system('empty', { services: [] }),
+    all,
+    createViolation(1, count),
+  )
   return { shrunk, runs }
 }
 
 test('among violations of one check, the simplest is the one with the fewest faults', () => {
   const other = { ...createViolation(4, 1), check: 'another' }
 
-  assert.equal(selectSimplestViolation([createViolation(1, 9), createViolation(2, 3), other])?.seed, 2)
+  assert.equal(
+    selectSimplestViolation([createViolation(1, 9), createViolation(2, 3), other])?.seed,
+    2,
+  )
   assert.equal(selectSimplestViolation([]), undefined)
 })
 
 test('violations of user-defined invariants are explained first', () => {
-  const userViolation = { ...createViolation(5, 30), kind: 'finally', check: 'all is paid' } as const
+  const userViolation = {
+    ...createViolation(5, 30),
+    kind: 'finally',
+    check: 'all is paid',
+  } as const
 
   assert.equal(selectSimplestViolation([createViolation(1, 1), userViolation])?.seed, 5)
 })
@@ -75,7 +86,9 @@ test('K1: a failure that cannot be reproduced has no result', async () => {
 })
 
 test('W2: planned faults are shrunk without trying other seeds', async () => {
-  const { shrunk, runs } = await shrinkWithFailingRuns([1], 100, { plan: ['process-pause:orders#1'] })
+  const { shrunk, runs } = await shrinkWithFailingRuns([1], 100, {
+    plan: ['process-pause:orders#1'],
+  })
 
   assert.deepEqual([shrunk?.seed, runs], [1, 1])
 })

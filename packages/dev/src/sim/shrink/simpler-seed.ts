@@ -17,7 +17,13 @@ import type { SimulateOptionsWithEngine, Violation, ViolationKind } from '../opt
 import { simulateEach } from '../simulate.ts'
 import { isSameCheck } from './trial-runner.ts'
 import { TriedPoints } from './single-client.ts'
-import { SMALL_FAULT_COUNT, withShortRecoveryTimeout, ShrinkSearch, shrink, type ShrinkResult } from './shrink.ts'
+import {
+  SMALL_FAULT_COUNT,
+  withShortRecoveryTimeout,
+  ShrinkSearch,
+  shrink,
+  type ShrinkResult,
+} from './shrink.ts'
 
 /**
  * Limits on the other seeds to try, the events that they may use, and the total number of
@@ -48,9 +54,14 @@ export async function shrinkSimplest(
   }
   const shrunk = await shrinkFirstReproducible(searches.toSorted(compareFaultCounts))
   if (shrunk === undefined || shrunk.faults.length <= SMALL_FAULT_COUNT) return shrunk
-  const otherViolation = selectFewestFaults([...(shrunk.otherViolation === undefined ? [] : [shrunk.otherViolation]), ...others])
+  const otherViolation = selectFewestFaults([
+    ...(shrunk.otherViolation === undefined ? [] : [shrunk.otherViolation]),
+    ...others,
+  ])
   const alternative = otherViolation && (await shrink(system, options, otherViolation))
-  return alternative !== undefined && alternative.faults.length < shrunk.faults.length ? alternative : shrunk
+  return alternative !== undefined && alternative.faults.length < shrunk.faults.length
+    ? alternative
+    : shrunk
 }
 
 /**
@@ -85,7 +96,9 @@ async function* findSameViolations(
  * Shrinks the first violation that can be reproduced. One caused only by the shortened timeout
  * cannot.
  */
-async function shrinkFirstReproducible(searches: readonly ShrinkSearch[]): Promise<ShrinkResult | undefined> {
+async function shrinkFirstReproducible(
+  searches: readonly ShrinkSearch[],
+): Promise<ShrinkResult | undefined> {
   for (const search of searches) {
     // oxlint-disable-next-line no-await-in-loop -- the search stops at the first result.
     const shrunk = await search.shrinkMultipleFaults()
@@ -94,7 +107,10 @@ async function shrinkFirstReproducible(searches: readonly ShrinkSearch[]): Promi
   return undefined
 }
 
-function compareFaultCounts({ violation: one }: ShrinkSearch, { violation: other }: ShrinkSearch): number {
+function compareFaultCounts(
+  { violation: one }: ShrinkSearch,
+  { violation: other }: ShrinkSearch,
+): number {
   return one.faults.length - other.faults.length
 }
 
@@ -102,7 +118,11 @@ function compareFaultCounts({ violation: one }: ShrinkSearch, { violation: other
  * The kinds of user-defined invariants. They take priority, since the user may already know about
  * other problems.
  */
-const USER_INVARIANT_KINDS: ReadonlySet<ViolationKind> = new Set(['always', 'finally', 'eventually'])
+const USER_INVARIANT_KINDS: ReadonlySet<ViolationKind> = new Set([
+  'always',
+  'finally',
+  'eventually',
+])
 
 /**
  * Selects the violation to explain. It picks one check, preferring a user-defined invariant, and
@@ -110,7 +130,9 @@ const USER_INVARIANT_KINDS: ReadonlySet<ViolationKind> = new Set(['always', 'fin
  */
 export function selectSimplestViolation(violations: readonly Violation[]): Violation | undefined {
   const first = violations.find(({ kind }) => USER_INVARIANT_KINDS.has(kind)) ?? violations[0]
-  return selectFewestFaults(violations.filter((each) => first !== undefined && isSameCheck(each, first)))
+  return selectFewestFaults(
+    violations.filter((each) => first !== undefined && isSameCheck(each, first)),
+  )
 }
 
 function selectFewestFaults(violations: readonly Violation[]): Violation | undefined {

@@ -112,7 +112,10 @@ export async function findSingleClientFailure(
     const isFullWorkload = client === undefined
     if (isFullWorkload) events = 0
     const eventsMax =
-      budgetRatio * (isFullWorkload ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients'] : EVENTS_MAX)
+      budgetRatio *
+      (isFullWorkload
+        ? FULL_WORKLOAD_EVENTS_MAX[clients < 2 ? 'oneClient' : 'manyClients']
+        : EVENTS_MAX)
     if (events > eventsMax) continue
     // oxlint-disable-next-line no-await-in-loop -- the search stops at the first failure.
     const passing = await run(client, [])
@@ -147,10 +150,14 @@ function selectProcessPoints(
   faults: readonly string[],
   injectionPoints: readonly string[],
 ): readonly string[] {
-  const kinds = ['process-pause', 'crash'].filter((kind) => faults.some((name) => kindOf(name) === kind))
+  const kinds = ['process-pause', 'crash'].filter((kind) =>
+    faults.some((name) => kindOf(name) === kind),
+  )
   const lists = kinds.map((kind) => injectionPoints.filter((name) => kindOf(name) === kind))
   return Array.from({ length: FULL_WORKLOAD_POINTS }, (_, round) =>
-    lists.flatMap((list) => list[Math.floor(((round + 0.5) * list.length) / FULL_WORKLOAD_POINTS)] ?? []),
+    lists.flatMap(
+      (list) => list[Math.floor(((round + 0.5) * list.length) / FULL_WORKLOAD_POINTS)] ?? [],
+    ),
   ).flat()
 }
 
@@ -158,7 +165,10 @@ function selectProcessPoints(
  * Selects points with the same kinds and targets as `faults`, taking one of each combination per
  * round.
  */
-function selectSimilarPoints(faults: readonly string[], injectionPoints: readonly string[]): readonly string[] {
+function selectSimilarPoints(
+  faults: readonly string[],
+  injectionPoints: readonly string[],
+): readonly string[] {
   // A fault that was injected during an operation is more informative than one at an arbitrary
   // time.
   const midOperation = faults.filter((name) => / (?:sending|at commit)#/.test(name))

@@ -75,7 +75,10 @@ export class TrialRunner {
   isMinimal(subset: RunSubset): boolean {
     return subset.faults.every((_, index) => {
       const faults = subset.faults.toSpliced(index, 1)
-      return this.#isKnownToPass(faults) || this.#notReproduced.has(JSON.stringify({ ...subset, faults }))
+      return (
+        this.#isKnownToPass(faults) ||
+        this.#notReproduced.has(JSON.stringify({ ...subset, faults }))
+      )
     })
   }
 
@@ -113,7 +116,9 @@ export class TrialRunner {
         ? { ...subset, faults: faults.slice(0, -1) }
         : { ...subset, clients: clients.slice(0, -1) }
     const runsToCompletion = this.#options.untilMs === undefined
-    const known = runsToCompletion ? this.#passed.find((each) => isSameSubset(each.subset, reduced)) : undefined
+    const known = runsToCompletion
+      ? this.#passed.find((each) => isSameSubset(each.subset, reduced))
+      : undefined
     const result = known === undefined ? await this.#run(reduced, Infinity) : known.result
     return result?.violations.length === 0 ? result : undefined
   }
@@ -146,7 +151,8 @@ export class TrialRunner {
 
   async #runIfNeeded(subset: RunSubset): Promise<SeedResult | undefined> {
     const name = JSON.stringify(subset)
-    if (this.#notReproduced.has(name) || this.runs >= RUNS_MAX || this.#eventsRemaining <= 0) return undefined
+    if (this.#notReproduced.has(name) || this.runs >= RUNS_MAX || this.#eventsRemaining <= 0)
+      return undefined
     const result = await this.#run(subset)
     if (result === undefined) return undefined
     if (this.#hasViolation(result)) {
@@ -169,7 +175,8 @@ export class TrialRunner {
   #recordNotReproduced(subset: RunSubset, result: SeedResult): void {
     this.#passed.push({ subset, result })
     const [other] = result.violations
-    if (other === undefined || subset.clients !== undefined || subset.operations !== undefined) return
+    if (other === undefined || subset.clients !== undefined || subset.operations !== undefined)
+      return
     if (other.faults.length >= (this.otherViolation?.faults.length ?? Infinity)) return
     this.otherViolation = other
     this.#eventsRemaining = Math.min(this.#eventsRemaining, EVENTS_AFTER_OTHER_VIOLATION_MAX)

@@ -46,7 +46,10 @@ test('a popped entry can safely be removed or pushed again', () => {
   assert.equal(queue.pop(), first)
 })
 
-function createFilledQueue(): { readonly queue: EventQueue<Entry>; readonly entries: readonly Entry[] } {
+function createFilledQueue(): {
+  readonly queue: EventQueue<Entry>
+  readonly entries: readonly Entry[]
+} {
   const stream = new RandomStream(1, 'queue')
   const randomInt = (below: number): number => Math.floor(stream.float() * below)
   const queue = new EventQueue<Entry>()

@@ -99,5 +99,7 @@ function pickEarlier(heap: readonly QueueEntry[], left: number, right: number): 
 
 function isBefore(one: QueueEntry, other: QueueEntry): boolean {
   if (one.atUs !== other.atUs) return one.atUs < other.atUs
-  return one.tieBreaker === other.tieBreaker ? one.sequence < other.sequence : one.tieBreaker < other.tieBreaker
+  return one.tieBreaker === other.tieBreaker
+    ? one.sequence < other.sequence
+    : one.tieBreaker < other.tieBreaker
 }

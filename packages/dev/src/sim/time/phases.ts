@@ -39,10 +39,12 @@ const IDLE_PERIOD_PROBABILITY = 0.125
  * fault plan, which may target that period.
  */
 export function chooseFaultExtensionMs(seed: number, hasPlan: boolean): number {
-  return hasPlan || randomFor(seed, 'storms on') < FAULT_EXTENSION_PROBABILITY ? FAULT_EXTENSION_MS : 0
+  return hasPlan || randomFor(seed, 'continuous faults') < FAULT_EXTENSION_PROBABILITY
+    ? FAULT_EXTENSION_MS
+    : 0
 }
 
 /** Returns how long the system runs idle after faults end and before the final checks. */
 export function chooseIdlePeriodMs(seed: number): number {
-  return randomFor(seed, 'left alone') < IDLE_PERIOD_PROBABILITY ? IDLE_PERIOD_MS : 0
+  return randomFor(seed, 'spared') < IDLE_PERIOD_PROBABILITY ? IDLE_PERIOD_MS : 0
 }

@@ -102,7 +102,14 @@ export class Scheduler {
     const tieBreaker =
       event.endsWork === true ? TIE_BREAKER.endsWork : randomFor(this.#seed, event.label, atUs)
     const sequence = this.#sequence++
-    const entry: Entry = { atUs, tieBreaker, sequence, heapIndex: NOT_QUEUED, event, isCancelled: false }
+    const entry: Entry = {
+      atUs,
+      tieBreaker,
+      sequence,
+      heapIndex: NOT_QUEUED,
+      event,
+      isCancelled: false,
+    }
     this.#queue.push(entry)
     return () => this.#cancel(entry)
   }
@@ -161,7 +168,8 @@ export class Scheduler {
       this.#queue.pop()
       if (this.#isDue(next)) {
         if (next.atUs > this.#nowUs) this.#eventCountAtInstantStart = this.#eventCount
-        else if (this.#eventCount - this.#eventCountAtInstantStart >= EVENTS_PER_INSTANT_MAX) failStalledProcess(next.event)
+        else if (this.#eventCount - this.#eventCountAtInstantStart >= EVENTS_PER_INSTANT_MAX)
+          failStalledProcess(next.event)
         this.#nowUs = next.atUs
         const done = this.#dispatch(next.event)
         // oxlint-disable-next-line no-await-in-loop -- Events must run one at a time.
@@ -238,10 +246,15 @@ export class Scheduler {
 /** Fails the process that is preventing virtual time from advancing (V6). */
 function failStalledProcess({ actor }: ScheduledEvent): void {
   const detail = `the process yielded ${EVENTS_PER_INSTANT_MAX} times in a row, for example with setImmediate, so virtual time cannot advance`
-  actor?.onUncaughtError(new HoldfastError('HF_SIM_STALLED', { detail, fix: 'Wait with a timer, such as setTimeout.' }))
+  actor?.onUncaughtError(
+    new HoldfastError('HF_SIM_STALLED', { detail, fix: 'Wait with a timer, such as setTimeout.' }),
+  )
 }
 
-function runGuarded(actor: ExecutionContext, run: () => void | Promise<void>): void | Promise<void> {
+function runGuarded(
+  actor: ExecutionContext,
+  run: () => void | Promise<void>,
+): void | Promise<void> {
   try {
     return runAs(actor, run)
   } catch (error) {

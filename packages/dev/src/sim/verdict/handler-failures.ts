@@ -73,7 +73,10 @@ export class HandlerFailures {
   observe(event: TelemetryEvent): void {
     if (event.type === 'error') this.#checkFailure(event)
     else if (event.type === 'event.delivery_failed') this.#checkDelivery(event)
-    else if (event.type === 'call.completed' && (event.outcome === 'failed' || event.outcome === 'unknown')) {
+    else if (
+      event.type === 'call.completed' &&
+      (event.outcome === 'failed' || event.outcome === 'unknown')
+    ) {
       const key = `${event.service} ${event.traceId}`
       this.#failedCalls.set(key, (this.#failedCalls.get(key) ?? 0) + 1)
       const [oldest = ''] = this.#failedCalls.keys()
@@ -145,7 +148,11 @@ export class HandlerFailures {
    * A subscriber that receives or emits an invalid event responds with 400 and reports no `error`
    * telemetry event.
    */
-  #checkDelivery({ edge, event, error }: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>): void {
+  #checkDelivery({
+    edge,
+    event,
+    error,
+  }: Extract<TelemetryEvent, { readonly type: 'event.delivery_failed' }>): void {
     if (!error.startsWith('HF_EVENT_INVALID')) return
     const { target } = this.#system.eventEdges.find(({ name }) => name === edge) ?? {}
     const operation = `${target}<${event}`

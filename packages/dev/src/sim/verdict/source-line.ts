@@ -34,7 +34,10 @@ export function captureStack(): Error {
 /** Wraps a service to record the stack from which each SQL statement is sent. */
 export function withStatementStacks(service: Service): Service {
   const { db } = service
-  return { ...service, db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(withStackCapture(executor)) } }
+  return {
+    ...service,
+    db: { ...db, wrapExecutor: (executor) => db.wrapExecutor(withStackCapture(executor)) },
+  }
 }
 
 function withStackCapture(executor: SqlExecutor): SqlExecutor {

@@ -66,7 +66,10 @@ function isNoSuchRecord(error: unknown): boolean {
 }
 
 /** Creates a lookup that returns the targets of a name's SRV records. */
-export function srvLookup({ name }: Extract<EndpointConfig, { kind: 'srv' }>, dns: DnsClient): Lookup {
+export function srvLookup(
+  { name }: Extract<EndpointConfig, { kind: 'srv' }>,
+  dns: DnsClient,
+): Lookup {
   return async (): Promise<LookupResult> => {
     const records = await dns.resolveSrv(name)
     const lowestPriority = Math.min(...records.map(({ priority }) => priority))

@@ -69,9 +69,13 @@ export class Registry {
   lookup(name: string): Lookup {
     return async () => {
       await this.#ensureTables()
-      const { rows } = await this.#database.query<{ origin: string }>(FIND_INSTANCES, [name, EXPIRY_S], {
-        timeoutMs: TIMEOUT_MS,
-      })
+      const { rows } = await this.#database.query<{ origin: string }>(
+        FIND_INSTANCES,
+        [name, EXPIRY_S],
+        {
+          timeoutMs: TIMEOUT_MS,
+        },
+      )
       return { origins: rows.map(({ origin }) => origin) }
     }
   }

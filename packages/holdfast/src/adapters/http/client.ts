@@ -75,7 +75,8 @@ export class HttpClient {
   async send(origin: string, request: OutgoingRequest): Promise<WireResponse> {
     const closeCount = this.#closeCount
     const channels = this.#channels ?? (await this.#load())
-    if (closeCount !== this.#closeCount) throw notSentError('the network was closed before the request was sent', undefined)
+    if (closeCount !== this.#closeCount)
+      throw notSentError('the network was closed before the request was sent', undefined)
     const { aborted, reason } = request.abort ?? request.signal
     if (aborted) throw notSentError('the call was canceled before it was sent', reason)
     const channel = channels.get(origin)
@@ -117,7 +118,10 @@ class Channel {
         bodyTimeout: 0,
       })
     } catch (cause) {
-      throw notSentError(`invalid origin '${origin}', expected http://host:port or https://host:port`, cause)
+      throw notSentError(
+        `invalid origin '${origin}', expected http://host:port or https://host:port`,
+        cause,
+      )
     }
   }
 

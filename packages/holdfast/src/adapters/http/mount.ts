@@ -183,7 +183,10 @@ class NodeRequest implements IncomingRequest {
 const EMPTY = Buffer.alloc(0)
 
 /** Reads a body that has been received completely. */
-function readBufferedBody(request: IncomingMessage, bytesMax: number): Uint8Array | Promise<Uint8Array> {
+function readBufferedBody(
+  request: IncomingMessage,
+  bytesMax: number,
+): Uint8Array | Promise<Uint8Array> {
   // No encoding was set, so `read` returns a Buffer.
   const body = (request.read() ?? EMPTY) as Buffer
   if (body.length <= bytesMax) return body
@@ -215,7 +218,9 @@ function truncatedError(length: number): HoldfastError {
 }
 
 function tooLargeError(description: string, bytesMax: number): HoldfastError {
-  return new HoldfastError('HF_BODY_TOO_LARGE', { detail: `${description}, but the limit is ${bytesMax}` })
+  return new HoldfastError('HF_BODY_TOO_LARGE', {
+    detail: `${description}, but the limit is ${bytesMax}`,
+  })
 }
 
 function write(

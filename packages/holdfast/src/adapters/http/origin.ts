@@ -12,7 +12,11 @@ export function formatOrigin(host: string, port: number): string {
  * Converts a listen error to HF_PORT_IN_USE, or to HF_CONFIG_INVALID for other causes such as a
  * non-local host.
  */
-export function toListenError(host: string, port: number, cause: NodeJS.ErrnoException): HoldfastError {
+export function toListenError(
+  host: string,
+  port: number,
+  cause: NodeJS.ErrnoException,
+): HoldfastError {
   if (cause.code === 'EADDRINUSE') {
     return new HoldfastError('HF_PORT_IN_USE', {
       detail: `port ${port} on ${host} is already in use`,

@@ -76,7 +76,10 @@ export async function listen(address: Address, handle: WireHandler): Promise<Lis
   server.on('clientError', respondToClientError)
   await startListening(server, address)
   const { port } = getBoundAddress(server)
-  return { origin: formatOrigin(address.host, port), close: () => closeServer(server, muxServer, sockets) }
+  return {
+    origin: formatOrigin(address.host, port),
+    close: () => closeServer(server, muxServer, sockets),
+  }
 }
 
 /**
@@ -103,7 +106,10 @@ async function startListening(server: Server, { host, port }: Address): Promise<
 
 function getBoundAddress(server: Server): AddressInfo {
   const address = server.address()
-  assert(address !== null && typeof address === 'object', 'the server must listen on a TCP port, not a pipe')
+  assert(
+    address !== null && typeof address === 'object',
+    'the server must listen on a TCP port, not a pipe',
+  )
   return address
 }
 

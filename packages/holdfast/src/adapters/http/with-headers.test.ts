@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { createClient } from '../../rpc/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { pay } from '../../../../../test/support/payments.ts'
-import { json, neverRespond } from '../../../../../test/support/scripted.ts'
+import { json, neverRespond } from '../../../../../test/support/scripted-server.ts'
 import { withHeaders } from './with-headers.ts'
 
 function createTestClient(world: ManualWorld) {

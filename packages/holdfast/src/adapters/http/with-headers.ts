@@ -26,7 +26,9 @@ export function withHeaders(
   }
 }
 
-function lowercaseNames(headers: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
+function lowercaseNames(
+  headers: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]),
   )

@@ -113,7 +113,10 @@ export class Channel {
 
   async #waitForConnection(abort: Abort): Promise<ClientConnection | 'http'> {
     if (this.#waiting >= WAITING_MAX) {
-      throw notSentError(`${this.#origin}: ${WAITING_MAX} calls are already waiting for a mux connection`, undefined)
+      throw notSentError(
+        `${this.#origin}: ${WAITING_MAX} calls are already waiting for a mux connection`,
+        undefined,
+      )
     }
     this.#waiting += 1
     try {
@@ -149,7 +152,8 @@ export class Channel {
         if (client !== undefined) return this.#activate(client)
       }
       const isFinal = result.kind === 'rejected' && (result.status ?? 500) < 500
-      this.#httpUntilMs = this.#clock.monotonicMs() + (isFinal ? REJECTED_RETRY_MS : UNAVAILABLE_RETRY_MS)
+      this.#httpUntilMs =
+        this.#clock.monotonicMs() + (isFinal ? REJECTED_RETRY_MS : UNAVAILABLE_RETRY_MS)
       return 'http'
     } finally {
       this.#opening = undefined
@@ -171,7 +175,12 @@ export class Channel {
         resolve(undefined)
       }
       const transport = createSocketTransport(socket)
-      const client = new ClientConnection(this.#origin, { onReady, onClosing }, transport, nodeEnvironment)
+      const client = new ClientConnection(
+        this.#origin,
+        { onReady, onClosing },
+        transport,
+        nodeEnvironment,
+      )
       const cancel = nodeEnvironment.timers.after(SETTINGS_MS_MAX, () =>
         client.connection.fail('timed out waiting for SETTINGS'),
       )
@@ -205,7 +214,8 @@ export class Channel {
 function unlessAborted<T>(pending: Promise<T>, abort: Abort): Promise<T> {
   return new Promise((resolve, reject) => {
     const listener = {
-      handleEvent: () => reject(notSentError('the call was canceled before it was sent', abort.reason)),
+      handleEvent: () =>
+        reject(notSentError('the call was canceled before it was sent', abort.reason)),
     }
     abort.addEventListener('abort', listener, { once: true })
     pending.then(resolve, reject).finally(() => abort.removeEventListener('abort', listener))

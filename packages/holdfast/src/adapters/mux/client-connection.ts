@@ -13,16 +13,33 @@
  */
 import { type Code, HoldfastError } from '../../errors/index.ts'
 import type { Abort, OutgoingRequest, WireResponse } from '../../world/index.ts'
-import { resetCode, frame, HEAD_BYTES_MAX, UINT31_MAX, throwProtocolError, type Settings } from './frame.ts'
+import {
+  resetCode,
+  frame,
+  HEAD_BYTES_MAX,
+  UINT31_MAX,
+  throwProtocolError,
+  type Settings,
+} from './frame.ts'
 import type { Frame } from './frame-reader.ts'
 import { type ResponseHead, decodeResponseHead, encodeRequestHead } from './header-codec.ts'
 import { ReceiveWindow } from './receive-window.ts'
-import { type ConnectionHandler, Connection, type Environment, type Transport, BUFFERED_BYTES_MAX } from './connection.ts'
+import {
+  type ConnectionHandler,
+  Connection,
+  type Environment,
+  type Transport,
+  BUFFERED_BYTES_MAX,
+} from './connection.ts'
 import { appendChunk } from './body-buffer.ts'
 import { StreamTable } from './stream-table.ts'
 
 /** The limits that the client advertises in its SETTINGS frame. */
-const LOCAL_SETTINGS: Settings = { streamsMax: 1, streamWindow: 262_144, connectionWindow: 4_194_304 }
+const LOCAL_SETTINGS: Settings = {
+  streamsMax: 1,
+  streamWindow: 262_144,
+  connectionWindow: 4_194_304,
+}
 
 /** The maximum total size of partially received responses. */
 const RESPONSE_BYTES_TOTAL_MAX = 67_108_864
@@ -49,7 +66,12 @@ export class ClientConnection implements ConnectionHandler {
   #responseBytes = 0
   #isClosing = false
 
-  constructor(name: string, events: ClientConnectionEvents, transport: Transport, environment: Environment) {
+  constructor(
+    name: string,
+    events: ClientConnectionEvents,
+    transport: Transport,
+    environment: Environment,
+  ) {
     this.#name = name
     this.#events = events
     this.connection = new Connection(LOCAL_SETTINGS, this, transport, environment)
@@ -64,7 +86,8 @@ export class ClientConnection implements ConnectionHandler {
   send(request: OutgoingRequest): Promise<WireResponse> {
     return new Promise((resolve, reject) => {
       const abort = request.abort ?? request.signal
-      if (abort.aborted) return reject(notSentError('the call was canceled before it was sent', abort.reason))
+      if (abort.aborted)
+        return reject(notSentError('the call was canceled before it was sent', abort.reason))
       const rejection = this.#findRejectionReason()
       const head = rejection === undefined ? encodeRequestHead(request) : ''
       if (rejection !== undefined) return reject(notSentError(rejection, undefined))
@@ -107,7 +130,8 @@ export class ClientConnection implements ConnectionHandler {
   onGoaway(lastStream: number, reason: string): void {
     this.#startClosing()
     for (const call of this.#calls.all()) {
-      if (call.stream > lastStream) this.#fail(call, 'HF_CALL_NOT_SENT', `received GOAWAY: ${reason}`)
+      if (call.stream > lastStream)
+        this.#fail(call, 'HF_CALL_NOT_SENT', `received GOAWAY: ${reason}`)
     }
     this.#closeIfDone()
   }
@@ -125,7 +149,8 @@ export class ClientConnection implements ConnectionHandler {
   onFrame(incoming: Frame): void {
     const { type, stream, from, to } = incoming
     const isEnd = (type & frame.end) !== 0
-    if (stream === 0 || stream > this.#lastStream) throwProtocolError(`stream ${stream} was never opened`)
+    if (stream === 0 || stream > this.#lastStream)
+      throwProtocolError(`stream ${stream} was never opened`)
     const call = this.#calls.get(stream)
     switch (type & ~frame.end) {
       case frame.response:
@@ -188,7 +213,8 @@ export class ClientConnection implements ConnectionHandler {
     slab.write(head, at + 2, 'latin1')
     if (body === undefined) return
     slab.set(isComplete ? body : body.subarray(0, bytes), at + 2 + head.length)
-    if (!isComplete) sendWindow.enqueue({ stream: call.stream, position: call.position, body, sentBytes: bytes })
+    if (!isComplete)
+      sendWindow.enqueue({ stream: call.stream, position: call.position, body, sentBytes: bytes })
   }
 
   #onResponse(incoming: Frame, call: Call | undefined, isEnd: boolean): void {
@@ -198,7 +224,8 @@ export class ClientConnection implements ConnectionHandler {
     this.connection.receiveWindow.receive(to - bodyAt)
     this.connection.receiveWindow.consume(to - bodyAt)
     if (call === undefined) return
-    if (call.head !== undefined) throwProtocolError(`stream ${call.stream} received a response twice`)
+    if (call.head !== undefined)
+      throwProtocolError(`stream ${call.stream} received a response twice`)
     call.head = decodeResponseHead(bytes.toString('latin1', from + 2, bodyAt))
     this.#appendBody(call, incoming, bodyAt, isEnd)
   }
@@ -206,7 +233,8 @@ export class ClientConnection implements ConnectionHandler {
   /** Appends a chunk of a response body. */
   #appendBody(call: Call, { bytes, to }: Frame, from: number, isEnd: boolean): void {
     const { head, request } = call
-    if (head === undefined) throwProtocolError(`stream ${call.stream} received a body without a head`)
+    if (head === undefined)
+      throwProtocolError(`stream ${call.stream} received a body without a head`)
     const chunk = bytes.subarray(from, to)
     if (call.length + chunk.length > request.responseBytesMax) {
       return this.#drop(call, `the response exceeds the limit of ${request.responseBytesMax} bytes`)
@@ -214,7 +242,9 @@ export class ClientConnection implements ConnectionHandler {
     if (isEnd && call.chunks === undefined) return this.#complete(call, { ...head, body: chunk })
     call.chunks ??= {
       list: [],
-      receiveWindow: new ReceiveWindow(LOCAL_SETTINGS.streamWindow, (credit) => this.#grant(call, credit)),
+      receiveWindow: new ReceiveWindow(LOCAL_SETTINGS.streamWindow, (credit) =>
+        this.#grant(call, credit),
+      ),
     }
     appendChunk(call.chunks.list, chunk)
     call.length += chunk.length
@@ -223,7 +253,10 @@ export class ClientConnection implements ConnectionHandler {
       return this.#complete(call, { ...head, body: Buffer.concat(call.chunks.list, call.length) })
     }
     if (this.#responseBytes > RESPONSE_BYTES_TOTAL_MAX) {
-      return this.#drop(call, `buffered responses exceed the total limit of ${RESPONSE_BYTES_TOTAL_MAX} bytes`)
+      return this.#drop(
+        call,
+        `buffered responses exceed the total limit of ${RESPONSE_BYTES_TOTAL_MAX} bytes`,
+      )
     }
     call.chunks.receiveWindow.receive(chunk.length)
     call.chunks.receiveWindow.consume(chunk.length)
@@ -235,7 +268,11 @@ export class ClientConnection implements ConnectionHandler {
 
   #onReset(call: Call, reason: number | undefined): void {
     if (reason === resetCode.refusedStream) {
-      return this.#fail(call, 'HF_CALL_NOT_SENT', 'the server rejected the call without executing it')
+      return this.#fail(
+        call,
+        'HF_CALL_NOT_SENT',
+        'the server rejected the call without executing it',
+      )
     }
     this.#fail(call, 'HF_CONNECTION_LOST', 'the server reset the stream')
   }
@@ -272,7 +309,8 @@ export class ClientConnection implements ConnectionHandler {
   }
 
   #closeIfDone(): void {
-    if (this.#isClosing && this.#calls.size === 0) this.connection.close('the last call has finished')
+    if (this.#isClosing && this.#calls.size === 0)
+      this.connection.close('the last call has finished')
   }
 }
 

@@ -18,7 +18,14 @@
  */
 import type { Clock, Timers } from '../../world/index.ts'
 import { SendWindow } from './send-window.ts'
-import { frame, goawayCode, throwProtocolError, ProtocolError, type Settings, SETTINGS_BYTES } from './frame.ts'
+import {
+  frame,
+  goawayCode,
+  throwProtocolError,
+  ProtocolError,
+  type Settings,
+  SETTINGS_BYTES,
+} from './frame.ts'
 import { type Frame, FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'
 import { ReceiveWindow } from './receive-window.ts'
@@ -109,7 +116,12 @@ export class Connection {
   /** The part of the most recent chunk that has not been parsed yet. */
   #unread: Buffer | undefined
 
-  constructor(localSettings: Settings, handler: ConnectionHandler, transport: Transport, environment: Environment) {
+  constructor(
+    localSettings: Settings,
+    handler: ConnectionHandler,
+    transport: Transport,
+    environment: Environment,
+  ) {
     this.#transport = transport
     this.#handler = handler
     this.#environment = environment
@@ -122,7 +134,9 @@ export class Connection {
       })
     this.writer = new FrameWriter((bytes) => transport.write(bytes), atEndOfTick)
     this.sendWindow = new SendWindow(this.writer, BUFFERED_BYTES_MAX)
-    this.receiveWindow = new ReceiveWindow(localSettings.connectionWindow, (bytes) => this.sendWindowUpdate(0, bytes))
+    this.receiveWindow = new ReceiveWindow(localSettings.connectionWindow, (bytes) =>
+      this.sendWindowUpdate(0, bytes),
+    )
     const at = this.writer.begin(frame.settings, 0, SETTINGS_BYTES)
     this.writer.slab.writeUInt32BE(localSettings.streamsMax, at)
     this.writer.slab.writeUInt32BE(localSettings.streamWindow, at + 4)
@@ -263,11 +277,15 @@ export class Connection {
     if (!isBusy || this.#cancelCheck !== undefined || this.#isClosed) return
     // The connection was idle until now, so earlier silence does not count.
     this.#lastReceivedMs = Math.max(this.#lastReceivedMs, this.#environment.clock.monotonicMs())
-    this.#cancelCheck = this.#environment.timers.after(CHECK_INTERVAL_MS, () => this.#checkTimeouts())
+    this.#cancelCheck = this.#environment.timers.after(CHECK_INTERVAL_MS, () =>
+      this.#checkTimeouts(),
+    )
   }
 
   #isBusy(): boolean {
-    return this.#handler.isBusy() || this.#pingSentMs !== undefined || this.#frameStartedMs !== undefined
+    return (
+      this.#handler.isBusy() || this.#pingSentMs !== undefined || this.#frameStartedMs !== undefined
+    )
   }
 
   #checkTimeouts(): void {
@@ -280,13 +298,16 @@ export class Connection {
     if (this.#frameStartedMs !== undefined && nowMs - this.#frameStartedMs >= FRAME_MS_MAX) {
       return this.fail(`a frame took longer than ${FRAME_MS_MAX} ms to arrive`)
     }
-    this.#cancelCheck = this.#environment.timers.after(CHECK_INTERVAL_MS, () => this.#checkTimeouts())
+    this.#cancelCheck = this.#environment.timers.after(CHECK_INTERVAL_MS, () =>
+      this.#checkTimeouts(),
+    )
     if (nowMs - this.#lastReceivedMs >= SILENCE_MS_MAX) this.ping()
   }
 
   #onFrame(incoming: Frame): void {
     const { type, stream, bytes, from, to } = incoming
-    if (!this.#hasSettings && type !== frame.settings) throwProtocolError('the first frame must be SETTINGS')
+    if (!this.#hasSettings && type !== frame.settings)
+      throwProtocolError('the first frame must be SETTINGS')
     switch (type) {
       case frame.padding:
       case frame.pong:
@@ -294,15 +315,21 @@ export class Connection {
       case frame.settings:
         return this.#onSettings(incoming)
       case frame.windowUpdate:
-        if (to - from !== 4) throwProtocolError(`WINDOW_UPDATE frame has ${to - from} bytes, expected 4`)
+        if (to - from !== 4)
+          throwProtocolError(`WINDOW_UPDATE frame has ${to - from} bytes, expected 4`)
         return this.sendWindow.addCredit(stream, bytes.readUInt32BE(from))
       case frame.ping:
         this.writer.begin(frame.pong, 0, 0)
-        if (this.writer.bufferedBytes > UNREAD_BYTES_MAX) throwProtocolError('the peer sends pings but does not read')
+        if (this.writer.bufferedBytes > UNREAD_BYTES_MAX)
+          throwProtocolError('the peer sends pings but does not read')
         return
       case frame.goaway:
-        if (to - from < 5) throwProtocolError(`GOAWAY frame has ${to - from} bytes, expected at least 5`)
-        return this.#handler.onGoaway(bytes.readUInt32BE(from), bytes.toString('utf8', from + 5, to))
+        if (to - from < 5)
+          throwProtocolError(`GOAWAY frame has ${to - from} bytes, expected at least 5`)
+        return this.#handler.onGoaway(
+          bytes.readUInt32BE(from),
+          bytes.toString('utf8', from + 5, to),
+        )
       default:
         this.#handler.onFrame(incoming)
     }
@@ -310,14 +337,16 @@ export class Connection {
 
   #onSettings({ bytes, from, to }: Frame): void {
     if (this.#hasSettings) throwProtocolError('received SETTINGS twice')
-    if (to - from < SETTINGS_BYTES) throwProtocolError(`SETTINGS frame has ${to - from} bytes, expected at least 12`)
+    if (to - from < SETTINGS_BYTES)
+      throwProtocolError(`SETTINGS frame has ${to - from} bytes, expected at least 12`)
     const settings = {
       streamsMax: bytes.readUInt32BE(from),
       streamWindow: bytes.readUInt32BE(from + 4),
       connectionWindow: bytes.readUInt32BE(from + 8),
     }
     for (const value of Object.values(settings)) {
-      if (value < 1 || value > 2 ** 31 - 1) throwProtocolError(`invalid SETTINGS value ${value}, expected 1 to 2^31 - 1`)
+      if (value < 1 || value > 2 ** 31 - 1)
+        throwProtocolError(`invalid SETTINGS value ${value}, expected 1 to 2^31 - 1`)
     }
     this.#hasSettings = true
     this.sendWindow.initialize(settings.streamWindow, settings.connectionWindow)

@@ -9,8 +9,8 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { isHoldfastError } from '../../errors/index.ts'
 import type { WireHandler, WireResponse } from '../../world/index.ts'
-import { encodeFrame, encodeMessage } from '../../../../../test/support/session-bytes.ts'
-import { MuxPair, muxRequest } from '../../../../../test/support/session-pair.ts'
+import { encodeFrame, encodeMessage } from '../../../../../test/support/mux-frames.ts'
+import { MuxPair, muxRequest } from '../../../../../test/support/mux-pair.ts'
 
 const MIB = 1_048_576
 
@@ -53,7 +53,10 @@ test('S1: only one window of a body is sent until the handler reads it', async (
   read()
   await pair.flush()
 
-  assert.ok(unread > 65_536 && unread < 66_536, `${unread} bytes were sent before the handler read them`)
+  assert.ok(
+    unread > 65_536 && unread < 66_536,
+    `${unread} bytes were sent before the handler read them`,
+  )
   assert.equal((await sent).body.toString(), String(5 * MIB))
 })
 
@@ -174,9 +177,7 @@ test('a small call completes while large bodies are in flight in both directions
   pair.toServer.highWaterMark = 65_536
   const order: string[] = []
   const mark = (name: string) => () => void order.push(name)
-  const large = pair.client
-    .send(muxRequest({ body: Buffer.alloc(4 * MIB) }))
-    .then(mark('large'))
+  const large = pair.client.send(muxRequest({ body: Buffer.alloc(4 * MIB) })).then(mark('large'))
   const small = pair.client.send(muxRequest({ path: '/small' })).then(mark('small'))
   await pair.flush()
   await Promise.all([large, small])
@@ -211,7 +212,9 @@ test('S3: a read that is still pending when the response is sent is rejected', a
   const { body } = await sendAndWait(pair, muxRequest({ body: Buffer.alloc(5 * MIB) }))
 
   assert.equal(body.toString(), 'enough')
-  assert.ok(isHoldfastError(readError, 'HF_REQUEST_MALFORMED') && /ended after/.test(readError.detail))
+  assert.ok(
+    isHoldfastError(readError, 'HF_REQUEST_MALFORMED') && /ended after/.test(readError.detail),
+  )
 })
 
 test('a pending read is rejected when the client cancels the call', async () => {
@@ -237,7 +240,8 @@ test('a pending read is rejected when the client cancels the call', async () => 
 const singleByteCases: readonly (readonly [string, (index: number) => Buffer])[] = [
   [
     'from one body',
-    (index) => (index === 0 ? encodeFrame(2, 1, encodeMessage('POST\n/', 'x')) : encodeFrame(4, 1, 'x')),
+    (index) =>
+      index === 0 ? encodeFrame(2, 1, encodeMessage('POST\n/', 'x')) : encodeFrame(4, 1, 'x'),
   ],
   ['from separate bodies', (index) => encodeFrame(0x82, index + 1, encodeMessage('POST\n/', 'x'))],
 ]

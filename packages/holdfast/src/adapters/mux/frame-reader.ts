@@ -81,7 +81,8 @@ export class FrameReader {
       this.#partial = fullFrame
       at = this.#fill(chunk, at)
     }
-    if (this.#bufferedBytes < this.#partial.length || this.#bufferedBytes < FRAME_HEADER_BYTES) return at
+    if (this.#bufferedBytes < this.#partial.length || this.#bufferedBytes < FRAME_HEADER_BYTES)
+      return at
     this.#bufferedBytes = 0
     this.#emit(this.#partial, 0, this.#partial.length)
     return at

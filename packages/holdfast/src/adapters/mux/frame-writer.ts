@@ -79,7 +79,9 @@ export class FrameWriter {
     )
     const bytes = segment?.bytes ?? this.#slab
     const begin =
-      segment === undefined ? this.#at - (this.#writtenBytes - position) : position - segment.position
+      segment === undefined
+        ? this.#at - (this.#writtenBytes - position)
+        : position - segment.position
     bytes[begin + 3] = frame.padding
     return true
   }

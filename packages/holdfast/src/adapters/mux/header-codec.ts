@@ -134,7 +134,8 @@ let cachedResponseHead: { readonly text: string; readonly head: ResponseHead } |
 
 /** Decodes a response head. @throws ProtocolError */
 export function decodeResponseHead(text: string): ResponseHead {
-  if (text !== cachedResponseHead?.text) cachedResponseHead = { text, head: parseResponseHead(text) }
+  if (text !== cachedResponseHead?.text)
+    cachedResponseHead = { text, head: parseResponseHead(text) }
   return cachedResponseHead.head
 }
 
@@ -142,7 +143,8 @@ function parseResponseHead(text: string): ResponseHead {
   assertNoControlCharacters(text)
   const end = lineEnd(text, 0)
   const status = text.slice(0, end)
-  if (!/^[2-5]\d\d$/.test(status)) throwProtocolError(`invalid response status '${status.slice(0, 20)}'`)
+  if (!/^[2-5]\d\d$/.test(status))
+    throwProtocolError(`invalid response status '${status.slice(0, 20)}'`)
   return { status: Number(status), headers: Object.freeze(decodeHeaders(text, end)) }
 }
 
@@ -176,14 +178,16 @@ const NAME = /^[a-z0-9!#$%&'*+.^_`|~-]{1,64}$/
 function isValidLine(text: string): boolean {
   // This runs on every call, and the setup cost of a regular expression is several times the cost
   // of this loop.
-  for (let at = 0; at < text.length; at += 1) if (!isValidCharacter(text.charCodeAt(at))) return false
+  for (let at = 0; at < text.length; at += 1)
+    if (!isValidCharacter(text.charCodeAt(at))) return false
   return true
 }
 
 function assertNoControlCharacters(head: string, from = 0): void {
   for (let at = from; at < head.length; at += 1) {
     const code = head.charCodeAt(at)
-    if (code !== LINE_END && !isValidCharacter(code)) throwProtocolError('head contains control characters')
+    if (code !== LINE_END && !isValidCharacter(code))
+      throwProtocolError('head contains control characters')
   }
 }
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import type { WireHandler, WireResponse } from '../../world/index.ts'
-import { MuxPair, muxRequest } from '../../../../../test/support/session-pair.ts'
+import { MuxPair, muxRequest } from '../../../../../test/support/mux-pair.ts'
 
 const echo: WireHandler = async ({ readBody }) => okResponse(await readBody(10_000_000))
 
@@ -50,7 +50,9 @@ for (const pieceBytes of [1, 7, Infinity]) {
   test(`a request and its response arrive intact in chunks of ${pieceBytes} bytes`, async () => {
     const pair = await connect(async ({ method, path, headers, readBody }) => {
       const body = (await readBody(100)).toString()
-      return okResponse(Buffer.from(JSON.stringify({ method, path, mine: headers['x-mine'], body })))
+      return okResponse(
+        Buffer.from(JSON.stringify({ method, path, mine: headers['x-mine'], body })),
+      )
     }, pieceBytes)
 
     const sent = pair.client.send(muxRequest())
@@ -194,7 +196,9 @@ test('A4: a server that shuts down completes open calls and does not process lat
   assert.equal((await started).body.toString(), '"late"')
   assert.deepEqual([(await racing).code, (await racing).effect], ['HF_CALL_NOT_SENT', 'none'])
   assert.equal(signals.length, 1)
-  assert.ok(pair.toClient.isEnded && pair.client.connection.isClosed && pair.server.connection.isClosed)
+  assert.ok(
+    pair.toClient.isEnded && pair.client.connection.isClosed && pair.server.connection.isClosed,
+  )
 })
 
 test('A5: a disconnect aborts the signals of all handlers', async () => {
@@ -236,7 +240,11 @@ test('L1: a waiting client pings a silent server and disconnects if there is no 
   await pair.flush()
   await pair.world.advance(10_000)
   await pair.flush()
-  assert.equal(pair.client.connection.isClosed, false, 'the connection must stay open while the server responds to pings')
+  assert.equal(
+    pair.client.connection.isClosed,
+    false,
+    'the connection must stay open while the server responds to pings',
+  )
   pair.blackHole()
   await pair.world.advance(12_000)
   await pair.flush()

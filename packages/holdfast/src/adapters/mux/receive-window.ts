@@ -28,7 +28,9 @@ export class ReceiveWindow {
   receive(bytes: number): void {
     this.#outstandingBytes += bytes
     if (this.#outstandingBytes > this.#window)
-      throwProtocolError(`${this.#outstandingBytes} bytes are in flight, but the window is ${this.#window}`)
+      throwProtocolError(
+        `${this.#outstandingBytes} bytes are in flight, but the window is ${this.#window}`,
+      )
   }
 
   /**

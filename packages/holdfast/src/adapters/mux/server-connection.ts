@@ -18,10 +18,23 @@
  *   A5. A handler's signal aborts when the client cancels the call or disconnects.
  */
 import type { WireHandler, WireResponse } from '../../world/index.ts'
-import { resetCode, frame, HEAD_BYTES_MAX, goawayCode, throwProtocolError, type Settings } from './frame.ts'
+import {
+  resetCode,
+  frame,
+  HEAD_BYTES_MAX,
+  goawayCode,
+  throwProtocolError,
+  type Settings,
+} from './frame.ts'
 import type { Frame } from './frame-reader.ts'
 import { decodeRequestHead, encodeResponseHead } from './header-codec.ts'
-import { type ConnectionHandler, Connection, type Environment, type Transport, BUFFERED_BYTES_MAX } from './connection.ts'
+import {
+  type ConnectionHandler,
+  Connection,
+  type Environment,
+  type Transport,
+  BUFFERED_BYTES_MAX,
+} from './connection.ts'
 import { Stream, STREAM_WINDOW } from './stream.ts'
 import { StreamTable } from './stream-table.ts'
 
@@ -83,7 +96,11 @@ export class ServerConnection implements ConnectionHandler {
     if (this.#isShuttingDown || this.connection.isClosed) return
     this.#isShuttingDown = true
     const lastStream = this.#lastStream
-    this.connection.sendGoaway({ lastStream, code: goawayCode.noError, reason: 'the server is shutting down' })
+    this.connection.sendGoaway({
+      lastStream,
+      code: goawayCode.noError,
+      reason: 'the server is shutting down',
+    })
     this.#closeIfDone()
   }
 
@@ -135,7 +152,10 @@ export class ServerConnection implements ConnectionHandler {
   }
 
   #onRequest({ stream, bytes, from, to }: Frame, isEnd: boolean): void {
-    if (stream <= this.#lastStream) throwProtocolError(`stream ${stream} was opened after ${this.#lastStream}, but stream IDs must increase`)
+    if (stream <= this.#lastStream)
+      throwProtocolError(
+        `stream ${stream} was opened after ${this.#lastStream}, but stream IDs must increase`,
+      )
     const bodyAt = from + 2 + (to - from < 2 ? HEAD_BYTES_MAX : bytes.readUInt16BE(from))
     if (bodyAt > to) throwProtocolError('request head is longer than its frame')
     const bodyBytes = to - bodyAt

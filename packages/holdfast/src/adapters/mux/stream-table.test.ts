@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '../../../../../test/support/queueing.ts'
+import { seededRandom } from '../../../../../test/support/queue-simulator.ts'
 import { StreamTable } from './stream-table.ts'
 
 const byNumber = (one: { readonly stream: number }, other: { readonly stream: number }): number =>

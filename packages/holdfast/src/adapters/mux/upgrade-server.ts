@@ -14,7 +14,12 @@ import type { WireHandler } from '../../world/index.ts'
 import { ServerConnection } from './server-connection.ts'
 import { lingeringClose } from './lingering-close.ts'
 import { PROTOCOL, MUX_PATH } from './frame.ts'
-import { attachSocket, LINGER_MS_MAX, nodeEnvironment, createSocketTransport } from './socket-transport.ts'
+import {
+  attachSocket,
+  LINGER_MS_MAX,
+  nodeEnvironment,
+  createSocketTransport,
+} from './socket-transport.ts'
 
 /**
  * The server's idle timeout. It is longer than the client's, because a close by the server could
@@ -49,7 +54,11 @@ export function acceptMuxConnections(server: Server, handle: WireHandler): MuxSe
     }
     // The client may send WINDOW_UPDATE while the last response is still in transit.
     const end = (): void => lingeringClose(socket, LINGER_MS_MAX)
-    const muxConnection = new ServerConnection({ handle, onClosed }, { ...createSocketTransport(socket), end }, nodeEnvironment)
+    const muxConnection = new ServerConnection(
+      { handle, onClosed },
+      { ...createSocketTransport(socket), end },
+      nodeEnvironment,
+    )
     open.add(muxConnection)
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${PROTOCOL}\r\n\r\n`,

@@ -125,7 +125,9 @@ export function isStreamFull(error: unknown): error is JetStreamApiError {
  * JetStream error codes that a retry cannot fix: too few servers for the replicas, insufficient
  * storage, JetStream not enabled for the account, or subjects that overlap with another stream.
  */
-const CONFIGURATION_ERROR_CODES: ReadonlySet<number> = new Set([10_074, 10_047, 10_039, 10_076, 10_065, 10_023])
+const CONFIGURATION_ERROR_CODES: ReadonlySet<number> = new Set([
+  10_074, 10_047, 10_039, 10_076, 10_065, 10_023,
+])
 
 /**
  * Returns true if the error is caused by configuration, so that a retry would fail in the same way.

@@ -71,7 +71,10 @@ export async function detectSkip(
 ): Promise<string | undefined> {
   const { stream, subject, consumer } = partition.names
   // Sequence numbers restart at 1 in a recreated stream.
-  const request = { next_by_subj: subject, seq: seq > partition.clearedSeq ? partition.clearedSeq + 1 : 1 }
+  const request = {
+    next_by_subj: subject,
+    seq: seq > partition.clearedSeq ? partition.clearedSeq + 1 : 1,
+  }
   for (let attempt = 0; ; attempt += 1) {
     // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const first = await manager.streams.getMessage(stream, request)
@@ -103,7 +106,8 @@ export async function detectStall(
     num_pending: undelivered,
     num_ack_pending: unacknowledged,
   } = await client.consumers.info(stream, consumer)
-  if (pending > 0 && undelivered + unacknowledged === 0) return `consumer ${consumer} saw none of the ${pending} pending messages`
+  if (pending > 0 && undelivered + unacknowledged === 0)
+    return `consumer ${consumer} saw none of the ${pending} pending messages`
   if (!stallDetector.check({ pending, deliveries: delivered.consumer_seq }, nowMs)) return undefined
   return `consumer ${consumer} stalled with ${pending} pending messages`
 }

@@ -62,6 +62,9 @@ export function nats(options: NatsOptions): BrokerFactory {
       bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
     }
     const name = `holdfast ${context.service.name}`
-    return createQueuedBroker(context, new NatsQueues(context.world, settings, { servers, name, connection }))
+    return createQueuedBroker(
+      context,
+      new NatsQueues(context.world, settings, { servers, name, connection }),
+    )
   }
 }

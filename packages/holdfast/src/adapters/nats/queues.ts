@@ -45,7 +45,12 @@ import {
   REQUEST_MS_MAX,
   describeError,
 } from './connection.ts'
-import { buildConsumerConfig, ensureStream, type StreamSettings, partitionNames } from './stream-config.ts'
+import {
+  buildConsumerConfig,
+  ensureStream,
+  type StreamSettings,
+  partitionNames,
+} from './stream-config.ts'
 import { natsGuarantees } from './guarantees.ts'
 import { StreamCapacity } from './stream-capacity.ts'
 import { REDELIVERY_DELAY_MS_MAX } from './stall-detector.ts'
@@ -59,7 +64,7 @@ const OPEN_MS_MAX = 30_000
 const UNVERIFIED_REDELIVERY_MS = 500
 
 const CONTENT_TYPE_HEADER = 'Content-Type'
-const REPLY_TO_HEADER = 'Holdfast-Answer-To'
+const REPLY_TO_HEADER = 'Holdfast-Reply-To'
 
 /** The clients that are available once the connection is open. */
 interface NatsClients {
@@ -129,7 +134,11 @@ export class NatsQueues implements Queues {
     }
   }
 
-  async take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+  async take(
+    queue: Partition,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<ReceivedMessage | undefined> {
     const { clock, timers } = this.#world
     const partition = this.#getPartitionState(queue)
     let message: JsMsg | undefined
@@ -170,7 +179,11 @@ export class NatsQueues implements Queues {
     await this.#clients?.connection.close()
   }
 
-  async #fetchNext(queue: Partition, waitMs: number, signal: AbortSignal): Promise<JsMsg | undefined> {
+  async #fetchNext(
+    queue: Partition,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<JsMsg | undefined> {
     const consumer = await this.#getConsumer(queue)
     const messages = await consumer.fetch({ max_messages: 1, expires: waitMs })
     const stop = (): void => messages.stop()
@@ -194,9 +207,17 @@ export class NatsQueues implements Queues {
   }
 
   /** Recreates an unhealthy consumer and returns an error that describes the problem. */
-  async #replaceConsumer(queue: Partition, { names }: PartitionState, problem: string): Promise<HoldfastError> {
+  async #replaceConsumer(
+    queue: Partition,
+    { names }: PartitionState,
+    problem: string,
+  ): Promise<HoldfastError> {
     const { stream, consumer } = names
-    await recreateConsumer(await this.#getManager(queue), names, buildConsumerConfig(this.#settings, queue))
+    await recreateConsumer(
+      await this.#getManager(queue),
+      names,
+      buildConsumerConfig(this.#settings, queue),
+    )
     this.#consumers.delete(`${stream} ${consumer}`)
     return new HoldfastError('HF_BROKER_UNAVAILABLE', {
       edge: queue.edge,
@@ -206,7 +227,9 @@ export class NatsQueues implements Queues {
 
   #getPartitionState(queue: Partition): PartitionState {
     const names = partitionNames(this.#settings, queue)
-    const partition = this.#partitions.get(names.subject) ?? new PartitionState(names, this.#world.clock.monotonicMs())
+    const partition =
+      this.#partitions.get(names.subject) ??
+      new PartitionState(names, this.#world.clock.monotonicMs())
     this.#partitions.set(names.subject, partition)
     return partition
   }
@@ -287,7 +310,11 @@ export class NatsQueues implements Queues {
     }
   }
 
-  #createSetupError({ name: edge }: EventEdge, cause: unknown, isPermanent: boolean): HoldfastError {
+  #createSetupError(
+    { name: edge }: EventEdge,
+    cause: unknown,
+    isPermanent: boolean,
+  ): HoldfastError {
     const { stream } = partitionNames(this.#settings, { edge, partition: 0 })
     return new HoldfastError(isPermanent ? 'HF_BROKER_MISCONFIGURED' : 'HF_BROKER_UNAVAILABLE', {
       edge,

@@ -18,7 +18,11 @@ test('a consumer is stalled if messages are pending at two checks with no delive
 
   assert.equal(detector.check({ pending: 3, deliveries: 7 }, 60_000), false)
   assert.equal(detector.check({ pending: 3, deliveries: 7 }, 120_000), true)
-  assert.equal(detector.check({ pending: 3, deliveries: 1 }, 180_000), false, 'the consumer was recreated')
+  assert.equal(
+    detector.check({ pending: 3, deliveries: 1 }, 180_000),
+    false,
+    'the consumer was recreated',
+  )
 })
 
 test('Q1: a consumer that is idle or delivers to another process is not stalled', () => {
@@ -31,7 +35,8 @@ test('Q1: a consumer that is idle or delivers to another process is not stalled'
     { pending: 1, deliveries: 8 },
   ]
 
-  for (const [index, sample] of samples.entries()) assert.equal(detector.check(sample, 60_000 * index), false)
+  for (const [index, sample] of samples.entries())
+    assert.equal(detector.check(sample, 60_000 * index), false)
   detector.recordDelivery(300_000)
   assert.equal(detector.check({ pending: 1, deliveries: 8 }, 360_000), false)
 })

@@ -87,7 +87,10 @@ export async function ensureStream(
   }
 }
 
-function buildStreamConfig(settings: StreamSettings, edge: string): Partial<StreamConfig> & { readonly name: string } {
+function buildStreamConfig(
+  settings: StreamSettings,
+  edge: string,
+): Partial<StreamConfig> & { readonly name: string } {
   const { stream } = partitionNames(settings, { edge, partition: 0 })
   return {
     name: stream,

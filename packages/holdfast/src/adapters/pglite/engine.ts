@@ -84,7 +84,9 @@ class ThreadEngine implements Engine {
       if ('type' in response) this.#pending.shift()?.resolve(response)
     })
     this.#worker.on('error', (error) => this.#fail(asError(error)))
-    this.#worker.on('exit', (code) => this.#fail(new Error(`the database worker exited with code ${code}`)))
+    this.#worker.on('exit', (code) =>
+      this.#fail(new Error(`the database worker exited with code ${code}`)),
+    )
   }
 
   static async start(task: WorkerTask): Promise<ThreadEngine> {

@@ -26,13 +26,24 @@ test('a lock is exclusive and can be acquired again after it is released', (cont
   const path = createLockPath(context)
 
   const first = FileLock.acquire(path)
-  assert.throws(() => FileLock.acquire(path), isInUseError(new RegExp(`process ${process.pid} holds`)))
+  assert.throws(
+    () => FileLock.acquire(path),
+    isInUseError(new RegExp(`process ${process.pid} holds`)),
+  )
   first.release()
   const second = FileLock.acquire(path)
 
   first.release()
-  assert.throws(() => FileLock.acquire(path), isInUseError(/holds/), 'a second release must have no effect')
-  assert.deepEqual(readdirSync(dirname(path)), ['lock', 'lock.held'], 'no temporary file may remain')
+  assert.throws(
+    () => FileLock.acquire(path),
+    isInUseError(/holds/),
+    'a second release must have no effect',
+  )
+  assert.deepEqual(
+    readdirSync(dirname(path)),
+    ['lock', 'lock.held'],
+    'no temporary file may remain',
+  )
   second.release()
 })
 
@@ -52,7 +63,10 @@ async function spawnHolder(context: TestContext, path: string): Promise<ChildPro
 test('K2: the lock of a killed process can be acquired', async (context) => {
   const path = createLockPath(context)
   const child = await spawnHolder(context, path)
-  assert.throws(() => FileLock.acquire(path), isInUseError(new RegExp(`process ${child.pid} holds`)))
+  assert.throws(
+    () => FileLock.acquire(path),
+    isInUseError(new RegExp(`process ${child.pid} holds`)),
+  )
 
   child.kill('SIGKILL')
   await once(child, 'exit')
@@ -74,7 +88,10 @@ test('K1: a lock held in another container with the same host name is respected'
 test('K2: a lock from another host or with an unreadable owner file is not taken over', (context) => {
   const path = createLockPath(context)
   writeFileSync(path, JSON.stringify({ host: 'elsewhere', pid: 1 }))
-  assert.throws(() => FileLock.acquire(path), isInUseError(/host 'elsewhere', which cannot be checked/))
+  assert.throws(
+    () => FileLock.acquire(path),
+    isInUseError(/host 'elsewhere', which cannot be checked/),
+  )
 
   writeFileSync(path, 'not json')
 

@@ -117,7 +117,12 @@ class PglitePool implements ConnectionPool {
     this.#options = options
     this.#instance = instance
     const name = 'the embedded database'
-    this.#semaphore = new Semaphore({ name, slotsMax: 1, waitersMax: WAITERS_MAX, timers: nodeTimers })
+    this.#semaphore = new Semaphore({
+      name,
+      slotsMax: 1,
+      waitersMax: WAITERS_MAX,
+      timers: nodeTimers,
+    })
   }
 
   static async start(options: OpenOptions): Promise<PglitePool> {
@@ -134,7 +139,10 @@ class PglitePool implements ConnectionPool {
     const { connection } = this.#instance
     if (connection.isAlive) return checkout(connection, () => this.#onRelease())
     this.#releaseSlot()
-    throw this.#recoveryError ?? (await toOpenError(this.#options.directory, 'its worker thread has exited'))
+    throw (
+      this.#recoveryError ??
+      (await toOpenError(this.#options.directory, 'its worker thread has exited'))
+    )
   }
 
   async close(): Promise<void> {
@@ -212,7 +220,8 @@ class PglitePool implements ConnectionPool {
   /** An in-memory database cannot be reopened, so wait for the running statement to finish. */
   async #waitForStatement(): Promise<void> {
     const { connection } = this.#instance
-    while (connection.isAlive && connection.isRunning && !this.#isClosed) await sleep(nodeTimers, 20)
+    while (connection.isAlive && connection.isRunning && !this.#isClosed)
+      await sleep(nodeTimers, 20)
   }
 
   async #reopen(): Promise<void> {

@@ -43,7 +43,11 @@ export async function ensureTemplate(
   return undefined
 }
 
-async function createUnderLock(lock: FileLock, template: string, thread: 'own' | 'main'): Promise<void> {
+async function createUnderLock(
+  lock: FileLock,
+  template: string,
+  thread: 'own' | 'main',
+): Promise<void> {
   try {
     // The previous lock holder may have created it since the last check.
     if (!(await exists(template))) await createTemplate(template, thread)

@@ -10,17 +10,21 @@
  *       process.
  *   C2. Every error from a dead client carries either a SQLSTATE of class 08 or the server's own
  *       code.
- *   C3. A prepared statement name identifies the same statement on every connection of every
- *       process, because a pooler may hand one process's connection to another.
+ *   C3. A prepared statement name is never reused, by any connection or process, because a pooler may
+ *       hand one process's connection to another.
  *   C4. A commit whose wait for a synchronous standby was canceled does not count as a success.
+ *   C5. Statements that are sent together are atomic, and COMMIT succeeds only if the server's
+ *       command tag is COMMIT.
+ *
+ * Only the public API of `pg` is used (ADR 0036).
  */
-import { createHash } from 'node:crypto'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { Client, type ClientConfig } from 'pg'
+import { Client, type ClientConfig, type QueryResult } from 'pg'
 import type { Rows, RowMode } from '../../model/index.ts'
-import type { Connection, Statement } from '../../db/index.ts'
-import { Pipeline, type PipelinedStatement } from './pipeline.ts'
+import { type Connection, isStalePreparedStatement, type Statement } from '../../db/index.ts'
+import { nodeRandom, randomHex } from '../../world/index.ts'
+import { getArrayRowParser } from '../sql-clients/array-row-parsers.ts'
 
 /** The error for a connection that was lost without an error code from the server or the socket. */
 export class ConnectionLost extends Error {
@@ -32,19 +36,19 @@ export class ConnectionLost extends Error {
 /** The maximum number of prepared statements per connection. */
 const PREPARED_MAX = 50
 
+/** Outdated statements stay on the server, so a connection stops preparing after this many in total. */
+const PREPARED_TOTAL_MAX = 500
+
 /**
  * Matches an insert that reads no table. Its plan never changes, so it is safe to prepare. A
  * statement that reads a table could keep a plan that was chosen while the table was still small.
  */
 const PLAIN_INSERT = /^\s*insert\s(?!.*\b(?:from|join|using)\s+(?!unnest\b|\())/is
 
-/** Matches the prepared statements that return no rows. */
-const RETURNS_NO_ROWS = /^\s*(?:commit|insert\s(?!.*\breturning\b))/is
+const BEGIN: Statement = { text: 'begin' }
+const COMMIT: Statement = { text: 'commit' }
 
-type Prepared = Pick<PipelinedStatement, 'name' | 'returnsNoRows'>
-
-/** COMMIT is always prepared, because it needs no plan and ends every transaction. */
-const COMMIT = 'commit'
+const ARRAY_ROWS = { rowMode: 'array', types: { getTypeParser: getArrayRowParser } }
 
 /** An open connection to PostgreSQL or PGlite. */
 export class PgConnection {
@@ -54,8 +58,9 @@ export class PgConnection {
   readonly #stream: Duplex
   #closeReason: Error | undefined
   #replicationError: Error | undefined
-  readonly #names = new Map<string, Prepared>()
-  readonly #prepared = new Set<string>()
+  /** The names of the prepared statements, by their text. */
+  readonly #names = new Map<string, string>()
+  #preparedTotal = 0
   readonly #canPipeline: boolean
   #rowsWritten = 0
   #running = 0
@@ -70,7 +75,9 @@ export class PgConnection {
       // After `pg_cancel_backend`, PostgreSQL only warns and then reports COMMIT. The warning's text is
       // translated, but the name of the routine that raised it is not.
       if (routine !== 'SyncRepWaitForLSN') return
-      this.#replicationError = new ConnectionLost('the wait for synchronous replication was canceled')
+      this.#replicationError = new ConnectionLost(
+        'the wait for synchronous replication was canceled',
+      )
       this.#markClosed(this.#replicationError)
     })
     client.on('notification', () => this.onNotification())
@@ -80,7 +87,10 @@ export class PgConnection {
    * Opens a connection. `makeStream` is called once, and the connection owns the stream that it
    * returns.
    */
-  static async open(config: ClientConfig, makeStream: () => Socket | Duplex): Promise<PgConnection> {
+  static async open(
+    config: ClientConfig,
+    makeStream: () => Socket | Duplex,
+  ): Promise<PgConnection> {
     const stream = makeStream()
     const client = new Client({ ...config, stream: () => stream })
     const connection = new PgConnection(client, stream, config.pipeline === true)
@@ -120,30 +130,33 @@ export class PgConnection {
     params: readonly unknown[] = [],
     rowMode?: RowMode,
   ): Promise<Rows<Row>> {
-    const [rows = NO_ROWS] = await this.#sendPipeline<Row>([{ text, params, shape: rowMode }])
-    return rows
+    return this.#send<Row>({ text, params, rowMode })
   }
 
   async script(text: string): Promise<void> {
-    await this.#awaitResult(this.#client.query(text))
+    await this.#send({ text })
   }
 
   /**
    * Sends several statements in one write and returns the rows of each. A script returns no rows.
+   * Rejects with the first error. Parameters must be plain values: `pg` converts them one statement at
+   * a time, and a failed conversion would not stop the statements that follow.
    */
   async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
+    // `pg` ends each statement with a Sync message, which commits it unless a transaction is open.
+    const needsTransaction =
+      statements.length > 1 &&
+      this.#client.getTransactionStatus() === 'I' &&
+      !/^begin\b/.test(statements[0]?.text ?? '')
+    const all = needsTransaction ? [BEGIN, ...statements, COMMIT] : statements
     this.#stream.cork()
-    const results = groupStatements(statements).map(async (group) => {
-      if (Array.isArray(group)) return this.#sendPipeline<Row>(group)
-      await this.script(group.text)
-      return [NO_ROWS]
-    })
+    const pending = all.map((statement) => this.#send<Row>(statement))
     this.#stream.uncork()
-    const settled = await Promise.allSettled(results)
-    return settled.flatMap((each) => {
-      if (each.status === 'rejected') throw each.reason
-      return each.value
+    const results = (await Promise.allSettled(pending)).map((result) => {
+      if (result.status === 'rejected') throw result.reason
+      return result.value
     })
+    return needsTransaction ? results.slice(1, -1) : results
   }
 
   /** True if several statements can be in flight at once. */
@@ -151,17 +164,16 @@ export class PgConnection {
     return this.#canPipeline
   }
 
-  /**
-   * Returns how to prepare a statement, or `undefined` if it should be planned on every execution.
-   */
-  #getPrepared({ text, isPlannedOnce = false }: PipelinedStatement): Prepared | undefined {
+  /** Returns the name to prepare a statement under, or `undefined` to plan it on every execution. */
+  #getPreparedName({ text, isPlannedOnce = false }: Statement): string | undefined {
     const known = this.#names.get(text)
-    if (known !== undefined || !this.#canPipeline || this.#names.size >= PREPARED_MAX) return known
-    if (!isPlannedOnce && text !== COMMIT && !PLAIN_INSERT.test(text)) return undefined
-    const digest = createHash('sha256').update(text).digest('base64url')
-    const prepared = { name: `hf_${digest}`, returnsNoRows: RETURNS_NO_ROWS.test(text) }
-    this.#names.set(text, prepared)
-    return prepared
+    const isFull = this.#names.size >= PREPARED_MAX || this.#preparedTotal >= PREPARED_TOTAL_MAX
+    if (known !== undefined || !this.#canPipeline || isFull) return known
+    if (!isPlannedOnce && !PLAIN_INSERT.test(text)) return undefined
+    const name = `hf_${randomHex(nodeRandom, 12)}`
+    this.#names.set(text, name)
+    this.#preparedTotal += 1
+    return name
   }
 
   /** Closes the connection gracefully. */
@@ -175,27 +187,40 @@ export class PgConnection {
     this.#stream.destroy()
   }
 
-  async #sendPipeline<Row>(statements: readonly PipelinedStatement[]): Promise<readonly Rows<Row>[]> {
-    const withNames = statements.map((each) => ({ ...each, ...this.#getPrepared(each) }))
-    const pipeline = this.#client.query(new Pipeline(withNames, this.#prepared))
-    const results = await this.#awaitResult(pipeline.results)
-    for (const { isRead, rowCount } of results) if (!isRead) this.#rowsWritten += rowCount
-    // The cast is unchecked: `Row` is the type that the author of the statement declared.
-    return results as readonly Rows<Row>[]
-  }
-
-  async #awaitResult<T>(pending: Promise<T>): Promise<T> {
+  async #send<Row>(statement: Statement): Promise<Rows<Row>> {
     this.#running += 1
     try {
-      const result = await pending
+      const { command, rows, rowCount } = await this.#submit(statement)
       if (this.#replicationError !== undefined) throw this.#replicationError
-      return result
+      if (statement.text === COMMIT.text && command !== 'COMMIT')
+        throw new Error(`the server responded to COMMIT with ${command}`)
+      if (statement.params === undefined) return NO_ROWS
+      if (command !== 'SELECT') this.#rowsWritten += rowCount ?? 0
+      return { rows, rowCount: rowCount ?? 0 }
     } catch (error) {
+      // Forget all names: a migration often changes several tables, and each statement would
+      // otherwise fail once.
+      if (isStalePreparedStatement(error)) this.#names.clear()
       if (this.isAlive || hasCode(error)) throw error
       throw new ConnectionLost('the connection was lost', { cause: this.#closeReason ?? error })
     } finally {
       this.#running -= 1
     }
+  }
+
+  #submit(statement: Statement): Promise<QueryResult> {
+    const { text, params, rowMode } = statement
+    if (params === undefined || text === COMMIT.text) return this.#client.query(text)
+    const name = this.#getPreparedName(statement)
+    const config = {
+      text,
+      values: [...params],
+      // The extended protocol allows only one statement, even without parameters.
+      queryMode: 'extended',
+      ...(name === undefined ? {} : { name }),
+      ...(rowMode === 'array' ? ARRAY_ROWS : {}),
+    }
+    return this.#client.query(config)
   }
 
   #markClosed(error: Error | undefined): void {
@@ -225,18 +250,6 @@ export function checkout(
 }
 
 const NO_ROWS = { rows: [], rowCount: 0 }
-
-/** Groups consecutive parameterized statements into one pipeline. Each script stays separate. */
-function groupStatements(statements: readonly Statement[]): (PipelinedStatement[] | Statement)[] {
-  const groups: (PipelinedStatement[] | Statement)[] = []
-  for (const { params, ...statement } of statements) {
-    const last = groups.at(-1)
-    if (params === undefined) groups.push(statement)
-    else if (Array.isArray(last)) last.push({ ...statement, params })
-    else groups.push([{ ...statement, params }])
-  }
-  return groups
-}
 
 function hasCode(error: unknown): boolean {
   return error instanceof Error && typeof Reflect.get(error, 'code') === 'string'

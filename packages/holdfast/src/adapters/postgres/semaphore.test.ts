@@ -18,7 +18,11 @@ function createSemaphore(slotsMax: number, waitersMax: number) {
   const expire = (): void => {
     for (const run of activeTimers) run()
   }
-  return { places: new Semaphore({ name: 'db', slotsMax, waitersMax, timers }), running: activeTimers, expire }
+  return {
+    places: new Semaphore({ name: 'db', slotsMax, waitersMax, timers }),
+    running: activeTimers,
+    expire,
+  }
 }
 
 test('P2: slots are granted in the order of the requests', async () => {

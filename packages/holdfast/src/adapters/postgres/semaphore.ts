@@ -52,7 +52,9 @@ export class Semaphore {
       return
     }
     if (this.#waiters.size >= waitersMax) {
-      throw this.#unreachableError(`${waitersMax} callers are already waiting for a connection, which is the limit`)
+      throw this.#unreachableError(
+        `${waitersMax} callers are already waiting for a connection, which is the limit`,
+      )
     }
     await this.#wait(waitMsMax)
   }

@@ -57,7 +57,10 @@ export class RedisConnection {
   }
 
   /** Subscribes to a channel, or to a pattern if the name ends in `*`. */
-  async subscribe(channel: string, onMessage: (channel: string, body: Uint8Array) => void): Promise<void> {
+  async subscribe(
+    channel: string,
+    onMessage: (channel: string, body: Uint8Array) => void,
+  ): Promise<void> {
     const listener = (body: Buffer, from: Buffer): void => onMessage(String(from), body)
     await this.#execute(() =>
       channel.endsWith('*')

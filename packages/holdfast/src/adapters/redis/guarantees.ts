@@ -20,7 +20,8 @@ export const MESSAGE_BYTES_MAX = 1_048_576
 export const REDIS_STREAMS: BrokerGuarantees = {
   name: 'Redis Streams',
   ack: 'broker',
-  durability: 'its single server crashes within two seconds, loses its disk, or fails over to a replica',
+  durability:
+    'its single server crashes within two seconds, loses its disk, or fails over to a replica',
   order: 'per key',
   dedupeMs: DEDUPE_MS,
   messageBytesMax: MESSAGE_BYTES_MAX,

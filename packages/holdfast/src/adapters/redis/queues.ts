@@ -65,7 +65,10 @@ export class RedisQueues implements Queues {
     const problem = findConfigProblem(info, needsPersistence)
     if (problem !== undefined) {
       await this.close()
-      throw new HoldfastError('HF_BROKER_MISCONFIGURED', { detail: `the Redis server ${problem}`, effect: 'none' })
+      throw new HoldfastError('HF_BROKER_MISCONFIGURED', {
+        detail: `the Redis server ${problem}`,
+        effect: 'none',
+      })
     }
   }
 
@@ -91,7 +94,9 @@ export class RedisQueues implements Queues {
     }
     const { messagesMax, bytesMax } = this.#settings
     const name = this.#streamKey(queue)
-    const partitionKeys = Array.from({ length: PARTITIONS }, (_, partition) => this.#streamKey({ edge, partition }))
+    const partitionKeys = Array.from({ length: PARTITIONS }, (_, partition) =>
+      this.#streamKey({ edge, partition }),
+    )
     const keys = [name, `${name}:id:${message.id}`, this.#byteCountKey(queue), ...partitionKeys]
     const { type, replyTo = '', body } = message
     const stored = await this.#runScript(PUBLISH_SCRIPT, keys, [
@@ -109,25 +114,44 @@ export class RedisQueues implements Queues {
     })
   }
 
-  async take(queue: Partition, waitMs: number, signal: AbortSignal): Promise<ReceivedMessage | undefined> {
+  async take(
+    queue: Partition,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<ReceivedMessage | undefined> {
     const name = this.#streamKey(queue)
     const notifications = this.#getNotifications(name)
     const limit = Deadline.in(this.#world.clock, waitMs)
     while (!signal.aborted && !limit.hasPassed()) {
       const countBefore = notifications.count
       // oxlint-disable-next-line no-await-in-loop -- polls are sequential.
-      const reply = await this.#runScript(CLAIM_SCRIPT, [name], [this.#consumerId, CLAIM_TIMEOUT_MS])
+      const reply = await this.#runScript(
+        CLAIM_SCRIPT,
+        [name],
+        [this.#consumerId, CLAIM_TIMEOUT_MS],
+      )
       const [state, id, fields, returns] = replyToArray(reply)
-      if (state === 0) return this.#toReceivedMessage(queue, replyToString(id), replyToArray(fields), Number(returns))
-      const timeoutMs = Math.min(POLL_INTERVAL_MS, limit.remainingMs(), state === -1 ? POLL_INTERVAL_MS : Number(state))
+      if (state === 0)
+        return this.#toReceivedMessage(
+          queue,
+          replyToString(id),
+          replyToArray(fields),
+          Number(returns),
+        )
+      const timeoutMs = Math.min(
+        POLL_INTERVAL_MS,
+        limit.remainingMs(),
+        state === -1 ? POLL_INTERVAL_MS : Number(state),
+      )
       // oxlint-disable-next-line no-await-in-loop -- as above.
-      if (notifications.count === countBefore) await this.#waitForNotification(notifications, timeoutMs, signal)
+      if (notifications.count === countBefore)
+        await this.#waitForNotification(notifications, timeoutMs, signal)
     }
     return undefined
   }
 
   listen(onResponse: (ticket: string, body: Uint8Array) => void): string {
-    const address = `${this.#settings.prefix}:answers:${this.#consumerId}`
+    const address = `${this.#settings.prefix}:replies:${this.#consumerId}`
     void this.#subscribe(`${address}.*`, (channel, body) =>
       onResponse(channel.slice(address.length + 1), body),
     )
@@ -145,13 +169,20 @@ export class RedisQueues implements Queues {
     this.#subscriber.close()
   }
 
-  #toReceivedMessage(queue: Partition, id: string, fields: readonly RedisReply[], redeliveries: number): ReceivedMessage {
+  #toReceivedMessage(
+    queue: Partition,
+    id: string,
+    fields: readonly RedisReply[],
+    redeliveries: number,
+  ): ReceivedMessage {
     const name = this.#streamKey(queue)
     const [, type, , replyTo, , body] = fields
     const bytes = body instanceof Uint8Array ? body : EMPTY
     const setIdleTime = (idleMs: number): void => {
       // A lost heartbeat can only cause a duplicate, which the inbox discards.
-      this.#runScript(SET_IDLE_SCRIPT, [name], [this.#consumerId, id, idleMs]).catch(() => undefined)
+      this.#runScript(SET_IDLE_SCRIPT, [name], [this.#consumerId, id, idleMs]).catch(
+        () => undefined,
+      )
     }
     return {
       type: replyToString(type),
@@ -167,11 +198,17 @@ export class RedisQueues implements Queues {
   }
 
   /** Waits for a notification, for at most `timeoutMs`. */
-  async #waitForNotification(notifications: { wake: () => void }, timeoutMs: number, signal: AbortSignal): Promise<void> {
+  async #waitForNotification(
+    notifications: { wake: () => void },
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const woken = new AbortController()
     const wake = (): void => woken.abort()
     notifications.wake = wake
-    await sleep(this.#world.timers, timeoutMs, AbortSignal.any([woken.signal, signal])).catch(() => {})
+    await sleep(this.#world.timers, timeoutMs, AbortSignal.any([woken.signal, signal])).catch(
+      () => {},
+    )
   }
 
   #getNotifications(name: string): { count: number; wake: () => void } {
@@ -190,7 +227,10 @@ export class RedisQueues implements Queues {
    * Subscribes, and retries until it succeeds. Polling and redelivery make up for anything missed
    * in the meantime.
    */
-  async #subscribe(channel: string, onMessage: (channel: string, body: Uint8Array) => void): Promise<void> {
+  async #subscribe(
+    channel: string,
+    onMessage: (channel: string, body: Uint8Array) => void,
+  ): Promise<void> {
     const { signal } = this.#closed
     while (!signal.aborted) {
       try {
@@ -239,7 +279,8 @@ export function findConfigProblem(info: string, needsPersistence: boolean): stri
   const valueOf = (name: string): string =>
     new RegExp(`^${name}:(.*?)\r?$`, 'm').exec(info)?.[1] ?? ''
   const major = Number.parseInt(valueOf('redis_version'), 10)
-  if (!(major >= 7)) return `has version ${valueOf('redis_version') || 'unknown'}. Upgrade to version 7 or later.`
+  if (!(major >= 7))
+    return `has version ${valueOf('redis_version') || 'unknown'}. Upgrade to version 7 or later.`
   if (valueOf('cluster_enabled') === '1')
     return 'runs in cluster mode, which is not supported. Use a single server, with or without replicas.'
   if (valueOf('maxmemory') !== '0' && valueOf('maxmemory_policy') !== 'noeviction')

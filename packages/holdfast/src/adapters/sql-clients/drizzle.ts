@@ -11,7 +11,14 @@
 import { type SQL, sql } from 'drizzle-orm'
 import { drizzle as remote, type PgRemoteDatabase } from 'drizzle-orm/pg-proxy'
 import { HoldfastError } from '../../errors/index.ts'
-import { assertKnownOptions, DATABASE_OPTIONS, type DatabaseDeclaration, type DatabaseOptions, type Rows, type SqlExecutor } from '../../model/index.ts'
+import {
+  assertKnownOptions,
+  DATABASE_OPTIONS,
+  type DatabaseDeclaration,
+  type DatabaseOptions,
+  type Rows,
+  type SqlExecutor,
+} from '../../model/index.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
 /** Options for a service database whose handlers use Drizzle. */

@@ -27,7 +27,9 @@ export function guardPools(): void {
   Object.assign(pg.Pool.prototype, {
     connect(this: pg.Pool, ...args: unknown[]): unknown {
       assertOutsideTransaction('a `pg` pool')
-      return typeof originalConnect === 'function' ? Reflect.apply(originalConnect, this, args) : undefined
+      return typeof originalConnect === 'function'
+        ? Reflect.apply(originalConnect, this, args)
+        : undefined
     },
   })
 }

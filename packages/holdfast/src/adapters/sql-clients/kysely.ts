@@ -17,7 +17,13 @@ import {
   type QueryResult,
 } from 'kysely'
 import { HoldfastError } from '../../errors/index.ts'
-import { assertKnownOptions, DATABASE_OPTIONS, type DatabaseDeclaration, type DatabaseOptions, type SqlExecutor } from '../../model/index.ts'
+import {
+  assertKnownOptions,
+  DATABASE_OPTIONS,
+  type DatabaseDeclaration,
+  type DatabaseOptions,
+  type SqlExecutor,
+} from '../../model/index.ts'
 import { createExternalExecutor, assertNotClient } from './external-transaction.ts'
 
 /**

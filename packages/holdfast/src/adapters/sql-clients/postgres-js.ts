@@ -9,7 +9,13 @@
  *   J1. Strings reach the server unchanged. By default, postgres.js JSON-encodes a string for a
  *       `json` column, which would turn a serialized document into one long scalar.
  */
-import { assertKnownOptions, DATABASE_OPTIONS, type DatabaseDeclaration, type DatabaseOptions, type SqlExecutor } from '../../model/index.ts'
+import {
+  assertKnownOptions,
+  DATABASE_OPTIONS,
+  type DatabaseDeclaration,
+  type DatabaseOptions,
+  type SqlExecutor,
+} from '../../model/index.ts'
 import { hasMember, createExternalExecutor, assertNotClient } from './external-transaction.ts'
 import { createTemplateTag, type TemplateTag } from './template-sql.ts'
 

@@ -101,13 +101,20 @@ test('F2: a stalled body fails at the deadline, and an oversized body fails at t
 
 test('F3: an error status is returned as a response, and Retry-After is respected', async () => {
   const world = new ManualWorld()
-  const { send, requests } = scripted(world, [responds(404), responds(429, { 'retry-after': '60' })])
+  const { send, requests } = scripted(world, [
+    responds(404),
+    responds(429, { 'retry-after': '60' }),
+  ])
 
   const missing = await world.run(send(RATES_URL))
   const throttled = await world.run(send(RATES_URL))
 
   assert.deepEqual([missing.status, await missing.text()], [404, 'body of 404'])
-  assert.deepEqual([throttled.status, requests.length], [429, 2], 'a delay of one minute exceeds the deadline')
+  assert.deepEqual(
+    [throttled.status, requests.length],
+    [429, 2],
+    'a delay of one minute exceeds the deadline',
+  )
 })
 
 test('F3: if the first response to a write was lost, a later rejection is reported as unknown', async () => {
@@ -146,7 +153,10 @@ test('F4: a refused connection counts as not sent only if no redirect could have
 
 test('the circuit breaker rejects requests locally while most requests fail', async () => {
   const world = new ManualWorld()
-  const { send, requests } = scripted(world, [responds(500)], { maxAttempts: 1, breaker: { minCalls: 5 } })
+  const { send, requests } = scripted(world, [responds(500)], {
+    maxAttempts: 1,
+    breaker: { minCalls: 5 },
+  })
 
   for (let count = 0; count < 5; count += 1) {
     // oxlint-disable-next-line no-await-in-loop -- sequential, so that the breaker counts each result.
@@ -160,7 +170,10 @@ test('the circuit breaker rejects requests locally while most requests fail', as
 
 test('409 responses never open the circuit breaker', async () => {
   const world = new ManualWorld()
-  const { send, requests } = scripted(world, [responds(409)], { maxAttempts: 1, breaker: { minCalls: 5 } })
+  const { send, requests } = scripted(world, [responds(409)], {
+    maxAttempts: 1,
+    breaker: { minCalls: 5 },
+  })
   const write = { method: 'PUT', body: '{}' }
 
   for (let count = 0; count < 10; count += 1) {
@@ -184,7 +197,9 @@ test('a Request object is sent with its full body on each attempt, and its signa
   const send = wrapFetch('rates', { deadline: '1s', world }, server)
   const request = new Request(RATES_URL, { method: 'PUT', body: 'a', signal: controller.signal })
 
-  await assert.rejects(world.run(send(request)), (error) => isHoldfastError(error, 'HF_CONNECTION_LOST'))
+  await assert.rejects(world.run(send(request)), (error) =>
+    isHoldfastError(error, 'HF_CONNECTION_LOST'),
+  )
   assert.deepEqual(bodies, ['a', 'a'])
 })
 

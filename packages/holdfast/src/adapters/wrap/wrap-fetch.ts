@@ -119,7 +119,12 @@ export function wrapFetch(
   policy: FetchPolicy,
   fetch: Fetch = globalThis.fetch,
 ): Fetch {
-  const { deadline, maxAttempts = 3, breaker = true, responseBytesMax = RESPONSE_BYTES_MAX } = policy
+  const {
+    deadline,
+    maxAttempts = 3,
+    breaker = true,
+    responseBytesMax = RESPONSE_BYTES_MAX,
+  } = policy
   const { concurrency, criticality, ...rest } = policy
   const common = { breaker }
   const fetchEdge = edge(contract(name, operations), {
@@ -133,10 +138,12 @@ export function wrapFetch(
     { signal }: { readonly signal: AbortSignal },
   ): Promise<Response> => {
     const started = await sendAttempt(fetch, state, signal)
-    const response = await bufferResponse(started, responseBytesMax, signal).catch((error: unknown) => {
-      state.isLost = true
-      throw error
-    })
+    const response = await bufferResponse(started, responseBytesMax, signal).catch(
+      (error: unknown) => {
+        state.isLost = true
+        throw error
+      },
+    )
     state.lastResponse = response
     if (classifyStatus(response.status) === undefined) return response
     throw new ErrorStatusError(response)
@@ -145,14 +152,21 @@ export function wrapFetch(
   const functions = { ask: run, repeat: run, act: run }
   const client = wrapFunctions(fetchEdge, functions, { world, classifyError, ...rest })
   return async (input, init) => {
-    const state: RequestState = { input, init, lastResponse: undefined, isLost: false, invalidRequestError: undefined }
+    const state: RequestState = {
+      input,
+      init,
+      lastResponse: undefined,
+      isLost: false,
+      invalidRequestError: undefined,
+    }
     const kind = selectOperation(state)
     const signal = init?.signal ?? (input instanceof Request ? input.signal : undefined)
     const outcome = await client[kind].outcome(state, { signal: signal ?? undefined })
     if (outcome.kind === 'ok') return outcome.value
     if (state.invalidRequestError !== undefined) throw state.invalidRequestError
     const { lastResponse } = state
-    const isInDoubt = state.isLost && kind !== 'ask' && lastResponse !== undefined && !isAmbiguous(lastResponse)
+    const isInDoubt =
+      state.isLost && kind !== 'ask' && lastResponse !== undefined && !isAmbiguous(lastResponse)
     if (lastResponse !== undefined && !isInDoubt) return lastResponse
     assert(outcome.kind !== 'refused', 'these operations declare no business errors')
     throw outcome.error
@@ -185,7 +199,11 @@ function isSingleUse(body: unknown): boolean {
   return typeof body === 'object' && body !== null && Symbol.asyncIterator in body
 }
 
-async function sendAttempt(fetch: Fetch, state: RequestState, signal: AbortSignal): Promise<Response> {
+async function sendAttempt(
+  fetch: Fetch,
+  state: RequestState,
+  signal: AbortSignal,
+): Promise<Response> {
   const { input, init } = state
   state.isLost ||= state.lastResponse !== undefined && isAmbiguous(state.lastResponse)
   state.lastResponse = undefined
@@ -223,7 +241,11 @@ function isValidRequest({ input, init = {} }: RequestState): boolean {
  * Returns the response after its body has arrived. It reads a clone, because a reconstructed
  * Response would differ from the original.
  */
-async function bufferResponse(response: Response, bytesMax: number, signal: AbortSignal): Promise<Response> {
+async function bufferResponse(
+  response: Response,
+  bytesMax: number,
+  signal: AbortSignal,
+): Promise<Response> {
   const { body: copy } = response.clone()
   try {
     if (copy !== null) await readToEnd(copy, bytesMax, signal)

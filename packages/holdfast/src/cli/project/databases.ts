@@ -33,7 +33,8 @@ export async function withEachDatabase<T>(
       random: nodeRandom,
     })
     try {
-      if (!creates && !(await hasHoldfastSchema(database))) throw missingDatabaseError(service, 'this database')
+      if (!creates && !(await hasHoldfastSchema(database)))
+        throw missingDatabaseError(service, 'this database')
       results.push(await work(service, database))
     } finally {
       await database.close()
@@ -52,7 +53,11 @@ async function hasHoldfastSchema(database: Database): Promise<boolean> {
  * Connects to a service's database. Only one process can open an embedded database, and that is
  * often `holdfast dev`.
  */
-async function connect(config: Config, service: Service, createIfMissing: boolean): Promise<ConnectionPool> {
+async function connect(
+  config: Config,
+  service: Service,
+  createIfMissing: boolean,
+): Promise<ConnectionPool> {
   try {
     return await connectService(config, service, { createIfMissing })
   } catch (error) {

@@ -6,7 +6,10 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
 import { system } from '../../model/index.ts'
 import { findCompileErrors } from '../../../../../test/support/compile.ts'
-import { programScenarioTemplate, systemScenarioTemplate } from '../../../../dev/src/cli/sim/scenario-template.ts'
+import {
+  programScenarioTemplate,
+  systemScenarioTemplate,
+} from '../../../../dev/src/cli/sim/scenario-template.ts'
 import { loadTarget } from '../../../../dev/src/cli/sim/load-target.ts'
 import { loadSystem } from './load-system.ts'
 
@@ -27,7 +30,9 @@ import { z } from 'zod'
 const pay = contract('pay', { charge: command({ input: z.object({}) }) })
 `
 
-const invalidFiles: Readonly<Record<string, readonly [text: string, message: RegExp, fix: RegExp]>> = {
+const invalidFiles: Readonly<
+  Record<string, readonly [text: string, message: RegExp, fix: RegExp]>
+> = {
   duration: [`${PREAMBLE}edge(pay, { deadline: '3 sec' })`, /'3 sec'.*duration/, /Correct/],
   keyless: [
     `${PREAMBLE}edge(pay, { deadline: '3s', ops: { charge: { maxAttempts: 3 } } })`,

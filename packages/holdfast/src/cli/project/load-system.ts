@@ -50,7 +50,9 @@ export async function findFile(
   const found = names.filter((name) => matches(name) && (name.endsWith('.ts') || !isCompiled(name)))
   const [name] = found
   if (name === undefined)
-    throw new HoldfastError('HF_SYSTEM_NOT_FOUND', { detail: `there is no ${description} in ${folder}` })
+    throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
+      detail: `there is no ${description} in ${folder}`,
+    })
   if (found.length === 1) return join(path, name)
   throw new HoldfastError('HF_USAGE', {
     detail: `${folder} has ${found.toSorted().join(' and ')}, but only one can be used`,

@@ -235,7 +235,7 @@ export class ConsumerLoop {
     this.#serviceContext.onTelemetry({
       type: 'error',
       service: this.#serviceContext.service.name,
-      operation: 'intake',
+      operation: 'broker consumer',
       code: isHoldfastError(error) ? error.code : undefined,
       error,
       traceId: undefined,
@@ -254,7 +254,10 @@ function isUnrelatedToMessage(failure: HoldfastError): boolean {
  * These errors come from a producer instance with a newer release or a fast clock. Messages from
  * other instances may still succeed.
  */
-const PRODUCER_INSTANCE_CODES: ReadonlySet<Code> = new Set(['HF_EVENT_VERSION_UNSUPPORTED', 'HF_CLOCK_SKEW'])
+const PRODUCER_INSTANCE_CODES: ReadonlySet<Code> = new Set([
+  'HF_EVENT_VERSION_UNSUPPORTED',
+  'HF_CLOCK_SKEW',
+])
 
 /** Creates the error for a message that repeatedly crashed its consumer. */
 function createCrashError(times: number): HoldfastError {

@@ -24,7 +24,13 @@ import {
   type WireResponse,
   withDeadline,
 } from '../../world/index.ts'
-import { header, classifyResponse, readProblem, type ErrorClass, EVENTS_PATH } from '../../rpc/index.ts'
+import {
+  header,
+  classifyResponse,
+  readProblem,
+  type ErrorClass,
+  EVENTS_PATH,
+} from '../../rpc/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import type { Broker } from './broker.ts'
 import {
@@ -62,7 +68,9 @@ interface PushRequest {
 export function httpPush(serviceContext: ServiceContext): Broker {
   const { name: caller } = serviceContext.service
   const binaryEdges = new Set(
-    serviceContext.system.eventEdges.filter(({ contentMode }) => contentMode === 'binary').map(({ name }) => name),
+    serviceContext.system.eventEdges
+      .filter(({ contentMode }) => contentMode === 'binary')
+      .map(({ name }) => name),
   )
   const encode = (message: Message): EncodedBody =>
     binaryEdges.has(message.edge)
@@ -72,7 +80,9 @@ export function httpPush(serviceContext: ServiceContext): Broker {
     guarantees: HTTP_PUSH,
     async deliver(target, message, timeoutMs) {
       const push = { target, message, description: message.event, ...encode(message), timeoutMs }
-      await (message.attempt > OUTAGE_ATTEMPTS_MAX ? probeAndPost(serviceContext, push) : post(serviceContext, push))
+      await (message.attempt > OUTAGE_ATTEMPTS_MAX
+        ? probeAndPost(serviceContext, push)
+        : post(serviceContext, push))
     },
     async deliverAll(target, messages, timeoutMs) {
       const [message] = messages
@@ -119,9 +129,16 @@ const OUTAGE_CODES: ReadonlySet<Code> = new Set([
  * Returns true if the consumer itself responds and is healthy. A host responds to this request as
  * it does to `/readyz`.
  */
-async function probeHealth(serviceContext: ServiceContext, { target }: PushRequest): Promise<boolean> {
+async function probeHealth(
+  serviceContext: ServiceContext,
+  { target }: PushRequest,
+): Promise<boolean> {
   const { network, random, timers } = serviceContext.world
-  const timed = withDeadline(timers, PROBE_TIMEOUT_MS, () => new Error('the health probe timed out'))
+  const timed = withDeadline(
+    timers,
+    PROBE_TIMEOUT_MS,
+    () => new Error('the health probe timed out'),
+  )
   try {
     // The probe uses the delivery path so that a gateway routes it the same way, and GET so that it
     // has no side effects.
@@ -153,7 +170,8 @@ async function post(serviceContext: ServiceContext, push: PushRequest): Promise<
   try {
     const request = buildRequest(serviceContext.service.name, push, timed.signal)
     const response = await serviceContext.world.network.send(origin, request)
-    if (response.status < 200 || response.status > 299) throw responseToError(message, target, response)
+    if (response.status < 200 || response.status > 299)
+      throw responseToError(message, target, response)
   } catch (error) {
     if (isHoldfastError(error, 'HF_CALL_NOT_SENT')) serviceContext.unreachable?.(target)
     throw timed.signal.aborted ? createTimeoutError() : error
@@ -199,7 +217,9 @@ export function responseToError(
   const { kind, retryAfterMs } = classifyResponse(response.status, response.headers)
   return new HoldfastError(problem?.code ?? fallbackErrorCode(response.status, kind), {
     edge: message.edge,
-    detail: problem?.detail ?? `${target} responded with status ${response.status} and no problem details`,
+    detail:
+      problem?.detail ??
+      `${target} responded with status ${response.status} and no problem details`,
     effect: problem?.effect ?? 'unknown',
     ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),

@@ -26,7 +26,13 @@ export class LocalDelivery {
   }
 
   /** Delivers the events and returns the response that an HTTP delivery would have received. */
-  async deliver({ type, body, source, timeoutMs, traceparent }: EncodedEvents): Promise<WireResponse> {
+  async deliver({
+    type,
+    body,
+    source,
+    timeoutMs,
+    traceparent,
+  }: EncodedEvents): Promise<WireResponse> {
     assert(this.#handle !== undefined, 'the inbox must be opened before events are delivered')
     return this.#handle({
       method: 'POST',

@@ -44,12 +44,10 @@ export class Parking {
    */
   async findBlockedKeys(keys: readonly string[]): Promise<readonly string[]> {
     const { edge, partition } = this.#queue
-    const { rows } = await this.#serviceContext.database.query<{ keys: string[]; parked: number }>(SELECT_BLOCKED_KEYS, [
-      edge,
-      partition,
-      [...new Set(keys)],
-      this.#skips,
-    ])
+    const { rows } = await this.#serviceContext.database.query<{ keys: string[]; parked: number }>(
+      SELECT_BLOCKED_KEYS,
+      [edge, partition, [...new Set(keys)], this.#skips],
+    )
     const { keys: blocked = [], parked = 0 } = rows[0] ?? {}
     if (parked < PARKED_MAX) return blocked
     throw new HoldfastError('HF_OUTBOX_FULL', {

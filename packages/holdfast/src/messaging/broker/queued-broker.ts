@@ -106,10 +106,13 @@ class QueuedBroker implements Broker {
       return throwIfUnacknowledged(first, target, response)
     }
     const queue = { edge: first.edge, partition: partitionOf(first) }
-    const isTrusted =
-      this.#findEdge(first).ack === 'broker' && this.#queues.isTrusted !== false
+    const isTrusted = this.#findEdge(first).ack === 'broker' && this.#queues.isTrusted !== false
     if (isTrusted) return this.#queues.put(queue, brokerMessage, timeoutMs)
-    throwIfUnacknowledged(first, target, await this.#sendAndAwaitReply(queue, brokerMessage, { first, target, timeoutMs }))
+    throwIfUnacknowledged(
+      first,
+      target,
+      await this.#sendAndAwaitReply(queue, brokerMessage, { first, target, timeoutMs }),
+    )
   }
 
   /** Sends the message and returns the consumer's reply. */
@@ -122,13 +125,21 @@ class QueuedBroker implements Broker {
     const correlationId = uuid(random, clock.wallMs())
     const { promise, resolve, reject } = Promise.withResolvers<WireResponse>()
     const timed = withDeadline(timers, timeoutMs, () =>
-      createAckTimeoutError(first, `${this.guarantees.name} accepted ${first.event}, but ${target}`, timeoutMs),
+      createAckTimeoutError(
+        first,
+        `${this.guarantees.name} accepted ${first.event}, but ${target}`,
+        timeoutMs,
+      ),
     )
     timed.signal.addEventListener('abort', () => reject(timed.signal.reason), { once: true })
     this.#pendingReplies.set(correlationId, resolve)
     try {
       const replyTo = `${this.#address}.${correlationId}`
-      const put = this.#queues.put(queue, { ...brokerMessage, id: correlationId, replyTo }, timeoutMs)
+      const put = this.#queues.put(
+        queue,
+        { ...brokerMessage, id: correlationId, replyTo },
+        timeoutMs,
+      )
       const [response] = await Promise.all([promise, put])
       return response
     } finally {
@@ -161,7 +172,11 @@ function throwIfUnacknowledged(message: Message, target: string, response: WireR
   if (!isAcknowledged(response)) throw responseToError(message, target, response)
 }
 
-function createAckTimeoutError({ edge }: Message, subject: string, timeoutMs: number): HoldfastError {
+function createAckTimeoutError(
+  { edge }: Message,
+  subject: string,
+  timeoutMs: number,
+): HoldfastError {
   return new HoldfastError('HF_EVENT_UNACKNOWLEDGED', {
     edge,
     detail: `${subject} did not acknowledge it within ${timeoutMs} ms`,

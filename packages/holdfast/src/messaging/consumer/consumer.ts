@@ -26,7 +26,12 @@ import {
   type Trace,
   type OperationContext,
 } from '../../telemetry/index.ts'
-import { type Claim, executeEventHandler, findStoredResponse, copyForAttempt } from '../../execution/index.ts'
+import {
+  type Claim,
+  executeEventHandler,
+  findStoredResponse,
+  copyForAttempt,
+} from '../../execution/index.ts'
 import { findDatabaseError } from '../../db/index.ts'
 import { type IncomingRequest, type WireResponse, withDeadline } from '../../world/index.ts'
 import {
@@ -129,7 +134,10 @@ async function parseReceivedEvent(
 }
 
 /** Runs one handler invocation, reports its events to telemetry, and returns how many were duplicates. */
-async function consumeAndReport(delivery: DeliveryContext, receivedEvents: readonly ReceivedEvent[]): Promise<number> {
+async function consumeAndReport(
+  delivery: DeliveryContext,
+  receivedEvents: readonly ReceivedEvent[],
+): Promise<number> {
   const { serviceContext } = delivery
   const startedMs = serviceContext.world.clock.monotonicMs()
   const newEvents = await consume(delivery, receivedEvents)
@@ -148,10 +156,15 @@ async function consumeAndReport(delivery: DeliveryContext, receivedEvents: reado
   return receivedEvents.filter(({ envelope }) => !newEvents.has(envelope.id)).length
 }
 
-async function readRequest(delivery: DeliveryContext, request: IncomingRequest): Promise<readonly Envelope[]> {
+async function readRequest(
+  delivery: DeliveryContext,
+  request: IncomingRequest,
+): Promise<readonly Envelope[]> {
   const body = (): Uint8Array | Promise<Uint8Array> => {
     const bytes = request.readBody(BODY_BYTES_MAX)
-    return bytes instanceof Promise ? awaitUntilDeadline(delivery, bytes, 'the request body was received') : bytes
+    return bytes instanceof Promise
+      ? awaitUntilDeadline(delivery, bytes, 'the request body was received')
+      : bytes
   }
   if (isBinaryMode(request.headers)) return [readBinary(request.headers, await body())]
   const type = request.headers[header.contentType] ?? 'absent'
@@ -198,15 +211,22 @@ async function consume(
   const scope = `event:${first.envelope.edge}`
   const { prepare } = first.subscription.handler
   const claim = { scope, id: first.envelope.id }
-  if (prepare !== undefined && (await findStoredResponse(serviceContext, claim, deadline.remainingMs())))
+  if (
+    prepare !== undefined &&
+    (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
+  )
     return new Set()
   const prepared = await runInContext(first.context, () => runPrepare(delivery, first, claim))
   if (deadline.hasPassed()) throw createDeadlineError(first.envelope)
   const ids = receivedEvents.map(({ envelope }) => envelope.id)
-  return executeEventHandler(serviceContext, { scope, ids, timeoutMs: deadline.remainingMs() }, (tx, newIds) => {
-    const newEvents = receivedEvents.filter(({ envelope }) => newIds.has(envelope.id))
-    return runHandler(serviceContext, tx, newEvents, prepared)
-  })
+  return executeEventHandler(
+    serviceContext,
+    { scope, ids, timeoutMs: deadline.remainingMs() },
+    (tx, newIds) => {
+      const newEvents = receivedEvents.filter(({ envelope }) => newIds.has(envelope.id))
+      return runHandler(serviceContext, tx, newEvents, prepared)
+    },
+  )
 }
 
 /** Calls the handler once: with the only event, or with all of them for a batch subscription. */
@@ -224,16 +244,24 @@ async function runHandler(
     id,
     hlc: hlc ?? formatHlc(getHybridClock(serviceContext.world.clock).tick()),
   }))
-  const received = maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
+  const received =
+    maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
   return runInContext(first.context, async () => {
     const emitted = createEmitter(serviceContext.service.contract)
     // The cast is safe because the handler was declared for this payload, contract and database.
-    await handler.run({ tx: serviceContext.service.db.wrapExecutor(tx), emit: emitted.emit, ...received } as never)
+    await handler.run({
+      tx: serviceContext.service.db.wrapExecutor(tx),
+      emit: emitted.emit,
+      ...received,
+    } as never)
     return emitted.collect()
   })
 }
 
-async function validatePayload(envelope: Envelope, { event: declared }: Subscription): Promise<unknown> {
+async function validatePayload(
+  envelope: Envelope,
+  { event: declared }: Subscription,
+): Promise<unknown> {
   const { event } = envelope
   const result = await upcastAndValidate(envelope, declared)
   if (result.issues === undefined) return result.value
@@ -283,8 +311,14 @@ async function runPrepare(
   try {
     // The cast below is safe because the handler was declared for this event's payload.
     const call = dependencies.bind(timed, undefined, claim)
-    const preparing = prepare(createPrepareContext({ event, id: envelope.id }, call, timed) as never)
-    return await awaitUntilDeadline(delivery, preparing, `the prepare phase for ${envelope.event} finished`)
+    const preparing = prepare(
+      createPrepareContext({ event, id: envelope.id }, call, timed) as never,
+    )
+    return await awaitUntilDeadline(
+      delivery,
+      preparing,
+      `the prepare phase for ${envelope.event} finished`,
+    )
   } catch (cause) {
     throw isDependencyUnavailable(cause) ? createDependencyError(cause) : createHandlerError(cause)
   } finally {
@@ -355,7 +389,9 @@ function buildErrorResponse(
   error: unknown,
   { operation, trace }: { readonly operation: string; readonly trace: Trace },
 ): WireResponse {
-  const failure = isHoldfastError(error) ? error : (findDatabaseError(error) ?? createHandlerError(error))
+  const failure = isHoldfastError(error)
+    ? error
+    : (findDatabaseError(error) ?? createHandlerError(error))
   if (catalog[failure.code].status >= 500) {
     serviceContext.onTelemetry({
       type: 'error',
@@ -366,7 +402,9 @@ function buildErrorResponse(
       traceId: trace.traceId,
     })
   }
-  const { status, headers, body } = problemReply(failure, trace.traceId, { kind: errorKindOf(failure) })
+  const { status, headers, body } = problemReply(failure, trace.traceId, {
+    kind: errorKindOf(failure),
+  })
   return { status, headers, body }
 }
 

@@ -257,7 +257,11 @@ async function applyDecision(
 ): Promise<number> {
   const text = action === 'skip' ? SKIP : REDRIVE
   const options = { timeoutMs: DECISION_TIMEOUT_MS }
-  const { rows } = await database.query<PartitionDeadLetters>(SELECT_DEAD_LETTERS, filterParams(filter), options)
+  const { rows } = await database.query<PartitionDeadLetters>(
+    SELECT_DEAD_LETTERS,
+    filterParams(filter),
+    options,
+  )
   let count = 0
   for (const { edge, partition, seqs } of rows) {
     for (let from = 0; from < seqs.length; from += BATCH_SIZE) {

@@ -29,7 +29,10 @@ export function toBinaryMode({ datacontenttype, data, ...attributes }: CloudEven
   readonly headers: Headers
   readonly body: Uint8Array
 } {
-  const attributeHeaders = Object.entries(attributes).map(([name, value]) => [`ce-${name}`, encodeHeaderValue(value)])
+  const attributeHeaders = Object.entries(attributes).map(([name, value]) => [
+    `ce-${name}`,
+    encodeHeaderValue(value),
+  ])
   return {
     headers: { ...Object.fromEntries(attributeHeaders), 'content-type': datacontenttype },
     body: new TextEncoder().encode(JSON.stringify(data)),

@@ -97,7 +97,8 @@ export function readEnvelopes(bytes: Uint8Array): readonly Envelope[] {
   }
   const envelopes = document.map(parseEnvelope)
   const edges = new Set(envelopes.map(({ edge }) => edge))
-  if (edges.size > 1) throw createMalformedError([`the batch mixes the edges ${[...edges].join(', ')}`])
+  if (edges.size > 1)
+    throw createMalformedError([`the batch mixes the edges ${[...edges].join(', ')}`])
   return envelopes
 }
 
@@ -107,7 +108,11 @@ function parseEnvelope(document: unknown): Envelope {
   }
   const attributes = new Map<string, unknown>(Object.entries(document))
   const issues: string[] = []
-  const readAttribute = (name: string, { pattern, expected }: AttributeRule, defaultValue?: string): string => {
+  const readAttribute = (
+    name: string,
+    { pattern, expected }: AttributeRule,
+    defaultValue?: string,
+  ): string => {
     const value = attributes.get(name) ?? defaultValue
     if (typeof value === 'string' && (value === defaultValue || pattern.test(value))) return value
     issues.push(`'${name}' must be ${expected}`)
@@ -121,9 +126,13 @@ function parseEnvelope(document: unknown): Envelope {
     payload: attributes.get('data') ?? null,
     time: readAttribute('time', TIME, ''),
     traceparent: readAttribute('traceparent', TRACEPARENT, ''),
-    ...(attributes.has('holdfastagefrom') ? { ageFrom: readAttribute('holdfastagefrom', TIME) } : {}),
+    ...(attributes.has('holdfastagefrom')
+      ? { ageFrom: readAttribute('holdfastagefrom', TIME) }
+      : {}),
     ...(attributes.has('holdfasthlc') ? { hlc: readAttribute('holdfasthlc', HLC) } : {}),
-    ...(attributes.has('holdfastversion') ? { version: readPayloadVersion(attributes, issues) } : {}),
+    ...(attributes.has('holdfastversion')
+      ? { version: readPayloadVersion(attributes, issues) }
+      : {}),
   }
   readAttribute('specversion', SPEC_VERSION)
   if (issues.length > 0) throw createMalformedError(issues)
@@ -142,14 +151,26 @@ interface AttributeRule {
   readonly expected: string
 }
 
-const ID: AttributeRule = { pattern: /^[\x21-\x7e]{1,255}$/, expected: '1 to 255 visible ASCII characters' }
-const EDGE: AttributeRule = { pattern: /^\w{1,63}>\w{1,63}$/, expected: "an edge, such as 'orders>inventory'" }
-const TYPE: AttributeRule = { pattern: /^\w{1,63}\.\w{1,63}$/, expected: "an event, such as 'orders.placed'" }
+const ID: AttributeRule = {
+  pattern: /^[\x21-\x7e]{1,255}$/,
+  expected: '1 to 255 visible ASCII characters',
+}
+const EDGE: AttributeRule = {
+  pattern: /^\w{1,63}>\w{1,63}$/,
+  expected: "an edge, such as 'orders>inventory'",
+}
+const TYPE: AttributeRule = {
+  pattern: /^\w{1,63}\.\w{1,63}$/,
+  expected: "an event, such as 'orders.placed'",
+}
 const SUBJECT: AttributeRule = {
   pattern: new RegExp(`^[^]{1,${KEY_LENGTH_MAX}}$`),
   expected: `1 to ${KEY_LENGTH_MAX} characters, or absent`,
 }
-const TIME: AttributeRule = { pattern: /^\d{4}-\d\d-\d\dT[\d:.Z+-]{1,30}$/, expected: 'an RFC 3339 timestamp' }
+const TIME: AttributeRule = {
+  pattern: /^\d{4}-\d\d-\d\dT[\d:.Z+-]{1,30}$/,
+  expected: 'an RFC 3339 timestamp',
+}
 const TRACEPARENT: AttributeRule = { pattern: /^[0-9a-f-]{55,100}$/, expected: 'a W3C traceparent' }
 const HLC: AttributeRule = { pattern: /^[0-9a-f]{16}$/, expected: '16 hexadecimal digits' }
 const SPEC_VERSION: AttributeRule = { pattern: /^1\.0$/, expected: "'1.0'" }

@@ -40,7 +40,11 @@ export function upcastPayload(
   return current
 }
 
-function createMissingUpcasterError(event: string, version: number, targetVersion: number): HoldfastError {
+function createMissingUpcasterError(
+  event: string,
+  version: number,
+  targetVersion: number,
+): HoldfastError {
   return new HoldfastError('HF_EVENT_INVALID', {
     detail: `${event} has version ${version}, and there is no upcaster from that version toward version ${targetVersion}`,
     fix: `Declare \`upcast: { ${version}: (old) => … }\` in the contract, then redrive the dead letter.`,

@@ -36,8 +36,15 @@ import { EventTypeBreaker } from './event-type-breaker.ts'
 import type { Message } from '../envelope/message.ts'
 import { ConsumerBackoff } from './consumer-backoff.ts'
 import { BatchSizer } from './batch-sizer.ts'
-import { FailureStreaks, type RelayProblem } from './progress.ts'
-import { formatFailure, type FailureSource, isUnreachable, isUnhandled, decideRetry, type RetryDecision } from './retry-policy.ts'
+import { FailureStreaks, type RelayProblem } from './health.ts'
+import {
+  formatFailure,
+  type FailureSource,
+  isUnreachable,
+  isUnhandled,
+  decideRetry,
+  type RetryDecision,
+} from './retry-policy.ts'
 import { LEASE_MS } from './partition-leases.ts'
 
 /**
@@ -90,7 +97,12 @@ export class Dispatcher {
   readonly #abandoned: () => readonly string[]
   #splitUntil: Deadline
 
-  constructor(serviceContext: ServiceContext, broker: Broker, edge: EventEdge, abandoned: () => readonly string[]) {
+  constructor(
+    serviceContext: ServiceContext,
+    broker: Broker,
+    edge: EventEdge,
+    abandoned: () => readonly string[],
+  ) {
     const { clock, random } = serviceContext.world
     this.#serviceContext = serviceContext
     this.#broker = broker
@@ -106,7 +118,10 @@ export class Dispatcher {
     )
     // A binary-mode request holds only one event. A queued broker always uses its own format.
     const isOneByOne = edge.contentMode === 'binary' && broker.receiver === undefined
-    this.#canBatch = broker.deliverAll !== undefined && !isOneByOne && !hasPreparePhase(serviceContext.system, edge)
+    this.#canBatch =
+      broker.deliverAll !== undefined &&
+      !isOneByOne &&
+      !hasPreparePhase(serviceContext.system, edge)
     // A queued broker has a separate queue for each partition.
     this.#canCombinePartitions = this.#canBatch && broker.receiver === undefined
     this.#splitUntil = Deadline.in(clock, 0)
@@ -132,7 +147,9 @@ export class Dispatcher {
 
   /** Divides the partitions into groups that are dispatched independently. */
   groupPartitions(partitions: readonly number[]): readonly (readonly number[])[] {
-    return this.#canCombinePartitions && this.#splitUntil.hasPassed() ? [partitions] : partitions.map((each) => [each])
+    return this.#canCombinePartitions && this.#splitUntil.hasPassed()
+      ? [partitions]
+      : partitions.map((each) => [each])
   }
 
   /**
@@ -155,7 +172,10 @@ export class Dispatcher {
         { edge, partitions },
         { limit: FETCH_SIZE_MAX, skips, pausedTypes, delivered, watermarkOf },
       )
-      const result = await this.#send(messages, partitions, { shouldContinue: canContinue, isRecoveringFromCrash: control.isRecoveringFromCrash })
+      const result = await this.#send(messages, partitions, {
+        shouldContinue: canContinue,
+        isRecoveringFromCrash: control.isRecoveringFromCrash,
+      })
       delivered = result.delivered
       control.onDelivered(delivered.length)
       if (result.undelivered.length + result.deferred.length > 0) {
@@ -163,7 +183,8 @@ export class Dispatcher {
         delivered = []
       }
       const rescheduled =
-        (await this.#recordUndelivered(result.undelivered)) + (await this.#deferRows(result.deferred))
+        (await this.#recordUndelivered(result.undelivered)) +
+        (await this.#deferRows(result.deferred))
       if (result.delivered.length + rescheduled === 0) break
       if (isComplete && result.delivered.length === messages.length && !control.hasNewRows()) break
     }
@@ -172,7 +193,11 @@ export class Dispatcher {
   }
 
   /** Sends the fetched rows and reports the delivered ones to telemetry. */
-  async #send(batch: readonly OutboxRow[], partitions: readonly number[], sendControl: SendControl): Promise<SendResult> {
+  async #send(
+    batch: readonly OutboxRow[],
+    partitions: readonly number[],
+    sendControl: SendControl,
+  ): Promise<SendResult> {
     const { clock } = this.#serviceContext.world
     const readAtMs = clock.monotonicMs()
     const size = this.#getBatchSizer('all').size
@@ -213,12 +238,18 @@ export class Dispatcher {
     }
   }
 
-  #createSenders(stream: number | 'all', { shouldContinue, isRecoveringFromCrash }: SendControl): Senders {
+  #createSenders(
+    stream: number | 'all',
+    { shouldContinue, isRecoveringFromCrash }: SendControl,
+  ): Senders {
     const { target, name } = this.#edge
     const batchSizer = this.#getBatchSizer(stream)
     const { clock } = this.#serviceContext.world
     const send = (messages: readonly OutboxRow[], deliver: () => Promise<void>): Promise<void> =>
-      this.#sendAndTrack(messages, isRecoveringFromCrash() ? () => this.#sendWithCrashRecord(messages, deliver) : deliver)
+      this.#sendAndTrack(
+        messages,
+        isRecoveringFromCrash() ? () => this.#sendWithCrashRecord(messages, deliver) : deliver,
+      )
     const sendOne = (message: OutboxRow): Promise<void> =>
       send([message], () => this.#broker.deliver(target, toMessage(name, message), DELIVERY_MS_MAX))
     const sendMany = async (messages: readonly OutboxRow[]): Promise<void> => {
@@ -306,7 +337,9 @@ export class Dispatcher {
         this.#attributeFailure(message, failure),
       ),
     }))
-    const failures = decisions.flatMap(({ message, decision }) => toFailureUpdates(message, decision))
+    const failures = decisions.flatMap(({ message, decision }) =>
+      toFailureUpdates(message, decision),
+    )
     await recordFailures(this.#serviceContext.database, this.#edge.name, failures)
     for (const { message, decision } of decisions) {
       this.#serviceContext.onTelemetry({
@@ -324,7 +357,10 @@ export class Dispatcher {
    * Sends messages that may crash the process. A failure is recorded first, and is reverted if the
    * consumer was unreachable.
    */
-  async #sendWithCrashRecord(messages: readonly OutboxRow[], send: () => Promise<void>): Promise<void> {
+  async #sendWithCrashRecord(
+    messages: readonly OutboxRow[],
+    send: () => Promise<void>,
+  ): Promise<void> {
     const { database, world } = this.#serviceContext
     const crashRecords = messages.map((each) =>
       toFailureUpdates(each, decideRetry(CRASH_ERROR, each.attempts, world.random)),
@@ -335,7 +371,11 @@ export class Dispatcher {
       // The rows are deleted now, because another in-flight message may crash the process.
       await deleteDelivered(database, this.#edge.name, messages)
     } catch (error) {
-      const reverted = messages.map((each) => ({ ...each, error: formatFailure(error), delayMs: 0 }))
+      const reverted = messages.map((each) => ({
+        ...each,
+        error: formatFailure(error),
+        delayMs: 0,
+      }))
       if (isUnreachable(error)) await recordFailures(database, this.#edge.name, reverted)
       throw error
     }
@@ -377,7 +417,10 @@ export class Dispatcher {
 }
 
 /** Returns the update for a message's row, or none if the failure was unrelated to the message. */
-function toFailureUpdates({ partition, seq, id }: OutboxRow, decision: RetryDecision): readonly FailureUpdate[] {
+function toFailureUpdates(
+  { partition, seq, id }: OutboxRow,
+  decision: RetryDecision,
+): readonly FailureUpdate[] {
   if (decision.kind === 'unreachable') return []
   const { error, attempts } = decision
   const delayMs = decision.kind === 'dead' ? undefined : decision.delayMs

@@ -68,7 +68,11 @@ export class Maintenance {
     const { timers, random } = this.#serviceContext.world
     while (!this.#shutdown.signal.aborted) {
       // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
-      await sleep(timers, ROUND_INTERVAL_MS_MIN * (1 + random.float()), this.#shutdown.signal).catch(() => {})
+      await sleep(
+        timers,
+        ROUND_INTERVAL_MS_MIN * (1 + random.float()),
+        this.#shutdown.signal,
+      ).catch(() => {})
       if (this.#shutdown.signal.aborted) return
       // oxlint-disable-next-line no-await-in-loop -- Rounds run sequentially.
       await this.#checkLeftoverRows().catch(this.#onError)
@@ -104,7 +108,8 @@ export class Maintenance {
       if (this.#shutdown.signal.aborted) return
       // The first range is random. Otherwise, short-lived processes would never reach the end of a
       // large inbox.
-      this.#lastRange = ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
+      this.#lastRange =
+        ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
       // oxlint-disable-next-line no-await-in-loop -- One statement runs at a time (P2).
       await purgeInboxRange(database, service.contract, this.#lastRange)
     }

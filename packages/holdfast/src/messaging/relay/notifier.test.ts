@@ -29,7 +29,11 @@ function setUp(): {
   const runTimers = (): void => {
     for (const run of due.splice(0)) run()
   }
-  return { notifier: new Notifier(database, { after }), notifications: () => notifications, runTimers }
+  return {
+    notifier: new Notifier(database, { after }),
+    notifications: () => notifications,
+    runTimers,
+  }
 }
 
 test('H1: a thousand transactions within the debounce interval send one notification', () => {

@@ -132,7 +132,12 @@ export class PartitionLeases {
   }
 
   #reportChange(name: string, change: 'acquired' | 'lost' | 'released'): void {
-    this.#serviceContext.onTelemetry({ type: 'lease', service: this.#serviceContext.service.name, name, change })
+    this.#serviceContext.onTelemetry({
+      type: 'lease',
+      service: this.#serviceContext.service.name,
+      name,
+      change,
+    })
   }
 }
 

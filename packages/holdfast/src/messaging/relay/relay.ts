@@ -20,7 +20,7 @@
  *   Y5. One edge cannot block another. A partition belongs to one dispatch at a time, alone or with
  *       other partitions of its edge (`dispatcher.ts`).
  *   Y6. No error stops the relay. After database errors it backs off exponentially.
- *   Y7. A relay whose own work keeps failing reports that in `health` (`progress.ts`).
+ *   Y7. A relay whose own work keeps failing reports that in `health` (`health.ts`).
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Deadline } from '../../time/index.ts'
@@ -41,7 +41,7 @@ import {
 import type { Broker } from '../broker/broker.ts'
 import { type DispatchControl, Dispatcher } from './dispatcher.ts'
 import { Notifier } from './notifier.ts'
-import { FailureStreaks, type RelayHealth } from './progress.ts'
+import { FailureStreaks, type RelayHealth } from './health.ts'
 import { backoffMs } from './retry-policy.ts'
 import { SubscriptionMonitor } from './subscription-monitor.ts'
 import { PartitionLeases } from './partition-leases.ts'
@@ -123,7 +123,11 @@ class EventRelay implements Relay {
       serviceContext,
       edges.flatMap(({ name }) => partitionsOf(name)),
     )
-    this.#backlogGauge = new BacklogGauge({ database: serviceContext.database, clock }, edges, serviceContext.service.contract)
+    this.#backlogGauge = new BacklogGauge(
+      { database: serviceContext.database, clock },
+      edges,
+      serviceContext.service.contract,
+    )
     this.#transactionMonitor = new LongTransactionMonitor(serviceContext.database, clock)
     this.#watermarks = new LowWatermarks(serviceContext.database, clock)
     this.#notifier = new Notifier(serviceContext.database, serviceContext.world.timers)
@@ -268,9 +272,12 @@ class EventRelay implements Relay {
     // A dispatch may have started on these partitions while the query ran.
     const due = found.filter(isIdle)
     for (const [edge, dispatcher] of this.#dispatchers) {
-      const partitionNumbers = due.filter((each) => each.edge === edge).map(({ partition }) => partition)
+      const partitionNumbers = due
+        .filter((each) => each.edge === edge)
+        .map(({ partition }) => partition)
       if (partitionNumbers.length === 0) continue
-      for (const group of dispatcher.groupPartitions(partitionNumbers)) this.#startDispatch(edge, group)
+      for (const group of dispatcher.groupPartitions(partitionNumbers))
+        this.#startDispatch(edge, group)
     }
   }
 
@@ -295,10 +302,12 @@ class EventRelay implements Relay {
     const dispatcher = this.#dispatchers.get(edge)
     if (dispatcher === undefined || dispatcher.isPaused || this.#shutdown.signal.aborted) return
     const idle = partitionsOf(edge).filter(
-      (each) => !this.#dispatches.has(partitionNameOf(each)) && this.#leases.tokenOf(each) !== undefined,
+      (each) =>
+        !this.#dispatches.has(partitionNameOf(each)) && this.#leases.tokenOf(each) !== undefined,
     )
     if (idle.length === 0) return
-    for (const group of dispatcher.groupPartitions(idle.map(({ partition }) => partition))) this.#startDispatch(edge, group)
+    for (const group of dispatcher.groupPartitions(idle.map(({ partition }) => partition)))
+      this.#startDispatch(edge, group)
   }
 
   /**
@@ -327,7 +336,8 @@ class EventRelay implements Relay {
       const dispatching = this.#dispatchUnderLease(partitions, {
         beforeFetch: () => {
           wakeCount = this.#wakeCountOf(edge)
-          if (this.#watermarks.isAdvanceDue && this.#nextBusyPoll.hasPassed()) this.#pollWakeup.signal()
+          if (this.#watermarks.isAdvanceDue && this.#nextBusyPoll.hasPassed())
+            this.#pollWakeup.signal()
         },
         hasNewRows: () => wakeCount !== this.#wakeCountOf(edge),
       })
@@ -373,7 +383,10 @@ class EventRelay implements Relay {
 
   #dispatcherOf({ edge }: Partition): Dispatcher {
     const dispatcher = this.#dispatchers.get(edge)
-    assert(dispatcher !== undefined, `the relay of ${this.#serviceContext.service.name} must have a dispatcher for ${edge}`)
+    assert(
+      dispatcher !== undefined,
+      `the relay of ${this.#serviceContext.service.name} must have a dispatcher for ${edge}`,
+    )
     return dispatcher
   }
 
@@ -403,7 +416,10 @@ class EventRelay implements Relay {
  * Returns the service's outgoing edges and, with a queued broker, the incoming edges on which it
  * may park events.
  */
-function findRelayedEdges({ service, system }: ServiceContext, { receiver }: Broker): readonly EventEdge[] {
+function findRelayedEdges(
+  { service, system }: ServiceContext,
+  { receiver }: Broker,
+): readonly EventEdge[] {
   return system.eventEdges.filter(
     ({ source, target }) =>
       source === service.name || (receiver !== undefined && target === service.name),

@@ -11,12 +11,18 @@ const jitter = (float: number): Random => ({
 })
 
 const decideWithRetryAfter = (retryAfterMs: number) =>
-  decideRetry(new HoldfastError('HF_IDEMPOTENCY_KEY_IN_PROGRESS', { detail: '', retryAfterMs }), 0, jitter(1))
+  decideRetry(
+    new HoldfastError('HF_IDEMPOTENCY_KEY_IN_PROGRESS', { detail: '', retryAfterMs }),
+    0,
+    jitter(1),
+  )
 
 test('J1: a message is dead-lettered at its twelfth counted failure, and not before', () => {
   const failure = new Error('no')
 
-  const decisions = Array.from({ length: DELIVERIES_MAX }, (_, n) => decideRetry(failure, n, jitter(0.5)))
+  const decisions = Array.from({ length: DELIVERIES_MAX }, (_, n) =>
+    decideRetry(failure, n, jitter(0.5)),
+  )
 
   assert.deepEqual(
     decisions.map((each) => each.kind),
@@ -31,7 +37,9 @@ test('an unreachable consumer never causes a dead letter', () => {
 })
 
 test('J1: a consumer that stays unavailable causes no dead letter and leaves four attempts', () => {
-  const unavailable = new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the database is unreachable' })
+  const unavailable = new HoldfastError('HF_DB_UNREACHABLE', {
+    detail: 'the database is unreachable',
+  })
   let attempts = 0
 
   for (let n = 0; n < 1_000; n += 1) {
@@ -44,9 +52,17 @@ test('J1: a consumer that stays unavailable causes no dead letter and leaves fou
   assert.equal(decideRetry(new Error('poison'), DELIVERIES_MAX - 1, jitter(0.5)).kind, 'dead')
 })
 
-for (const code of ['HF_DB_LOCK_TIMEOUT', 'HF_DB_CONFLICT', 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'] as const) {
+for (const code of [
+  'HF_DB_LOCK_TIMEOUT',
+  'HF_DB_CONFLICT',
+  'HF_IDEMPOTENCY_KEY_IN_PROGRESS',
+] as const) {
   test(`J1: ${code}, which another transaction causes, never dead-letters a message`, () => {
-    const verdict = decideRetry(new HoldfastError(code, { detail: '' }), DELIVERIES_MAX - 1, jitter(0.5))
+    const verdict = decideRetry(
+      new HoldfastError(code, { detail: '' }),
+      DELIVERIES_MAX - 1,
+      jitter(0.5),
+    )
 
     assert.equal(verdict.kind, 'retry')
   })

@@ -95,7 +95,11 @@ function isContention(failure: unknown): boolean {
   return isHoldfastError(failure) && CONTENTION_CODES.has(failure.code)
 }
 
-const CONTENTION_CODES: ReadonlySet<Code> = new Set(['HF_DB_LOCK_TIMEOUT', 'HF_DB_CONFLICT', 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'])
+const CONTENTION_CODES: ReadonlySet<Code> = new Set([
+  'HF_DB_LOCK_TIMEOUT',
+  'HF_DB_CONFLICT',
+  'HF_IDEMPOTENCY_KEY_IN_PROGRESS',
+])
 
 /**
  * Returns true if the consumer or broker was not reached at all, which is unrelated to the message.

@@ -7,7 +7,15 @@ import type { OutboxRow } from '../../outbox/reader.ts'
 /** Creates a row whose key is the first letter of its ID. */
 function createRow(id: string, overrides: Partial<OutboxRow> = {}): OutboxRow {
   const headers = { event: 'orders.placed', traceparent: '', time: '' }
-  const rest = { partition: 0, payload: {}, bytes: 10, headers, attempts: 0, hasFailed: false, ageMs: 0 }
+  const rest = {
+    partition: 0,
+    payload: {},
+    bytes: 10,
+    headers,
+    attempts: 0,
+    hasFailed: false,
+    ageMs: 0,
+  }
   return { seq: id, id, key: id.slice(0, 1), ...rest, ...overrides }
 }
 
@@ -39,7 +47,12 @@ async function send(
 }
 
 test('the messages of a key with an earlier failure are sent individually and in order', async () => {
-  const batch = [createRow('a1'), createRow('b1', { attempts: 1 }), createRow('b2'), createRow('a2')]
+  const batch = [
+    createRow('a1'),
+    createRow('b1', { attempts: 1 }),
+    createRow('b2'),
+    createRow('a2'),
+  ]
 
   const { requests } = await send(batch)
 
@@ -48,7 +61,13 @@ test('the messages of a key with an earlier failure are sent individually and in
 
 test('D1: a message of a paused type is deferred and blocks later messages with its key', async () => {
   const headers = { event: 'orders.noted', traceparent: '', time: '' }
-  const batch = [createRow('a1'), createRow('b1'), createRow('a2', { headers }), createRow('a3'), createRow('b2')]
+  const batch = [
+    createRow('a1'),
+    createRow('b1'),
+    createRow('a2', { headers }),
+    createRow('a3'),
+    createRow('b2'),
+  ]
 
   const { requests, deferred } = await send(batch, () => false, 'orders.noted')
 

@@ -62,7 +62,10 @@ export interface Senders {
 }
 
 /** Sends every message that is currently allowed to be sent. It never rejects. */
-export async function sendBatch(batch: readonly OutboxRow[], senders: Senders): Promise<SendResult> {
+export async function sendBatch(
+  batch: readonly OutboxRow[],
+  senders: Senders,
+): Promise<SendResult> {
   const { sendMany } = senders
   const result: MutableSendResult = { delivered: [], undelivered: [], deferred: [] }
   if (sendMany === undefined) {
@@ -80,7 +83,9 @@ function splitByBatchability(
   batch: readonly OutboxRow[],
   { isPaused }: Senders,
 ): { readonly batchable: OutboxRow[]; readonly individual: OutboxRow[] } {
-  const individualKeys = new Set(batch.filter((each) => each.attempts > 0 || isPaused(each)).map(groupKeyOf))
+  const individualKeys = new Set(
+    batch.filter((each) => each.attempts > 0 || isPaused(each)).map(groupKeyOf),
+  )
   return {
     batchable: batch.filter((each) => !individualKeys.has(groupKeyOf(each))),
     individual: batch.filter((each) => individualKeys.has(groupKeyOf(each))),
@@ -113,7 +118,11 @@ async function sendInBatches(
 }
 
 /** Returns the next messages that fit in one batch, and always at least one. */
-function takeBatch(messages: readonly OutboxRow[], from: number, batchSizeMax: number): readonly OutboxRow[] {
+function takeBatch(
+  messages: readonly OutboxRow[],
+  from: number,
+  batchSizeMax: number,
+): readonly OutboxRow[] {
   let to = from + 1
   let bytes = messages[from]?.bytes ?? 0
   while (to < messages.length && to - from < batchSizeMax) {
@@ -147,7 +156,8 @@ async function sendIndividually(
     }
   }
   const worker = async (): Promise<void> => {
-    for (let group = groups.shift(); group !== undefined; group = groups.shift()) await sendGroup(group)
+    for (let group = groups.shift(); group !== undefined; group = groups.shift())
+      await sendGroup(group)
   }
   await Promise.all(Array.from({ length: CONCURRENT_KEYS_MAX }, worker))
 }

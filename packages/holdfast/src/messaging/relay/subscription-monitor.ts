@@ -19,7 +19,7 @@ import {
   undeclaredFix,
   subtractRoutes,
 } from '../../outbox/index.ts'
-import type { RelayProblem } from './progress.ts'
+import type { RelayProblem } from './health.ts'
 
 const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declared again' }
 
@@ -71,7 +71,11 @@ export class SubscriptionMonitor {
 
   async #redriveRestored(): Promise<void> {
     for (const [edge, until] of this.#restoredEdges) {
-      await redrive(this.#serviceContext.database, { edge, code: 'HF_EVENT_NO_SUBSCRIPTION' }, RESTORED_DECISION)
+      await redrive(
+        this.#serviceContext.database,
+        { edge, code: 'HF_EVENT_NO_SUBSCRIPTION' },
+        RESTORED_DECISION,
+      )
       if (until.hasPassed()) this.#restoredEdges.delete(edge)
     }
   }

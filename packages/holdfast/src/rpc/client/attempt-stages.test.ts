@@ -20,7 +20,7 @@ import {
   notSent,
   problem,
   neverRespond,
-} from '../../../../../test/support/scripted.ts'
+} from '../../../../../test/support/scripted-server.ts'
 
 const balanceResponse = json(200, { cents: 5 })
 const declined = problem(422, { refusal: 'declined', data: { reason: 'no money' } })
@@ -66,7 +66,9 @@ async function setUpShortDeadlines() {
   const callOnce = async (): Promise<string> => codeOf(await call.outcome(pay.balance, account))
   const within = async (ms: number): Promise<string> => {
     const deadline = Deadline.in(world.clock, ms)
-    return world.run(runInContext({ trace: newTrace(world.random), deadline, operation: 'test' }, callOnce))
+    return world.run(
+      runInContext({ trace: newTrace(world.random), deadline, operation: 'test' }, callOnce),
+    )
   }
   const hang = (): void => {
     handler = neverRespond
@@ -76,7 +78,9 @@ async function setUpShortDeadlines() {
     const expired = problem(504, { code: 'HF_DEADLINE_EXPIRED', effect: 'unknown' })
     handler = (request) => {
       const remainingMs = Number(request.headers['holdfast-deadline-ms'])
-      return remainingMs > 70 ? healthy(request) : respondAfter(() => world, remainingMs - 1, expired)(request)
+      return remainingMs > 70
+        ? healthy(request)
+        : respondAfter(() => world, remainingMs - 1, expired)(request)
     }
   }
   return { world, within, hang, expire }

@@ -55,7 +55,11 @@ export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
   }
 }
 
-function circuitOpenFailure(runtime: EdgeRuntime, call: CallContext, retryAfterMs: number): CallResult {
+function circuitOpenFailure(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  retryAfterMs: number,
+): CallResult {
   const detail =
     retryAfterMs > 0
       ? `too many calls failed; trial calls start in ${Math.ceil(retryAfterMs)} ms`
@@ -77,7 +81,10 @@ export function bulkheadStage(runtime: EdgeRuntime): Interceptor {
   }
 }
 
-async function enqueueOrReject(runtime: EdgeRuntime, call: CallContext): Promise<CallResult | undefined> {
+async function enqueueOrReject(
+  runtime: EdgeRuntime,
+  call: CallContext,
+): Promise<CallResult | undefined> {
   if (await waitForSlot(runtime, call)) return undefined
   const { inFlightMax, queueMax } = runtime.reference.policy.edge.bulkhead
   const detail = `the limit of ${inFlightMax} calls in flight and ${queueMax} queued was reached`
@@ -132,7 +139,8 @@ export function endpointStage(runtime: EdgeRuntime): Interceptor {
       return selectEndpoint(runtime, call)
     },
     onResponse: (call, result, nowMs) => {
-      if (call.endpoint !== undefined) recordEndpointResult(runtime, call, call.endpoint, result, nowMs)
+      if (call.endpoint !== undefined)
+        recordEndpointResult(runtime, call, call.endpoint, result, nowMs)
       return undefined
     },
   }
@@ -165,9 +173,15 @@ function recordEndpointResult(
   const impact = result === undefined ? 'ignored' : classifyForEndpoint(result)
   const isFailure = impact === 'failure' || impact === 'penalty'
   const verdict = impact === 'success' ? impact : isFailure ? 'failure' : 'interrupted'
-  endpoint.end({ verdict, durationMs: nowMs - selectedAtMs, nowMs, retryAfterMs: endpointHoldMs(result) })
+  endpoint.end({
+    verdict,
+    durationMs: nowMs - selectedAtMs,
+    nowMs,
+    retryAfterMs: endpointHoldMs(result),
+  })
   if (wasUnreachable(result)) caller.unreachable?.(reference.target)
-  if (impact === 'success' || impact === 'failure') upstream.recordResult(endpoint.id, impact, selectedAtMs, random)
+  if (impact === 'success' || impact === 'failure')
+    upstream.recordResult(endpoint.id, impact, selectedAtMs, random)
 }
 
 /**
@@ -191,7 +205,9 @@ function wasUnreachable(result: CallResult | undefined): boolean {
  * Returns how a result counts for the endpoint. An idempotency key that is in use by another
  * request is ignored.
  */
-function classifyForEndpoint(result: CallResult): 'success' | 'failure' | 'penalty' | 'latency' | 'ignored' {
+function classifyForEndpoint(
+  result: CallResult,
+): 'success' | 'failure' | 'penalty' | 'latency' | 'ignored' {
   if ('error' in result && result.error.code === 'HF_IDEMPOTENCY_KEY_IN_PROGRESS') return 'ignored'
   return OUTCOME_TRAITS[classifyResult(result)].endpoint
 }

@@ -47,7 +47,8 @@ export function attemptsStage(runtime: EdgeRuntime): Interceptor {
     if (client?.hasShortDeadline === true) return shortDeadlinePolicy
     return upstream.hasChoice ? hedgedPolicy : basePolicy
   }
-  if (hedge === undefined) return { withNext: (next) => firstAttemptHooks(next, runtime, selectPolicy) }
+  if (hedge === undefined)
+    return { withNext: (next) => firstAttemptHooks(next, runtime, selectPolicy) }
   const around = (next: Next): Next => {
     return async (call) => new RetryLoop(next, runtime, call, selectPolicy(call)).run()
   }
@@ -58,10 +59,18 @@ export function attemptsStage(runtime: EdgeRuntime): Interceptor {
  * Runs the first attempt without a scheduler, because almost every call needs only one. If it
  * fails, the scheduler is created afterward and given the attempt's start time.
  */
-function firstAttemptHooks(next: Next, runtime: EdgeRuntime, selectPolicy: (call: CallContext) => AttemptsPolicy): Hooks {
+function firstAttemptHooks(
+  next: Next,
+  runtime: EdgeRuntime,
+  selectPolicy: (call: CallContext) => AttemptsPolicy,
+): Hooks {
   return {
     onRequest: (call) => {
-      call.startAttempt(1, call.nowMs, attemptTimeoutMs(selectPolicy(call), 1, call.untilMs - call.nowMs))
+      call.startAttempt(
+        1,
+        call.nowMs,
+        attemptTimeoutMs(selectPolicy(call), 1, call.untilMs - call.nowMs),
+      )
       return undefined
     },
     onResponse: (call, result) => {
@@ -138,7 +147,9 @@ class RetryLoop implements AbortListener {
         void this.#send(step.attempt, step.timeoutMs)
         return
       case 'wait':
-        this.#setTimer(step.delayMs, () => this.#execute(this.#scheduler.onWaitElapsed(this.#nowMs())))
+        this.#setTimer(step.delayMs, () =>
+          this.#execute(this.#scheduler.onWaitElapsed(this.#nowMs())),
+        )
         return
       case 'settle':
         this.#settle(this.#results[step.attempt], step.suppressesRetries)
@@ -178,7 +189,12 @@ class RetryLoop implements AbortListener {
     }
     this.#results[attempt] = result
     const { hasChoice } = upstream
-    const outcome = { attempt, class: outcomeClass, hasChoice, ...extractRetryHints(result, hasChoice) }
+    const outcome = {
+      attempt,
+      class: outcomeClass,
+      hasOtherEndpoint: hasChoice,
+      ...extractRetryHints(result, hasChoice),
+    }
     this.#execute(this.#scheduler.onAttemptEnd(outcome, nowMs, random))
   }
 
@@ -260,7 +276,9 @@ function extractRetryHints(
   return {
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     // There is no other endpoint, so retry the same one later.
-    ...(retryHint === undefined ? {} : { retryHint: retryHint === 'elsewhere' ? 'later' : retryHint }),
+    ...(retryHint === undefined
+      ? {}
+      : { retryHint: retryHint === 'elsewhere' ? 'later' : retryHint }),
   }
 }
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge, type Outcome } from '../../model/index.ts'
 import { payments } from '../../../../../test/support/payments.ts'
-import { json, problem, startScripted } from '../../../../../test/support/scripted.ts'
+import { json, problem, startScripted } from '../../../../../test/support/scripted-server.ts'
 import { BreakerRegistry } from './breaker-registry.ts'
 
 const shardFailure = problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' })

@@ -11,13 +11,15 @@ import { contract, edge, query, unchecked } from '../../model/index.ts'
 import type { WireHandler } from '../../world/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { payments } from '../../../../../test/support/payments.ts'
-import { json, startScripted } from '../../../../../test/support/scripted.ts'
+import { json, startScripted } from '../../../../../test/support/scripted-server.ts'
 import { wrapFunctions } from './wrap.ts'
 
 test('a response that depends on the tenant is cached separately for each tenant', async () => {
   const tenant = new AsyncLocalStorage<number>()
   const currentTenant = (): number => tenant.getStore() ?? 0
-  const { world, call } = await startScripted(async (request) => json(200, { cents: currentTenant() })(request))
+  const { world, call } = await startScripted(async (request) =>
+    json(200, { cents: currentTenant() })(request),
+  )
   const perTenant = edge(payments, {
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '1m', varyBy: () => String(currentTenant()) } } },
@@ -83,7 +85,8 @@ test('a stale response is served when a fifth of the deadline remains, and the r
   set.world = world
   const cache = { maxAge: '10s', staleWhileRevalidate: '1ms', staleIfError: '1m' } as const
   const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache, maxAttempts: 1 } } })
-  const request = async (): Promise<unknown> => world.run(call.outcome(cachedEdge.balance, { account: 'a' }))
+  const request = async (): Promise<unknown> =>
+    world.run(call.outcome(cachedEdge.balance, { account: 'a' }))
   await request()
   await world.advance(20_000)
 

@@ -24,7 +24,14 @@ import { types } from 'node:util'
 import { assert, unreachable } from '../../errors/index.ts'
 import { deepFreeze } from '../../model/index.ts'
 import { ResponseCache, type InFlightRequest } from '../../policy/index.ts'
-import { type EdgeRuntime, type CallResult, createFailure, type Next, type CallContext, type Interceptor } from './types.ts'
+import {
+  type EdgeRuntime,
+  type CallResult,
+  createFailure,
+  type Next,
+  type CallContext,
+  type Interceptor,
+} from './types.ts'
 import { isPlainObject, canonicalJson, isRepresentableAsJson } from '../../serialization/index.ts'
 import { isCallerError, withFullDeadline } from './call-stages.ts'
 import { type Degradation, staleDegradation } from '../protocol/degraded.ts'
@@ -144,7 +151,11 @@ class CachingClient {
   }
 
   /** Waits until the caller's deadline, or for less time if a stale response is available. */
-  async #wait(call: CallContext, request: InFlightRequest, { result, abort }: SharedRequest): Promise<CallResult> {
+  async #wait(
+    call: CallContext,
+    request: InFlightRequest,
+    { result, abort }: SharedRequest,
+  ): Promise<CallResult> {
     const { timers } = this.#runtime.caller.world
     const { promise: interrupted, resolve: interrupt } = Promise.withResolvers<CallResult>()
     const staleAtMs = call.untilMs - STALE_REMAINING_RATIO * (call.untilMs - call.nowMs)

@@ -44,7 +44,8 @@ export function startCall(
   const { deadlineMs, edge } = reference.policy
   const parent = currentContext()
   const beganMs = clock.monotonicMs()
-  const availableMs = parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
+  const availableMs =
+    parent?.deadline === undefined ? deadlineMs : inheritedTimeoutMs(parent.deadline, beganMs)
   return new CallContext({
     input,
     options,
@@ -53,7 +54,10 @@ export function startCall(
     beganMs,
     untilMs: beganMs + Math.min(deadlineMs, availableMs),
     criticality: lowerCriticality(edge.criticality, parent?.criticality),
-    userPriority: options.user === undefined ? parent?.userPriority : computeUserPriority(options.user, clock.wallMs()),
+    userPriority:
+      options.user === undefined
+        ? parent?.userPriority
+        : computeUserPriority(options.user, clock.wallMs()),
     client: availableMs < deadlineMs ? parent?.client : withFullDeadline(parent?.client),
   })
 }
@@ -228,7 +232,10 @@ export function idempotencyKeyStage(runtime: EdgeRuntime): Interceptor {
   }
 }
 
-function resolveIdempotencyKey({ caller, reference }: EdgeRuntime, { validated, options }: CallContext): string | undefined {
+function resolveIdempotencyKey(
+  { caller, reference }: EdgeRuntime,
+  { validated, options }: CallContext,
+): string | undefined {
   const rule = reference.operation.kind === 'query' ? undefined : reference.operation.idempotencyKey
   if (rule === 'from-caller') {
     const { clock, random } = caller.world

@@ -35,5 +35,8 @@ test('retry hints are read from the headers, wherever the client stores them', (
       retryHint: 'never',
       retryAfterMs: 2_000,
     })
-  assert.equal(classifyHttpError({ status: 429, headers: ['retry-after', '2'] }).retryAfterMs, undefined)
+  assert.equal(
+    classifyHttpError({ status: 429, headers: ['retry-after', '2'] }).retryAfterMs,
+    undefined,
+  )
 })

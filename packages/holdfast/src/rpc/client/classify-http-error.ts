@@ -42,7 +42,9 @@ export function classifyHttpError(error: unknown): ErrorClassification {
     const headers = readPath(error, 'headers') ?? readPath(error, 'response', 'headers')
     return classifyResponse(found, normalizeHeaders(headers))
   }
-  const isConnectError = CONNECT_ERROR_CODES.has(readPath(error, 'code') ?? readPath(error, 'cause', 'code'))
+  const isConnectError = CONNECT_ERROR_CODES.has(
+    readPath(error, 'code') ?? readPath(error, 'cause', 'code'),
+  )
   return { kind: isConnectError ? 'not-sent' : 'unknown' }
 }
 
@@ -61,7 +63,9 @@ function readPath(value: unknown, ...path: readonly string[]): unknown {
 function normalizeHeaders(found: unknown): Readonly<Record<string, string>> {
   if (typeof found !== 'object' || found === null) return {}
   const pairs: readonly unknown[] = isIterable(found) ? [...found] : Object.entries(found)
-  return Object.fromEntries(pairs.filter(isStringPair).map(([name, text]) => [name.toLowerCase(), text]))
+  return Object.fromEntries(
+    pairs.filter(isStringPair).map(([name, text]) => [name.toLowerCase(), text]),
+  )
 }
 
 function isIterable(found: object): found is Iterable<unknown> {

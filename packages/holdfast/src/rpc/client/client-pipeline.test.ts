@@ -26,7 +26,7 @@ import {
   problem,
   startScripted,
   neverRespond,
-} from '../../../../../test/support/scripted.ts'
+} from '../../../../../test/support/scripted-server.ts'
 
 const authorized = json(200, { authId: 'a1' })
 
@@ -79,7 +79,9 @@ test('a call sends one POST with its deadline, key, caller and trace, and return
   ])
   assert.match(sent?.headers['traceparent'] ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/)
   assert.deepEqual(
-    telemetry.map((each) => each.type === 'call.completed' && [each.edge, each.outcome, each.attempts]),
+    telemetry.map(
+      (each) => each.type === 'call.completed' && [each.edge, each.outcome, each.attempts],
+    ),
     [['orders>payments.authorize', 'ok', 1]],
   )
   assert.equal(world.timersPending, 0)
@@ -98,7 +100,11 @@ test('an input that does not match the contract is never sent', async () => {
 })
 
 test('all attempts share one key, each has its own span, and retries refer to the span of the first', async () => {
-  const { world, call, telemetry } = await startScripted(notSent, loseConnection, json(200, { count: 1 }))
+  const { world, call, telemetry } = await startScripted(
+    notSent,
+    loseConnection,
+    json(200, { count: 1 }),
+  )
 
   await world.run(call(pay.pay, charge))
 
@@ -244,7 +250,11 @@ test('the outcome stays unknown if an attempt may have had an effect and later a
 
 test('no attempt starts before `Retry-After` has passed', async () => {
   const times: number[] = []
-  const busy = problem(409, { code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS', effect: 'none' }, { 'retry-after': '2' })
+  const busy = problem(
+    409,
+    { code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS', effect: 'none' },
+    { 'retry-after': '2' },
+  )
   const slowEdge = edge(payments, { deadline: '10s' })
   const { world, call } = await startScripted(
     (request) => (times.push(world.clock.monotonicMs()), busy(request)),
@@ -303,7 +313,9 @@ test('canceling a call during backoff ends it immediately', async () => {
   const away = new AbortController()
   const consumer = { ...service, uses: [pay] }
   const serviceContext = createServiceContext(world, consumer)
-  const work = createServiceCallFactory(serviceContext).bind(away.signal).outcome(pay.authorize, charge)
+  const work = createServiceCallFactory(serviceContext)
+    .bind(away.signal)
+    .outcome(pay.authorize, charge)
   await world.advance(0)
 
   away.abort(new Error('gone'))
@@ -322,7 +334,10 @@ test('a call over an undeclared edge fails, even if the edge has a fallback', as
   })
 
   const outcome = await world.run(
-    createServiceClient(createServiceContext(world, paymentsService())).outcome(fallbackEdge.authorize, charge),
+    createServiceClient(createServiceContext(world, paymentsService())).outcome(
+      fallbackEdge.authorize,
+      charge,
+    ),
   )
 
   assert.equal(outcome.kind === 'failed' && outcome.error.code, 'HF_CALL_UNDECLARED')

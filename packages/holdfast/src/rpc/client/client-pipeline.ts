@@ -19,7 +19,11 @@
  * The order follows resilience4j, .NET's standard resilience handler and Finagle, which agree on
  * it.
  */
-import { ATTEMPT_CONSTANTS, BREAKER_CONSTANTS, OUTLIER_DETECTION_CONSTANTS } from '../../policy/index.ts'
+import {
+  ATTEMPT_CONSTANTS,
+  BREAKER_CONSTANTS,
+  OUTLIER_DETECTION_CONSTANTS,
+} from '../../policy/index.ts'
 import { externalRequestStage } from './external/request.ts'
 import { responseValidationStage } from './parse-response.ts'
 import type { EdgeRuntime, Stage, Pipeline } from './types.ts'

@@ -113,7 +113,8 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
   const { service, system, world, resolve, unreachable, onTelemetry, credentials } = serviceContext
   const declared = new Set(service.uses.flatMap((edge) => Object.values<unknown>(edge)))
   const declares = (reference: EdgeOperation): boolean => declared.has(reference)
-  const isExternal = (target: string): boolean => system.external.some(({ name }) => name === target)
+  const isExternal = (target: string): boolean =>
+    system.external.some(({ name }) => name === target)
   const hooks = unreachable === undefined ? {} : { unreachable }
   return createCallFactory({
     name: service.name,
@@ -131,13 +132,18 @@ export function createServiceCallFactory(serviceContext: ServiceContext): CallFa
  * Creates the call factory of any caller. `compile` builds each operation's pipeline, by default
  * from all stages.
  */
-export function createCallFactory(caller: Caller, compile: (runtime: EdgeRuntime) => Pipeline = compileOutgoing): CallFactory {
+export function createCallFactory(
+  caller: Caller,
+  compile: (runtime: EdgeRuntime) => Pipeline = compileOutgoing,
+): CallFactory {
   // References are frozen members of edges, so their number is bounded by what the program
   // declares.
   const pipelines = new WeakMap<EdgeOperation, CompiledOperation>()
   const upstreams = new Map<EdgePolicy, { readonly target: string; readonly upstream: Upstream }>()
   const getUpstream = ({ target, policy: { edge: policy } }: EdgeOperation): Upstream => {
-    const { upstream } = upstreams.get(policy) ?? { upstream: new Upstream(policy, caller.world.clock) }
+    const { upstream } = upstreams.get(policy) ?? {
+      upstream: new Upstream(policy, caller.world.clock),
+    }
     upstreams.set(policy, { target, upstream })
     return upstream
   }
@@ -155,7 +161,10 @@ export function createCallFactory(caller: Caller, compile: (runtime: EdgeRuntime
       return createCallFunction(getPipeline, abort, listener, keys)
     },
     permits: () =>
-      [...upstreams.values()].map(({ target, upstream }) => ({ target, taken: upstream.permits() })),
+      [...upstreams.values()].map(({ target, upstream }) => ({
+        target,
+        taken: upstream.permits(),
+      })),
   }
 }
 
@@ -166,7 +175,11 @@ interface CompiledOperation {
 }
 
 /** Creates the state that all calls of one operation share. */
-export function createEdgeRuntime(caller: Caller, reference: EdgeOperation, upstream: Upstream): EdgeRuntime {
+export function createEdgeRuntime(
+  caller: Caller,
+  reference: EdgeOperation,
+  upstream: Upstream,
+): EdgeRuntime {
   const { target, operation, policy } = reference
   const { breaker, hedge } = policy
   const { random } = caller.world
@@ -208,18 +221,22 @@ function createCallFunction(
       const reference = anyReference as EdgeOperation
       if (reference.operation.kind === 'command') listener?.onCommand()
       const { runtime, runPipeline } = getPipeline(reference)
-      const options = keys === undefined ? callerOptions : keys.withKey(reference, input, callerOptions)
-      return runPipeline(startCall(runtime, input, options, combineSignals(abort, options.signal)), mapResult)
+      const options =
+        keys === undefined ? callerOptions : keys.withKey(reference, input, callerOptions)
+      return runPipeline(
+        startCall(runtime, input, options, combineSignals(abort, options.signal)),
+        mapResult,
+      )
     } catch (error) {
       return Promise.reject(error)
     }
   }
   const reportDegradation = (result: CallResult): CallResult => {
-    if (result.kind === 'ok' && result.degraded !== undefined)
-      listener?.onDegraded(result.degraded)
+    if (result.kind === 'ok' && result.degraded !== undefined) listener?.onDegraded(result.degraded)
     return result
   }
-  const mapToOutput: ResultMapper<unknown> = (result, reference) => unwrapResult(reportDegradation(result), reference)
+  const mapToOutput: ResultMapper<unknown> = (result, reference) =>
+    unwrapResult(reportDegradation(result), reference)
   const mapToOutcome: ResultMapper<unknown> = (result) => toOutcome(reportDegradation(result))
   const call = <Op>(
     reference: EdgeOperation<Op>,

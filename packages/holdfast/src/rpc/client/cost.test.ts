@@ -51,7 +51,11 @@ function schema(check: () => void): Schema<undefined> {
   return { '~standard': { version: 1, vendor: 'test', validate } }
 }
 
-function createCall(world: CountingWorld, check: () => void, onTelemetry?: (event: TelemetryEvent) => void) {
+function createCall(
+  world: CountingWorld,
+  check: () => void,
+  onTelemetry?: (event: TelemetryEvent) => void,
+) {
   const quick = contract('quick', {
     read: query({ input: schema(check), output: schema(() => {}) }),
   })
@@ -99,7 +103,10 @@ test('the telemetry event of a call reports a duration that includes input valid
   await createCall(world, check, (event) => void events.push(event))()
 
   assert.deepEqual(
-    events.map((event) => event.type === 'call.completed' && [event.outcome, event.attempts, event.durationMs]),
+    events.map(
+      (event) =>
+        event.type === 'call.completed' && [event.outcome, event.attempts, event.durationMs],
+    ),
     [['ok', 1, 300]],
   )
 })

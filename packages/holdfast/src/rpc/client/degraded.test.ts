@@ -8,7 +8,7 @@ import { pglite } from '../../../../../test/support/databases.ts'
 import { audit, pay } from '../../../../../test/support/payments.ts'
 import { type Degradation, staleDegradation, worseDegradation } from '../protocol/degraded.ts'
 import { payRequest, paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { json, startScripted } from '../../../../../test/support/scripted.ts'
+import { json, startScripted } from '../../../../../test/support/scripted-server.ts'
 
 test('an outcome is marked as degraded only if the response was', async () => {
   for (const [headers, degraded] of [
@@ -55,6 +55,9 @@ const worstOf = (...all: readonly Degradation[]): Degradation | undefined =>
   all.reduce<Degradation | undefined>(worseDegradation, undefined)
 
 test('G1: the worst of several degradations is reported', () => {
-  assert.equal(worstOf(staleDegradation(7_000), staleDegradation(12_001), staleDegradation(900)), 'stale;age=13')
+  assert.equal(
+    worstOf(staleDegradation(7_000), staleDegradation(12_001), staleDegradation(900)),
+    'stale;age=13',
+  )
   assert.equal(worstOf(staleDegradation(7_000), 'fallback', staleDegradation(900_000)), 'fallback')
 })

@@ -54,7 +54,10 @@ export interface FunctionImplementation {
 }
 
 /** Invokes the function. As the last stage, it always returns a result. */
-export function functionStage(runtime: EdgeRuntime, implementation: FunctionImplementation): Interceptor {
+export function functionStage(
+  runtime: EdgeRuntime,
+  implementation: FunctionImplementation,
+): Interceptor {
   return {
     onRequest: (call) => {
       if (call.abort?.aborted !== true) return runAttempt(runtime, call, implementation)
@@ -64,7 +67,11 @@ export function functionStage(runtime: EdgeRuntime, implementation: FunctionImpl
   }
 }
 
-async function runAttempt(runtime: EdgeRuntime, call: CallContext, implementation: FunctionImplementation): Promise<CallResult> {
+async function runAttempt(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  implementation: FunctionImplementation,
+): Promise<CallResult> {
   let timeoutError: HoldfastError | undefined
   const { timers } = runtime.caller.world
   const reason = (): HoldfastError => (timeoutError = createTimeoutError(call))
@@ -80,10 +87,18 @@ async function runAttempt(runtime: EdgeRuntime, call: CallContext, implementatio
     const result = await unlessAborted(timed.signal, invocation)
     // The set contains only values that this attempt's `refuse` created.
     if (refusals.has(result)) return await parseReturnedRefusal(runtime, call, result as Refusal)
-    return resultFromValidation(runtime, call, await validate(runtime.reference.operation.output, result))
+    return resultFromValidation(
+      runtime,
+      call,
+      await validate(runtime.reference.operation.output, result),
+    )
   } catch (error) {
     if (!isFinished) call.running = finished
-    return classifyThrown(runtime, call, error, { timeoutError, signal: timed.signal, implementation })
+    return classifyThrown(runtime, call, error, {
+      timeoutError,
+      signal: timed.signal,
+      implementation,
+    })
   } finally {
     timed.release()
   }
@@ -165,15 +180,25 @@ function classifyThrown(
 ): CallResult {
   const holdfastError = isHoldfastError(error) ? error : undefined
   if (timeoutError !== undefined && signal.reason === timeoutError) {
-    const effect = error === timeoutError ? timeoutError.effect : (holdfastError?.effect ?? 'unknown')
-    return createTimeoutFailure(runtime, call, { detail: timeoutError.detail, effect, cause: error })
+    const effect =
+      error === timeoutError ? timeoutError.effect : (holdfastError?.effect ?? 'unknown')
+    return createTimeoutFailure(runtime, call, {
+      detail: timeoutError.detail,
+      effect,
+      cause: error,
+    })
   }
   if (signal.aborted) {
     const detail = 'the call was canceled while the function was running'
-    return createFailure(runtime, call, 'HF_CONNECTION_LOST', { detail, cause: error, class: 'cancelled' })
+    return createFailure(runtime, call, 'HF_CONNECTION_LOST', {
+      detail,
+      cause: error,
+      class: 'cancelled',
+    })
   }
   const classification = implementation.classifyError(error)
-  if (classification === undefined && holdfastError !== undefined) return failureFromError(runtime, call, holdfastError)
+  if (classification === undefined && holdfastError !== undefined)
+    return failureFromError(runtime, call, holdfastError)
   const { kind, retryHint, retryAfterMs } = classification ?? { kind: 'unknown' }
   const { code, ...meaning } = FAILURE_BY_ERROR_CLASS[kind]
   return createFailure(runtime, call, code, {

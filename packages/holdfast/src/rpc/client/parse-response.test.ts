@@ -6,7 +6,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { WireHandler } from '../../world/index.ts'
 import { pay } from '../../../../../test/support/payments.ts'
-import { charge, json, problem, startScripted } from '../../../../../test/support/scripted.ts'
+import {
+  charge,
+  json,
+  problem,
+  startScripted,
+} from '../../../../../test/support/scripted-server.ts'
 
 const authorized = json(200, { authId: 'a1' })
 
@@ -58,11 +63,17 @@ for (const [name, step] of [
   ['truncated JSON', truncated],
   ['a value of the wrong type', json(200, { authId: null })],
   ['JSON nested 1,000 levels deep', json(200, nested(1_000))],
-  ['an object with an own __proto__ property', json(200, JSON.parse('{"authId":"a","__proto__":{}}'))],
+  [
+    'an object with an own __proto__ property',
+    json(200, JSON.parse('{"authId":"a","__proto__":{}}')),
+  ],
   ['empty', async () => ({ status: 200, headers: {}, body: new Uint8Array() })],
   ['a redirect', json(302, {})],
   ['an undeclared business error', problem(422, { refusal: 'constructor', data: {} })],
-  ['a business error with invalid data', problem(422, { refusal: 'declined', data: { reason: 1 } })],
+  [
+    'a business error with invalid data',
+    problem(422, { refusal: 'declined', data: { reason: 1 } }),
+  ],
 ] as const) {
   test(`a response that is ${name} fails with HF_RESPONSE_INVALID and the outcome unknown`, async () => {
     const { world, call } = await startScripted(step)

@@ -10,7 +10,14 @@ import { assert, isHoldfastError } from '../../errors/index.ts'
 import { describeIssues } from '../../model/index.ts'
 import type { WireResponse } from '../../world/index.ts'
 import { externalResponseStage } from './external/response.ts'
-import { type EdgeRuntime, type CallResult, createFailure, classifyTimeout, type CallContext, type Interceptor } from './types.ts'
+import {
+  type EdgeRuntime,
+  type CallResult,
+  createFailure,
+  classifyTimeout,
+  type CallContext,
+  type Interceptor,
+} from './types.ts'
 import { readDegraded } from '../protocol/degraded.ts'
 import { classifyResponse } from '../protocol/retry-hints.ts'
 import { readInputFault } from '../protocol/input-fault.ts'
@@ -26,7 +33,8 @@ export function responseValidationStage(runtime: EdgeRuntime): Interceptor {
     onRequest: (call) => {
       const { response } = call
       assert(response !== undefined, 'a response must arrive before it is parsed')
-      if (response.status >= 200 && response.status <= 299) return parseSuccess(runtime, call, response)
+      if (response.status >= 200 && response.status <= 299)
+        return parseSuccess(runtime, call, response)
       const problem = readProblem(response)
       if (problem?.refusal !== undefined) {
         return parseRefusal(runtime, call, problem.refusal, problem.data)
@@ -36,16 +44,25 @@ export function responseValidationStage(runtime: EdgeRuntime): Interceptor {
   }
 }
 
-function parseSuccess(runtime: EdgeRuntime, call: CallContext, response: WireResponse): CallResult | Promise<CallResult> {
+function parseSuccess(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  response: WireResponse,
+): CallResult | Promise<CallResult> {
   const parsed = parseBody(response)
   if ('issue' in parsed) return invalidResponse(runtime, call, parsed.issue)
   const validation = validate(runtime.reference.operation.output, parsed.value)
-  if (validation instanceof Promise) return validation.then((resolved) => resultFromValidation(runtime, call, resolved))
+  if (validation instanceof Promise)
+    return validation.then((resolved) => resultFromValidation(runtime, call, resolved))
   return resultFromValidation(runtime, call, validation)
 }
 
 /** Converts the result of validating an output to the result of the call. */
-export function resultFromValidation(runtime: EdgeRuntime, call: CallContext, validation: ValidationResult<unknown>): CallResult {
+export function resultFromValidation(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  validation: ValidationResult<unknown>,
+): CallResult {
   if (validation.issues !== undefined)
     return invalidResponse(runtime, call, describeIssues(validation.issues), validation.cause)
   const degraded = call.response === undefined ? undefined : readDegraded(call.response.headers)
@@ -80,7 +97,11 @@ export async function parseRefusal(
   const { refuses } = runtime.reference.operation
   const schema = Object.hasOwn(refuses, code) ? refuses[code] : undefined
   if (schema === undefined) {
-    return invalidResponse(runtime, call, `the contract does not declare the business error '${code.slice(0, 80)}'`)
+    return invalidResponse(
+      runtime,
+      call,
+      `the contract does not declare the business error '${code.slice(0, 80)}'`,
+    )
   }
   const validation = await validate(schema, data)
   if (validation.issues !== undefined) {
@@ -90,7 +111,12 @@ export async function parseRefusal(
   return { kind: 'refused', refusal: { code, data: validation.value }, attempts: call.attempt }
 }
 
-function invalidResponse(runtime: EdgeRuntime, call: CallContext, detail: string, cause?: unknown): CallResult {
+function invalidResponse(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  detail: string,
+  cause?: unknown,
+): CallResult {
   return createFailure(runtime, call, 'HF_RESPONSE_INVALID', { detail, cause })
 }
 
@@ -109,7 +135,10 @@ function parseFailure(
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
   }
   if (problem?.code !== undefined) {
-    const result = createFailure(runtime, call, problem.code, { ...options, effect: problem.effect })
+    const result = createFailure(runtime, call, problem.code, {
+      ...options,
+      effect: problem.effect,
+    })
     return problem.code === 'HF_DEADLINE_EXPIRED' ? classifyTimeout(runtime, call, result) : result
   }
   if (classifyStatus(status) === undefined)

@@ -22,7 +22,7 @@ import {
   problem,
   startScripted,
   neverRespond,
-} from '../../../../../test/support/scripted.ts'
+} from '../../../../../test/support/scripted-server.ts'
 
 const balanceResponse = json(200, { cents: 5 })
 const authorized = json(200, { authId: 'a1' })
@@ -43,7 +43,10 @@ const codeOf = ({ kind, error }: AnyOutcome): string => error?.code ?? kind
 
 test('the retry budget limits the extra load on a callee that is down', async () => {
   const { world, call } = await startScripted(loseConnection)
-  const edgeWithoutBreaker = edge(payments, { deadline: '1s', ops: { balance: { breaker: false } } })
+  const edgeWithoutBreaker = edge(payments, {
+    deadline: '1s',
+    ops: { balance: { breaker: false } },
+  })
 
   for (let index = 0; index < 100; index += 1)
     // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
@@ -163,10 +166,18 @@ test('the bulkhead limits the calls in flight, queues a few briefly, and rejects
 
 test('a queued call is sent as soon as a bulkhead slot is free', async () => {
   const world: { now?: ManualWorld } = {}
-  const slow = respondAfter(() => world.now ?? assert.fail('the world is not set'), 20, balanceResponse)
+  const slow = respondAfter(
+    () => world.now ?? assert.fail('the world is not set'),
+    20,
+    balanceResponse,
+  )
   const set = await startScripted(slow)
   world.now = set.world
-  const limitedEdge = edge(payments, { deadline: '1s', concurrency: 1, ops: { balance: { maxAttempts: 1 } } })
+  const limitedEdge = edge(payments, {
+    deadline: '1s',
+    concurrency: 1,
+    ops: { balance: { maxAttempts: 1 } },
+  })
 
   const outcomes = await set.world.run(
     Promise.all([1, 2].map(() => set.call.outcome(limitedEdge.balance, account))),
@@ -175,7 +186,11 @@ test('a queued call is sent as soon as a bulkhead slot is free', async () => {
   assert.deepEqual(outcomes.map(codeOf), ['ok', 'ok'])
   assert.equal(set.world.clock.monotonicMs(), 40)
   const deadlines = set.world.network.sent.map(({ headers }) => headers['holdfast-deadline-ms'])
-  assert.deepEqual(deadlines, ['1000', '980'], 'the time in the queue is subtracted from the deadline')
+  assert.deepEqual(
+    deadlines,
+    ['1000', '980'],
+    'the time in the queue is subtracted from the deadline',
+  )
   assert.equal(set.world.timersPending, 0)
 })
 
@@ -252,7 +267,10 @@ test('a slow attempt is hedged to another endpoint, and the slower attempt is ca
 
 test('1,000 identical concurrent calls send one request, and a cache hit sends none', async () => {
   const { world, call, telemetry } = await startScripted(balanceResponse)
-  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '10s' } } } })
+  const cachedEdge = edge(payments, {
+    deadline: '1s',
+    ops: { balance: { cache: { maxAge: '10s' } } },
+  })
 
   const outputs = await world.run(
     Promise.all(Array.from({ length: 1_000 }, async () => call(cachedEdge.balance, account))),
@@ -306,7 +324,10 @@ test('a waiter that times out does not affect the others, and the request is abo
 
 test('a cached response is frozen, so one caller cannot change what the next one receives', async () => {
   const { world, call } = await startScripted(balanceResponse)
-  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '10s' } } } })
+  const cachedEdge = edge(payments, {
+    deadline: '1s',
+    ops: { balance: { cache: { maxAge: '10s' } } },
+  })
 
   const output: { cents: number } = await world.run(call(cachedEdge.balance, account))
 
@@ -314,7 +335,11 @@ test('a cached response is frozen, so one caller cannot change what the next one
 })
 
 test('a stale response is served as degraded when the callee fails, and an invalid response never replaces it', async () => {
-  const { world, call } = await startScripted(balanceResponse, json(200, { cents: 'many' }), notSent)
+  const { world, call } = await startScripted(
+    balanceResponse,
+    json(200, { cents: 'many' }),
+    notSent,
+  )
   const cache = { maxAge: '1s', staleWhileRevalidate: '1ms', staleIfError: '1m' } as const
   const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache, maxAttempts: 1 } } })
   await world.run(call(cachedEdge.balance, account))
@@ -333,7 +358,10 @@ test('a stale response is served as degraded when the callee fails, and an inval
 
 test('stale-while-revalidate serves the stale response immediately and sends one refresh request', async () => {
   const { world, call } = await startScripted(balanceResponse, json(200, { cents: 6 }))
-  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '1s' } } } })
+  const cachedEdge = edge(payments, {
+    deadline: '1s',
+    ops: { balance: { cache: { maxAge: '1s' } } },
+  })
   await world.run(call(cachedEdge.balance, account))
   await world.advance(1_500)
 

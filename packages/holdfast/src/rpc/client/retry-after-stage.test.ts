@@ -6,7 +6,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge } from '../../model/index.ts'
 import { payments } from '../../../../../test/support/payments.ts'
-import { charge, json, problem, startScripted } from '../../../../../test/support/scripted.ts'
+import {
+  charge,
+  json,
+  problem,
+  startScripted,
+} from '../../../../../test/support/scripted-server.ts'
 
 const balanceResponse = json(200, { cents: 5 })
 const authorized = json(200, { authId: 'a1' })
@@ -17,7 +22,10 @@ const singleAttempt = { maxAttempts: 1 } as const
 const pay = edge(payments, {
   deadline: '10s',
   concurrency: { inFlight: 1, queue: 2 },
-  ops: { balance: { ...singleAttempt, breaker: false }, authorize: { ...singleAttempt, deadline: '1s' } },
+  ops: {
+    balance: { ...singleAttempt, breaker: false },
+    authorize: { ...singleAttempt, deadline: '1s' },
+  },
 })
 
 test('Retry-After on a 429 holds all calls over the edge, and a call with enough time waits', async () => {
@@ -70,7 +78,11 @@ test('W1: neither a 503 nor an idempotency key in use holds other calls', async 
     { ...inTwoSeconds, 'holdfast-retry': 'elsewhere' },
   )
   const full = problem(503, { code: 'HF_DB_FULL', effect: 'none' }, inTwoSeconds)
-  const busy = problem(409, { code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS', effect: 'none' }, inTwoSeconds)
+  const busy = problem(
+    409,
+    { code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS', effect: 'none' },
+    inTwoSeconds,
+  )
   for (const response of [shed, full, busy]) {
     // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
     const { world, call } = await startScripted(response, balanceResponse)

@@ -9,13 +9,20 @@
  *   W3. An attempt's timeout starts when the hold ends, and never extends past the call's deadline.
  */
 import { sleep } from '../../world/index.ts'
-import { type EdgeRuntime, type CallResult, createFailure, type CallContext, type Interceptor } from './types.ts'
+import {
+  type EdgeRuntime,
+  type CallResult,
+  createFailure,
+  type CallContext,
+  type Interceptor,
+} from './types.ts'
 
 /** Delays or rejects attempts while the edge is throttled. */
 export function retryAfterStage(runtime: EdgeRuntime): Interceptor {
   const { retryAfterHold: hold } = runtime.upstream
   return {
-    onRequest: (call) => (hold.remainingMs(call.nowMs) === 0 ? undefined : waitForHold(runtime, call)),
+    onRequest: (call) =>
+      hold.remainingMs(call.nowMs) === 0 ? undefined : waitForHold(runtime, call),
     onResponse: (_call, result, nowMs) => {
       const retryAfterMs = result === undefined ? undefined : edgeHoldMs(result)
       if (retryAfterMs !== undefined) hold.hold({ retryAfterMs, nowMs })
@@ -28,10 +35,15 @@ export function retryAfterStage(runtime: EdgeRuntime): Interceptor {
 function edgeHoldMs(result: CallResult): number | undefined {
   if (!('error' in result) || result.class !== 'throttled') return undefined
   const { code, retryHint, retryAfterMs } = result.error
-  return code === 'HF_IDEMPOTENCY_KEY_IN_PROGRESS' || retryHint === 'elsewhere' ? undefined : retryAfterMs
+  return code === 'HF_IDEMPOTENCY_KEY_IN_PROGRESS' || retryHint === 'elsewhere'
+    ? undefined
+    : retryAfterMs
 }
 
-async function waitForHold(runtime: EdgeRuntime, call: CallContext): Promise<CallResult | undefined> {
+async function waitForHold(
+  runtime: EdgeRuntime,
+  call: CallContext,
+): Promise<CallResult | undefined> {
   const { random, caller, upstream } = runtime
   const { clock, timers } = caller.world
   const { retryAfterHold: hold } = upstream

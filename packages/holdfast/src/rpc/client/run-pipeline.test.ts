@@ -5,7 +5,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { EdgeRuntime, ResponseHook, CallResult, Next, RequestHook, CallContext, Stage, Interceptor } from './types.ts'
+import type {
+  EdgeRuntime,
+  ResponseHook,
+  CallResult,
+  Next,
+  RequestHook,
+  CallContext,
+  Stage,
+  Interceptor,
+} from './types.ts'
 import { identity, composePipeline } from './run-pipeline.ts'
 
 type Behavior =
@@ -50,7 +59,11 @@ const responseHooks: Readonly<Partial<Record<Behavior, ResponseHook>>> = {
 }
 
 function createStage(behavior: Behavior, position: number, seen: string[]): Stage {
-  return { name: String(position), why: '', create: () => createInterceptor(behavior, String(position), seen) }
+  return {
+    name: String(position),
+    why: '',
+    create: () => createInterceptor(behavior, String(position), seen),
+  }
 }
 
 function createInterceptor(behavior: Behavior, name: string, seen: string[]): Interceptor {
@@ -81,7 +94,9 @@ function createAsyncStage(behavior: Behavior, name: string, seen: string[]): Int
     start: () => {
       seen.push(`out ${name}`)
       if (behavior === 'io throws synchronously') throw new Error('a synchronous error')
-      return behavior === 'io rejects' ? Promise.reject(new Error('no response')) : Promise.resolve()
+      return behavior === 'io rejects'
+        ? Promise.reject(new Error('no response'))
+        : Promise.resolve()
     },
     onResolved: () => {
       if (behavior === 'io returns an invalid value') throw new Error('invalid value')
@@ -121,14 +136,19 @@ test('P1, P2: response hooks run in reverse order for exactly the stages that le
       const sequence = [...before, 'ends' as const]
       const stages = sequence.map((behavior, position) => createStage(behavior, position, seen))
 
-      const received = await composePipeline(stages, runtime)(call, identity).catch((error: unknown) => error)
+      const received = await composePipeline(stages, runtime)(call, identity).catch(
+        (error: unknown) => error,
+      )
 
       const last = sequence.findIndex(endsRequestPhase)
       const passed = sequence.slice(0, last)
-      const back = passed.flatMap((behavior, position) => (behavior === 'io succeeds' ? [] : [`back ${position}`]))
+      const back = passed.flatMap((behavior, position) =>
+        behavior === 'io succeeds' ? [] : [`back ${position}`],
+      )
       const out = Array.from({ length: last + 1 }, (_, position) => `out ${position}`)
       const shouldThrow =
-        sequence[last]?.startsWith('throws') === true || passed.some((behavior) => behavior.includes('then throws'))
+        sequence[last]?.startsWith('throws') === true ||
+        passed.some((behavior) => behavior.includes('then throws'))
       assert.deepEqual(seen, [...out, ...back.toReversed()])
       assert.equal(received, shouldThrow ? bug : result)
     }),
@@ -142,8 +162,18 @@ test('P3: response hooks share one clock reading, which is refreshed after a wai
   const times: number[] = []
   const recording: Interceptor = { onResponse: (_call, _result, atMs) => void times.push(atMs) }
   const waiting: Interceptor = { onResponse: async () => result }
-  const interceptors: readonly Interceptor[] = [recording, recording, waiting, recording, { onRequest: () => result }]
-  const stages = interceptors.map((interceptor) => ({ name: '', why: '', create: () => interceptor }))
+  const interceptors: readonly Interceptor[] = [
+    recording,
+    recording,
+    waiting,
+    recording,
+    { onRequest: () => result },
+  ]
+  const stages = interceptors.map((interceptor) => ({
+    name: '',
+    why: '',
+    create: () => interceptor,
+  }))
 
   await composePipeline(stages, { caller: { world } } as unknown as EdgeRuntime)(call, identity)
 

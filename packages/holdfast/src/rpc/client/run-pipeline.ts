@@ -50,7 +50,8 @@ function composeInterceptors(interceptors: readonly Interceptor[], runtime: Edge
     }
     // An `around` interceptor runs the remaining stages itself, so it is the last hook of this
     // pipeline.
-    if ('around' in interceptor) return createPipeline([...hooks, { onRequest: interceptor.around(rest()) }], runtime)
+    if ('around' in interceptor)
+      return createPipeline([...hooks, { onRequest: interceptor.around(rest()) }], runtime)
     hooks.push('withNext' in interceptor ? interceptor.withNext(rest()) : interceptor)
   }
   return createPipeline(hooks, runtime)
@@ -93,7 +94,10 @@ class ClientPipeline {
     let returned: ReturnType<RequestHook>
     try {
       for (; returned === undefined; position += 1) {
-        assert(position < this.#requestHooks.length, 'the last stage of a pipeline must return a result')
+        assert(
+          position < this.#requestHooks.length,
+          'the last stage of a pipeline must return a result',
+        )
         const stage = this.#asyncStages[position]
         if (stage !== undefined) return this.#runAsyncStage(stage, call, position, mapResult)
         returned = this.#requestHooks[position]?.(call)
@@ -104,7 +108,12 @@ class ClientPipeline {
     return this.#advance(call, position - 1, returned, mapResult)
   }
 
-  #runAsyncStage<T>(stage: AsyncStage, call: CallContext, position: number, mapResult: ResultMapper<T>): Promise<T> {
+  #runAsyncStage<T>(
+    stage: AsyncStage,
+    call: CallContext,
+    position: number,
+    mapResult: ResultMapper<T>,
+  ): Promise<T> {
     return startAsyncStage(stage, call).then(
       (value) => this.#advance(call, position, handleResolved(stage, call, value), mapResult),
       (error: unknown) => this.#advance(call, position, stage.onRejected(call, error), mapResult),
@@ -112,7 +121,12 @@ class ClientPipeline {
   }
 
   /** Continues according to what a hook returned. */
-  #advance<T>(call: CallContext, position: number, returned: ReturnType<RequestHook>, mapResult: ResultMapper<T>): T | Promise<T> {
+  #advance<T>(
+    call: CallContext,
+    position: number,
+    returned: ReturnType<RequestHook>,
+    mapResult: ResultMapper<T>,
+  ): T | Promise<T> {
     if (!(returned instanceof Promise))
       return returned === undefined
         ? this.run(call, position + 1, mapResult)
@@ -127,7 +141,12 @@ class ClientPipeline {
   }
 
   /** Runs the response hooks of the stages before `from`, in reverse order. */
-  #runResponseHooks<T>(call: CallContext, from: number, first: CallResult, mapResult: ResultMapper<T>): T | Promise<T> {
+  #runResponseHooks<T>(
+    call: CallContext,
+    from: number,
+    first: CallResult,
+    mapResult: ResultMapper<T>,
+  ): T | Promise<T> {
     const nowMs = this.#nowMs()
     let result = first
     let position = from
@@ -170,7 +189,11 @@ function startAsyncStage(stage: AsyncStage, call: CallContext): Promise<unknown>
   }
 }
 
-function handleResolved(stage: AsyncStage, call: CallContext, value: unknown): ReturnType<RequestHook> {
+function handleResolved(
+  stage: AsyncStage,
+  call: CallContext,
+  value: unknown,
+): ReturnType<RequestHook> {
   try {
     // The value comes from the same stage's `start`, so it has the type that `onResolved` expects.
     return stage.onResolved(call, value as never)

@@ -69,7 +69,8 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
       }
       const criticality = writeCriticality(call.criticality, call.userPriority)
       if (criticality !== undefined) fields['holdfast-criticality'] = criticality
-      if (call.trace.traceBaggage !== undefined) addBaggageHeaders(fields, call.trace.traceBaggage, isInternal)
+      if (call.trace.traceBaggage !== undefined)
+        addBaggageHeaders(fields, call.trace.traceBaggage, isInternal)
       if (text !== undefined) fields['content-type'] = 'application/json'
       // Headers that change with every call go last, so that a mux connection's peer parses the
       // common prefix only once.
@@ -207,16 +208,27 @@ function describeTimeout({ attempt, attemptMs }: CallContext): string {
   return `no response to attempt ${attempt} within ${attemptMs} ms`
 }
 
-function classifyNetworkError(runtime: EdgeRuntime, call: CallContext, error: unknown, abort: TimedSignal): CallResult {
+function classifyNetworkError(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  error: unknown,
+  abort: TimedSignal,
+): CallResult {
   const holdfastError = isHoldfastError(error) ? error : undefined
   // After a redirect, the network's error describes only the last request.
-  const effect = call.redirects?.mayHaveActed === true ? 'unknown' : (holdfastError?.effect ?? 'unknown')
+  const effect =
+    call.redirects?.mayHaveActed === true ? 'unknown' : (holdfastError?.effect ?? 'unknown')
   if (abort.isTimedOut) {
-    return createTimeoutFailure(runtime, call, { detail: describeTimeout(call), effect, cause: error })
+    return createTimeoutFailure(runtime, call, {
+      detail: describeTimeout(call),
+      effect,
+      cause: error,
+    })
   }
   // An aborted attempt is not a failure of the upstream and must not be retried.
   const overrides = abort.aborted ? ({ class: 'cancelled' } as const) : {}
-  if (holdfastError?.effect === effect) return failureFromError(runtime, call, holdfastError, overrides)
+  if (holdfastError?.effect === effect)
+    return failureFromError(runtime, call, holdfastError, overrides)
   return createFailure(runtime, call, 'HF_CONNECTION_LOST', {
     detail: 'the network failed',
     cause: error,

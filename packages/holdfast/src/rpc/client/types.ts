@@ -199,7 +199,8 @@ export class CallContext implements CallInit {
   }
 
   #toInit(): CallInit {
-    const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } = this
+    const { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client } =
+      this
     return { input, options, abort, trace, beganMs, untilMs, criticality, userPriority, client }
   }
 
@@ -259,7 +260,9 @@ export type Next = (call: CallContext) => Promise<CallResult>
  * Runs before the inner stages. It returns `undefined` to continue, or a result to end the call at
  * this stage.
  */
-export type RequestHook = (call: CallContext) => CallResult | undefined | Promise<CallResult | undefined>
+export type RequestHook = (
+  call: CallContext,
+) => CallResult | undefined | Promise<CallResult | undefined>
 
 /**
  * Runs after the inner stages for every call that `onRequest` let through, and releases what that
@@ -289,7 +292,10 @@ export interface AsyncStage {
    * Receives the value that `start` resolved with. The return value has the same meaning as for
    * `onRequest`.
    */
-  readonly onResolved: (call: CallContext, value: never) => CallResult | undefined | Promise<CallResult>
+  readonly onResolved: (
+    call: CallContext,
+    value: never,
+  ) => CallResult | undefined | Promise<CallResult>
   /** Returns the result of the call if `start` failed or `onResolved` threw. */
   readonly onRejected: (call: CallContext, error: unknown) => CallResult
 }
@@ -366,7 +372,11 @@ export function failureFromError(
 }
 
 /** Creates the result of an attempt that timed out. */
-export function createTimeoutFailure(runtime: EdgeRuntime, call: CallContext, options: HoldfastErrorOptions): CallFailure {
+export function createTimeoutFailure(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  options: HoldfastErrorOptions,
+): CallFailure {
   return classifyTimeout(runtime, call, createFailure(runtime, call, 'HF_CALL_TIMEOUT', options))
 }
 
@@ -374,7 +384,11 @@ export function createTimeoutFailure(runtime: EdgeRuntime, call: CallContext, op
  * Reclassifies a timeout, detected by either side, as `short-timeout` if the attempt had less time
  * than the operation usually takes. Such a timeout does not count against the upstream.
  */
-export function classifyTimeout(runtime: EdgeRuntime, call: CallContext, result: CallFailure): CallFailure {
+export function classifyTimeout(
+  runtime: EdgeRuntime,
+  call: CallContext,
+  result: CallFailure,
+): CallFailure {
   const isShortTimeout =
     result.class === 'ambiguous' && runtime.latency.exceeds(call.attemptMs, call.attemptUntilMs)
   return isShortTimeout ? { ...result, class: 'short-timeout' } : result

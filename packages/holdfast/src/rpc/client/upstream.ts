@@ -92,7 +92,12 @@ export class Upstream {
   }
 
   /** Records a success, or a failure caused by the endpoint, for outlier detection. */
-  recordResult(id: string, verdict: 'success' | 'failure', beganMs: number, random: RandomSource): void {
+  recordResult(
+    id: string,
+    verdict: 'success' | 'failure',
+    beganMs: number,
+    random: RandomSource,
+  ): void {
     this.#outlierDetector.record({ id, verdict, beganMs, nowMs: this.#clock.monotonicMs() }, random)
   }
 

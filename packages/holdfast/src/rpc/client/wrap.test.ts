@@ -247,7 +247,9 @@ test('the breaker, the cache and the fallback apply to a function as they do to 
   const events: TelemetryEvent[] = []
   const broken = script<number>(7, new Error('down'))
   const resilientEdge = createEdge({
-    ops: { rate: { maxAttempts: 1, breaker: { minCalls: 3 }, cache: { maxAge: '1s' }, fallback: 1 } },
+    ops: {
+      rate: { maxAttempts: 1, breaker: { minCalls: 3 }, cache: { maxAge: '1s' }, fallback: 1 },
+    },
   })
   const { rate } = wrapFunctions(
     resilientEdge,
@@ -299,7 +301,10 @@ test('F3: wrapping throws for a hedged or unknown operation', () => {
 
   assert.throws(() => wrapFunctions(hedged, { rate: () => 1 }, { world }), /no second endpoint/)
   const unknownFunctions: object = { pay: () => 1 }
-  assert.throws(() => wrapFunctions(createEdge(), unknownFunctions, { world }), /no operation 'pay'/)
+  assert.throws(
+    () => wrapFunctions(createEdge(), unknownFunctions, { world }),
+    /no operation 'pay'/,
+  )
 })
 
 test('calls leave no slots, timers or listeners behind and never exceed the concurrency limit', async () => {
@@ -332,7 +337,8 @@ test('calls leave no slots, timers or listeners behind and never exceed the conc
         _: string,
         { signal }: { readonly signal: AbortSignal },
       ): Promise<number> => {
-        const { how, durationMs } = behaviors[state.started % behaviors.length] ?? assert.fail('expected a scripted behavior')
+        const { how, durationMs } =
+          behaviors[state.started % behaviors.length] ?? assert.fail('expected a scripted behavior')
         state.started += 1
         state.running += 1
         state.peak = Math.max(state.peak, state.running)
@@ -344,7 +350,10 @@ test('calls leave no slots, timers or listeners behind and never exceed the conc
       }
       const { rate } = wrapFunctions(limitedEdge, { rate: run }, { world })
       const signals: AbortSignal[] = []
-      const runCall = async ({ atMs, abortAfterMs: abortAfterMs }: (typeof calls)[number]): Promise<void> => {
+      const runCall = async ({
+        atMs,
+        abortAfterMs: abortAfterMs,
+      }: (typeof calls)[number]): Promise<void> => {
         await sleep(atMs)
         const controller = new AbortController()
         signals.push(controller.signal)
@@ -385,7 +394,11 @@ test('calls leave no slots, timers or listeners behind and never exceed the conc
 test('a function does not run for a call that is already canceled', async () => {
   const world = new ManualWorld()
   const { next, count } = script<void>(undefined)
-  const { note } = wrapFunctions(createEdge(), { charge: () => ({ id: 'ch1' }), note: next }, { world })
+  const { note } = wrapFunctions(
+    createEdge(),
+    { charge: () => ({ id: 'ch1' }), note: next },
+    { world },
+  )
 
   const outcome = await world.run(note.outcome('o1', { signal: AbortSignal.abort() }))
 

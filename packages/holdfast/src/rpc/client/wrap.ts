@@ -148,7 +148,10 @@ export function wrapFunctions<C extends Contract, F extends FunctionsOf<C>>(
     // The signature guarantees that the function accepts the output of this operation's input
     // schema.
     const run = byName[operation] as FunctionImplementation['run']
-    return composePipeline(buildFunctionStages({ run, classifyError: classifyError ?? useDefaultClassification }), runtime)
+    return composePipeline(
+      buildFunctionStages({ run, classifyError: classifyError ?? useDefaultClassification }),
+      runtime,
+    )
   })
   const call = calls.bind(undefined)
   const wrapOperation = (operation: string): object => {
@@ -159,13 +162,19 @@ export function wrapFunctions<C extends Contract, F extends FunctionsOf<C>>(
       call.outcome(reference, input, options)
     return Object.assign(invoke, { outcome })
   }
-  const entries = Object.keys(functions).map((operation) => [operation, wrapOperation(operation)] as const)
+  const entries = Object.keys(functions).map(
+    (operation) => [operation, wrapOperation(operation)] as const,
+  )
   // `Object.fromEntries` loses the types of the keys, but each function is stored under its
   // operation's name.
   return Object.freeze(Object.fromEntries(entries)) as Wrapped<C, keyof F>
 }
 
-function createInProcessCaller(name: string, world: WrapOptions['world'], onTelemetry: TelemetryListener | undefined): Caller {
+function createInProcessCaller(
+  name: string,
+  world: WrapOptions['world'],
+  onTelemetry: TelemetryListener | undefined,
+): Caller {
   return {
     name,
     world: { ...world, network },
@@ -180,7 +189,10 @@ function createInProcessCaller(name: string, world: WrapOptions['world'], onTele
 const network: Network = { send: failOnNetworkUse, listen: failOnNetworkUse }
 
 function failOnNetworkUse(): never {
-  assert(false, 'F1: the stages of a wrapped function must not resolve endpoints or use the network')
+  assert(
+    false,
+    'F1: the stages of a wrapped function must not resolve endpoints or use the network',
+  )
 }
 
 function findOperation(edge: Edge, operation: string): EdgeOperation {
@@ -189,8 +201,13 @@ function findOperation(edge: Edge, operation: string): EdgeOperation {
   const found = operation === '~edge' ? undefined : references[operation]
   // Apart from its `~edge` metadata, an edge holds one reference per callable operation.
   const reference = found as EdgeOperation | undefined
-  if (reference === undefined) throwInvalidDeclaration(target, `the contract has no operation '${operation}'`)
-  if (reference.policy.hedge !== undefined) throwInvalidDeclaration(target, `'${operation}' is hedged, but a function has no second endpoint. Remove its \`hedge\` option`)
+  if (reference === undefined)
+    throwInvalidDeclaration(target, `the contract has no operation '${operation}'`)
+  if (reference.policy.hedge !== undefined)
+    throwInvalidDeclaration(
+      target,
+      `'${operation}' is hedged, but a function has no second endpoint. Remove its \`hedge\` option`,
+    )
   return reference
 }
 

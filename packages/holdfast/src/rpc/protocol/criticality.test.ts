@@ -7,8 +7,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { audit, pay } from '../../../../../test/support/payments.ts'
 import { paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { charge, json, startScripted } from '../../../../../test/support/scripted.ts'
-import { admissionLevel, lowerCriticality, readCriticality, readUserPriority } from './criticality.ts'
+import { charge, json, startScripted } from '../../../../../test/support/scripted-server.ts'
+import {
+  admissionLevel,
+  lowerCriticality,
+  readCriticality,
+  readUserPriority,
+} from './criticality.ts'
 
 test('R1, R2: criticality can only be lowered, is validated, and gives one level per trace', () => {
   assert.equal(lowerCriticality('critical', 'sheddable'), 'sheddable')
@@ -17,8 +22,13 @@ test('R1, R2: criticality can only be lowered, is validated, and gives one level
   assert.equal(lowerCriticality(undefined, undefined), 'critical')
   assert.equal(readCriticality('root'), 'critical')
   assert.equal(readCriticality('sheddable;u=37'), 'sheddable')
-  assert.equal(admissionLevel('critical', undefined, 'ab12'), admissionLevel('critical', undefined, 'ab99'))
-  assert.ok(admissionLevel('sheddable-plus', 127, 'ffff') < admissionLevel('critical', undefined, '0000'))
+  assert.equal(
+    admissionLevel('critical', undefined, 'ab12'),
+    admissionLevel('critical', undefined, 'ab99'),
+  )
+  assert.ok(
+    admissionLevel('sheddable-plus', 127, 'ffff') < admissionLevel('critical', undefined, '0000'),
+  )
 })
 
 test('outgoing calls inherit the criticality and user priority of the request', async () => {
@@ -42,7 +52,11 @@ test('R2: all calls for one user share a priority for an hour, and the user name
     return world.network.sent.at(-1)?.headers['holdfast-criticality']
   }
 
-  const [first, again, other] = [await sentHeader('ann'), await sentHeader('ann'), await sentHeader('bob')]
+  const [first, again, other] = [
+    await sentHeader('ann'),
+    await sentHeader('ann'),
+    await sentHeader('bob'),
+  ]
   await world.advance(3_600_000)
   const later = await sentHeader('ann')
 

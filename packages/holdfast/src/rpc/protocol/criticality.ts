@@ -23,7 +23,10 @@ import { criticalities, hash32, priorityLevel } from '../../policy/index.ts'
 const DEFAULT: Criticality = 'critical'
 
 /** Returns the lower of two criticalities. `undefined` imposes no limit. */
-export function lowerCriticality(one: Criticality | undefined, other: Criticality | undefined): Criticality {
+export function lowerCriticality(
+  one: Criticality | undefined,
+  other: Criticality | undefined,
+): Criticality {
   if (one === undefined || other === undefined) return one ?? other ?? DEFAULT
   return criticalities.indexOf(one) < criticalities.indexOf(other) ? one : other
 }

@@ -71,7 +71,11 @@ test('`Retry-After` is parsed as seconds, or as a date relative to the `Date` he
   assert.equal(readRetryAfterMs('120', undefined), 120_000)
   assert.equal(readRetryAfterMs('Wed, 21 Oct 2015 07:28:30 GMT', date), 30_000)
   assert.equal(readRetryAfterMs('Wednesday, 21-Oct-15 07:28:30 GMT', date), 30_000)
-  assert.equal(readRetryAfterMs('Wed, 21 Oct 2015 07:27:00 GMT', date), 0, 'the date is in the past')
+  assert.equal(
+    readRetryAfterMs('Wed, 21 Oct 2015 07:27:00 GMT', date),
+    0,
+    'the date is in the past',
+  )
   assert.equal(readRetryAfterMs('Wed, 21 Oct 2093 07:28:00 GMT', date), RETRY_AFTER_MS_MAX)
   assert.equal(readRetryAfterMs('Wed, 21 Oct 2015 07:28:30 GMT', undefined), undefined)
 })

@@ -63,13 +63,16 @@ export function validateKey(key: string): string {
  */
 export function readKey(text: string | undefined): string {
   if (text === undefined || text === '') {
-    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISSING', { detail: 'the request has no Idempotency-Key header' })
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISSING', {
+      detail: 'the request has no Idempotency-Key header',
+    })
   }
   if (!text.startsWith('"')) return validateKey(text)
   const [, quoted] = /^"((?:[\x21\x23-\x5b\x5d-\x7e]|\\["\\])*)"$/.exec(text) ?? []
   if (quoted !== undefined) return validateKey(quoted.replaceAll(/\\(["\\])/g, '$1'))
   throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
-    detail: 'the Idempotency-Key header starts with a quote but is not a valid quoted string of visible ASCII',
+    detail:
+      'the Idempotency-Key header starts with a quote but is not a valid quoted string of visible ASCII',
   })
 }
 

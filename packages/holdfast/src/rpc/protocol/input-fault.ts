@@ -46,7 +46,8 @@ export function isInputFault(thrown: unknown): boolean {
 export function isMarkedAsInputFault(thrown: unknown): boolean {
   return hasCause(
     thrown,
-    (error) => rejectsInput(error) || (isHoldfastError(error) && UNEXPECTED_RESPONSES.has(error.code)),
+    (error) =>
+      rejectsInput(error) || (isHoldfastError(error) && UNEXPECTED_RESPONSES.has(error.code)),
   )
 }
 

@@ -88,7 +88,8 @@ export function problemReply(
   }
   const response = createReply(status, JSON.stringify(document), false)
   const retryAfterMs = error.retryAfterMs ?? (status === 503 ? RETRY_AFTER_MS_DEFAULT : undefined)
-  if (retryAfterMs !== undefined) response.headers[header.retryAfter] = writeRetryAfter(retryAfterMs)
+  if (retryAfterMs !== undefined)
+    response.headers[header.retryAfter] = writeRetryAfter(retryAfterMs)
   if (retryHint !== undefined) response.headers[header.retry] = retryHint
   return { ...response, code }
 }

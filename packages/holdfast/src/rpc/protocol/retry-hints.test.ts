@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { pay } from '../../../../../test/support/payments.ts'
-import { charge, json, startScripted } from '../../../../../test/support/scripted.ts'
+import { charge, json, startScripted } from '../../../../../test/support/scripted-server.ts'
 import { classifyResponse } from './retry-hints.ts'
 import { RETRY_AFTER_MS_MAX } from './headers.ts'
 
@@ -23,7 +23,12 @@ for (const [name, status, headers, hint] of [
     { server: 'envoy', 'x-envoy-upstream-service-time': '3' },
     ['busy', undefined],
   ],
-  ['a gRPC pushback with a delay', 503, { 'grpc-retry-pushback-ms': '40' }, ['busy', undefined, 40]],
+  [
+    'a gRPC pushback with a delay',
+    503,
+    { 'grpc-retry-pushback-ms': '40' },
+    ['busy', undefined, 40],
+  ],
   ['a negative gRPC pushback', 503, { 'grpc-retry-pushback-ms': '-1' }, ['busy', 'never']],
   ['an invalid gRPC pushback', 503, { 'grpc-retry-pushback-ms': 'soon' }, ['busy', 'never']],
   [
@@ -44,8 +49,18 @@ for (const [name, status, headers, hint] of [
     { ratelimit: '"hour";a=5;w=3600, "second";a=0;w=2' },
     ['throttled', undefined, 2_000],
   ],
-  ['a rate limit in the format of draft 11', 429, { ratelimit: '"x";r=0;t=7' }, ['throttled', undefined, 7_000]],
-  ['a rate limit reset in seconds', 429, { 'x-ratelimit-reset': '9' }, ['throttled', undefined, 9_000]],
+  [
+    'a rate limit in the format of draft 11',
+    429,
+    { ratelimit: '"x";r=0;t=7' },
+    ['throttled', undefined, 7_000],
+  ],
+  [
+    'a rate limit reset in seconds',
+    429,
+    { 'x-ratelimit-reset': '9' },
+    ['throttled', undefined, 9_000],
+  ],
   [
     'a rate limit reset as a timestamp',
     429,
@@ -96,8 +111,16 @@ test('I1: no header value produces a delay that is negative or longer than a day
 
 for (const [name, headers, sent] of [
   ['forbids retries is called once', { 'finagle-http-nonretryable-nack': 'true' }, 1],
-  ['requests a delay beyond the deadline is called once', { 'grpc-retry-pushback-ms': '9999999' }, 1],
-  ['requests a short delay is called until all attempts are used', { 'grpc-retry-pushback-ms': '1' }, 3],
+  [
+    'requests a delay beyond the deadline is called once',
+    { 'grpc-retry-pushback-ms': '9999999' },
+    1,
+  ],
+  [
+    'requests a short delay is called until all attempts are used',
+    { 'grpc-retry-pushback-ms': '1' },
+    3,
+  ],
 ] as const) {
   test(`an external service that responds with 503 and ${name}`, async () => {
     const { world, call } = await startScripted(json(503, {}, headers))

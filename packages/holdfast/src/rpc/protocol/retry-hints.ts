@@ -30,7 +30,8 @@ export function classifyResponse(status: number, headers: Headers): ErrorClassif
   return {
     kind: isBroken ? 'unknown' : (classifyStatus(status) ?? 'unknown'),
     retryHint: readRetryHint(headers[header.retry]) ?? externalRetryHint(headers),
-    retryAfterMs: explicitDelayMs(headers) ?? (status === 429 ? rateLimitResetMs(headers) : undefined),
+    retryAfterMs:
+      explicitDelayMs(headers) ?? (status === 429 ? rateLimitResetMs(headers) : undefined),
   }
 }
 
@@ -74,9 +75,15 @@ const TIMESTAMP_S_MIN = 1_000_000_000
 /** Returns the time until an exhausted rate limit resets, in milliseconds. */
 function rateLimitResetMs(headers: Headers): number | undefined {
   const limits = headers[header.rateLimit]?.split(',') ?? []
-  const windowsS = limits.filter((limit) => EXHAUSTED.test(limit)).map((limit) => parseWindow(limit))
+  const windowsS = limits
+    .filter((limit) => EXHAUSTED.test(limit))
+    .map((limit) => parseWindow(limit))
   const resetS = parseWholeNumber(headers['x-ratelimit-reset'] ?? headers['ratelimit-reset'])
-  const longestS = Math.max(0, ...windowsS, resetS === undefined ? 0 : secondsUntilReset(resetS, headers))
+  const longestS = Math.max(
+    0,
+    ...windowsS,
+    resetS === undefined ? 0 : secondsUntilReset(resetS, headers),
+  )
   return longestS === 0 ? undefined : Math.min(longestS * 1_000, RETRY_AFTER_MS_MAX)
 }
 

@@ -28,13 +28,16 @@ export function readInput(request: IncomingRequest, params: Params): unknown {
     throw malformedError(`the content encoding '${excerpt(encoding)}' is not supported`)
   const bytes = request.readBody(BODY_BYTES_MAX)
   const contentType = headers[header.contentType]
-  if (bytes instanceof Promise) return bytes.then((received) => parseBody(received, contentType, params))
+  if (bytes instanceof Promise)
+    return bytes.then((received) => parseBody(received, contentType, params))
   return parseBody(bytes, contentType, params)
 }
 
 function parseBody(bytes: Uint8Array, contentType: string | undefined, params: Params): unknown {
   if (bytes.length > 0 && !isJson(contentType))
-    throw malformedError(`the content type is '${excerpt(contentType ?? '')}', not application/json`)
+    throw malformedError(
+      `the content type is '${excerpt(contentType ?? '')}', not application/json`,
+    )
   const parsed = bytes.length === 0 ? undefined : parseJson(bytes)
   // `parseJson` has already checked the shape of the body.
   return params === NO_PARAMS ? parsed : mergeAndCheck(parsed, params)
@@ -58,7 +61,10 @@ function parseQuery(path: string): Readonly<Record<string, string | string[]>> {
 }
 
 function mergeParams(parsed: unknown, params: Params): unknown {
-  if (parsed !== undefined && (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))) {
+  if (
+    parsed !== undefined &&
+    (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed))
+  ) {
     throw malformedError('the route has path parameters, so the body must be a JSON object')
   }
   const decoded = Object.entries(params).map(([name, text]) => [name, decodeSegment(text)])

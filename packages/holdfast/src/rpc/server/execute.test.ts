@@ -8,9 +8,14 @@ import { z } from 'zod'
 import { command, contract, service, sql, system } from '../../model/index.ts'
 import { engines, pglite, postgres } from '../../../../../test/support/databases.ts'
 import { audit } from '../../../../../test/support/payments.ts'
-import { authorize, charge, payRequest, paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { json } from '../../../../../test/support/scripted.ts'
-import { createTestServer, type TestServer } from '../../../../../test/support/served.ts'
+import {
+  authorize,
+  charge,
+  payRequest,
+  paymentsShop,
+} from '../../../../../test/support/payments-shop.ts'
+import { json } from '../../../../../test/support/scripted-server.ts'
+import { createTestServer, type TestServer } from '../../../../../test/support/test-server.ts'
 
 for (const engine of engines) {
   test(`${engine.name}: a repeated command takes effect once, and the replayed response is byte-identical`, async () => {

@@ -17,7 +17,9 @@ import {
   type HandlerResult,
   executeCommand,
   findStoredResponse,
-  fingerprint, copyForAttempt } from '../../execution/index.ts'
+  fingerprint,
+  copyForAttempt,
+} from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { createEmitter, UnstorableEventError } from '../../outbox/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
@@ -46,7 +48,10 @@ function isPublic({ route }: RequestContext): boolean {
   return route.kind === 'operation' && route.isPublic
 }
 
-function toReply(incoming: RequestContext, { status, body: text, isReplayed }: CommandResponse): Reply {
+function toReply(
+  incoming: RequestContext,
+  { status, body: text, isReplayed }: CommandResponse,
+): Reply {
   const { degraded } = incoming
   const response = createReply(status, bodyFor(text, isPublic(incoming)), isReplayed)
   // A replayed response was produced earlier, so any degradation during this attempt does not apply
@@ -58,7 +63,10 @@ function toReply(incoming: RequestContext, { status, body: text, isReplayed }: C
 /** Makes a request wait for the handler scheduler, and rejects it if the wait was too long. */
 export function scheduling({ serviceContext, loadMonitor }: ServerContext): Interceptor {
   const { clock } = serviceContext.world
-  const waitForSlot = async (incoming: RequestContext, granted: Promise<void>): Promise<undefined> => {
+  const waitForSlot = async (
+    incoming: RequestContext,
+    granted: Promise<void>,
+  ): Promise<undefined> => {
     const sinceMs = clock.monotonicMs()
     const { admitted } = incoming
     if (admitted !== undefined) loadMonitor.startWait(admitted)
@@ -79,7 +87,11 @@ export function scheduling({ serviceContext, loadMonitor }: ServerContext): Inte
 /** A handler of any operation. Its context types were checked where it was declared. */
 type AnyHandler = Handler<never, never, unknown>
 
-async function handleCommand(server: ServerContext, incoming: RequestContext, handler: AnyHandler): Promise<Reply> {
+async function handleCommand(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+): Promise<Reply> {
   const { serviceContext } = server
   const claim = buildClaim(incoming)
   if (claim !== undefined && handler.prepare !== undefined) {
@@ -129,7 +141,8 @@ function buildClaim(incoming: RequestContext): Claim | undefined {
   const operation = operationOf(incoming)
   // Not per address: a client that retries from another network must get the stored response.
   const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
-  const owner = operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''
+  const owner =
+    operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''
   const scope = `call:${operation.contract}.${operation.name}${owner}`
   return { scope, id: key, fingerprint: fingerprint(rawInput, input) }
 }
@@ -145,7 +158,14 @@ async function runCommandHandler(
   const emitted = createEmitter(service.contract)
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
-  const context = { tx: service.db.wrapExecutor(tx), input: copyForAttempt(input), emit: emitted.emit, refuse, idempotencyKey: key, prepared: copyForAttempt(prepared) }
+  const context = {
+    tx: service.db.wrapExecutor(tx),
+    input: copyForAttempt(input),
+    emit: emitted.emit,
+    refuse,
+    idempotencyKey: key,
+    prepared: copyForAttempt(prepared),
+  }
   try {
     // The handler was declared for this operation, this contract and this database.
     const result = await handler.run(context as never)
@@ -156,7 +176,11 @@ async function runCommandHandler(
   }
 }
 
-async function handleQuery(server: ServerContext, incoming: RequestContext, handler: AnyHandler): Promise<Reply> {
+async function handleQuery(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+): Promise<Reply> {
   const { database, service } = server.serviceContext
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
@@ -179,7 +203,12 @@ async function runQueryHandler(
 ): Promise<EncodedResult> {
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
-  const context = { tx: db.wrapExecutor(tx), input: copyForAttempt(incoming.input), refuse, prepared: copyForAttempt(prepared) }
+  const context = {
+    tx: db.wrapExecutor(tx),
+    input: copyForAttempt(incoming.input),
+    refuse,
+    prepared: copyForAttempt(prepared),
+  }
   try {
     // The handler was declared for this operation and this database.
     const result = handler.run(context as never)
@@ -217,7 +246,10 @@ interface PendingTransaction {
  *
  * @throws HF_DEADLINE_EXPIRED (effect none) if the deadline has already passed.
  */
-function trackConnectionWait({ serviceContext, loadMonitor }: ServerContext, incoming: RequestContext): PendingTransaction {
+function trackConnectionWait(
+  { serviceContext, loadMonitor }: ServerContext,
+  incoming: RequestContext,
+): PendingTransaction {
   const { clock } = serviceContext.world
   const { admitted } = incoming
   const sinceMs = clock.monotonicMs()
@@ -274,7 +306,8 @@ function rejectIfLate(
  * HF_HANDLER_FAILED, whatever its code.
  */
 function toRollbackError(cause: unknown): HoldfastError {
-  if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEventError) return cause
+  if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEventError)
+    return cause
   const isBadEvent = isHoldfastError(cause, 'HF_EVENT_INVALID')
   const failure = {
     detail: isBadEvent ? `${cause.code}: ${cause.detail}` : 'the handler threw',

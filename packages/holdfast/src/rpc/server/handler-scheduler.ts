@@ -89,7 +89,9 @@ export class HandlerScheduler {
   #hasCapacity(): boolean {
     if (this.#startedInSlice === 0) return true
     // No handler starts between slices, even if all waiting requests were dropped.
-    return this.#sliceStartedMs !== undefined && (this.#startedInSlice + 1) * this.#handlerMs <= SLICE_MS
+    return (
+      this.#sliceStartedMs !== undefined && (this.#startedInSlice + 1) * this.#handlerMs <= SLICE_MS
+    )
   }
 
   #startHandler(nextIteration: (run: () => void) => void): void {
@@ -98,7 +100,8 @@ export class HandlerScheduler {
     this.#sliceStartedMs = this.#world.clock.monotonicMs()
     nextIteration(() => {
       this.#endSlice()
-      if (this.#waiting.size > 0) this.#yieldToIo(nextIteration, this.#world.clock.monotonicMs() + SLICE_MS)
+      if (this.#waiting.size > 0)
+        this.#yieldToIo(nextIteration, this.#world.clock.monotonicMs() + SLICE_MS)
       else this.#startedInSlice = 0
     })
   }
@@ -121,7 +124,8 @@ export class HandlerScheduler {
   #endSlice(): void {
     const durationMs = this.#world.clock.monotonicMs() - (this.#sliceStartedMs ?? 0)
     const sampleMs = durationMs / this.#startedInSlice
-    this.#handlerMs += (sampleMs < this.#handlerMs ? WEIGHT_DOWN : WEIGHT_UP) * (sampleMs - this.#handlerMs)
+    this.#handlerMs +=
+      (sampleMs < this.#handlerMs ? WEIGHT_DOWN : WEIGHT_UP) * (sampleMs - this.#handlerMs)
     this.#sliceStartedMs = undefined
   }
 

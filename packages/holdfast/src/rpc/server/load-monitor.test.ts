@@ -79,7 +79,9 @@ test('Q4: when the queue is full, the oldest request is evicted only for one tha
       enter: () => monitor.enter(pending, () => evicted.push(name)),
     }
   }
-  const queue = Array.from({ length: 20 }, (_, index) => createArrival(`${index}`, { remainingMs: 200 }).enter())
+  const queue = Array.from({ length: 20 }, (_, index) =>
+    createArrival(`${index}`, { remainingMs: 200 }).enter(),
+  )
   for (const request of queue) monitor.startWait(request)
   for (const request of queue.slice(0, 8)) {
     // oxlint-disable-next-line no-await-in-loop -- requests are dequeued sequentially.

@@ -22,7 +22,13 @@
  * the median service time was required, 99% when a high percentile was required, and 35% when only
  * expired requests were rejected.
  */
-import { AdmissionController, type Waiter, QueueDelayEstimator, LatencyHistogram, DropHeadQueue } from '../../policy/index.ts'
+import {
+  AdmissionController,
+  type Waiter,
+  QueueDelayEstimator,
+  LatencyHistogram,
+  DropHeadQueue,
+} from '../../policy/index.ts'
 import type { World } from '../../world/index.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
 
@@ -140,7 +146,8 @@ export class LoadMonitor {
     const computingMs = this.scheduler.backlogMs
     const queueMs = this.#queueDelay.expectedMs(this.#queue.length + this.#running, nowMs)
     const connectionWaitMs = Math.max(0, queueMs - computingMs)
-    const queuedMs = SCHEDULER_SAFETY_FACTOR * computingMs + CONNECTION_SAFETY_FACTOR * connectionWaitMs
+    const queuedMs =
+      SCHEDULER_SAFETY_FACTOR * computingMs + CONNECTION_SAFETY_FACTOR * connectionWaitMs
     const soloMs = this.soloMs(operation, nowMs)
     // Ignore the lag until there are samples, because it may come from process startup.
     return Math.max(queuedMs, soloMs === 0 ? 0 : this.lagMs(nowMs)) + soloMs
@@ -179,7 +186,11 @@ export class LoadMonitor {
    * Records an admitted request. If the queue is too long for its deadline, the oldest waiting
    * request is evicted.
    */
-  enter(pending: PendingRequest, onEvicted: () => void, startedMs: number = this.#nowMs()): AdmittedRequest {
+  enter(
+    pending: PendingRequest,
+    onEvicted: () => void,
+    startedMs: number = this.#nowMs(),
+  ): AdmittedRequest {
     const { operation, untilMs, importance } = pending
     if (untilMs - startedMs < this.neededMs(operation, startedMs)) {
       const evictable = this.#findEvictable(pending, startedMs)
@@ -267,7 +278,10 @@ export class LoadMonitor {
     this.#queue.leave(request)
     if (request.isRunning) this.#running -= 1
     this.#inFlight -= 1
-    this.#inFlightByOperation.set(request.operation, (this.#inFlightByOperation.get(request.operation) ?? 1) - 1)
+    this.#inFlightByOperation.set(
+      request.operation,
+      (this.#inFlightByOperation.get(request.operation) ?? 1) - 1,
+    )
   }
 
   #scheduleProbe(nowMs: number): void {

@@ -15,7 +15,13 @@ import { audit, paymentsService } from '../../../../../test/support/payments.ts'
 import { paymentsShop } from '../../../../../test/support/payments-shop.ts'
 import { scheduling } from './execute.ts'
 import { DrainState } from './drain.ts'
-import { createRequestContext, type ServerContext, type Stage, type RequestContext, type ServerPipeline } from './types.ts'
+import {
+  createRequestContext,
+  type ServerContext,
+  type Stage,
+  type RequestContext,
+  type ServerPipeline,
+} from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
 import { classifyFailure } from '../client/classify-outcome.ts'
 import { admission, limit, inFlightSlot } from './load-shedding.ts'
@@ -39,7 +45,11 @@ function createServerContext(
     service: quotaDeclared === undefined ? service : { ...service, quota: quotaDeclared },
   }
   // The stages under test read no other fields of the server context.
-  return { serviceContext, drainState: new DrainState(world), loadMonitor: new LoadMonitor(world) } as unknown as ServerContext
+  return {
+    serviceContext,
+    drainState: new DrainState(world),
+    loadMonitor: new LoadMonitor(world),
+  } as unknown as ServerContext
 }
 
 /** Builds a pipeline from these stages that ends in `work`. */
@@ -64,7 +74,9 @@ function createRequest(
   // The request has only the fields that these stages read.
   const startedMs = world.clock.monotonicMs()
   const deadline = Deadline.at(world.clock, startedMs + 200)
-  return { startedMs, caller,
+  return {
+    startedMs,
+    caller,
     criticality,
     route,
     trace: { traceId, spanId: '' },
@@ -149,7 +161,10 @@ test('one process has at most 256 requests in flight', async () => {
   const over = await rejectionOf(pipeline(createRequest(world, 'orders')))
 
   assert.equal(last, undefined)
-  assert.deepEqual([over?.code, over?.effect, over?.retryHint], ['HF_OVERLOADED', 'none', 'elsewhere'])
+  assert.deepEqual(
+    [over?.code, over?.effect, over?.retryHint],
+    ['HF_OVERLOADED', 'none', 'elsewhere'],
+  )
 })
 
 /** Sends requests at a fixed rate to a server that handles them sequentially, at 10 ms each. */
@@ -183,8 +198,11 @@ async function runLoad(
       const startedMs = world.clock.monotonicMs()
       count.sent += 1
       const sendOne = async (): Promise<void> => {
-        const rejection = await rejectionOf(pipeline(createRequest(world, 'orders', criticality, trace)))
-        if (rejection === undefined && world.clock.monotonicMs() - startedMs <= 200) count.inTime += 1
+        const rejection = await rejectionOf(
+          pipeline(createRequest(world, 'orders', criticality, trace)),
+        )
+        if (rejection === undefined && world.clock.monotonicMs() - startedMs <= 200)
+          count.inTime += 1
       }
       void sendOne()
     })
@@ -223,7 +241,10 @@ test('an evicted request gets its response immediately', async () => {
   for (let index = 0; index < 30; index += 1) {
     void enter({
       ...createRequest(world, 'a'),
-      continuation: { respondEarly: (result) => rejections.push('status' in result ? parseRejection(result) : undefined) },
+      continuation: {
+        respondEarly: (result) =>
+          rejections.push('status' in result ? parseRejection(result) : undefined),
+      },
     })
   }
   const dequeued = loadMonitor.enter(balance(), () => {})
@@ -258,7 +279,10 @@ test("a request that is evicted after calling a dependency's command reports the
       return new Promise(() => undefined)
     })
     const { signal } = new AbortController()
-    const response = pipeline({ ...createRequest(world, 'a'), request: { signal } } as unknown as RequestContext)
+    const response = pipeline({
+      ...createRequest(world, 'a'),
+      request: { signal },
+    } as unknown as RequestContext)
 
     evict?.()
 
@@ -326,7 +350,10 @@ test('a shed request serializes nothing, sets no timer, reads no body, and emits
   const world = new ManualWorld()
   const events: TelemetryEvent[] = []
   const server = createServerContext(world)
-  const serviceContext = { ...server.serviceContext, onTelemetry: (event: TelemetryEvent) => events.push(event) }
+  const serviceContext = {
+    ...server.serviceContext,
+    onTelemetry: (event: TelemetryEvent) => events.push(event),
+  }
   const fullServer = { ...server, serviceContext, router: createRouter(serviceContext.service) }
   for (let index = 0; index < 256; index += 1) server.drainState.enter()
   const pipeline = createServerPipeline(fullServer)
@@ -347,7 +374,9 @@ test('a shed request serializes nothing, sets no timer, reads no body, and emits
   assert.equal(one.body, other.body)
   assert.notEqual(one.headers['traceparent'], other.headers['traceparent'])
   assert.equal(world.timersPending, 0)
-  const codes = events.map((event) => (event.type === 'request.completed' ? event.code : event.type))
+  const codes = events.map((event) =>
+    event.type === 'request.completed' ? event.code : event.type,
+  )
   assert.deepEqual(codes, ['HF_OVERLOADED', 'HF_OVERLOADED'])
 })
 

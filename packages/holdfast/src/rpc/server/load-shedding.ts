@@ -16,7 +16,11 @@ import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 export const UPLOADS_MAX = 192
 
 /** Under overload, admits the fraction of requests that can be served, most critical first. */
-export function admission({ serviceContext, loadMonitor, publicPolicy }: ServerContext): Interceptor {
+export function admission({
+  serviceContext,
+  loadMonitor,
+  publicPolicy,
+}: ServerContext): Interceptor {
   const { random } = serviceContext.world
   const nextRandom = (): number => random.float()
   const controller = loadMonitor.admission

@@ -9,7 +9,11 @@ const reason = (): Error => new Error('too late')
 test('the signal aborts with the request, and a copy of the context has the same signal', () => {
   const timed = new TimedSignal({ reason }, undefined)
   const call = (() => {}) as unknown as Call // This function is never called.
-  const context: PrepareContext<{ sku: string }> = createPrepareContext({ input: { sku: 'a' } }, call, timed)
+  const context: PrepareContext<{ sku: string }> = createPrepareContext(
+    { input: { sku: 'a' } },
+    call,
+    timed,
+  )
   const copy = { ...context, more: 1 }
 
   timed.onTime()

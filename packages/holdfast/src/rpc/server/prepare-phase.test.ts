@@ -7,7 +7,12 @@ import { test } from 'node:test'
 import type { Call } from '../../model/index.ts'
 import { TimedSignal } from '../../world/index.ts'
 import { pay } from '../../../../../test/support/payments.ts'
-import { charge, ORIGIN, startScripted, neverRespond } from '../../../../../test/support/scripted.ts'
+import {
+  charge,
+  ORIGIN,
+  startScripted,
+  neverRespond,
+} from '../../../../../test/support/scripted-server.ts'
 import { createCallFactory } from '../client/client.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 
@@ -32,7 +37,11 @@ test('a request that times out aborts the calls that its prepare phase made', as
     run: () => undefined,
   }
   // The prepare phase reads no other fields of these two contexts.
-  const work = runPreparePhase({ dependencies } as never, { input: charge, timed } as never, handler)
+  const work = runPreparePhase(
+    { dependencies } as never,
+    { input: charge, timed } as never,
+    handler,
+  )
   const failed = assert.rejects(work)
   await world.advance(0)
 

@@ -40,7 +40,9 @@ export function publicPolicy(options: PublicOptions = {}): PublicPolicy {
   const ranges = trustedProxies.map(
     (text) =>
       parseAddressRange(text) ??
-      throwInvalid(`public.trustedProxies has '${text}', which is not an IP address or a CIDR range`),
+      throwInvalid(
+        `public.trustedProxies has '${text}', which is not an IP address or a CIDR range`,
+      ),
   )
   return { trustedProxies: ranges, timeoutMs }
 }

@@ -50,7 +50,11 @@ export function sharedQuota({ serviceContext }: ServerContext): Interceptor | un
     const { deadline } = incoming
     const caller = accountOf(incoming)
     const timeoutMs = Math.min(SHARED_QUOTA_WAIT_MS_MAX, Math.max(1, deadline.remainingMs()))
-    const waitMs = await takeQuota(serviceContext.database, { caller, ...declared }, timeoutMs).catch(() => 0)
+    const waitMs = await takeQuota(
+      serviceContext.database,
+      { caller, ...declared },
+      timeoutMs,
+    ).catch(() => 0)
     if (waitMs === 0) return undefined
     incoming.quotaRemaining = 0
     return reject(waitMs)
@@ -58,7 +62,13 @@ export function sharedQuota({ serviceContext }: ServerContext): Interceptor | un
   return { onRequest: checkGlobalQuota }
 }
 
-function prebuildQuotaRejection({ perSecond, burst }: { perSecond: number; burst: number }): PrebuiltRejection {
+function prebuildQuotaRejection({
+  perSecond,
+  burst,
+}: {
+  perSecond: number
+  burst: number
+}): PrebuiltRejection {
   return prebuildRejection('HF_QUOTA_EXCEEDED', {
     detail: `each caller is limited to ${perSecond} requests per second, with bursts of ${burst}`,
     retryHint: 'later',

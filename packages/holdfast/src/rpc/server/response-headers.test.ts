@@ -16,7 +16,9 @@ test('T2: a caller that follows the advertised policy is never rate limited', ()
   const gaps = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 200 })
   fc.assert(
     fc.property(quotas, gaps, (quota, fractions) => {
-      const advertised = /^"caller";q=(\d+);w=(\d+)$/.exec(formatRateLimitPolicy({ ...quota, scope: 'instance' }))
+      const advertised = /^"caller";q=(\d+);w=(\d+)$/.exec(
+        formatRateLimitPolicy({ ...quota, scope: 'instance' }),
+      )
       const [requestsMax, windowMs] = [Number(advertised?.[1]), 1_000 * Number(advertised?.[2])]
       const limit = new RateLimiter(quota)
       const arrivals: number[] = []
@@ -26,7 +28,10 @@ test('T2: a caller that follows the advertised policy is never rate limited', ()
         const nowMs = Math.max(freeMs, (arrivals.at(-1) ?? 0) + fraction * fraction * windowMs)
         arrivals.push(nowMs)
 
-        assert.ok(limit.take('caller', nowMs).isAllowed, `request ${arrivals.length} at ${nowMs} ms`)
+        assert.ok(
+          limit.take('caller', nowMs).isAllowed,
+          `request ${arrivals.length} at ${nowMs} ms`,
+        )
       }
     }),
   )

@@ -58,7 +58,10 @@ export function responseHeaders({ serviceContext }: ServerContext): Interceptor 
       }
       // A request that was rejected before admission has no timing to report.
       if (serverTiming && admitted !== undefined)
-        reply.headers[header.serverTiming] = formatServerTiming(admitted.waitedMs, nowMs - startedMs)
+        reply.headers[header.serverTiming] = formatServerTiming(
+          admitted.waitedMs,
+          nowMs - startedMs,
+        )
     },
   }
 }

@@ -89,7 +89,13 @@ export function createRouter(service: Service, audience: Audience = 'internal'):
 }
 
 function toRoute({ operation, isPublic }: Pattern, params: Params): Route {
-  return { kind: 'operation', operation, params, isPublic, qualifiedName: `${operation.contract}.${operation.name}` }
+  return {
+    kind: 'operation',
+    operation,
+    params,
+    isPublic,
+    qualifiedName: `${operation.contract}.${operation.name}`,
+  }
 }
 
 function buildPatterns(operation: Operation, audience: Audience): Pattern[] {

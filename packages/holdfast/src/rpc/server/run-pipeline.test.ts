@@ -10,13 +10,22 @@ import type { ServerContext, Stage, RequestContext, OnRequest, Continuation } fr
 import { composePipeline } from './run-pipeline.ts'
 import { createReply } from '../protocol/problem-details.ts'
 
-type Behavior = 'passes' | 'passes later' | 'handles errors' | 'wraps' | 'responds' | 'responds later' | 'throws'
+type Behavior =
+  | 'passes'
+  | 'passes later'
+  | 'handles errors'
+  | 'wraps'
+  | 'responds'
+  | 'responds later'
+  | 'throws'
 
 const okReply = createReply(200, 'null', false)
 const bug = new TypeError('a bug in a stage')
 
 // The pipeline reads only the clock from the server context, and nothing from the request.
-const server = { serviceContext: { world: { clock: { monotonicMs: () => 7 } } } } as unknown as ServerContext
+const server = {
+  serviceContext: { world: { clock: { monotonicMs: () => 7 } } },
+} as unknown as ServerContext
 const request = {} as RequestContext
 
 const passes: Readonly<Record<Behavior, OnRequest>> = {
@@ -70,7 +79,9 @@ test('P1, P2: each stage that passed the request on is unwound once, in reverse 
 
       await composePipeline(stages, server)(request).catch(() => undefined)
 
-      const end = all.findIndex((behavior) => behavior.startsWith('responds') || behavior === 'throws')
+      const end = all.findIndex(
+        (behavior) => behavior.startsWith('responds') || behavior === 'throws',
+      )
       const passed = Array.from({ length: end }, (_, index) => index)
       assert.deepEqual(seen, [
         ...passed.map((index) => `in ${index}`),
@@ -85,10 +96,16 @@ test('P1, P2: each stage that passed the request on is unwound once, in reverse 
 test('P3: an error is handled by the nearest outer onError hook, or is thrown if there is none', async () => {
   await fc.assert(
     fc.asyncProperty(behaviors, async (above) => {
-      const all: readonly Behavior[] = [...above.filter((behavior) => !behavior.startsWith('responds')), 'throws']
+      const all: readonly Behavior[] = [
+        ...above.filter((behavior) => !behavior.startsWith('responds')),
+        'throws',
+      ]
       const stages = all.map((behavior, index) => createStage(behavior, index, []))
 
-      const outcome = await composePipeline(stages, server)(request).catch((error: unknown) => error)
+      const outcome = await composePipeline(
+        stages,
+        server,
+      )(request).catch((error: unknown) => error)
 
       const handlerIndex = all.slice(0, all.indexOf('throws')).lastIndexOf('handles errors')
       if (handlerIndex === -1) assert.equal(outcome, bug)
@@ -115,7 +132,13 @@ test('P4: an early response unwinds the outer stages at once, and the inner stag
   }
   const works: Stage = { name: 'works', why: '', create: () => ({ onRequest: () => work.promise }) }
   const [above, below, end] = ['handles errors', 'passes', 'responds'] as const
-  const stages = [createStage(above, 0, seen), exit, createStage(below, 2, seen), works, createStage(end, 4, seen)]
+  const stages = [
+    createStage(above, 0, seen),
+    exit,
+    createStage(below, 2, seen),
+    works,
+    createStage(end, 4, seen),
+  ]
   const response = composePipeline(stages, server)(request)
 
   for (const result of [new Error('late'), okReply]) passed[0]?.respondEarly(result)

@@ -20,7 +20,14 @@
  */
 import { assert } from '../../errors/index.ts'
 import type { Clock } from '../../world/index.ts'
-import type { ServerContext, Stage, RequestContext, Continuation, Interceptor, ServerPipeline } from './types.ts'
+import type {
+  ServerContext,
+  Stage,
+  RequestContext,
+  Continuation,
+  Interceptor,
+  ServerPipeline,
+} from './types.ts'
 import type { Reply } from '../protocol/problem-details.ts'
 
 /** Composes stages into a pipeline. The first stage is the outermost. */
@@ -28,14 +35,18 @@ export function composePipeline(stages: readonly Stage[], server: ServerContext)
   const interceptors = stages.flatMap(({ create }) => create(server) ?? []).map(normalize)
   const chain = { interceptors, clock: server.serviceContext.world.clock }
   return (incoming) =>
-    new Promise((resolve, reject) => new ServerPipelineRun(chain, incoming, { resolve, reject }).proceed())
+    new Promise((resolve, reject) =>
+      new ServerPipelineRun(chain, incoming, { resolve, reject }).proceed(),
+    )
 }
 
 /**
  * An interceptor with every property present. Property access is much faster when all objects have
  * the same shape.
  */
-type NormalizedInterceptor = { readonly [Part in keyof Interceptor]-?: Interceptor[Part] | undefined }
+type NormalizedInterceptor = {
+  readonly [Part in keyof Interceptor]-?: Interceptor[Part] | undefined
+}
 
 function normalize({ onRequest, onResponse, onError, around }: Interceptor): NormalizedInterceptor {
   return { onRequest, onResponse, onError, around }
@@ -68,7 +79,12 @@ class ServerPipelineRun implements Continuation {
   /** The index of the interceptor that can respond early. */
   #earlyResponseIndex = 0
 
-  constructor(chain: InterceptorChain, incoming: RequestContext, resolvers: ResponseResolvers, index = 0) {
+  constructor(
+    chain: InterceptorChain,
+    incoming: RequestContext,
+    resolvers: ResponseResolvers,
+    index = 0,
+  ) {
     this.#chain = chain
     this.#incoming = incoming
     this.#resolvers = resolvers
@@ -100,7 +116,12 @@ class ServerPipelineRun implements Continuation {
   respondEarly(result: Reply | Error): void {
     if (this.#unwindLimit > 0 || this.#index <= this.#earlyResponseIndex) return
     this.#unwindLimit = this.#earlyResponseIndex
-    const earlyRun = new ServerPipelineRun(this.#chain, this.#incoming, this.#resolvers, this.#earlyResponseIndex)
+    const earlyRun = new ServerPipelineRun(
+      this.#chain,
+      this.#incoming,
+      this.#resolvers,
+      this.#earlyResponseIndex,
+    )
     if (result instanceof Error) earlyRun.#unwindWithError(result)
     else earlyRun.#unwind(result)
   }

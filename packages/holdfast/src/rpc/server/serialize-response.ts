@@ -126,9 +126,14 @@ function buildStoredBody(
   return parsed === internal ? internal : `${internal}${SEPARATOR}${parsed}`
 }
 
-function internalBody(operation: CallableOperation, code: string | undefined, value: Serialized): string {
+function internalBody(
+  operation: CallableOperation,
+  code: string | undefined,
+  value: Serialized,
+): string {
   // An operation without an output responds with `null`, so that every response is JSON.
-  const body = code === undefined ? (value.text ?? 'null') : errorBody(operation, code, jsonOf(value))
+  const body =
+    code === undefined ? (value.text ?? 'null') : errorBody(operation, code, jsonOf(value))
   // A UTF-16 unit takes at most three bytes in UTF-8.
   const bytes = 3 * body.length <= RESPONSE_BYTES_MAX ? 0 : Buffer.byteLength(body)
   if (bytes <= RESPONSE_BYTES_MAX) return body
@@ -136,17 +141,27 @@ function internalBody(operation: CallableOperation, code: string | undefined, va
   throw contractViolationError(operation, code, { issues: [{ message }] })
 }
 
-function publicBody(operation: CallableOperation, code: string | undefined, value: Serialized): string {
+function publicBody(
+  operation: CallableOperation,
+  code: string | undefined,
+  value: Serialized,
+): string {
   const data = parsedAsData(value)
   if (data.issues !== undefined) throw contractViolationError(operation, code, data)
-  return code === undefined ? JSON.stringify(data.json ?? null) : errorBody(operation, code, data.json)
+  return code === undefined
+    ? JSON.stringify(data.json ?? null)
+    : errorBody(operation, code, data.json)
 }
 
 function errorBody(operation: CallableOperation, code: string, data: unknown): string {
   return serializeRefusal(`${operation.contract}.${operation.name}`, code, data)
 }
 
-function contractViolationError(operation: CallableOperation, code: string | undefined, rejection: Rejection): HoldfastError {
+function contractViolationError(
+  operation: CallableOperation,
+  code: string | undefined,
+  rejection: Rejection,
+): HoldfastError {
   const subject = code === undefined ? 'the response' : `refusal '${code}'`
   return new HoldfastError('HF_HANDLER_FAILED', {
     detail: `${subject} of ${operation.contract}.${operation.name} violates the contract: ${describeIssues(rejection.issues)}`,

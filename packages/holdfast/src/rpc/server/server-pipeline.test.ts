@@ -10,8 +10,13 @@ import { openDatabase } from '../../db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 import { pglite } from '../../../../../test/support/databases.ts'
 import { paymentsService, paymentsSystem } from '../../../../../test/support/payments.ts'
-import { authorize, charge, payRequest, paymentsShop } from '../../../../../test/support/payments-shop.ts'
-import { type RequestOptions, createTestServer } from '../../../../../test/support/served.ts'
+import {
+  authorize,
+  charge,
+  payRequest,
+  paymentsShop,
+} from '../../../../../test/support/payments-shop.ts'
+import { type RequestOptions, createTestServer } from '../../../../../test/support/test-server.ts'
 
 test('the stages are in the expected order, and each explains its position', () => {
   assert.deepEqual(
@@ -52,7 +57,12 @@ const hostile: readonly (readonly [string, RequestOptions, number, string])[] = 
     400,
     'HF_REQUEST_MALFORMED',
   ],
-  ['JSON nested 1,000 levels deep', { ...authorize, body: deep(1_000) }, 400, 'HF_REQUEST_MALFORMED'],
+  [
+    'JSON nested 1,000 levels deep',
+    { ...authorize, body: deep(1_000) },
+    400,
+    'HF_REQUEST_MALFORMED',
+  ],
   [
     'JSON nested 500,000 levels deep',
     { ...authorize, body: deep(500_000) },
@@ -156,7 +166,10 @@ test('each hostile request is rejected with a specific code, no effect and a sug
   assert.equal(await shop.queryNumber('select count(*) from hf.inbox'), 0)
   assert.equal(Reflect.get({}, 'isAdmin'), undefined)
   assert.equal(shop.inFlight(), 0)
-  assert.equal(shop.telemetry.filter((each) => each.type === 'request.completed').length, hostile.length)
+  assert.equal(
+    shop.telemetry.filter((each) => each.type === 'request.completed').length,
+    hostile.length,
+  )
 })
 
 test('each invalid field is listed', async () => {
@@ -183,7 +196,9 @@ test('an invalid caller name becomes anonymous, and an unknown path is not used 
   await shop.send({ ...authorize, headers: { 'holdfast-caller': "x'; drop table charge;--" } })
   await shop.send({ path: `/${'x'.repeat(5_000)}` })
 
-  const seen = shop.telemetry.map((each) => each.type === 'request.completed' && [each.caller, each.operation])
+  const seen = shop.telemetry.map(
+    (each) => each.type === 'request.completed' && [each.caller, each.operation],
+  )
   assert.deepEqual(seen, [
     ['anonymous', 'payments.authorize'],
     ['anonymous', 'unknown'],
@@ -193,7 +208,9 @@ test('an invalid caller name becomes anonymous, and an unknown path is not used 
 test('the response has a traceparent only if the request had no valid one', async () => {
   const shop = await paymentsShop()
   const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
-  const responseTraceparent = async (headers: Readonly<Record<string, string>>): Promise<string | undefined> =>
+  const responseTraceparent = async (
+    headers: Readonly<Record<string, string>>,
+  ): Promise<string | undefined> =>
     (await shop.send({ ...authorize, headers })).headers['traceparent']
 
   assert.equal(await responseTraceparent({ traceparent }), undefined)

@@ -68,7 +68,9 @@ test('a request that would be late because of the queue is retried elsewhere, an
       readBody: readEmpty,
       signal,
     }
-    const { status, headers: responseHeaders } = await pipeline(createRequestContext(server as unknown as ServerContext, request))
+    const { status, headers: responseHeaders } = await pipeline(
+      createRequestContext(server as unknown as ServerContext, request),
+    )
     return status === 200 ? 'admitted' : responseHeaders['holdfast-retry']
   }
   const longDeadline: PendingRequest = { operation: 'authorize', untilMs: 60_000, importance: 9 }

@@ -95,13 +95,27 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
       // dependency's error reveals its address and implementation, so it is hidden from public
       // clients. A key in progress concerns only the caller's own request.
       const isDependencyError =
-        isPublic && isHoldfastError(failure.cause) && failure.code !== 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'
+        isPublic &&
+        isHoldfastError(failure.cause) &&
+        failure.code !== 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'
       // A dependency does not know that its response violated the contract, so only this service can report it.
       const gotInvalidResponse = isHoldfastError(failure.cause, 'HF_RESPONSE_INVALID')
-      if (isInternal(failure.code) || isSchemaException(failure) || isDependencyError || gotInvalidResponse) {
+      if (
+        isInternal(failure.code) ||
+        isSchemaException(failure) ||
+        isDependencyError ||
+        gotInvalidResponse
+      ) {
         const { name: service } = serviceContext.service
         const { code } = failure
-        serviceContext.onTelemetry({ type: 'error', service, operation: operationNameOf(incoming), code, error, traceId })
+        serviceContext.onTelemetry({
+          type: 'error',
+          service,
+          operation: operationNameOf(incoming),
+          code,
+          error,
+          traceId,
+        })
       }
       const effect = incoming.hasCalledCommand ? 'unknown' : failure.effect
       const reply = problemReply(failure, traceId, { effect, isSecret: isDependencyError })
@@ -154,8 +168,16 @@ export function drain({ drainState }: ServerContext): Interceptor {
 }
 
 /** Passes event deliveries to the event consumer. */
-export function events({ serviceContext, drainState, dependencies, receive }: ServerContext): Interceptor {
-  const deliver = async ({ request, deadline: requestDeadline }: RequestContext): Promise<Reply> => {
+export function events({
+  serviceContext,
+  drainState,
+  dependencies,
+  receive,
+}: ServerContext): Interceptor {
+  const deliver = async ({
+    request,
+    deadline: requestDeadline,
+  }: RequestContext): Promise<Reply> => {
     drainState.recordDeadline(requestDeadline)
     const response = await receive(serviceContext, request, dependencies)
     return { ...response, headers: { ...response.headers }, code: undefined, isReplayed: false }
@@ -166,7 +188,11 @@ export function events({ serviceContext, drainState, dependencies, receive }: Se
 }
 
 /** Reads the caller's deadline, and rejects the request if it cannot finish in time. */
-export function deadline({ serviceContext, loadMonitor, publicPolicy }: ServerContext): Interceptor {
+export function deadline({
+  serviceContext,
+  loadMonitor,
+  publicPolicy,
+}: ServerContext): Interceptor {
   const { clock } = serviceContext.world
   // Running such a request would take capacity from requests that can still finish in time.
   const rejectTooShort = prebuildRejection('HF_DEADLINE_EXPIRED', {
@@ -187,7 +213,9 @@ export function deadline({ serviceContext, loadMonitor, publicPolicy }: ServerCo
       const pending = toPendingRequest(incoming)
       if (loadMonitor.unmetNeedMs(pending, startedMs) === undefined) return undefined
       // Another instance may have a shorter queue, but the service time is the same everywhere.
-      return requestedMs < loadMonitor.soloMs(pending.operation, startedMs) ? rejectTooShort() : rejectQueueTooLong()
+      return requestedMs < loadMonitor.soloMs(pending.operation, startedMs)
+        ? rejectTooShort()
+        : rejectQueueTooLong()
     },
   }
 }
@@ -211,7 +239,15 @@ export function timeout({ serviceContext, drainState }: ServerContext): Intercep
     // A handler that ignores its signal cannot be stopped, but the caller does not wait beyond the
     // deadline. The handler's transaction has the same deadline.
     around: (incoming, continuation) => {
-      const { trace, deadline: until, criticality, userPriority, client, startedMs, request } = incoming
+      const {
+        trace,
+        deadline: until,
+        criticality,
+        userPriority,
+        client,
+        startedMs,
+        request,
+      } = incoming
       drainState.recordDeadline(until)
       const respondTimedOut = (): HoldfastError => {
         const reason = deadlineExpiredError(until.atMs - startedMs)
@@ -264,7 +300,10 @@ export function body({ serviceContext }: ServerContext): Interceptor {
     publicUploads.add(account, evict)?.()
     return Promise.race([upload, evicted]).finally(() => publicUploads.delete(evict))
   }
-  const wait = async (incoming: RequestContext, upload: Promise<unknown>): Promise<Reply | undefined> => {
+  const wait = async (
+    incoming: RequestContext,
+    upload: Promise<unknown>,
+  ): Promise<Reply | undefined> => {
     const sinceMs = clock.monotonicMs()
     // A rejection aborts the upload, and the resulting error is irrelevant.
     upload.catch(() => {})
@@ -274,7 +313,8 @@ export function body({ serviceContext }: ServerContext): Interceptor {
         : receivePublic(upload, accountOf(incoming)))
       return received === NO_SLOT ? reject() : storeRawInput(incoming, received)
     } finally {
-      if (incoming.admitted !== undefined) incoming.admitted.uploadMs = clock.monotonicMs() - sinceMs
+      if (incoming.admitted !== undefined)
+        incoming.admitted.uploadMs = clock.monotonicMs() - sinceMs
     }
   }
   return {
@@ -297,7 +337,8 @@ export function input(): Interceptor {
   return {
     onRequest: (incoming) => {
       const result = validate(operationOf(incoming).input, incoming.rawInput)
-      if (result instanceof Promise) return result.then((settled) => applyValidation(incoming, settled))
+      if (result instanceof Promise)
+        return result.then((settled) => applyValidation(incoming, settled))
       return applyValidation(incoming, result)
     },
   }

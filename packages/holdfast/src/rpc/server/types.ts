@@ -161,7 +161,11 @@ export function createRequestContext(
   const criticalityHeader = headers[header.criticality]
   return {
     request,
-    trace: childTrace(random, parseTraceparent(headers[header.traceparent]), readTraceBaggage(headers)),
+    trace: childTrace(
+      random,
+      parseTraceparent(headers[header.traceparent]),
+      readTraceBaggage(headers),
+    ),
     route: router(method, path),
     publicAddress,
     client: undefined,

@@ -1,2 +1,2 @@
--- Each service has a table of its own: the list keeps the prices, a shop keeps a copy of them.
+-- Each service has its own table: the list owns the prices, and each shop stores a copy.
 create table price (sku text primary key, cents integer not null);

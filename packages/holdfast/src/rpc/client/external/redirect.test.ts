@@ -8,7 +8,7 @@ import {
   respond,
 } from '../../../../../../test/support/external-service.ts'
 import { ManualWorld } from '../../../../../../test/support/manual-world.ts'
-import { respondAfter, json, notSent } from '../../../../../../test/support/scripted.ts'
+import { respondAfter, json, notSent } from '../../../../../../test/support/scripted-server.ts'
 
 const ok = json(200, { id: 'ch_1' })
 const redirect = (status: number, location = '/next'): WireHandler => respond(status, { location })

@@ -23,7 +23,10 @@ const MAX_REDIRECTS = 5
 const REDIRECT_STATUSES = new Set([301, 302, 303, 307, 308])
 
 /** Sends the request and returns the last response. Keeps `call.redirects` current, also when it throws. */
-export async function sendFollowingRedirects(runtime: EdgeRuntime, call: CallContext): Promise<WireResponse> {
+export async function sendFollowingRedirects(
+  runtime: EdgeRuntime,
+  call: CallContext,
+): Promise<WireResponse> {
   const { origin, request: first } = call
   assert(first !== undefined, 'a request must be built before it is sent')
   const { operation } = runtime.reference

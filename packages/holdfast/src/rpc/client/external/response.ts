@@ -87,7 +87,8 @@ async function interpret(received: Received): Promise<CallResult> {
   // The service may be another Holdfast system, which names its business errors and codes itself.
   const problem = readProblem(response)
   return (
-    (await businessError(received, problem?.refusal, problem?.data)) ?? parseFailure(received, problem)
+    (await businessError(received, problem?.refusal, problem?.data)) ??
+    parseFailure(received, problem)
   )
 }
 
@@ -193,7 +194,10 @@ function parseFailure(received: Received, problem: Problem | undefined): CallRes
   return problem.code === 'HF_DEADLINE_EXPIRED' ? classifyTimeout(runtime, call, result) : result
 }
 
-function retryHints({ status, headers }: WireResponse): Pick<HoldfastErrorOptions, 'retryHint' | 'retryAfterMs'> {
+function retryHints({
+  status,
+  headers,
+}: WireResponse): Pick<HoldfastErrorOptions, 'retryHint' | 'retryAfterMs'> {
   const { retryHint, retryAfterMs } = classifyResponse(status, headers)
   return retryAfterMs === undefined ? { retryHint } : { retryHint, retryAfterMs }
 }

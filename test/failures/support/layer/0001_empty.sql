@@ -1,0 +1,2 @@
+-- A layer only calls other services and stores nothing.
+select 1;

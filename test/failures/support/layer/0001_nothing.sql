@@ -1,2 +1,0 @@
--- A layer keeps nothing: it only asks.
-select 1;

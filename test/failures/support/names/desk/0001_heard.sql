@@ -1,1 +1,0 @@
-create table heard (customer text primary key, name text not null);

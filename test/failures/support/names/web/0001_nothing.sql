@@ -1,1 +1,0 @@
-create table nothing (id text primary key);

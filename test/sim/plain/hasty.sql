@@ -1,2 +1,0 @@
-create table orders (id text primary key);
-create table parcels (id text primary key);

@@ -1,8 +1,0 @@
-/**
- * A plain service that answers at once, if it is not busy.
- */
-
-/** How much is left. */
-export function fetch(): Response {
-  return Response.json({ left: 7 })
-}

@@ -1,0 +1,6 @@
+/**
+ * A counter held in the state of a CommonJS module.
+ */
+let count = 0
+
+exports.next = () => ++count
