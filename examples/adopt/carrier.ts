@@ -10,42 +10,42 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { text } from 'node:stream/consumers'
 
-export type CarrierMode = 'well' | 'silent' | 'forgetful' | 'rubbish'
+export type CarrierMode = 'healthy' | 'unresponsive' | 'lossy' | 'malformed'
 
 /** A running carrier. Tests can inspect what it did. */
 export interface Carrier extends AsyncDisposable {
   readonly origin: string
-  mood: CarrierMode
+  mode: CarrierMode
   /** The order ID of each shipped parcel. A repeated ID means a duplicate shipment. */
   readonly shipped: readonly string[]
   /** The current and peak number of requests in flight. */
-  readonly waiting: { now: number; most: number }
+  readonly inFlight: { current: number; peak: number }
 }
 
 export async function startCarrier(port = 0): Promise<Carrier> {
-  const state: { mood: CarrierMode } = { mood: 'well' }
-  const waiting = { now: 0, most: 0 }
+  const state: { mode: CarrierMode } = { mode: 'healthy' }
+  const inFlight = { current: 0, peak: 0 }
   const shipped: string[] = []
   const byKey = new Map<string, string>()
 
   const ship = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { orderId }: { readonly orderId: string } = JSON.parse(await text(request))
     const key = request.headers['idempotency-key']?.toString() ?? `none-${shipped.length}`
-    const known = byKey.get(key)
-    const parcelId = known ?? `parcel-${shipped.length + 1}`
-    if (known === undefined) shipped.push(orderId)
+    const existing = byKey.get(key)
+    const parcelId = existing ?? `parcel-${shipped.length + 1}`
+    if (existing === undefined) shipped.push(orderId)
     byKey.set(key, parcelId)
     const isFirst = shipped.filter((each) => each === orderId).length === 1
-    if (state.mood === 'forgetful' && known === undefined && isFirst) response.destroy()
+    if (state.mode === 'lossy' && existing === undefined && isFirst) response.destroy()
     else json(response, 201, { parcelId, status: 'announced' })
   }
 
   const server = createServer((request, response) => {
-    waiting.now += 1
-    waiting.most = Math.max(waiting.most, waiting.now)
-    response.once('close', () => (waiting.now -= 1))
-    if (state.mood === 'silent') return
-    if (state.mood === 'rubbish') {
+    inFlight.current += 1
+    inFlight.peak = Math.max(inFlight.peak, inFlight.current)
+    response.once('close', () => (inFlight.current -= 1))
+    if (state.mode === 'unresponsive') return
+    if (state.mode === 'malformed') {
       response.setHeader('content-type', 'text/html').end('<html>We will be back soon.</html>')
     } else if (request.method === 'POST') {
       ship(request, response).catch(() => response.destroy())
@@ -57,12 +57,12 @@ export async function startCarrier(port = 0): Promise<Carrier> {
   return {
     origin: `http://127.0.0.1:${typeof address === 'object' ? address?.port : port}`,
     shipped,
-    waiting,
-    get mood() {
-      return state.mood
+    inFlight,
+    get mode() {
+      return state.mode
     },
-    set mood(mood) {
-      state.mood = mood
+    set mode(mode) {
+      state.mode = mode
     },
     async [Symbol.asyncDispose]() {
       server.closeAllConnections()

@@ -2,7 +2,7 @@
  * The shop's routes in Express.
  */
 import express from 'express'
-import { toResponse } from './answer.ts'
+import { toResponse } from './response.ts'
 import type { Shipping } from './shipping.ts'
 
 export function expressShop(shipping: Shipping): express.Express {

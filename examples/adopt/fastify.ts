@@ -2,7 +2,7 @@
  * The shop's routes in Fastify.
  */
 import fastify, { type FastifyInstance, type FastifyReply } from 'fastify'
-import { toResponse } from './answer.ts'
+import { toResponse } from './response.ts'
 import type { Shipment, Shipping } from './shipping.ts'
 
 export function fastifyShop(shipping: Shipping): FastifyInstance {

@@ -3,7 +3,7 @@
  * `@hono/node-server`.
  */
 import { Hono } from 'hono'
-import { toResponse } from './answer.ts'
+import { toResponse } from './response.ts'
 import type { Shipping } from './shipping.ts'
 
 export function honoShop(shipping: Shipping): Hono {

@@ -5,7 +5,7 @@ import { command, contract, query } from 'holdfast'
 import { z } from 'zod'
 
 export const parcels = contract('parcels', {
-  /** What a parcel to this place costs. */
+  /** Returns the price of a parcel to this postcode. */
   quote: query({
     input: z.object({
       postcode: z.string().regex(/^[0-9]{5}$/u),
@@ -14,7 +14,7 @@ export const parcels = contract('parcels', {
     output: z.object({ cents: z.int().min(0), days: z.union([z.int().min(1), z.null()]) }),
     http: { route: 'GET /quotes/:postcode' },
   }),
-  /** Fetches a parcel and delivers it. Once for each key. */
+  /** Ships a parcel, once per idempotency key. */
   ship: command({
     input: z.object({
       orderId: z.string().min(1),

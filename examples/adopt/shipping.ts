@@ -11,7 +11,7 @@
 /** A price from the carrier, or an estimate if the carrier did not provide one. */
 export interface Price {
   readonly cents: number
-  readonly isGuess: boolean
+  readonly isEstimate: boolean
 }
 
 /** A parcel to ship. */

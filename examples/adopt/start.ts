@@ -3,12 +3,12 @@
  * three shops listen on ports 4001 to 4003 with an edge, and on ports 4011 to 4013 with plain
  * `fetch`.
  */
-import { shippingWithFetch } from './by-hand.ts'
+import { shippingWithFetch } from './with-fetch.ts'
 import { startCarrier } from './carrier.ts'
-import { shippingWithEdge } from './over-an-edge.ts'
+import { shippingWithEdge } from './with-edge.ts'
 import { frameworks } from './serve.ts'
 
-const MODES = ['well', 'silent', 'forgetful', 'rubbish'] as const
+const MODES = ['healthy', 'unresponsive', 'lossy', 'malformed'] as const
 
 const carrier = await startCarrier(4000)
 for (const [index, [name, serve]] of Object.entries(frameworks).entries()) {
@@ -24,6 +24,6 @@ for (const [index, [name, serve]] of Object.entries(frameworks).entries()) {
 let tick = 0
 setInterval(() => {
   tick += 1
-  carrier.mood = MODES[tick % MODES.length] ?? 'well'
-  console.log(`carrier mode: ${carrier.mood}; parcels shipped: ${carrier.shipped.length}`)
+  carrier.mode = MODES[tick % MODES.length] ?? 'healthy'
+  console.log(`carrier mode: ${carrier.mode}; parcels shipped: ${carrier.shipped.length}`)
 }, 10_000)

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { system } from 'holdfast'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { scenario } from './bank.sim.ts'
-import { moveAtomically, moveWithLock, moveWithoutLock } from './booking.ts'
+import { moveAtomically, moveWithLock, moveWithoutLock } from './transfers.ts'
 import { createBankService } from './service.ts'
 
 const SEEDS = 12

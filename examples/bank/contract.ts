@@ -17,7 +17,7 @@ export const bank = contract('bank', {
   transfer: command({
     input: Transfer,
     output: z.object({ id: z.string() }),
-    refuses: { tooPoor: z.object({ source: account }) },
+    refuses: { insufficientFunds: z.object({ source: account }) },
     idempotencyKey: (transfer) => transfer.id,
     http: { route: 'POST /transfers' },
   }),

@@ -6,7 +6,7 @@
  * including one that loses updates.
  */
 import { type Service, service, sql } from 'holdfast'
-import { type MoveMoney, moveAtomically } from './booking.ts'
+import { type MoveMoney, moveAtomically } from './transfers.ts'
 import { bank } from './contract.ts'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
@@ -17,7 +17,7 @@ export function createBankService(moveMoney: MoveMoney): Service {
     handlers: {
       transfer: async ({ tx, input, refuse }) => {
         const { id, source, target, cents } = input
-        if (!(await moveMoney(tx, input))) return refuse.tooPoor({ source })
+        if (!(await moveMoney(tx, input))) return refuse.insufficientFunds({ source })
         await tx.query(
           'insert into transfers (id, source, target, cents) values ($1, $2, $3, $4)',
           [id, source, target, cents],

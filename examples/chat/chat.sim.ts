@@ -37,7 +37,7 @@ export const scenario: Scenario = {
     'every site shows every message in the same order': async ({ sql }) => {
       const shown = await Promise.all(
         ['berlin', 'lima', 'tokyo'].map(async (site) => {
-          const rows = await sql(site, 'select id from messages where shown order by stamp, id')
+          const rows = await sql(site, 'select id from messages where shown order by hlc, id')
           return rows.map((row) => String(row['id']))
         }),
       )
@@ -59,12 +59,12 @@ export const scenario: Scenario = {
 
 /** Reads the conversation and replies to its first or last message, if there is one. */
 async function reply(w: WorkloadContext, n: number, id: string): Promise<void> {
-  const answers = (await read(w, n)).at(w.random.integer(2) - 1)?.id ?? null
+  const replyTo = (await read(w, n)).at(w.random.integer(2) - 1)?.id ?? null
   const message = {
     id,
     author: `p${n}`,
-    words: `${id} replies to ${answers ?? 'nothing'}`,
-    answers,
+    body: `${id} replies to ${replyTo ?? 'nothing'}`,
+    replyTo,
   }
   const { kind } = await w.retryUntilResolved(() => clientFor(w, n).write.outcome(message))
   if (kind === 'ok') observed.acknowledged.add(id)
@@ -75,9 +75,9 @@ async function read(w: WorkloadContext, n: number): Promise<readonly Message[]> 
   const outcome = await clientFor(w, n).read.outcome({})
   const messages = outcome.kind === 'ok' ? outcome.value.messages : []
   const seen = new Set<string>()
-  for (const { id, answers } of messages) {
-    if (answers !== null && !seen.has(answers))
-      observed.orderingError = `${id} is shown before ${answers}`
+  for (const { id, replyTo } of messages) {
+    if (replyTo !== null && !seen.has(replyTo))
+      observed.orderingError = `${id} is shown before ${replyTo}`
     seen.add(id)
   }
   return messages

@@ -8,22 +8,22 @@ import { z } from 'zod'
 const NewMessage = z.object({
   id: z.string().min(1).max(40),
   author: z.string().min(1).max(40),
-  words: z.string().min(1).max(2_000),
+  body: z.string().min(1).max(2_000),
   /** The ID of the parent message, which must already be shown at this site. */
-  answers: z.string().max(40).nullable(),
+  replyTo: z.string().max(40).nullable(),
 })
 
 /**
  * A message with its hybrid logical clock (HLC) timestamp, which is later than that of every
  * message its site had when it was written.
  */
-const Message = z.object({ ...NewMessage.shape, stamp: z.int().positive() })
+const Message = z.object({ ...NewMessage.shape, hlc: z.int().positive() })
 
 const site = {
   write: command({
     input: NewMessage,
-    output: z.object({ stamp: z.int() }),
-    refuses: { unknownMessage: z.object({ answers: z.string() }) },
+    output: z.object({ hlc: z.int() }),
+    refuses: { unknownMessage: z.object({ replyTo: z.string() }) },
     idempotencyKey: (message) => message.id,
     http: { route: 'POST /messages' },
   }),

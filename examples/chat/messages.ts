@@ -23,7 +23,7 @@ const READ_MAX = 100
 /** Returns the timestamp for a new message (M2). */
 export async function nextTimestamp(tx: SqlExecutor): Promise<number> {
   const { rows } = await tx.query<{ latest: number }>(
-    'select coalesce(max(stamp), 0)::float8 as latest from messages',
+    'select coalesce(max(hlc), 0)::float8 as latest from messages',
   )
   return Math.max(Date.now(), (rows[0]?.latest ?? 0) + 1)
 }
@@ -39,18 +39,18 @@ export async function isShown(tx: SqlExecutor, id: string): Promise<boolean> {
  * were waiting for it.
  */
 export async function storeMessage(tx: SqlExecutor, message: Message): Promise<void> {
-  const { id, author, words, answers, stamp } = message
+  const { id, author, body, replyTo, hlc } = message
   await tx.query(
-    `insert into messages (id, author, words, answers, stamp, shown)
+    `insert into messages (id, author, body, reply_to, hlc, shown)
      values ($1, $2, $3, $4, $5, false)`,
-    [id, author, words, answers, stamp],
+    [id, author, body, replyTo, hlc],
   )
-  if (answers !== null && !(await isShown(tx, answers))) return
+  if (replyTo !== null && !(await isShown(tx, replyTo))) return
   await tx.query(
     `with recursive thread as (
        select $1::text as id
        union all
-       select reply.id from messages reply join thread on reply.answers = thread.id
+       select reply.id from messages reply join thread on reply.reply_to = thread.id
        where not reply.shown)
      update messages set shown = true where id in (select id from thread)`,
     [id],
@@ -60,9 +60,9 @@ export async function storeMessage(tx: SqlExecutor, message: Message): Promise<v
 /** Returns the latest shown messages, oldest first. */
 export async function listShown(tx: SqlExecutor): Promise<Message[]> {
   const { rows } = await tx.query<Message>(
-    `select id, author, words, answers, stamp::float8 as stamp from (
-       select * from messages where shown order by stamp desc, id desc limit ${READ_MAX}) as latest
-     order by stamp, id`,
+    `select id, author, body, reply_to as "replyTo", hlc::float8 as hlc from (
+       select * from messages where shown order by hlc desc, id desc limit ${READ_MAX}) as latest
+     order by hlc, id`,
   )
   return rows.map((row) => ({ ...row }))
 }

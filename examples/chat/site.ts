@@ -27,14 +27,14 @@ export function siteService(own: Site, others: readonly Site[]): Service {
   return service(own, database, {
     handlers: {
       write: async ({ tx, input, emit, refuse }) => {
-        const { answers } = input
-        if (answers !== null && !(await isShown(tx, answers))) {
-          return refuse.unknownMessage({ answers })
+        const { replyTo } = input
+        if (replyTo !== null && !(await isShown(tx, replyTo))) {
+          return refuse.unknownMessage({ replyTo })
         }
-        const message = { ...input, stamp: await nextTimestamp(tx) }
+        const message = { ...input, hlc: await nextTimestamp(tx) }
         await storeMessage(tx, message)
         emit.written(message)
-        return { stamp: message.stamp }
+        return { hlc: message.hlc }
       },
 
       read: async ({ tx }) => ({ messages: await listShown(tx) }),

@@ -48,15 +48,15 @@ export function createScenario(entries: {
     always: {
       'a retried request creates only one order': async ({ sql }) => {
         const [duplicate] = await sql('orders')`
-          select customer || ' has ' || count(*) || ' orders' as told
+          select customer || ' has ' || count(*) || ' orders' as message
           from orders group by customer having count(*) > 1`
-        assert.ok(duplicate === undefined, String(duplicate?.['told']))
+        assert.ok(duplicate === undefined, String(duplicate?.['message']))
       },
       'no order is charged twice': async ({ sql }) => {
         const [duplicate] = await sql('provider')`
-          select order_id || ' has ' || count(*) || ' charges' as told
+          select order_id || ' has ' || count(*) || ' charges' as message
           from charges group by order_id having count(*) > 1`
-        assert.ok(duplicate === undefined, String(duplicate?.['told']))
+        assert.ok(duplicate === undefined, String(duplicate?.['message']))
       },
     },
 

@@ -22,23 +22,23 @@ app.use(express.json())
 
 app.post('/orders', async (request, response) => {
   const key = request.get('idempotency-key') ?? randomUUID()
-  const existing = await pool.query('select answer from idempotency_keys where key = $1', [key])
+  const existing = await pool.query('select result from idempotency_keys where key = $1', [key])
   if (existing.rows[0] !== undefined) {
-    response.json(existing.rows[0].answer)
+    response.json(existing.rows[0].result)
     return
   }
 
-  const answer = { orderId: randomUUID() }
+  const result = { orderId: randomUUID() }
   const { customer, cents } = request.body
   const client = await pool.connect()
   try {
     await client.query('begin')
     await client.query('insert into orders (id, customer, cents) values ($1, $2, $3)', [
-      answer.orderId,
+      result.orderId,
       customer,
       cents,
     ])
-    await client.query('insert into outbox (order_id) values ($1)', [answer.orderId])
+    await client.query('insert into outbox (order_id) values ($1)', [result.orderId])
     await client.query('commit')
   } catch (error) {
     await client.query('rollback').catch(() => undefined)
@@ -48,8 +48,8 @@ app.post('/orders', async (request, response) => {
   }
 
   // Store the response so that a retry returns the same order.
-  await pool.query('insert into idempotency_keys (key, answer) values ($1, $2)', [key, answer])
-  response.status(201).json(answer)
+  await pool.query('insert into idempotency_keys (key, result) values ($1, $2)', [key, result])
+  response.status(201).json(result)
 })
 
 /** Claims unsent rows, so that two instances never send the same one, and sends them. */

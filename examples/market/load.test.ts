@@ -8,16 +8,16 @@ import { type AcknowledgedOrder, load, type LoadReport } from './load.ts'
  */
 function mockMarket(
   t: TestContext,
-  respond: (key: string, tries: number) => Response,
+  respond: (key: string, attempts: number) => Response,
 ): Map<string, number> {
-  const tries = new Map<string, number>()
+  const attempts = new Map<string, number>()
   t.mock.method(Math, 'random', () => 0)
   t.mock.method(globalThis, 'fetch', async (_url: URL, { headers }: RequestInit) => {
     const key = new Headers(headers).get('idempotency-key') ?? ''
-    tries.set(key, (tries.get(key) ?? 0) + 1)
-    return respond(key, tries.get(key) ?? 0)
+    attempts.set(key, (attempts.get(key) ?? 0) + 1)
+    return respond(key, attempts.get(key) ?? 0)
   })
-  return tries
+  return attempts
 }
 
 function place(
@@ -38,7 +38,7 @@ const accepted = (orderId: string = crypto.randomUUID()): Response =>
 
 test('a failed request is retried with the same key until it is acknowledged', async (t) => {
   const ids = new Map<string, string>()
-  const tries = mockMarket(t, (key, count) => {
+  const attempts = mockMarket(t, (key, count) => {
     if (count === 1) throw new TypeError('connection reset')
     if (count === 2) return Response.json({ code: 'HF_DRAINING' }, { status: 503 })
     const orderId = ids.get(key) ?? crypto.randomUUID()
@@ -49,17 +49,17 @@ test('a failed request is retried with the same key until it is acknowledged', a
 
   const report = await place(4, (order) => acknowledged.push(order))
 
-  assert.deepEqual(report, { begun: 4, acknowledged: 4, tries: 13, contradicted: [] })
+  assert.deepEqual(report, { started: 4, acknowledged: 4, attempts: 13, conflicts: [] })
   assert.deepEqual(new Map(acknowledged.map(({ key, orderId }) => [key, orderId])), ids)
-  assert.deepEqual([...tries.values()], [4, 3, 3, 3])
+  assert.deepEqual([...attempts.values()], [4, 3, 3, 3])
 })
 
 test('two different orders for one key are reported as a conflict', async (t) => {
   mockMarket(t, () => accepted())
 
-  const { contradicted } = await place(1)
+  const { conflicts } = await place(1)
 
-  assert.match(contradicted.join(), /^key \S+-0 returned both \S+ and \S+$/)
+  assert.match(conflicts.join(), /^key \S+-0 returned both \S+ and \S+$/)
 })
 
 test('a non-retryable client error is not retried', async (t) => {
@@ -67,7 +67,7 @@ test('a non-retryable client error is not retried', async (t) => {
 
   const report = await place(3)
 
-  assert.deepEqual(report, { begun: 3, acknowledged: 0, tries: 3, contradicted: [] })
+  assert.deepEqual(report, { started: 3, acknowledged: 0, attempts: 3, conflicts: [] })
 })
 
 test('a response without a valid order ID does not count as acknowledged', async (t) => {
@@ -90,5 +90,5 @@ test('aborting the signal stops new orders and pending retries', async (t) => {
     signal: controller.signal,
   })
 
-  assert.deepEqual(report, { begun: 1, acknowledged: 0, tries: 3, contradicted: [] })
+  assert.deepEqual(report, { started: 1, acknowledged: 0, attempts: 3, conflicts: [] })
 })

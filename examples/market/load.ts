@@ -9,7 +9,7 @@
  *   L1. At most `ordersPerSecond` orders start per second, and at most 50 are in flight.
  *   L2. All attempts of an order use the same key. An order is abandoned after 100 attempts.
  */
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'
 import { type Basket, basket, staples } from './basket.ts'
 
@@ -35,11 +35,11 @@ export interface LoadOptions {
  * empty.
  */
 export interface LoadReport {
-  readonly begun: number
+  readonly started: number
   readonly acknowledged: number
   /** The total number of requests, including retries. */
-  readonly tries: number
-  readonly contradicted: readonly string[]
+  readonly attempts: number
+  readonly conflicts: readonly string[]
 }
 
 const PlaceResponse = z.object({ orderId: z.uuid() })
@@ -55,32 +55,32 @@ export async function load(options: LoadOptions): Promise<LoadReport> {
   const { ordersPerSecond, ordersMax, signal } = options
   const run = new LoadRun(options)
   const inFlight = new Set<Promise<void>>()
-  let begun = 0
-  for (; begun < ordersMax && !signal.aborted; begun += 1) {
+  let started = 0
+  for (; started < ordersMax && !signal.aborted; started += 1) {
     if (inFlight.size >= MAX_IN_FLIGHT) await Promise.race(inFlight)
-    const order = run.runOrder(begun).finally(() => inFlight.delete(order))
+    const order = run.runOrder(started).finally(() => inFlight.delete(order))
     inFlight.add(order)
-    await pause(1_000 / ordersPerSecond, undefined, { signal }).catch(() => undefined)
+    await sleep(1_000 / ordersPerSecond, undefined, { signal }).catch(() => undefined)
   }
   await Promise.all(inFlight)
-  return { begun, ...run.report() }
+  return { started, ...run.report() }
 }
 
 /** The state of one call to `load`. */
 class LoadRun {
   readonly #options: LoadOptions
   readonly #keyPrefix = crypto.randomUUID().slice(0, 8)
-  readonly #contradicted: string[] = []
+  readonly #conflicts: string[] = []
   #acknowledged = 0
-  #tries = 0
+  #attempts = 0
 
   constructor(options: LoadOptions) {
     this.#options = options
   }
 
-  report(): Omit<LoadReport, 'begun'> {
-    const contradicted = this.#contradicted
-    return { acknowledged: this.#acknowledged, tries: this.#tries, contradicted }
+  report(): Omit<LoadReport, 'started'> {
+    const conflicts = this.#conflicts
+    return { acknowledged: this.#acknowledged, attempts: this.#attempts, conflicts }
   }
 
   async runOrder(n: number): Promise<void> {
@@ -93,7 +93,7 @@ class LoadRun {
     if (n % 5 !== 0) return
     const replayedId = await this.#place(key, basket(n))
     if (replayedId !== undefined && replayedId !== orderId) {
-      this.#contradicted.push(`key ${key} returned both ${orderId} and ${replayedId}`)
+      this.#conflicts.push(`key ${key} returned both ${orderId} and ${replayedId}`)
     }
   }
 
@@ -115,13 +115,13 @@ class LoadRun {
    */
   async #postWithRetry(path: string, key: string, body: object): Promise<unknown> {
     const { signal } = this.#options
-    for (let tries = 1; tries <= MAX_ATTEMPTS && !signal.aborted; tries += 1) {
-      this.#tries += 1
+    for (let attempts = 1; attempts <= MAX_ATTEMPTS && !signal.aborted; attempts += 1) {
+      this.#attempts += 1
       const response = await this.#post(path, key, body)
       if (response?.ok === true) return response.body
       if (response?.isFinal === true) return undefined
-      const delayMs = Math.random() * Math.min(2_000, 100 * 2 ** tries)
-      await pause(delayMs, undefined, { signal }).catch(() => undefined)
+      const delayMs = Math.random() * Math.min(2_000, 100 * 2 ** attempts)
+      await sleep(delayMs, undefined, { signal }).catch(() => undefined)
     }
     return undefined
   }

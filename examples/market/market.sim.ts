@@ -11,7 +11,7 @@ import type { WorkloadContext, CheckContext, SimulateOptions } from 'holdfast-de
 import { basket } from './basket.ts'
 import { inventory } from './inventory/contract.ts'
 import { orders } from './orders/contract.ts'
-import { ChargeLog } from './provider/books.ts'
+import { ChargeLog } from './provider/charge-log.ts'
 import { simulatedProvider } from './provider/simulated.ts'
 
 const ORDERS = 20
@@ -30,7 +30,7 @@ export const scenario: SimulateOptions = {
 
   stubs: {
     provider: (context) => {
-      chargeLog = context.persistent('books', () => new ChargeLog([], () => undefined))
+      chargeLog = context.persistent('charge-log', () => new ChargeLog([], () => undefined))
       return { fetch: simulatedProvider(chargeLog) }
     },
   },
@@ -104,12 +104,12 @@ export const scenario: SimulateOptions = {
     },
     '18 orders are paid, one is sold out and one is declined': async ({ sql }) => {
       const counts = await sql('orders')`
-        select coalesce(reason, status) as ending, count(*)::int as orders
-        from orders group by ending order by ending`
+        select coalesce(reason, status) as outcome, count(*)::int as orders
+        from orders group by outcome order by outcome`
       const expected = [
-        { ending: 'declined', orders: 1 },
-        { ending: 'paid', orders: 18 },
-        { ending: 'soldOut', orders: 1 },
+        { outcome: 'declined', orders: 1 },
+        { outcome: 'paid', orders: 18 },
+        { outcome: 'soldOut', orders: 1 },
       ]
       return JSON.stringify(counts) === JSON.stringify(expected)
     },

@@ -4,7 +4,7 @@
  * The CLI runs as a child process. This script forwards signals to it and exits with its exit code.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { load } from './load.ts'
 
@@ -61,7 +61,7 @@ async function waitUntilReady(): Promise<boolean> {
     )
     await response?.body?.cancel()
     if (response?.ok === true) return true
-    await pause(200, undefined, { signal: shutdown.signal }).catch(() => undefined)
+    await sleep(200, undefined, { signal: shutdown.signal }).catch(() => undefined)
   }
   return false
 }

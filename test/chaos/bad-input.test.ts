@@ -1,8 +1,8 @@
 /**
- * What happens when a person makes a mistake, on the real command line and over real HTTP.
+ * Tests user mistakes against the real CLI and over real HTTP.
  *
- * Goal: each mistake gets a clear error that names the limit and the way out, nothing is lost, and the
- * process lives where it can. Never a stack trace.
+ * Each mistake must produce a clear error that names the limit and the fix, without a stack trace.
+ * No data may be lost, and the process must keep running where possible.
  */
 import assert from 'node:assert/strict'
 import { cp, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -13,7 +13,7 @@ import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { holdfast, Market, marketFolder } from './market-process.ts'
 
-/** A mistake prints code and way out, and no frame of a stack. */
+/** Asserts that the text contains the given parts and no stack trace. */
 function assertClear(text: string, ...parts: readonly (string | RegExp)[]): void {
   for (const part of parts) assert.match(text, typeof part === 'string' ? new RegExp(part) : part)
   assert.doesNotMatch(text, /^\s+at .*:\d+:\d+/m)
@@ -29,7 +29,7 @@ suite('over HTTP', () => {
   })
   after(async () => {
     try {
-      // Whatever was thrown at it, it drains like any other.
+      // Invalid requests must not prevent a graceful shutdown.
       assert.equal(await market.stop(), 0, market.output())
     } finally {
       await market.close()
@@ -96,16 +96,16 @@ suite('over HTTP', () => {
     ],
   ]
   for (const [name, status, code, send] of mistakes) {
-    test(`${name} is answered with a problem document, and the market lives`, async () => {
-      const answer = await send()
-      assert.equal(answer.status, status, answer.text)
-      assert.equal(answer.type, 'application/problem+json')
-      assertClear(answer.text, code)
+    test(`${name} gets a problem details response, and the market stays up`, async () => {
+      const response = await send()
+      assert.equal(response.status, status, response.text)
+      assert.equal(response.type, 'application/problem+json')
+      assertClear(response.text, code)
       assert.equal((await fetch(new URL('/livez', market.origin))).status, 200)
     })
   }
 
-  test('a key that is used again with another input is refused by name, and the first order stands', async () => {
+  test('reusing an idempotency key with a different input is rejected and does not affect the first order', async () => {
     const headers = { ...json, 'idempotency-key': 'reused' }
     const first = await post(JSON.stringify(order), headers)
     const other = await post(JSON.stringify({ ...order, quantity: 3 }), headers)
@@ -117,7 +117,7 @@ suite('over HTTP', () => {
     assert.equal(again.text, first.text, 'replayed byte for byte')
   })
 
-  test('a wrong method is told the right one', async () => {
+  test('the response to an unsupported method lists the allowed method', async () => {
     const response = await fetch(new URL('/orders', market.origin), { method: 'DELETE' })
     assert.equal(response.status, 405)
     assert.equal(response.headers.get('allow'), 'POST')
@@ -134,7 +134,7 @@ suite('on the command line', () => {
     PORT: '0',
   })
 
-  test('an unknown command or option says so and exits with 2', async () => {
+  test('an unknown command or option is reported, with exit code 2', async () => {
     for (const args of [['fly'], ['dev', '--fast'], ['sim', marketFolder, '--seeds', 'many']]) {
       const { code, stderr } = await holdfast(args)
       assert.equal(code, 2, stderr)
@@ -142,25 +142,25 @@ suite('on the command line', () => {
     }
   })
 
-  test('a folder without a system is named', async () => {
+  test('a folder without a system is reported', async () => {
     const { code, stderr } = await holdfast(['dev', directory])
     assert.equal(code, 2)
     assertClear(stderr, 'HF_SYSTEM_NOT_FOUND', 'system.ts')
   })
 
-  test('every wrong variable is named at once, and no password is shown', async () => {
-    const wrong = {
+  test('all invalid environment variables are reported together, without passwords', async () => {
+    const invalid = {
       ...environment(),
       PORT: 'eighty',
       DATABASE_URL: 'mysql://me:geheim@localhost/x',
     }
-    const { code, stderr } = await holdfast(['dev', marketFolder], wrong)
+    const { code, stderr } = await holdfast(['dev', marketFolder], invalid)
     assert.equal(code, 3)
     assertClear(stderr, 'HF_CONFIG_INVALID', 'PORT', 'DATABASE_URL')
     assert.doesNotMatch(stderr, /geheim/)
   })
 
-  test('a database that cannot be reached is named without its password', async () => {
+  test('an unreachable database is reported without its password', async () => {
     const unreachable = { ...environment(), DATABASE_URL: 'postgres://me:geheim@127.0.0.1:1/shop' }
     const { code, stderr } = await holdfast(['migrate', marketFolder], unreachable)
     assert.equal(code, 3)
@@ -168,7 +168,7 @@ suite('on the command line', () => {
     assert.doesNotMatch(stderr, /geheim/)
   })
 
-  test('a taken port is named, and nothing is left running', async () => {
+  test('a port that is in use is reported, and nothing is left running', async () => {
     const blocker = createServer()
     await new Promise<void>((resolve) => blocker.listen(0, '127.0.0.1', resolve))
     const address = blocker.address()
@@ -182,7 +182,7 @@ suite('on the command line', () => {
     assertClear(stderr, 'HF_PORT_IN_USE', String(address.port))
   })
 
-  test('a migration that was changed after it was applied is refused by name, and its data stays', async () => {
+  test('a migration that was changed after it was applied is rejected by name', async () => {
     const copy = join(directory, 'market')
     await cp(marketFolder, copy, { recursive: true })
     const repository = fileURLToPath(new URL('../../', import.meta.url))
@@ -191,7 +191,7 @@ suite('on the command line', () => {
     assert.equal(first.code, 0, first.stderr)
 
     const file = join(copy, 'orders/migrations/0001_orders.sql')
-    await writeFile(file, `${await readFile(file, 'utf8')}\n-- a thought that came later`)
+    await writeFile(file, `${await readFile(file, 'utf8')}\n-- a later edit`)
     const second = await holdfast(['migrate', copy], environment())
 
     assert.equal(second.code, 3)

@@ -1,13 +1,14 @@
 /**
- * The market on a small disk that fills up, and is freed again. Run by disk-full.test.ts in a mount
- * namespace of its own, where the folder named by the first argument is a small tmpfs.
+ * Runs the market example on a small disk, fills the disk, and then frees it. `disk-full.test.ts`
+ * starts this program in a separate mount namespace, with the path of a small tmpfs as the first
+ * argument.
  *
- * It prints what it saw as one line of JSON and judges nothing.
+ * The program prints its observations as one line of JSON and makes no assertions.
  */
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { waitForFinalStatus } from '../../examples/market/endings.ts'
+import { waitForFinalStatus } from '../../examples/market/order-status.ts'
 import { Market } from './market-process.ts'
 
 const TRIES_MAX = 2_000
@@ -22,7 +23,7 @@ try {
   await market.ready()
   await place('before')
   await fill(join(disk, 'filler'))
-  const refused = await placeUntilRefused()
+  const refused = await placeUntilRejected()
   const alive = (await fetch(new URL('/livez', market.origin))).status
   await rm(join(disk, 'filler'))
   const healed = await placeUntilAccepted(refused.key)
@@ -36,7 +37,7 @@ try {
   await market.close()
 }
 
-/** Takes all the room there is, the last kilobyte too. */
+/** Fills the disk to the last kilobyte. */
 async function fill(path: string): Promise<void> {
   for (const bytes of [MEGABYTE, 1_024]) {
     for (let full = false; !full;) {
@@ -59,13 +60,13 @@ async function place(key: string): Promise<{ readonly status: number; readonly t
   return { status: response.status, text }
 }
 
-async function placeUntilRefused(): Promise<{ key: string; status: number; text: string }> {
+async function placeUntilRejected(): Promise<{ key: string; status: number; text: string }> {
   for (let tries = 0; tries < TRIES_MAX; tries += 1) {
     const key = `full-${tries}`
-    const answer = await place(key)
-    if (answer.status !== 202) return { key, ...answer }
+    const response = await place(key)
+    if (response.status !== 202) return { key, ...response }
   }
-  return { key: '', status: 202, text: 'the disk never was too full' }
+  return { key: '', status: 202, text: 'the disk never became full' }
 }
 
 async function placeUntilAccepted(key: string): Promise<number> {

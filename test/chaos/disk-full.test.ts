@@ -1,5 +1,6 @@
 /**
- * A disk that fills up under the embedded databases, for real: a small tmpfs in a mount namespace.
+ * Tests the embedded databases on a disk that really fills up, using a small tmpfs in a mount
+ * namespace.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -12,23 +13,23 @@ import { test } from 'node:test'
 /** Four fresh databases and their template take about 150 MB. */
 const DISK_MEGABYTES = 260
 
-test('a full disk refuses orders by name, loses none, and serves again when there is room', async () => {
-  const seen = await onSmallDisk('disk-full-program.ts')
+test('a full disk rejects orders with HF_DB_FULL, loses none, and recovers when space is freed', async () => {
+  const observed = await runOnSmallDisk('disk-full-program.ts')
 
-  assert.equal(seen.refused.status, 503, seen.refused.text)
-  assert.match(seen.refused.text, /HF_DB_FULL/)
-  assert.match(seen.refused.text, /"effect":"none"/)
-  assert.equal(seen.alive, 200, 'the process lives')
-  assert.equal(seen.healed, 202, 'the refused order was accepted under the same key')
+  assert.equal(observed.refused.status, 503, observed.refused.text)
+  assert.match(observed.refused.text, /HF_DB_FULL/)
+  assert.match(observed.refused.text, /"effect":"none"/)
+  assert.equal(observed.alive, 200, 'the process is still alive')
+  assert.equal(observed.healed, 202, 'the rejected order was accepted with the same idempotency key')
   assert.deepEqual(
-    seen.endings.filter((each) => each !== 'paid'),
+    observed.endings.filter((each) => each !== 'paid'),
     [],
-    'every acknowledged order was finished',
+    'every acknowledged order was paid',
   )
-  assert.equal(seen.stopped, 0)
+  assert.equal(observed.stopped, 0)
 })
 
-interface Seen {
+interface Observations {
   readonly refused: { readonly status: number; readonly text: string }
   readonly alive: number
   readonly healed: number
@@ -36,8 +37,8 @@ interface Seen {
   readonly stopped: number
 }
 
-/** Runs a program of this folder where a tmpfs is mounted, and gives the JSON that it printed. */
-async function onSmallDisk(program: string): Promise<Seen> {
+/** Runs a program from this folder with a tmpfs mounted, and returns the JSON that it printed. */
+async function runOnSmallDisk(program: string): Promise<Observations> {
   const disk = await mkdtemp(join(tmpdir(), 'holdfast-disk-'))
   const script = `mount -t tmpfs -o size=${DISK_MEGABYTES}m tmpfs "$1" && exec "$2" --conditions=holdfast-src "$3" "$1"`
   const namespace =
@@ -49,7 +50,7 @@ async function onSmallDisk(program: string): Promise<Seen> {
   child.stdout.on('data', (chunk: Buffer) => (printed += chunk.toString()))
   const [code] = (await once(child, 'close')) as [number | null]
   await rm(disk, { recursive: true, force: true })
-  assert.equal(code, 0, 'the program ran to its end')
-  const seen: Seen = JSON.parse(printed)
-  return seen
+  assert.equal(code, 0, 'the program exited successfully')
+  const observed: Observations = JSON.parse(printed)
+  return observed
 }

@@ -1,17 +1,18 @@
 /**
- * The ports that tests give to their programs: two programs that get the same one fail a test that is right.
+ * Tests port allocation for test programs. Two programs with the same port would cause a spurious
+ * failure.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freePorts } from '../support/free-ports.ts'
 
-test('P1: no port is given twice, though nobody listens on it yet', async () => {
-  const given: number[] = []
+test('P1: a port is not allocated twice, even if nothing listens on it yet', async () => {
+  const allocated: number[] = []
 
-  for (let asked = 0; asked < 150; asked += 1) {
+  for (let round = 0; round < 150; round += 1) {
     const first = await freePorts(9)
-    given.push(...Array.from({ length: 9 }, (_, index) => first + index))
+    allocated.push(...Array.from({ length: 9 }, (_, index) => first + index))
   }
 
-  assert.equal(new Set(given).size, given.length)
+  assert.equal(new Set(allocated).size, allocated.length)
 })

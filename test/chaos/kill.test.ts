@@ -1,12 +1,15 @@
 /**
- * `kill -9` at random moments, under load, on real processes and real databases.
+ * Kills the market example with `kill -9` at random times, under load, using real processes and
+ * databases.
  *
- * Goal: no acknowledged order is lost, none is charged twice, every event is consumed once.
- * Method: customers place orders over HTTP, each with one key until it is acknowledged. Meanwhile the
- * process of all four services is killed HOLDFAST_KILLS times, each time between 0.2 and 5 seconds
- * after it was started, so also while it migrates, recovers, or relays. Then the market may finish, and the
- * four databases and the provider's books are compared. What the simulation cannot show is shown
- * here: the recovery of a real PGlite directory and of a real PostgreSQL.
+ * No acknowledged order may be lost or charged twice, and every event must be consumed once.
+ *
+ * Customers place orders over HTTP and retry each with the same idempotency key until it is
+ * acknowledged. Meanwhile, the process that runs all four services is killed HOLDFAST_KILLS times,
+ * 0.2 to 5 seconds after each start, so kills also occur during migration, recovery and event
+ * delivery. The test then lets the market finish and compares the four databases with the
+ * provider's charges. Unlike the simulator, it covers crash recovery of a real PGlite directory and
+ * a real PostgreSQL server.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,15 +25,15 @@ import { Market } from './market-process.ts'
 
 const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? 5)
 const SETTLE_MS_MAX = 120_000
-const ASKED_AT_ONCE = 20
-/** Enough to outlast the kills: while the market is down, nobody is served. */
+const POLL_BATCH_SIZE = 20
+/** Enough orders to outlast the kills. No order completes while the market is down. */
 const ORDERS_PER_KILL = 40
 
-test(`${KILLS} kills on PGlite lose nothing and double nothing`, async () => {
+test(`${KILLS} kills on PGlite cause no lost or duplicate effects`, async () => {
   await killAndCompare({})
 })
 
-test(`${KILLS} kills on PostgreSQL lose nothing and double nothing`, async () => {
+test(`${KILLS} kills on PostgreSQL cause no lost or duplicate effects`, async () => {
   await killAndCompare({ DATABASE_URL: await freshPostgresUrl() })
 })
 
@@ -40,10 +43,10 @@ async function killAndCompare(environment: Readonly<Record<string, string>>): Pr
     market.start()
     await market.ready()
     const acknowledged = await loadUnderKills(market)
-    await settled(market, acknowledged)
+    await waitUntilSettled(market, acknowledged)
     const charges = await market.charges()
     assert.equal(await market.stop(), 0, market.output())
-    assert.ok(market.arrows().has('payments>provider'), 'somebody watched')
+    assert.ok(market.checkEdges().has('payments>provider'), 'the edge monitor was active')
     await compare(market, acknowledged, charges)
   } finally {
     await market.close()
@@ -65,29 +68,29 @@ async function loadUnderKills(market: Market): Promise<readonly AcknowledgedOrde
     market.start()
   }
   await market.ready()
-  const { begun, contradicted } = await customers
-  assert.deepEqual(contradicted, [])
-  assert.equal(acknowledged.length, begun, 'every customer got an answer in the end')
+  const { started: begun, conflicts } = await customers
+  assert.deepEqual(conflicts, [])
+  assert.equal(acknowledged.length, begun, 'every order was eventually acknowledged')
   return acknowledged
 }
 
 /** Waits until every acknowledged order is paid or rejected. */
-async function settled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
-  const giveUpMs = performance.now() + SETTLE_MS_MAX
+async function waitUntilSettled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
+  const deadlineMs = performance.now() + SETTLE_MS_MAX
   const open = acknowledged.map(({ orderId }) => orderId)
   while (open.length > 0) {
     assert.ok(
-      performance.now() < giveUpMs,
-      `${open.length} orders are still open, such as ${open[0]}:\n${market.output()}`,
+      performance.now() < deadlineMs,
+      `${open.length} orders are still pending, including ${open[0]}:\n${market.output()}`,
     )
-    // A few at a time, as customers would ask: a thousand at once are refused, and rightly.
-    const asked = open.splice(0, ASKED_AT_ONCE)
-    const states = await Promise.all(asked.map(async (id) => market.get(`/orders/${id}`)))
+    // Poll in small batches, because the service would shed a thousand concurrent requests.
+    const batch = open.splice(0, POLL_BATCH_SIZE)
+    const states = await Promise.all(batch.map(async (id) => market.get(`/orders/${id}`)))
     const lost = states.filter(
       (state) => !isShed(state) && (state['code'] ?? state['refusal']) !== undefined,
     )
-    assert.deepEqual(lost.slice(0, 3), [], 'an acknowledged order is not known any more')
-    const waiting = asked.filter((_, index) => {
+    assert.deepEqual(lost.slice(0, 3), [], 'an acknowledged order was lost')
+    const waiting = batch.filter((_, index) => {
       const state = states[index] ?? {}
       return isShed(state) || state['status'] === 'pending'
     })
@@ -96,7 +99,7 @@ async function settled(market: Market, acknowledged: readonly AcknowledgedOrder[
   }
 }
 
-/** Whoever was told to come back later comes back later: that says nothing about the order. */
+/** A shed request reveals nothing about the order, so it must be retried. */
 function isShed({ code }: Readonly<Record<string, unknown>>): boolean {
   return code === 'HF_OVERLOADED' || code === 'HF_DEADLINE_EXPIRED'
 }
@@ -106,7 +109,7 @@ async function compare(
   acknowledged: readonly AcknowledgedOrder[],
   charges: Awaited<ReturnType<Market['charges']>>,
 ): Promise<void> {
-  const orders = await rows<{
+  const orders = await queryRows<{
     order_id: string
     cents: number
     status: string
@@ -117,7 +120,7 @@ async function compare(
   assert.deepEqual(
     acknowledged.filter(({ orderId }) => !known.has(orderId)),
     [],
-    'every acknowledged order is kept',
+    'every acknowledged order is stored',
   )
   assert.deepEqual(
     orders.filter(({ status }) => status === 'pending'),
@@ -127,25 +130,25 @@ async function compare(
   const charged = charges.filter(({ status }) => status === 'charged').map(({ orderId }) => orderId)
   assert.deepEqual(charged.toSorted(), ids(paid), 'exactly the paid orders were charged, each once')
 
-  const entries = await rows<{ order_id: string; cents: number }>(
+  const entries = await queryRows<{ order_id: string; cents: number }>(
     market,
     'ledger',
     `select order_id, cents from entries where account = 'cash'`,
   )
-  assert.deepEqual(ids(entries), ids(paid), 'exactly the paid orders are booked, each once')
+  assert.deepEqual(ids(entries), ids(paid), 'exactly the paid orders are in the ledger, each once')
   assert.equal(
     sum(entries),
     sum(charges.filter(({ status }) => status === 'charged')),
-    'money in is money booked',
+    'the ledger total equals the amount charged',
   )
 
-  const stock = await rows(
+  const stock = await queryRows(
     market,
     'inventory',
     `select sku from stock where available < 0 or supplied - available <>
        (select coalesce(sum(quantity), 0) from reservations r where r.sku = stock.sku and status = 'sold')`,
   )
-  assert.deepEqual(stock, [], 'what left the shelf is what was sold')
+  assert.deepEqual(stock, [], 'the stock decreased by the quantity sold')
   await compareEvents(market, orders.length)
 }
 
@@ -159,14 +162,14 @@ function sum(all: readonly { readonly cents: number }[]): number {
 
 async function compareEvents(market: Market, orders: number): Promise<void> {
   for (const { name } of system.services) {
-    const left = await rows(
+    const remaining = await queryRows(
       market,
       name,
       `select edge, id, attempts, last_error as error from hf.outbox`,
     )
-    assert.deepEqual(left, [], `the outbox of ${name} is empty`)
+    assert.deepEqual(remaining, [], `the outbox of ${name} is empty`)
   }
-  const consumed = await rows<{ count: string }>(
+  const consumed = await queryRows<{ count: string }>(
     market,
     'inventory',
     `select count(*) from hf.inbox where scope = 'event:orders>inventory'`,
@@ -174,7 +177,7 @@ async function compareEvents(market: Market, orders: number): Promise<void> {
   assert.equal(Number(consumed[0]?.count), orders, 'each placed event was consumed once')
 }
 
-async function rows<Row = Record<string, unknown>>(
+async function queryRows<Row = Record<string, unknown>>(
   market: Market,
   name: string,
   text: string,

@@ -1,5 +1,5 @@
 /**
- * The watchers of the other tests here see what they are there for.
+ * Tests that the leak detector and the edge monitor used by the other chaos tests detect problems.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,12 +8,12 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { held, nothingLeftBy, nothingLeftSince, onceForEachKey } from './left-behind.ts'
-import { start, watching } from './market-process.ts'
-import { nothingBroken } from './watched-arrows.ts'
+import { listActiveResources, assertNoLeaksReported, assertNoLeaksSince, assertOneEffectPerKey } from './left-behind.ts'
+import { start, instrumentFlag } from './market-process.ts'
+import { checkEdgeLog } from './watched-arrows.ts'
 
-/** Ends by itself, with a connection that nobody waits for and a slot that nobody gives back. */
-const FORGETFUL = `
+/** A program that exits normally but leaks an unreferenced connection and a bulkhead slot. */
+const LEAKY_PROGRAM = `
   import { connect, createServer } from 'node:net'
   import { Bulkhead } from './packages/holdfast/src/policy/bulkhead.ts'
   new Bulkhead({}).tryEnter()
@@ -22,12 +22,12 @@ const FORGETFUL = `
     server.unref()
   })`
 
-test('a process that ends by itself says which sockets and slots it still has', async () => {
+test('a process that exits normally reports its leaked sockets and slots', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'left-behind-'))
   const file = join(folder, 'left.json')
   try {
-    const program = ['--input-type=module', '--eval', FORGETFUL]
-    await once(start([watching, ...program], { LEFT_BEHIND: file }), 'exit')
+    const program = ['--input-type=module', '--eval', LEAKY_PROGRAM]
+    await once(start([instrumentFlag, ...program], { LEFT_BEHIND: file }), 'exit')
 
     assert.deepEqual(JSON.parse(await readFile(file, 'utf8')), {
       keepsAlive: [],
@@ -35,38 +35,38 @@ test('a process that ends by itself says which sockets and slots it still has', 
       inside: 0,
       permits: 1,
     })
-    assert.throws(() => nothingLeftBy(file), assert.AssertionError)
+    assert.throws(() => assertNoLeaksReported(file), assert.AssertionError)
   } finally {
     await rm(folder, { recursive: true })
   }
 })
 
-test('a listener that is open is something that keeps this process alive', async () => {
-  const then = held()
+test('an open listener is reported as keeping the process alive', async () => {
+  const baseline = listActiveResources()
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
 
-  await assert.rejects(nothingLeftSince(then, { closeMsMax: 100 }), /TCPServerWrap|TCPSERVERWRAP/i)
+  await assert.rejects(assertNoLeaksSince(baseline, { closeMsMax: 100 }), /TCPServerWrap|TCPSERVERWRAP/i)
   server.close()
-  await nothingLeftSince(then)
+  await assertNoLeaksSince(baseline)
 })
 
-test('a rule that an arrow broke is told, and else the arrows that were used', async () => {
+test('checkEdgeLog throws on a violation and otherwise returns the edges that were used', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'arrows-'))
   const file = join(folder, 'arrows.jsonl')
   const used = '{"used":"a>b"}\n'
   try {
     await writeFile(file, used)
-    assert.deepEqual(nothingBroken(file), new Set(['a>b']))
+    assert.deepEqual(checkEdgeLog(file), new Set(['a>b']))
 
     await writeFile(file, `${used}{"broken":{"edge":"a>b","sentence":"s","detail":"d"}}\n`)
-    assert.throws(() => nothingBroken(file), /an arrow broke a rule/)
+    assert.throws(() => checkEdgeLog(file), /the edge monitors reported 1 violations/)
   } finally {
     await rm(folder, { recursive: true })
   }
 })
 
-test('two effects under one key are seen', () => {
-  assert.throws(() => onceForEachKey([{ key: 'a' }, { key: 'b' }, { key: 'a' }]))
-  onceForEachKey([{ key: 'a' }, { key: 'b' }])
+test('two effects with the same idempotency key are detected', () => {
+  assert.throws(() => assertOneEffectPerKey([{ key: 'a' }, { key: 'b' }, { key: 'a' }]))
+  assertOneEffectPerKey([{ key: 'a' }, { key: 'b' }])
 })

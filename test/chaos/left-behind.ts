@@ -1,15 +1,16 @@
 /**
- * What is left of work that has ended: sockets, timers, permits. Of a process that drains nothing may be.
+ * Detects sockets, timers and concurrency permits that remain after work has finished.
  *
- * Two ways to look. A test that holds everything in its own process compares what the event loop waits for
- * before and after (`nothingLeftSince`). A process of its own is loaded with `--import` of this file and the
- * variable `LEFT_BEHIND`: when its loop is empty it writes there what it still holds, and `nothingLeftBy`
- * reads it.
+ * A test that runs everything in its own process compares the event loop's active resources before
+ * and after (`assertNoLeaksSince`). A child process loads this file with `--import` and sets
+ * `LEAK_REPORT` to a file path. When its event loop is empty, it writes what it still holds to that
+ * file, which `assertNoLeaksReported` reads.
  *
  * Invariants:
- *   L1. A process that was asked to stop ends because nothing keeps it, and not because somebody ends it.
- *   L2. Then no socket is open, also none that the loop does not wait for; nobody is inside a service; no
- *       call has a slot or waits for one.
+ *   L1. A process that was asked to stop exits because its event loop is empty, not because it was
+ *       forced to.
+ *   L2. At that point no socket is open, including unreferenced ones. No request is in flight, and
+ *       no call holds or waits for a slot.
  */
 import assert from 'node:assert/strict'
 import { subscribe } from 'node:diagnostics_channel'
@@ -19,38 +20,44 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Bulkhead, RetryAfterHold } from '../../packages/holdfast/src/policy/index.ts'
 import { DrainState } from '../../packages/holdfast/src/rpc/server/drain.ts'
 
-/** How long a socket may take to close that was told to, in ms. */
+/** How long a socket may take to finish closing, in ms. */
 const CLOSE_MS_MAX = 5_000
 
-/** What a drained process says of itself. */
-interface LeftBehind {
+/** The resources that a process still holds after draining. */
+interface LeakReport {
   readonly keepsAlive: readonly string[]
   readonly sockets: number
-  readonly inside: number
+  readonly inFlight: number
   readonly permits: number
 }
 
-const NOTHING: LeftBehind = { keepsAlive: [], sockets: 0, inside: 0, permits: 0 }
+const NO_LEAKS: LeakReport = { keepsAlive: [], sockets: 0, inFlight: 0, permits: 0 }
 
-/** What keeps the event loop alive now. The standard streams and the channel to a parent do not count. */
-export function held(): readonly string[] {
+/**
+ * Lists the resources that keep the event loop alive, except the standard streams and the IPC
+ * channel.
+ */
+export function listActiveResources(): readonly string[] {
   return process
     .getActiveResourcesInfo()
     .filter((kind) => kind !== 'PipeWrap' && kind !== 'TTYWrap')
     .toSorted()
 }
 
-/** Asserts that no more keeps the event loop alive than did then. Sockets get a moment to close. */
-export async function nothingLeftSince(
-  then: readonly string[],
+/**
+ * Asserts that no resources beyond `baseline` keep the event loop alive. It waits briefly for
+ * sockets to close.
+ */
+export async function assertNoLeaksSince(
+  baseline: readonly string[],
   {
     closeMsMax = CLOSE_MS_MAX,
     except = [],
   }: { readonly closeMsMax?: number; readonly except?: readonly string[] } = {},
 ): Promise<void> {
-  const kept = (): readonly string[] => {
-    const earlier = [...then]
-    const now = held().filter((kind) => !except.includes(kind))
+  const findLeaks = (): readonly string[] => {
+    const earlier = [...baseline]
+    const now = listActiveResources().filter((kind) => !except.includes(kind))
     return now.filter((kind) => {
       const at = earlier.indexOf(kind)
       if (at >= 0) earlier.splice(at, 1)
@@ -58,51 +65,51 @@ export async function nothingLeftSince(
     })
   }
   const untilMs = performance.now() + closeMsMax
-  // The pause itself is a timer, so that it is over when there is a look.
-  // oxlint-disable-next-line no-await-in-loop -- it is looked at again and again.
-  while (kept().length > 0 && performance.now() < untilMs) await pause(20)
-  assert.deepEqual(kept(), [], 'something keeps the process alive')
+  // The pause is itself a timer, but it has fired by the time of the next check.
+  // oxlint-disable-next-line no-await-in-loop -- polling.
+  while (findLeaks().length > 0 && performance.now() < untilMs) await pause(20)
+  assert.deepEqual(findLeaks(), [], 'leaked resources keep the process alive')
 }
 
-/** Asserts that a process that ended by itself left nothing behind. */
-export function nothingLeftBy(file: string): void {
-  assert.deepEqual(JSON.parse(readFileSync(file, 'utf8')), NOTHING)
+/** Asserts that the leak report of a process that exited normally is empty. */
+export function assertNoLeaksReported(file: string): void {
+  assert.deepEqual(JSON.parse(readFileSync(file, 'utf8')), NO_LEAKS)
 }
 
-/** Asserts that what has a key had its effect once. */
-export function onceForEachKey(effects: readonly { readonly key: string }[]): void {
-  const twice = effects.filter(({ key }, index) => effects.findIndex((e) => e.key === key) < index)
-  assert.deepEqual(twice, [], 'an effect happened twice under one key')
+/** Asserts that each idempotency key had at most one effect. */
+export function assertOneEffectPerKey(effects: readonly { readonly key: string }[]): void {
+  const duplicates = effects.filter(({ key }, index) => effects.findIndex((e) => e.key === key) < index)
+  assert.deepEqual(duplicates, [], 'an idempotency key had more than one effect')
 }
 
 const file = process.env['LEFT_BEHIND']
-if (file !== undefined) watch(file)
+if (file !== undefined) installLeakDetector(file)
 
-function watch(into: string): void {
+function installLeakDetector(reportFile: string): void {
   const sockets = new Set<Socket>()
-  const opened = (message: unknown): void => {
-    // Both channels say so.
+  const onSocket = (message: unknown): void => {
+    // Both diagnostics channels publish this shape.
     const { socket } = message as { readonly socket: Socket }
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
   }
-  subscribe('net.client.socket', opened)
-  subscribe('net.server.socket', opened)
-  const gates = instancesBy(DrainState.prototype, 'enter')
-  const bulkheads = instancesBy(Bulkhead.prototype, 'tryEnter')
-  const pauses = instancesBy(RetryAfterHold.prototype, 'tryWait')
-  // By the first `beforeExit` the loop is empty; a process that somebody ends never comes here.
+  subscribe('net.client.socket', onSocket)
+  subscribe('net.server.socket', onSocket)
+  const drainStates = trackInstances(DrainState.prototype, 'enter')
+  const bulkheads = trackInstances(Bulkhead.prototype, 'tryEnter')
+  const holds = trackInstances(RetryAfterHold.prototype, 'tryWait')
+  // The event loop is empty at the first `beforeExit`. The event is not emitted on a forced exit.
   process.once('beforeExit', () => {
-    const left: LeftBehind = {
-      keepsAlive: held(),
+    const report: LeakReport = {
+      keepsAlive: listActiveResources(),
       sockets: sockets.size,
-      inside: sum([...gates].map((gate) => gate.inFlight)),
+      inFlight: sum([...drainStates].map((state) => state.inFlight)),
       permits: sum([
         ...[...bulkheads].map((each) => each.inFlight()),
-        ...[...pauses].map((each) => each.waiting()),
+        ...[...holds].map((each) => each.waiting()),
       ]),
     }
-    writeFileSync(into, JSON.stringify(left))
+    writeFileSync(reportFile, JSON.stringify(report))
   })
 }
 
@@ -110,15 +117,15 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((all, each) => all + each, 0)
 }
 
-/** All instances on which this method was called. */
-function instancesBy<T extends object>(prototype: T, method: keyof T): Set<T> {
+/** Returns a set that collects every instance on which the method is called. */
+function trackInstances<T extends object>(prototype: T, method: keyof T): Set<T> {
   const found = new Set<T>()
-  const plain: unknown = prototype[method]
-  assert.ok(typeof plain === 'function')
-  const seen = function (this: T, ...args: readonly unknown[]): unknown {
+  const original: unknown = prototype[method]
+  assert.ok(typeof original === 'function')
+  const wrapper = function (this: T, ...args: readonly unknown[]): unknown {
     found.add(this)
-    return Reflect.apply(plain, this, args)
+    return Reflect.apply(original, this, args)
   }
-  Object.defineProperty(prototype, method, { value: seen })
+  Object.defineProperty(prototype, method, { value: wrapper })
   return found
 }

@@ -1,5 +1,5 @@
 /**
- * The market as a real process, and its payment provider as another: started, killed, looked into.
+ * Starts, kills and inspects the market example and its payment provider as real processes.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -10,36 +10,39 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../support/free-ports.ts'
-import { nothingLeftBy, onceForEachKey } from './left-behind.ts'
-import { nothingBroken } from './watched-arrows.ts'
+import { assertNoLeaksReported, assertOneEffectPerKey } from './left-behind.ts'
+import { checkEdgeLog } from './watched-arrows.ts'
 
 const repository = fileURLToPath(new URL('../../', import.meta.url))
 export const marketFolder: string = join(repository, 'examples/market')
 const cli = join(repository, 'packages/holdfast/src/cli/main.ts')
-/** Loads what says which rules the arrows of a process broke, and at its end what it left behind. */
-export const watching: string = `--import=${new URL('watched.ts', import.meta.url).href}`
-/** How often the provider has no time and says when it will: `Retry-After`. */
-const BUSY_SHARE = 0.1
-/** Ten in a second: a machine that others use, too, takes minutes to make four databases. */
+/** The Node flag that installs the edge monitor and the leak detector in a child process. */
+export const instrumentFlag: string = `--import=${new URL('watched.ts', import.meta.url).href}`
+/** The fraction of requests that the provider rejects with `Retry-After`. */
+const BUSY_RATIO = 0.1
+/**
+ * Readiness is polled ten times per second. A busy machine can take minutes to create four
+ * databases.
+ */
 const READY_TRIES_MAX = 1_800
-/** A process that was asked to stop and is kept alive by something is ended after so long, in ms. */
+/** How long a process may take to shut down gracefully before it is killed, in ms. */
 const STOP_MS_MAX = 70_000
 
-/** Environment of a child: variables to set, or to remove. */
+/** Environment variables for a child process. `undefined` removes a variable. */
 export type Environment = Readonly<Record<string, string | undefined>>
 
-/** Everything that a finished command printed, and how it ended. */
-export interface Finished {
+/** The exit code and output of a command. */
+export interface CommandResult {
   readonly code: number | null
   readonly stdout: string
   readonly stderr: string
 }
 
-/** Runs the command line to its end. Killed after a minute. */
+/** Runs the CLI until it exits, and kills it after one minute. */
 export async function holdfast(
   args: readonly string[],
   environment: Environment = {},
-): Promise<Finished> {
+): Promise<CommandResult> {
   const child = start([cli, ...args], environment)
   const output = { stdout: '', stderr: '' }
   child.stdout?.on('data', (chunk: Buffer) => (output.stdout += chunk.toString()))
@@ -50,7 +53,7 @@ export async function holdfast(
   return { code, ...output }
 }
 
-/** Starts a Node program from the sources. */
+/** Starts a Node program that uses Holdfast's TypeScript sources. */
 export function start(args: readonly string[], environment: Environment): ChildProcess {
   return spawn(process.execPath, ['--conditions=holdfast-src', ...args], {
     cwd: repository,
@@ -59,41 +62,47 @@ export function start(args: readonly string[], environment: Environment): ChildP
   })
 }
 
-/** Waits until all services of a process can write. `told` is what it printed, for whoever wants to know why not. */
-export async function whenReady(
+/**
+ * Waits until all services in a process are ready. `getOutput` supplies the process's output for
+ * failure messages.
+ */
+export async function waitUntilReady(
   origin: string,
   process: ChildProcess | undefined,
-  told: () => string = () => '',
+  getOutput: () => string = () => '',
 ): Promise<void> {
   for (let tries = 0; tries < READY_TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- asked until it is ready.
+    // oxlint-disable-next-line no-await-in-loop -- polling.
     const response = await fetch(`${origin}/readyz`).catch(() => undefined)
     // oxlint-disable-next-line no-await-in-loop -- as above.
     await response?.body?.cancel()
     if (response?.ok) return
-    assert.equal(process?.exitCode, null, `it ended while starting:\n${told()}`)
+    assert.equal(process?.exitCode, null, `the process exited during startup:\n${getOutput()}`)
     // oxlint-disable-next-line no-await-in-loop -- as above.
     await pause(100)
   }
-  assert.fail(`it was not ready in time:\n${told()}`)
+  assert.fail(`the process was not ready in time:\n${getOutput()}`)
 }
 
-/** A market on its own ports and in its own directory, with a provider that outlives it. */
+/**
+ * A market with its own ports and directory, and a provider that keeps running when the market
+ * restarts.
+ */
 export class Market {
   readonly origin: string
   readonly environment: Environment
   readonly directory: string
   readonly #providerOrigin: string
   readonly #provider: ChildProcess
-  readonly #leftBehind: string
-  readonly #arrows: string
+  readonly #leakReport: string
+  readonly #edgeLog: string
   #process: ChildProcess | undefined
   #output = ''
 
-  private constructor(directory: string, port: number, providerPort: number, more: Environment) {
+  private constructor(directory: string, port: number, providerPort: number, overrides: Environment) {
     this.directory = directory
-    this.#leftBehind = join(directory, 'left-behind.json')
-    this.#arrows = join(directory, 'arrows.jsonl')
+    this.#leakReport = join(directory, 'left-behind.json')
+    this.#edgeLog = join(directory, 'arrows.jsonl')
     this.origin = `http://127.0.0.1:${port}`
     this.#providerOrigin = `http://127.0.0.1:${providerPort}`
     this.environment = {
@@ -101,61 +110,66 @@ export class Market {
       HOLDFAST_DIR: directory,
       HOLDFAST_URL_PROVIDER: this.#providerOrigin,
       DATABASE_URL: undefined,
-      ARROWS: this.#arrows,
-      ...more,
+      ARROWS: this.#edgeLog,
+      ...overrides,
     }
     this.#provider = start([join(marketFolder, 'provider/main.ts')], {
       PORT: String(providerPort),
-      PROVIDER_BOOKS: join(directory, 'charges.jsonl'),
-      PROVIDER_BUSY_SHARE: String(BUSY_SHARE),
+      PROVIDER_CHARGE_LOG: join(directory, 'charges.jsonl'),
+      PROVIDER_BUSY_RATE: String(BUSY_RATIO),
     })
   }
 
-  /** `parent`: where its directory is made, the system's temporary folder if nothing is said. */
-  static async open(more: Environment = {}, parent: string = tmpdir()): Promise<Market> {
+  /**
+   * Creates the market's directory under `parent`, which defaults to the system's temporary folder.
+   */
+  static async open(overrides: Environment = {}, parent: string = tmpdir()): Promise<Market> {
     const directory = await mkdtemp(join(parent, 'holdfast-chaos-'))
-    return new Market(directory, await freePorts(5), await freePorts(1), more)
+    return new Market(directory, await freePorts(5), await freePorts(1), overrides)
   }
 
   /** Starts the process without waiting for it. */
   start(): void {
-    const left = { LEFT_BEHIND: this.#leftBehind }
-    const child = start([watching, cli, 'dev', marketFolder], { ...this.environment, ...left })
-    const keep = (chunk: Buffer): void => {
+    const leakVariables = { LEFT_BEHIND: this.#leakReport }
+    const child = start([instrumentFlag, cli, 'dev', marketFolder], { ...this.environment, ...leakVariables })
+    const appendOutput = (chunk: Buffer): void => {
       this.#output = (this.#output + chunk.toString()).slice(-8_000)
     }
-    child.stdout?.on('data', keep)
-    child.stderr?.on('data', keep)
+    child.stdout?.on('data', appendOutput)
+    child.stderr?.on('data', appendOutput)
     this.#process = child
   }
 
-  /** Waits until all services can write. */
+  /** Waits until all services are ready. */
   async ready(): Promise<void> {
-    await whenReady(this.origin, this.#process, () => this.#output)
+    await waitUntilReady(this.origin, this.#process, () => this.#output)
   }
 
-  /** `kill -9`: the process gets no chance to do anything. */
+  /** Kills the process with SIGKILL, so that it cannot clean up. */
   async kill(): Promise<void> {
     await this.#end('SIGKILL')
   }
 
-  /** Ctrl-C: drains, ends by itself and leaves nothing behind. No arrow broke a rule. The exit code. */
+  /**
+   * Shuts down gracefully and returns the exit code. Asserts that there were no leaks, edge
+   * violations or duplicate charges.
+   */
   async stop(): Promise<number | null> {
     const limit = setTimeout(() => this.#process?.kill('SIGKILL'), STOP_MS_MAX)
     const code = await this.#end('SIGTERM')
     clearTimeout(limit)
-    if (code === 0) nothingLeftBy(this.#leftBehind)
-    this.arrows()
-    onceForEachKey((await this.charges()).filter(({ status }) => status === 'charged'))
+    if (code === 0) assertNoLeaksReported(this.#leakReport)
+    this.checkEdges()
+    assertOneEffectPerKey((await this.charges()).filter(({ status }) => status === 'charged'))
     return code
   }
 
-  /** The arrows between processes that were used, and watched. */
-  arrows(): ReadonlySet<string> {
-    return nothingBroken(this.#arrows)
+  /** Asserts that no edge had a violation, and returns the edges that were used. */
+  checkEdges(): ReadonlySet<string> {
+    return checkEdgeLog(this.#edgeLog)
   }
 
-  /** What the market printed last. */
+  /** Returns the market's most recent output. */
   output(): string {
     return this.#output
   }
@@ -165,7 +179,7 @@ export class Market {
     return (await response.json()) as Record<string, unknown>
   }
 
-  /** The provider's books. */
+  /** Returns the charges that the provider has recorded. */
   async charges(): Promise<readonly Charge[]> {
     const response = await fetch(new URL('/charges', this.#providerOrigin))
     return ((await response.json()) as { readonly charges: readonly Charge[] }).charges
@@ -188,7 +202,7 @@ export class Market {
   }
 }
 
-/** One line of the provider's books. */
+/** A charge recorded by the provider. */
 export interface Charge {
   readonly key: string
   readonly orderId: string

@@ -1,14 +1,16 @@
 /**
- * Three real NATS servers with a replicated stream, of which one or another is killed or stands still,
- * under load.
+ * Kills and pauses the servers of a real three-node NATS cluster with a replicated stream, under
+ * load.
  *
- * Goal: no event that was committed is lost, each has its effect once, and order is kept per key, where
- * the broker's word counts and where the consumer's does.
- * Method: an emitter and a consumer on a real PostgreSQL, and no pause between events. Meanwhile the leader of
- * the stream is killed with -9 and started again, HOLDFAST_KILLS times (twenty at most, then nothing
- * new happens), and at the end each server stands still once for longer than its clients bear. A server
- * is killed only when the others have caught up: what is lost with a majority is no fault of anybody. In the
- * end neither client nor relay has left a connection or a timer behind.
+ * No committed event may be lost, each must take effect once, and events with the same ordering key
+ * must stay in order. This must hold with both broker and end-to-end acknowledgements.
+ *
+ * A producer and a consumer run on a real PostgreSQL server and exchange events continuously.
+ * Meanwhile, the stream leader is killed with `kill -9` and restarted HOLDFAST_KILLS times (at most
+ * 20, because more adds no coverage). Each server is then paused once for longer than the client's
+ * ping timeout. A server is killed only after the others have caught up, because NATS guarantees
+ * nothing if a majority is lost. At the end, the client and the relay must not have leaked a
+ * connection or a timer.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,33 +22,33 @@ import { nats } from '../../packages/holdfast/src/adapters/nats/nats.ts'
 import { byKey, Rig, waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { NatsCluster, natsVersion } from '../support/nats-server.ts'
-import { held, nothingLeftSince } from './left-behind.ts'
+import { listActiveResources, assertNoLeaksSince } from './left-behind.ts'
 
 const KILLS = Math.min(20, Number(process.env['HOLDFAST_KILLS'] ?? 2))
-/** Longer than a client waits for an answer to its pings. */
+/** Longer than the client's ping timeout. */
 const PAUSE_MS = 7_000
 const KEYS = 6
-/** Between two transactions, each with an event of every key, in ms. */
-const REST_MS = 40
-/** What a busy machine needs until every leader is elected and every wait has ended. */
+/** The delay between transactions, in ms. Each transaction emits one event for every key. */
+const EMIT_INTERVAL_MS = 40
+/** Long enough for leader elections and backoffs to finish on a busy machine. */
 const SETTLE_MS_MAX = 300_000
 
-for (const acknowledged of ['broker', 'end-to-end'] as const) {
-  const title = `acknowledged by ${acknowledged === 'broker' ? 'the broker' : 'the consumer'}`
-  test(`${KILLS} kills of the leader and three pauses lose nothing, ${title}`, async (t) => {
-    // The server of the databases outlives this test, and so is there before it.
+for (const ack of ['broker', 'end-to-end'] as const) {
+  const title = `acknowledged by ${ack === 'broker' ? 'the broker' : 'the consumer'}`
+  test(`${KILLS} leader kills and three pauses lose no events, ${title}`, async (t) => {
+    // The PostgreSQL server outlives this test, so start it before taking the baseline.
     await freshPostgresUrl()
-    const then = held()
+    const baseline = listActiveResources()
     const cluster = await NatsCluster.start(3)
     try {
-      const rig = await startRig(cluster, acknowledged)
+      const rig = await startRig(cluster, ack)
       try {
-        const load = new Load(rig)
-        load.start()
-        await harm(cluster, `${acknowledged}-orders-inventory`)
-        await load.stop()
-        const found = await load.compare().catch(async (error: unknown) => {
-          t.diagnostic(await toldBy(cluster, `${acknowledged}-orders-inventory`).catch(String))
+        const producer = new Producer(rig)
+        producer.start()
+        await injectFaults(cluster, `${ack}-orders-inventory`)
+        await producer.stop()
+        const found = await producer.verify().catch(async (error: unknown) => {
+          t.diagnostic(await describeStream(cluster, `${ack}-orders-inventory`).catch(String))
           throw error
         })
         t.diagnostic(`${found} (${natsVersion()})`)
@@ -56,7 +58,7 @@ for (const acknowledged of ['broker', 'end-to-end'] as const) {
     } finally {
       await cluster.stop()
     }
-    await nothingLeftSince(then)
+    await assertNoLeaksSince(baseline)
   })
 }
 
@@ -66,10 +68,10 @@ async function startRig({ urls }: NatsCluster, ack: Acknowledgement): Promise<Ri
   return Rig.start(() => ({ createBroker, ...idle }), { ack })
 }
 
-/** An emitter that never rests. */
-class Load {
+/** Emits events continuously until it is stopped. */
+class Producer {
   readonly #rig: Rig
-  #isOver = false
+  #isStopped = false
   #emitted = 0
   #running: Promise<void> = Promise.resolve()
 
@@ -82,24 +84,24 @@ class Load {
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true
+    this.#isStopped = true
     await this.#running
   }
 
   async #run(): Promise<void> {
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       this.#emitted += 1
       const n = this.#emitted
       const steps = Array.from({ length: KEYS }, (_, key) => ({ key: `k${key}`, n }))
-      // oxlint-disable-next-line no-await-in-loop -- one transaction after the other.
+      // oxlint-disable-next-line no-await-in-loop -- the transactions are sequential.
       await this.#rig.emit('placed', steps)
-      // oxlint-disable-next-line no-await-in-loop -- leaves room for the rest of the machine.
-      await pause(REST_MS)
+      // oxlint-disable-next-line no-await-in-loop -- limits the CPU load.
+      await pause(EMIT_INTERVAL_MS)
     }
   }
 
-  /** Where those are that were not seen. */
-  async #whereabouts(): Promise<string> {
+  /** Describes the events that were not consumed. */
+  async #describeMissing(): Promise<string> {
     const waiting = await this.#rig.outboxRows()
     const seen = byKey(await this.#rig.seen())
     const lines = Array.from({ length: KEYS }, (_, at) => {
@@ -107,44 +109,44 @@ class Load {
       const missing = Array.from({ length: this.#emitted }, (_none, n) => n + 1).filter(
         (n) => !found.has(n),
       )
-      return `k${at}: ${missing.length} of ${this.#emitted} were not seen: ${missing.slice(0, 20).join(' ')}`
+      return `k${at}: ${missing.length} of ${this.#emitted} were not consumed: ${missing.slice(0, 20).join(' ')}`
     })
     return [
       ...lines,
-      `${waiting.length} wait in the outbox: ${JSON.stringify(waiting.slice(0, 6))}`,
-      `${(await this.#rig.deadLetters()).length} are dead`,
+      `${waiting.length} are in the outbox: ${JSON.stringify(waiting.slice(0, 6))}`,
+      `${(await this.#rig.deadLetters()).length} are dead-lettered`,
     ].join('\n')
   }
 
-  /** What came of it, in words; fails if it is not what was emitted. */
-  async compare(): Promise<string> {
+  /** Asserts that the consumed events match the emitted ones, and returns a summary. */
+  async verify(): Promise<string> {
     const all = KEYS * this.#emitted
-    const isSeen = async (): Promise<boolean> => {
+    const isComplete = async (): Promise<boolean> => {
       await this.#rig.retryNow()
       return (await this.#rig.count()) >= all
     }
-    await waitUntil(`${all} events are seen`, isSeen, SETTLE_MS_MAX).catch(
+    await waitUntil(`${all} events are consumed`, isComplete, SETTLE_MS_MAX).catch(
       async (error: unknown) => {
-        throw new Error(await this.#whereabouts(), { cause: error })
+        throw new Error(await this.#describeMissing(), { cause: error })
       },
     )
     const seen = byKey(await this.#rig.seen())
-    const wanted = Array.from({ length: this.#emitted }, (_, at) => at + 1)
-    for (let key = 0; key < KEYS; key += 1) assert.deepEqual(seen[`k${key}`], wanted)
+    const expected = Array.from({ length: this.#emitted }, (_, at) => at + 1)
+    for (let key = 0; key < KEYS; key += 1) assert.deepEqual(seen[`k${key}`], expected)
     assert.deepEqual(await this.#rig.deadLetters(), [])
     await waitUntil('the outbox is empty', async () => (await this.#rig.outboxRows()).length === 0)
     const retries = this.#rig.orders.telemetry.filter(
       ({ type }) => type === 'event.delivery_failed',
     ).length
-    const doubles = this.#rig.inventory.telemetry.filter(
+    const duplicates = this.#rig.inventory.telemetry.filter(
       (each) => each.type === 'event.consumed' && each.duplicate,
     ).length
-    return `${all} events, each once and in order; ${retries} failed deliveries, ${doubles} duplicates swallowed`
+    return `${all} events, each once and in order; ${retries} failed deliveries, ${duplicates} duplicates ignored`
   }
 }
 
-/** What NATS says about a stream and its consumers. */
-async function toldBy({ urls }: NatsCluster, stream: string): Promise<string> {
+/** Returns the state of a stream and its consumers, as reported by NATS. */
+async function describeStream({ urls }: NatsCluster, stream: string): Promise<string> {
   const connection = await connect({ servers: urls.map((each) => each.slice(7)), timeout: 5_000 })
   try {
     const manager = await jetstreamManager(connection)
@@ -156,24 +158,24 @@ async function toldBy({ urls }: NatsCluster, stream: string): Promise<string> {
   }
 }
 
-async function harm(cluster: NatsCluster, stream: string): Promise<void> {
+async function injectFaults(cluster: NatsCluster, stream: string): Promise<void> {
   for (let kill = 0; kill < KILLS; kill += 1) {
-    const leader = cluster.server(await caughtUp(cluster, stream))
+    const leader = cluster.server(await waitForReplicas(cluster, stream))
     await leader.kill()
     await pause(500 + Math.random() * 2_000)
     leader.start()
     await leader.ready()
   }
   for (const each of cluster.servers) {
-    await caughtUp(cluster, stream)
-    const goOn = each.pause()
+    await waitForReplicas(cluster, stream)
+    const resume = each.pause()
     await pause(PAUSE_MS)
-    goOn()
+    resume()
   }
 }
 
-/** The leader of the stream, once each of its replicas has all of it. */
-async function caughtUp({ urls }: NatsCluster, stream: string): Promise<string> {
+/** Waits until all replicas of the stream are current, and returns the leader. */
+async function waitForReplicas({ urls }: NatsCluster, stream: string): Promise<string> {
   let found = ''
   await waitUntil(
     `the replicas of ${stream} have caught up`,
@@ -186,7 +188,7 @@ async function caughtUp({ urls }: NatsCluster, stream: string): Promise<string> 
         found = leader
         return leader !== '' && replicas.length === 2 && replicas.every(({ current }) => current)
       } catch {
-        // While there is no leader, nobody can say who it is.
+        // The request fails while the stream has no leader.
         return false
       } finally {
         await connection.close()

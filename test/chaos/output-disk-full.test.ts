@@ -1,5 +1,5 @@
 /**
- * What becomes of output that nobody can take, through the program itself.
+ * Tests how the CLI exits when it cannot write its output.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -15,7 +15,7 @@ const flags = [
   'openapi',
 ]
 
-test('output that a full disk cut off is no success', () => {
+test('the CLI exits with 3 if a full disk truncates its output', () => {
   const disk = openSync(FULL, 'w')
 
   const { status, stderr } = spawnSync(process.execPath, [...flags, 'examples/bank'], {
@@ -28,7 +28,7 @@ test('output that a full disk cut off is no success', () => {
   assert.match(stderr, /^the output is incomplete: ENOSPC.*\n$/)
 })
 
-test('nor is it an accident where nobody can be told of it', () => {
+test('the CLI also exits with 3 if it cannot write the error to stderr', () => {
   const disk = openSync(FULL, 'w')
 
   const { status } = spawnSync(process.execPath, [...flags, 'examples/bank'], {

@@ -1,8 +1,8 @@
 /**
- * `kill -9` of a callee with calls of a session under way.
+ * Kills a server with `kill -9` while 100 calls are in flight on a multiplexed connection.
  *
- * Goal: each call learns at once what is true of it: those that were under way may have happened, those
- * after it certainly did not. Method: a real process, killed while a hundred calls wait.
+ * Each call must fail immediately with the correct effect: `unknown` for calls that were in flight,
+ * and `none` for later calls.
  */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
@@ -12,13 +12,13 @@ import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { muxRequest } from '../support/mux-pair.ts'
-import { held, nothingLeftSince } from './left-behind.ts'
+import { listActiveResources, assertNoLeaksSince } from './left-behind.ts'
 
 const PROGRAM = fileURLToPath(new URL('./session-process.ts', import.meta.url))
 const CALLS = 100
 
-test('a callee that is killed loses the calls under way, with unknown effect, and no others', async () => {
-  const then = held()
+test('killing a server fails in-flight calls with an unknown effect, and later calls are not sent', async () => {
+  const baseline = listActiveResources()
   const network = httpNetwork()
   const callee = fork(PROGRAM, { execArgv: ['--conditions=holdfast-src'] })
   try {
@@ -27,10 +27,10 @@ test('a callee that is killed loses the calls under way, with unknown effect, an
       network.send(String(origin), muxRequest({ path, transport: 'mux' }))
     assert.equal((await send('/quick')).status, 200)
     const waiting = Promise.allSettled(Array.from({ length: CALLS }, () => send('/slow')))
-    let began = 0
+    let startedCount = 0
     for await (const [message] of on(callee, 'message')) {
-      if (message.began === '/slow') began += 1
-      if (began === CALLS) break
+      if (message.began === '/slow') startedCount += 1
+      if (startedCount === CALLS) break
     }
 
     callee.kill('SIGKILL')
@@ -43,6 +43,6 @@ test('a callee that is killed loses the calls under way, with unknown effect, an
   } finally {
     callee.kill('SIGKILL')
     await network.close()
-    await nothingLeftSince(then)
+    await assertNoLeaksSince(baseline)
   }
 })

@@ -1,5 +1,6 @@
 /**
- * A process that answers calls to `/quick` and keeps all others waiting, until it is killed.
+ * A server process that responds to `/quick` and leaves all other requests pending until it is
+ * killed.
  */
 import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
 import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'

@@ -1,9 +1,11 @@
 /**
- * Slow loris: callers who send one byte a second, to hold what a service has few of.
+ * Tests Slowloris attacks, in which clients send one byte per second to exhaust a service's
+ * resources.
  *
- * Goal: each of them costs a connection for a bounded time and nothing else; he is told what he did; an
- * honest caller beside them does not notice; and nothing is left of them. Method: real sockets, twenty
- * that drip the body of a request and twenty that drip its head, over HTTP and over sessions.
+ * Each slow client may hold one connection for a bounded time and nothing else. It must receive an
+ * error that explains the problem, must not slow down other clients, and must not leak resources.
+ * The tests use real sockets over HTTP and over the multiplexed transport, with 20 clients that
+ * send a slow body and 20 that send slow headers.
  */
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
@@ -15,74 +17,79 @@ import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
 import type { TestServer } from '../support/test-server.ts'
 import { parseFrames, encodeFrame, encodeMessage, settingsFrame } from '../support/mux-frames.ts'
-import { held, nothingLeftSince } from './left-behind.ts'
+import { listActiveResources, assertNoLeaksSince } from './left-behind.ts'
 
-const SLOW = 20
-const DRIP_MS = 1_000
+const SLOW_CLIENTS = 20
+const BYTE_INTERVAL_MS = 1_000
 const DEADLINE_MS = 2_500
 /**
- * The limit of a head is 10 s, and looked at every 5 s. Who then does not hang up is waited for 1 s, and sees
- * with his next byte that he is alone.
+ * The header timeout is 10 s and is checked every 5 s. The server then waits 1 s for the client to
+ * close the connection, and the client notices the close when it sends its next byte.
  */
 const HEAD_MS_MAX = 19_000
 
-/** A connection that sends `first` at once and then one byte a second, until the other end ends it. */
-interface Loris {
+/**
+ * A connection that sends `first` immediately and then one byte per second until the server closes
+ * it.
+ */
+interface SlowClient {
   readonly received: Buffer[]
   readonly closed: Promise<void>
   readonly end: () => void
 }
 
-const many = (make: () => Loris): readonly Loris[] => Array.from({ length: SLOW }, make)
-const textOf = ({ received }: Loris): string => Buffer.concat(received).toString('latin1')
-const median = (tooks: readonly number[]): number =>
-  tooks.toSorted((one, other) => one - other)[tooks.length >> 1] ?? Number.NaN
+const createClients = (make: () => SlowClient): readonly SlowClient[] => Array.from({ length: SLOW_CLIENTS }, make)
+const textOf = ({ received }: SlowClient): string => Buffer.concat(received).toString('latin1')
+const median = (latencies: readonly number[]): number =>
+  latencies.toSorted((one, other) => one - other)[latencies.length >> 1] ?? Number.NaN
 
-suite('a service among twenty slow bodies and twenty slow heads', () => {
+suite('a service with 20 clients that send slow bodies and 20 that send slow headers', () => {
   const network = httpNetwork()
-  let then: readonly string[]
+  let baseline: readonly string[]
   let shop: TestServer
   let listener: Listener
   const open = new Set<Socket>()
   before(async () => {
     shop = await paymentsShop()
-    then = held()
+    baseline = listActiveResources()
     listener = await network.listen({ host: HOST, port: 0 }, shop.handle)
   })
   after(async () => {
     for (const socket of open) socket.destroy()
     await listener.close()
     await network.close()
-    // PGlite, which stays open, sets a timer of its own in each statement.
-    await nothingLeftSince(then, { except: ['Timeout'] })
+    // PGlite stays open and sets its own timer for each statement.
+    await assertNoLeaksSince(baseline, { except: ['Timeout'] })
   })
 
-  function drips(first: readonly (string | Buffer)[], drop: () => string | Buffer): Loris {
-    // He does not hang up either when he is told to go.
+  function connectSlowClient(first: readonly (string | Buffer)[], nextChunk: () => string | Buffer): SlowClient {
+    // The client keeps its side open after the server closes the connection.
     const address = { port: Number(new URL(listener.origin).port), host: HOST, allowHalfOpen: true }
     const socket: Socket = connect(address)
     open.add(socket)
     const received: Buffer[] = []
     const { promise, resolve } = Promise.withResolvers<void>()
     for (const each of first) socket.write(each)
-    const dripping = setInterval(() => socket.writable && socket.write(drop()), DRIP_MS)
+    const interval = setInterval(() => socket.writable && socket.write(nextChunk()), BYTE_INTERVAL_MS)
     socket.on('data', (chunk: Buffer) => received.push(chunk)).on('error', () => undefined)
     socket.on('close', () => {
-      clearInterval(dripping)
+      clearInterval(interval)
       open.delete(socket)
       resolve()
     })
     return { received, closed: promise, end: () => socket.destroy() }
   }
 
-  /** How long each of the calls of an honest caller took, all of which were answered. */
-  async function honest(transport: Transport, forMs: number): Promise<number[]> {
-    const tooks: number[] = []
+  /**
+   * Sends normal requests for `forMs`, asserts that all succeed, and returns their latencies in ms.
+   */
+  async function measureLatencies(transport: Transport, forMs: number): Promise<number[]> {
+    const latencies: number[] = []
     const endMs = performance.now() + forMs
     while (performance.now() < endMs) {
-      const sinceMs = performance.now()
-      // oxlint-disable-next-line no-await-in-loop -- one after the other: a caller like any.
-      const answer = await network.send(listener.origin, {
+      const startMs = performance.now()
+      // oxlint-disable-next-line no-await-in-loop -- the requests are sequential.
+      const response = await network.send(listener.origin, {
         method: 'POST',
         path: '/payments/authorize',
         headers: { 'content-type': 'application/json', 'holdfast-deadline-ms': '2000' },
@@ -91,79 +98,79 @@ suite('a service among twenty slow bodies and twenty slow heads', () => {
         signal: AbortSignal.timeout(2_000),
         responseBytesMax: 10_000,
       })
-      assert.equal(answer.status, 201, Buffer.from(answer.body).toString())
-      tooks.push(performance.now() - sinceMs)
+      assert.equal(response.status, 201, Buffer.from(response.body).toString())
+      latencies.push(performance.now() - startMs)
       // oxlint-disable-next-line no-await-in-loop -- as above.
       await sleep(20)
     }
-    return tooks
+    return latencies
   }
 
-  async function nobodyInside(): Promise<void> {
-    for (let turn = 0; turn < 100 && shop.inFlight() > 0; turn += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- it is looked at again and again.
+  async function waitUntilIdle(): Promise<void> {
+    for (let attempt = 0; attempt < 100 && shop.inFlight() > 0; attempt += 1) {
+      // oxlint-disable-next-line no-await-in-loop -- polling.
       await sleep(20)
     }
     assert.equal(shop.inFlight(), 0)
   }
 
-  function exhausted(): number {
+  function countExpired(): number {
     return shop.telemetry.filter(
-      (fact) => fact.type === 'request.completed' && fact.code === 'HF_DEADLINE_EXPIRED',
+      (event) => event.type === 'request.completed' && event.code === 'HF_DEADLINE_EXPIRED',
     ).length
   }
 
-  test('over HTTP each is told what he did in time, and an honest caller does not notice', async () => {
-    const aloneMs = median(await honest('http', 1_000))
+  test('over HTTP, slow clients get a timely error and do not affect other clients', async () => {
+    const baselineMs = median(await measureLatencies('http', 1_000))
     const head = `POST /payments/authorize HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n`
-    const beganMs = performance.now()
+    const startMs = performance.now()
     const body = `${head}holdfast-deadline-ms: ${DEADLINE_MS}\r\ncontent-length: 1000\r\n\r\n{"orderId":"`
-    const bodies = many(() => drips([body], () => 'a'))
-    const heads = many(() => drips([head], () => 'x'))
+    const bodies = createClients(() => connectSlowClient([body], () => 'a'))
+    const heads = createClients(() => connectSlowClient([head], () => 'x'))
 
-    const besideMs = median(await honest('http', 2_000))
+    const underAttackMs = median(await measureLatencies('http', 2_000))
     await Promise.all(bodies.map(({ closed }) => closed))
-    const bodiesMs = performance.now() - beganMs
+    const bodiesMs = performance.now() - startMs
     await Promise.all(heads.map(({ closed }) => closed))
-    const headsMs = performance.now() - beganMs
+    const headsMs = performance.now() - startMs
 
-    assert.ok(besideMs < 3 * aloneMs + 20, `${besideMs} ms, and ${aloneMs} ms without them`)
+    assert.ok(underAttackMs < 3 * baselineMs + 20, `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`)
     for (const each of bodies) assert.match(textOf(each), /^HTTP\/1\.1 504 .*DEADLINE_EXPIRED/s)
     for (const each of heads) assert.match(textOf(each), /^HTTP\/1\.1 408 .*REQUEST_MALFORMED/s)
-    assert.ok(bodiesMs < DEADLINE_MS + 5_000, `the bodies held a connection for ${bodiesMs} ms`)
-    assert.ok(headsMs < HEAD_MS_MAX, `the heads held a connection for ${headsMs} ms`)
-    assert.equal(exhausted(), SLOW)
-    await nobodyInside()
+    assert.ok(bodiesMs < DEADLINE_MS + 5_000, `slow bodies held a connection for ${bodiesMs} ms`)
+    assert.ok(headsMs < HEAD_MS_MAX, `slow headers held a connection for ${headsMs} ms`)
+    assert.equal(countExpired(), SLOW_CLIENTS)
+    await waitUntilIdle()
   })
 
-  test('over a session each is told what he did in time, and an honest caller does not notice', async () => {
-    const earlier = exhausted()
-    const aloneMs = median(await honest('mux', 1_000))
+  test('over a multiplexed connection, slow clients get a timely error and do not affect other clients', async () => {
+    const earlier = countExpired()
+    const baselineMs = median(await measureLatencies('mux', 1_000))
     const upgrade =
       'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n'
     const head = encodeMessage(`POST\n/payments/authorize\nAapplication/json\nB${DEADLINE_MS}`)
-    const bodies = many(() =>
-      drips([upgrade, settingsFrame, encodeFrame(2, 1, head)], () => encodeFrame(4, 1, 'a')),
+    const bodies = createClients(() =>
+      connectSlowClient([upgrade, settingsFrame, encodeFrame(2, 1, head)], () => encodeFrame(4, 1, 'a')),
     )
     const rest = encodeFrame(2, 1, head)
     let sent = 0
-    const heads = many(() => {
-      return drips([upgrade, settingsFrame], () => rest.subarray(sent++ % 8, (sent % 8) + 1))
+    const heads = createClients(() => {
+      return connectSlowClient([upgrade, settingsFrame], () => rest.subarray(sent++ % 8, (sent % 8) + 1))
     })
 
-    const besideMs = median(await honest('mux', 4_000))
-    await nobodyInside()
+    const underAttackMs = median(await measureLatencies('mux', 4_000))
+    await waitUntilIdle()
 
-    assert.ok(besideMs < 3 * aloneMs + 20, `${besideMs} ms, and ${aloneMs} ms without them`)
+    assert.ok(underAttackMs < 3 * baselineMs + 20, `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`)
     for (const { received } of bodies) {
       const bytes = Buffer.concat(received)
       const frames = parseFrames(bytes.subarray(bytes.indexOf('\r\n\r\n') + 4))
-      const answer = frames.find(({ type, stream }) => (type & 0x7f) === 3 && stream === 1)
-      assert.match(answer?.payload.toString('latin1') ?? '', /504.*HF_DEADLINE_EXPIRED/s)
+      const response = frames.find(({ type, stream }) => (type & 0x7f) === 3 && stream === 1)
+      assert.match(response?.payload.toString('latin1') ?? '', /504.*HF_DEADLINE_EXPIRED/s)
     }
-    assert.equal(exhausted() - earlier, SLOW)
+    assert.equal(countExpired() - earlier, SLOW_CLIENTS)
     for (const each of [...bodies, ...heads]) each.end()
     await Promise.all([...bodies, ...heads].map(({ closed }) => closed))
-    await nobodyInside()
+    await waitUntilIdle()
   })
 })

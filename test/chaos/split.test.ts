@@ -1,10 +1,11 @@
 /**
- * A system in several processes that find each other in a registry, of which some die.
+ * Tests failover in a system whose services run in separate processes and discover each other
+ * through a registry.
  *
- * Goal: a service may move, and its neighbours follow without a restart; no order is lost or charged
- * twice. Method: payments runs in two processes of its own, on one PostgreSQL. Under load one is killed
- * with `kill -9`, a third one is started on other ports, and the second is killed, too. The third one is
- * asked to stop at the end, and leaves nothing behind.
+ * When a service moves, its callers must find it without a restart, and no order may be lost or
+ * charged twice. The payments service runs in two processes that share one PostgreSQL database.
+ * Under load, the test kills the first with `kill -9`, starts a third on other ports, and kills the
+ * second. Finally, the third must shut down gracefully without leaking resources.
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
@@ -16,16 +17,16 @@ import { fileURLToPath } from 'node:url'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { nothingLeftBy } from './left-behind.ts'
-import { Market, marketFolder, start, watching, whenReady } from './market-process.ts'
+import { assertNoLeaksReported } from './left-behind.ts'
+import { Market, marketFolder, start, instrumentFlag, waitUntilReady } from './market-process.ts'
 
 const ORDERS = 120
 const SETTLE_MS_MAX = 60_000
-/** Characters of what a process printed that are kept, for whoever wants to know why it ended. */
+/** How many characters of a process's output are retained for failure messages. */
 const OUTPUT_MAX = 4_000
 const cli = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
 
-test('payments dies and comes back elsewhere, twice, and its neighbours follow it', async () => {
+test('callers find the remaining payments instance after two others are killed', async () => {
   const shared = {
     DATABASE_URL: await freshPostgresUrl(),
     HOLDFAST_REGISTRY_URL: await freshPostgresUrl(),
@@ -33,8 +34,8 @@ test('payments dies and comes back elsewhere, twice, and its neighbours follow i
   const market = await Market.open({ ...shared, HOLDFAST_SERVICES: 'orders,inventory,ledger' })
   const instances: ChildProcess[] = []
   try {
-    await payments(market, instances)
-    await payments(market, instances)
+    await startPayments(market, instances)
+    await startPayments(market, instances)
     market.start()
     await market.ready()
 
@@ -48,60 +49,62 @@ test('payments dies and comes back elsewhere, twice, and its neighbours follow i
     })
     await pause(1_500)
     instances[0]?.kill('SIGKILL')
-    await payments(market, instances)
+    await startPayments(market, instances)
     await pause(1_000)
     instances[1]?.kill('SIGKILL')
-    const { begun, contradicted } = await customers
+    const { started: begun, conflicts } = await customers
 
-    assert.deepEqual(contradicted, [])
+    assert.deepEqual(conflicts, [])
     assert.equal(acknowledged.length, begun)
-    await settled(market, acknowledged)
+    await waitUntilSettled(market, acknowledged)
     const charged = (await market.charges()).filter(({ status }) => status === 'charged')
     assert.equal(new Set(charged.map(({ orderId }) => orderId)).size, charged.length)
     assert.ok(charged.length > ORDERS / 2, `${charged.length} orders were charged`)
     assert.equal(await market.stop(), 0, market.output())
-    assert.ok(market.arrows().has('payments>provider'), 'somebody watched')
+    assert.ok(market.checkEdges().has('payments>provider'), 'the edge monitor was active')
     instances[2]?.kill('SIGTERM')
     assert.deepEqual(await once(instances[2] ?? assert.fail(), 'exit'), [0, null])
-    nothingLeftBy(leftBehind(market))
+    assertNoLeaksReported(leakReportPath(market))
   } finally {
     for (const each of instances) each.kill('SIGKILL')
     await market.close()
   }
 })
 
-/** Written by whichever instance of payments ends by itself. */
-function leftBehind({ directory }: Market): string {
+/**
+ * Returns the path of the leak report, which only the payments instance that exits normally writes.
+ */
+function leakReportPath({ directory }: Market): string {
   return join(directory, 'payments-left-behind.json')
 }
 
-/** One more process that runs payments and nothing else. Ends when it is ready. */
-async function payments(market: Market, instances: ChildProcess[]): Promise<void> {
+/** Starts a process that runs only the payments service, and waits until it is ready. */
+async function startPayments(market: Market, instances: ChildProcess[]): Promise<void> {
   const port = await freePorts(5)
   const environment = {
     ...market.environment,
     PORT: String(port),
     HOLDFAST_DIR: join(market.directory, `payments-${port}`),
     HOLDFAST_SERVICES: 'payments',
-    LEFT_BEHIND: leftBehind(market),
+    LEFT_BEHIND: leakReportPath(market),
   }
-  const child = start([watching, cli, 'dev', marketFolder], environment)
+  const child = start([instrumentFlag, cli, 'dev', marketFolder], environment)
   let output = ''
-  const told = (chunk: Buffer): void => {
+  const appendOutput = (chunk: Buffer): void => {
     output = (output + chunk.toString()).slice(-OUTPUT_MAX)
   }
-  child.stdout?.on('data', told)
-  child.stderr?.on('data', told)
+  child.stdout?.on('data', appendOutput)
+  child.stderr?.on('data', appendOutput)
   instances.push(child)
-  await whenReady(`http://127.0.0.1:${port}`, child, () => output)
+  await waitUntilReady(`http://127.0.0.1:${port}`, child, () => output)
 }
 
-async function settled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
-  const giveUpMs = performance.now() + SETTLE_MS_MAX
+async function waitUntilSettled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
+  const deadlineMs = performance.now() + SETTLE_MS_MAX
   for (const { orderId } of acknowledged) {
-    // oxlint-disable-next-line no-await-in-loop -- one order after the other.
+    // oxlint-disable-next-line no-await-in-loop -- polls one order at a time.
     while ((await market.get(`/orders/${orderId}`))['status'] === 'pending') {
-      assert.ok(performance.now() < giveUpMs, `${orderId} is still open:\n${market.output()}`)
+      assert.ok(performance.now() < deadlineMs, `${orderId} is still pending:\n${market.output()}`)
       // oxlint-disable-next-line no-await-in-loop -- as above.
       await pause(50)
     }

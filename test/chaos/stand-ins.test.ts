@@ -1,6 +1,8 @@
 /**
- * Goal: stand-ins are there as long as somebody may call them, and no longer. Method: real ones, that say of
- * themselves whether they are a group of processes of their own: Ctrl-C goes to the whole group of a terminal.
+ * Tests that stub processes run as long as services may call them, and no longer.
+ *
+ * A terminal sends Ctrl-C to its whole process group, so the stub in these tests reports whether it
+ * has its own group.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -32,7 +34,7 @@ suite('stand-ins', () => {
 
   before(() => {
     writeFileSync(program, PROGRAM)
-    // A stand-in is given the flags of its parent, and is no test.
+    // A stub inherits its parent's flags, which must not include the test runner's.
     process.execArgv = ['--conditions=holdfast-src']
   })
 
@@ -41,76 +43,76 @@ suite('stand-ins', () => {
     rmSync(folder, { recursive: true })
   })
 
-  test('Ctrl-C does not reach them: they answer until everything is drained', async () => {
+  test('a stub has its own process group, so it survives Ctrl-C while the services drain', async () => {
     assert.ok(bank)
     const shop = system('shop', { services: [], external: [bank] })
     const config = readConfig({ PORT: String(await freePorts(2)) }, shop)
 
-    const standIns = await startStubs(shop, config, () => {})
+    const stubs = await startStubs(shop, config, () => {})
 
     try {
-      assert.equal(await answerOf(standIns.variables['HOLDFAST_URL_BANK'] ?? ''), 'alone')
+      assert.equal(await fetchText(stubs.variables['HOLDFAST_URL_BANK'] ?? ''), 'alone')
     } finally {
-      standIns.stop()
+      stubs.stop()
     }
   })
 
-  test('one that closes its server when it is told to has ended, though we live on', async () => {
-    const polite = join(folder, 'polite.mjs')
+  test('a stub that closes its server on SIGTERM exits while its parent keeps running', async () => {
+    const graceful = join(folder, 'polite.mjs')
     writeFileSync(
-      polite,
+      graceful,
       `import { createServer } from 'node:http'
       const server = createServer((_, response) => response.end(String(process.pid)))
       server.keepAliveTimeout = 1
       server.listen(Number(process.env.PORT), process.env.HOST)
       process.once('SIGTERM', () => server.close())`,
     )
-    const teller = external(contract('teller', {}), { stub: pathToFileURL(polite) })
+    const teller = external(contract('teller', {}), { stub: pathToFileURL(graceful) })
     const shop = system('shop', { services: [], external: [teller] })
     const config = readConfig({ PORT: String(await freePorts(2)) }, shop)
-    const standIns = await startStubs(shop, config, () => {})
-    const id = Number(await answerOf(standIns.variables['HOLDFAST_URL_TELLER'] ?? ''))
+    const stubs = await startStubs(shop, config, () => {})
+    const id = Number(await fetchText(stubs.variables['HOLDFAST_URL_TELLER'] ?? ''))
 
-    standIns.stop()
+    stubs.stop()
 
-    assert.ok(await isGone(id))
+    assert.ok(await waitForExit(id))
   })
 
-  test('none is started if the port of one is taken: nobody would end the others', async () => {
+  test('no stub is started if the port of any stub is in use', async () => {
     assert.ok(bank && post)
     const shop = system('shop', { services: [], external: [bank, post] })
     const first = await freePorts(3)
     const taken = createServer().listen(first + 2, '127.0.0.1')
-    const facts: TelemetryEvent[] = []
+    const events: TelemetryEvent[] = []
 
-    const started = startStubs(shop, readConfig({ PORT: String(first) }, shop), (fact) =>
-      facts.push(fact),
+    const started = startStubs(shop, readConfig({ PORT: String(first) }, shop), (event) =>
+      events.push(event),
     )
 
     await assert.rejects(started, { code: 'HF_PORT_IN_USE' })
-    assert.deepEqual(facts, [])
+    assert.deepEqual(events, [])
     taken.close()
   })
 })
 
-async function isGone(id: number): Promise<boolean> {
+async function waitForExit(id: number): Promise<boolean> {
   for (let tries = 0; tries < 100; tries += 1) {
     try {
       process.kill(id, 0)
     } catch {
       return true
     }
-    // oxlint-disable-next-line no-await-in-loop -- asked until it is so.
+    // oxlint-disable-next-line no-await-in-loop -- polling.
     await pause(100)
   }
   return false
 }
 
-async function answerOf(url: string): Promise<string> {
+async function fetchText(url: string): Promise<string> {
   for (let tries = 0; tries < 600; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- asked until it is there.
-    const answer = await fetch(url).catch(() => undefined)
-    if (answer !== undefined) return answer.text()
+    // oxlint-disable-next-line no-await-in-loop -- polling.
+    const response = await fetch(url).catch(() => undefined)
+    if (response !== undefined) return response.text()
     // oxlint-disable-next-line no-await-in-loop -- as above.
     await pause(100)
   }

@@ -1,14 +1,16 @@
 /**
- * The ledger of the simulation over real processes: deadlines that only shrink, retries within the budget
- * of their edge, no attempt before `Retry-After`, one effect for each key.
+ * Runs the simulator's built-in monitors in real processes. They check that deadlines only shrink,
+ * that retries stay within the edge's budget, that no attempt starts before `Retry-After`, and that
+ * each idempotency key has one effect.
  *
- * A process is loaded with `--import` of this file and the variable `ARROWS`, a file: each arrow that was
- * used is written there, and each rule that it broke, at once, because such a process may be killed in the
- * next moment. `nothingBroken` reads it.
+ * Load this file with `--import` and set `EDGE_LOG` to a file path. Each edge that is used and each
+ * violation is appended to that file synchronously, because the process may be killed at any time.
+ * `checkEdgeLog` reads the file.
  *
  * Invariants:
- *   W1. What is judged is what is handed to the network, and what came from it.
- *   W2. A slow machine breaks no rule: of two moments the one counts that speaks for the arrow.
+ *   W1. The monitors see exactly what is passed to the network and what is received from it.
+ *   W2. A slow machine causes no violation. Where two timestamps are possible, the more lenient one
+ *       is used.
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
@@ -19,7 +21,7 @@ import type { System } from '../../packages/holdfast/src/model/index.ts'
 import { type IncomingRequest, nodeClock } from '../../packages/holdfast/src/world/index.ts'
 import type {
   ServerContext,
-  Interceptor as Hop,
+  Interceptor,
 } from '../../packages/holdfast/src/rpc/server/types.ts'
 import type {
   EdgeRuntime,
@@ -34,25 +36,28 @@ import type {
   ObservedMessage,
 } from '../../packages/dev/src/sim/monitors/observed-message.ts'
 
-/** Node's timers may ring so much too early, in ms. */
+/** How early a Node timer can fire, in ms. */
 const EARLY_MS = 1
 
-/** One line of the file. */
-type Line = { readonly used: string } | { readonly broken: MonitorViolation }
+/** One line of the edge log. */
+type LogEntry = { readonly recordUse: string } | { readonly broken: MonitorViolation }
 
-/** Asserts that the arrows of these processes broke no rule, and gives the names of those that were used. */
-export function nothingBroken(file: string): ReadonlySet<string> {
+/**
+ * Asserts that the edge log contains no violation, and returns the names of the edges that were
+ * used.
+ */
+export function checkEdgeLog(file: string): ReadonlySet<string> {
   const text = existsSync(file) ? readFileSync(file, 'utf8') : ''
   const lines = text.split('\n').filter((line) => line !== '')
-  const told: readonly Line[] = lines.map((line) => JSON.parse(line))
+  const told: readonly LogEntry[] = lines.map((line) => JSON.parse(line))
   const broken = told.flatMap((line) => ('broken' in line ? [line.broken] : []))
-  // The first few say enough: whoever breaks a rule breaks it in each call.
-  assert.deepEqual(broken.slice(0, 3), [], `an arrow broke a rule ${broken.length} times`)
-  return new Set(told.flatMap((line) => ('used' in line ? [line.used] : [])))
+  // Show only the first few, because a violation usually repeats on every call.
+  assert.deepEqual(broken.slice(0, 3), [], `the edge monitors reported ${broken.length} violations`)
+  return new Set(told.flatMap((line) => ('used' in line ? [line.recordUse] : [])))
 }
 
-/** A service of this process, at the moment of the message that is looked at. */
-class Resident implements Participant {
+/** A service in this process, with its clock set to the time of the message being checked. */
+class LocalService implements Participant {
   readonly process: InstanceIdentity
   readonly world: Participant['world'] = { clock: { monotonicMs: () => this.#nowMs } }
   #nowMs = 0
@@ -67,10 +72,10 @@ class Resident implements Participant {
   }
 }
 
-/** What the services of this process say to others, and hear from them. */
-class Watch {
+/** Holds the monitors for this process and writes the edge log. */
+class EdgeMonitor {
   readonly #file: string
-  readonly #residents = new Map<string, Resident>()
+  readonly #services = new Map<string, LocalService>()
   readonly #used = new Set<string>()
   #ledger: Monitors | undefined
 
@@ -78,8 +83,11 @@ class Watch {
     this.#file = file
   }
 
-  /** A process runs one system, and is told which before anything is sent. */
-  ledgerOf(system: System): Monitors {
+  /**
+   * Returns the monitors, creating them on first use. A process runs one system, which is known
+   * before it sends any request.
+   */
+  monitorsFor(system: System): Monitors {
     const onViolation = (broken: MonitorViolation): void => this.#write({ broken })
     this.#ledger ??= new Monitors({
       system,
@@ -91,125 +99,125 @@ class Watch {
   }
 
   get ledger(): Monitors {
-    assert(this.#ledger, 'a service calls others once it is there')
+    assert(this.#ledger, 'a service must be started before it calls other services')
     return this.#ledger
   }
 
-  resident(service: string): Resident {
-    const known = this.#residents.get(service) ?? new Resident(service)
-    this.#residents.set(service, known)
+  localService(service: string): LocalService {
+    const known = this.#services.get(service) ?? new LocalService(service)
+    this.#services.set(service, known)
     return known
   }
 
-  used(edge: string): void {
+  recordUse(edge: string): void {
     if (this.#used.has(edge)) return
     this.#used.add(edge)
-    this.#write({ used: edge })
+    this.#write({ recordUse: edge })
   }
 
-  #write(line: Line): void {
+  #write(line: LogEntry): void {
     appendFileSync(this.#file, `${JSON.stringify(line)}\n`)
   }
 }
 
-/** When something was heard, at the latest that counts. */
-function heardMs(): number {
+/** Returns the receive time of a response, adjusted for timers that fire early (W2). */
+function receivedAtMs(): number {
   return nodeClock.monotonicMs() - EARLY_MS
 }
 
-/** The last stage before the network, and what it hands over and hears. */
-function watchedTransport(plain: AsyncStage, arrow: EdgeRuntime, watch: Watch): AsyncStage {
-  const { caller, reference, upstream } = arrow
+/** Wraps the client's transport stage to report requests and responses to the monitors. */
+function monitorTransport(original: AsyncStage, runtime: EdgeRuntime, monitor: EdgeMonitor): AsyncStage {
+  const { caller, reference, upstream } = runtime
   const { target: service } = reference
-  const sight = (call: CallContext, nowMs: number): ObservedMessage => {
-    assert(call.request, 'a request is written before it is sent')
-    // Where there is no other instance, "elsewhere" is no way out.
+  const toMessage = (call: CallContext, nowMs: number): ObservedMessage => {
+    assert(call.request, 'the request must be built before it is sent')
+    // With a single instance, a retry cannot avoid `Retry-After` by choosing another endpoint.
     const target = { service, name: upstream.hasChoice ? call.origin : service }
-    return { from: watch.resident(caller.name).at(nowMs), target, request: call.request }
+    return { from: monitor.localService(caller.name).at(nowMs), target, request: call.request }
   }
   return {
     start: (call) => {
-      watch.used(`${caller.name}>${service}`)
-      // Its time was measured then.
-      watch.ledger.onSend(sight(call, call.nowMs))
-      return plain.start(call)
+      monitor.recordUse(`${caller.name}>${service}`)
+      // The remaining deadline was computed at `call.nowMs`.
+      monitor.ledger.onSend(toMessage(call, call.nowMs))
+      return original.start(call)
     },
-    onResolved: (call, answer) => {
-      watch.ledger.onCallEnd(sight(call, heardMs()), answer)
-      return plain.onResolved(call, answer)
+    onResolved: (call, response) => {
+      monitor.ledger.onCallEnd(toMessage(call, receivedAtMs()), response)
+      return original.onResolved(call, response)
     },
     onRejected: (call, error) => {
       const code = isHoldfastError(error) ? error.code : 'HF_CONNECTION_LOST'
-      watch.ledger.onCallEnd(sight(call, heardMs()), code)
-      return plain.onRejected(call, error)
+      monitor.ledger.onCallEnd(toMessage(call, receivedAtMs()), code)
+      return original.onRejected(call, error)
     },
   }
 }
 
-/** The first hop behind the network, and what passes it in both directions. */
-function watchedEntrance(plain: Hop, { serviceContext }: ServerContext, watch: Watch): Hop {
-  const ledger = watch.ledgerOf(serviceContext.system)
+/** Wraps the first server stage to report requests and responses to the monitors. */
+function monitorServer(original: Interceptor, { serviceContext }: ServerContext, monitor: EdgeMonitor): Interceptor {
+  const ledger = monitor.monitorsFor(serviceContext.system)
   const { name } = serviceContext.service
   const { onTelemetry } = serviceContext
-  const heard = (fact: Parameters<typeof onTelemetry>[0]): void => {
-    ledger.onTelemetry(fact)
-    onTelemetry(fact)
+  const forward = (event: Parameters<typeof onTelemetry>[0]): void => {
+    ledger.onTelemetry(event)
+    onTelemetry(event)
   }
-  Object.assign(serviceContext, { onTelemetry: heard })
-  const sight = (request: IncomingRequest, caller: string, body?: Uint8Array): ObservedMessage => {
+  Object.assign(serviceContext, { onTelemetry: forward } satisfies Partial<typeof serviceContext>)
+  const toMessage = (request: IncomingRequest, caller: string, body?: Uint8Array): ObservedMessage => {
     const { method, path, headers } = request
     const target = { name, service: name }
-    return { from: watch.resident(caller), target, request: { method, path, headers, body } }
+    return { from: monitor.localService(caller), target, request: { method, path, headers, body } }
   }
-  const served = (seen: ObservedMessage): void =>
-    ledger.onServe(seen, watch.resident(name).at(nodeClock.monotonicMs()))
+  const reportRequest = (message: ObservedMessage): void =>
+    ledger.onServe(message, monitor.localService(name).at(nodeClock.monotonicMs()))
   return {
-    ...plain,
-    onRequest: (arrived) => {
-      const { request, caller, route } = arrived
-      if (route.kind === 'events') onceRead(request, (body) => served(sight(request, caller, body)))
-      else served(sight(request, caller))
-      return plain.onRequest?.(arrived)
+    ...original,
+    onRequest: (incoming) => {
+      const { request, caller, route } = incoming
+      if (route.kind === 'events') onBodyRead(request, (body) => reportRequest(toMessage(request, caller, body)))
+      else reportRequest(toMessage(request, caller))
+      return original.onRequest?.(incoming)
     },
-    onResponse: (arrived, reply, nowMs) => {
-      if (reply !== undefined) ledger.onResponse(sight(arrived.request, arrived.caller), reply)
-      plain.onResponse?.(arrived, reply, nowMs)
+    onResponse: (incoming, response, nowMs) => {
+      if (response !== undefined) ledger.onResponse(toMessage(incoming.request, incoming.caller), response)
+      original.onResponse?.(incoming, response, nowMs)
     },
   }
 }
 
-/** The traces of events stand in the body, which is read later. */
-function onceRead(request: IncomingRequest, tell: (body: Uint8Array) => void): void {
+/** Calls `onBody` when the body is read. Events carry their trace context in the body. */
+function onBodyRead(request: IncomingRequest, onBody: (body: Uint8Array) => void): void {
   const { readBody } = request
-  const told = (body: Uint8Array): Uint8Array => {
-    tell(body)
+  const report = (body: Uint8Array): Uint8Array => {
+    onBody(body)
     return body
   }
-  const seen: IncomingRequest['readBody'] = (bytesMax) => {
+  const readAndReport: IncomingRequest['readBody'] = (bytesMax) => {
     const body = readBody(bytesMax)
-    return body instanceof Promise ? body.then(told) : told(body)
+    return body instanceof Promise ? body.then(report) : report(body)
   }
-  Object.assign(request, { readBody: seen })
+  Object.assign(request, { readBody: readAndReport } satisfies Partial<IncomingRequest>)
 }
 
-function watchArrows(file: string): void {
-  const watch = new Watch(file)
+function installEdgeMonitor(file: string): void {
+  const monitor = new EdgeMonitor(file)
   const transport = clientStages.find(({ name }) => name === 'transport')
-  const entrance = serverStages[0]
-  assert(transport && entrance)
+  const firstServerStage = serverStages[0]
+  assert(transport && firstServerStage)
   const { create } = transport
-  const { create: step } = entrance
+  const { create: createFirst } = firstServerStage
   Object.assign(transport, {
-    create: (arrow: EdgeRuntime) => {
-      const plain = create(arrow)
-      assert(plain !== undefined && 'start' in plain)
-      return watchedTransport(plain, arrow, watch)
+    create: (runtime: EdgeRuntime) => {
+      const original = create(runtime)
+      assert(original !== undefined && 'start' in original)
+      return monitorTransport(original, runtime, monitor)
     },
-  })
-  Object.assign(entrance, {
-    step: (given: ServerContext) => watchedEntrance(step(given) ?? {}, given, watch),
-  })
+  } satisfies Partial<typeof transport>)
+  Object.assign(firstServerStage, {
+    create: (server: ServerContext) => monitorServer(createFirst(server) ?? {}, server, monitor),
+  } satisfies Partial<typeof firstServerStage>)
 }
 
-const arrows = process.env['ARROWS']
-if (arrows !== undefined) watchArrows(arrows)
+const logFile = process.env['ARROWS']
+if (logFile !== undefined) installEdgeMonitor(logFile)

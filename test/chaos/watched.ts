@@ -1,7 +1,7 @@
 /**
- * Loaded by a process that is watched: says which rules its arrows broke, and at its end what it left behind.
+ * Preload script that installs the leak detector and the edge monitor in a child process.
  *
- * Threads of the process load what it loads. They serve nobody, and need no watchers.
+ * Worker threads inherit the preload, but they serve no requests and are not instrumented.
  */
 import { isMainThread } from 'node:worker_threads'
 

@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
-import { shippingWithFetch } from '../../examples/adopt/by-hand.ts'
+import { shippingWithFetch } from '../../examples/adopt/with-fetch.ts'
 import { type Carrier, type CarrierMode, startCarrier } from '../../examples/adopt/carrier.ts'
-import { shippingWithEdge } from '../../examples/adopt/over-an-edge.ts'
-import { shippingWithWrappedFetch } from '../../examples/adopt/over-fetch.ts'
+import { shippingWithEdge } from '../../examples/adopt/with-edge.ts'
+import { shippingWithWrappedFetch } from '../../examples/adopt/with-wrapped-fetch.ts'
 import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
 import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
@@ -32,13 +32,13 @@ interface Shop {
 async function withShop(
   name: string,
   {
-    mood,
+    mode,
     createShipping,
-  }: { readonly mood: CarrierMode; readonly createShipping: (origin: string) => Shipping },
+  }: { readonly mode: CarrierMode; readonly createShipping: (origin: string) => Shipping },
   run: (shop: Shop) => Promise<void>,
 ): Promise<void> {
   await using carrier = await startCarrier()
-  carrier.mood = mood
+  carrier.mode = mode
   const shipping = createShipping(carrier.origin)
   await using server = await (frameworks[name] ?? assert.fail(name))(shipping)
   const request: Shop['request'] = async (path, body) => {
@@ -56,14 +56,14 @@ async function withShop(
 
 const page = '/shipping/10115?grams=500'
 const parcel = { postcode: '10115', grams: 500 }
-const guess = [200, '{"cents":990,"isGuess":true}']
+const guess = [200, '{"cents":990,"isEstimate":true}']
 
 for (const name of Object.keys(frameworks)) {
   suite(name, () => {
     test('with a handwritten client, an unresponsive carrier blocks every customer', async () => {
       await withShop(
         name,
-        { mood: 'silent', createShipping: shippingWithFetch },
+        { mode: 'unresponsive', createShipping: shippingWithFetch },
         async ({ carrier, request }) => {
           const pages = await Promise.all(
             Array.from({ length: CUSTOMERS }, async () => request(page)),
@@ -72,7 +72,7 @@ for (const name of Object.keys(frameworks)) {
             pages,
             Array.from({ length: CUSTOMERS }, () => [0, 'no response']),
           )
-          assert.equal(carrier.waiting.most, CUSTOMERS)
+          assert.equal(carrier.inFlight.peak, CUSTOMERS)
         },
       )
     })
@@ -80,7 +80,7 @@ for (const name of Object.keys(frameworks)) {
     test('with an edge, every customer gets a page in time and the carrier has at most 16 requests in flight', async () => {
       await withShop(
         name,
-        { mood: 'silent', createShipping: shippingWithEdge },
+        { mode: 'unresponsive', createShipping: shippingWithEdge },
         async ({ carrier, request }) => {
           const all = Array.from({ length: CUSTOMERS }, async (_, index) =>
             request(`/shipping/10115?grams=${index + 1}`),
@@ -90,8 +90,8 @@ for (const name of Object.keys(frameworks)) {
             Array.from({ length: CUSTOMERS }, () => guess),
           )
           assert.ok(
-            carrier.waiting.most <= IN_FLIGHT_MAX,
-            `${carrier.waiting.most} concurrent requests`,
+            carrier.inFlight.peak <= IN_FLIGHT_MAX,
+            `${carrier.inFlight.peak} concurrent requests`,
           )
         },
       )
@@ -100,7 +100,7 @@ for (const name of Object.keys(frameworks)) {
     test('with a wrapped `fetch`, every customer gets a response in time and requests to the carrier are limited', async () => {
       await withShop(
         name,
-        { mood: 'silent', createShipping: shippingWithWrappedFetch },
+        { mode: 'unresponsive', createShipping: shippingWithWrappedFetch },
         async ({ carrier, request }) => {
           const pages = await Promise.all(
             Array.from({ length: CUSTOMERS }, async () => request(page)),
@@ -108,8 +108,8 @@ for (const name of Object.keys(frameworks)) {
           assert.ok(pages.every(([status]) => status >= 500))
           // A new request can arrive before the carrier notices that an earlier one was aborted.
           assert.ok(
-            carrier.waiting.most <= 2 * IN_FLIGHT_MAX,
-            `${carrier.waiting.most} concurrent requests`,
+            carrier.inFlight.peak <= 2 * IN_FLIGHT_MAX,
+            `${carrier.inFlight.peak} concurrent requests`,
           )
         },
       )
@@ -118,7 +118,7 @@ for (const name of Object.keys(frameworks)) {
     test('with a handwritten client, a lost response ships a second parcel', async () => {
       await withShop(
         name,
-        { mood: 'forgetful', createShipping: shippingWithFetch },
+        { mode: 'lossy', createShipping: shippingWithFetch },
         async ({ carrier, request }) => {
           const [status] = await request('/orders/o1/parcel', parcel)
           assert.deepEqual([status, carrier.shipped], [200, ['o1', 'o1']])
@@ -129,7 +129,7 @@ for (const name of Object.keys(frameworks)) {
     test('with an edge, only one parcel ships, however often the request is repeated', async () => {
       await withShop(
         name,
-        { mood: 'forgetful', createShipping: shippingWithEdge },
+        { mode: 'lossy', createShipping: shippingWithEdge },
         async ({ carrier, request }) => {
           const first = await request('/orders/o1/parcel', parcel)
           const again = await request('/orders/o1/parcel', parcel)
@@ -142,12 +142,12 @@ for (const name of Object.keys(frameworks)) {
     test('an invalid response breaks the page with a handwritten client, but an edge uses the fallback', async () => {
       await withShop(
         name,
-        { mood: 'rubbish', createShipping: shippingWithFetch },
+        { mode: 'malformed', createShipping: shippingWithFetch },
         async ({ request }) => assert.equal((await request(page))[0], 500),
       )
       await withShop(
         name,
-        { mood: 'rubbish', createShipping: shippingWithEdge },
+        { mode: 'malformed', createShipping: shippingWithEdge },
         async ({ request }) => assert.deepEqual(await request(page), guess),
       )
     })
@@ -155,12 +155,12 @@ for (const name of Object.keys(frameworks)) {
     test('input that violates the OpenAPI document is not sent', async () => {
       await withShop(
         name,
-        { mood: 'well', createShipping: shippingWithEdge },
+        { mode: 'healthy', createShipping: shippingWithEdge },
         async ({ carrier, request }) => {
           const [status, body] = await request('/shipping/nowhere?grams=-1')
           assert.deepEqual([status, /HF_INPUT_INVALID/.test(body)], [400, true])
-          assert.equal(carrier.waiting.most, 0)
-          assert.deepEqual(await request(page), [200, '{"cents":490,"isGuess":false}'])
+          assert.equal(carrier.inFlight.peak, 0)
+          assert.deepEqual(await request(page), [200, '{"cents":490,"isEstimate":false}'])
         },
       )
     })

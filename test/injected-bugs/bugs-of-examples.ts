@@ -15,8 +15,8 @@ export const bugsOfExamples: readonly Bug[] = [
     changes: [
       {
         file: 'examples/bank/service.ts',
-        right: 'type Book, bookAtomically }',
-        wrong: 'type Book, bookWhatWasRead as bookAtomically }',
+        right: 'type MoveMoney, moveAtomically }',
+        wrong: 'type MoveMoney, moveWithoutLock as moveAtomically }',
       },
     ],
   },
@@ -87,7 +87,7 @@ export const bugsOfExamples: readonly Bug[] = [
     changes: [
       {
         file: `${CHAT}/messages.ts`,
-        right: 'if (answers !== null && !(await isShown(tx, answers))) return',
+        right: 'if (replyTo !== null && !(await isShown(tx, replyTo))) return',
         wrong: '',
       },
     ],
@@ -112,7 +112,7 @@ export const bugsOfExamples: readonly Bug[] = [
       {
         file: `${HOMEGROWN}/orders.ts`,
         right: `    await client.query('commit')
-    return answer
+    return result
   } catch (error) {
     await client.query('rollback').catch(() => undefined)
     throw error
@@ -121,7 +121,7 @@ export const bugsOfExamples: readonly Bug[] = [
   }`,
         wrong: `    await client.query('commit')
     client.release()
-    return answer
+    return result
   } catch (error) {
     await client.query('rollback').catch(() => undefined)
     throw error

@@ -23,12 +23,12 @@ export interface Load {
   readonly fromMs: number
   readonly untilMs: number
   readonly workMs?: number
-  readonly elsewhereMs?: (nowMs: number) => number
-  readonly hasDoor?: boolean
+  readonly dependencyMs?: (nowMs: number) => number
+  readonly hasAdmissionControl?: boolean
   /**
    * Rejects a dequeued request if its remaining time is below this quantile of recent latencies.
    */
-  readonly refusesBelow?: number | 'expired' | 'never'
+  readonly rejectBelow?: number | 'expired' | 'never'
 }
 
 /** The results of a run. */
@@ -36,8 +36,8 @@ export interface LoadResult {
   readonly goodPerSecond: number
   /** The fraction of requests of each criticality that were served in time. */
   readonly served: Readonly<Record<Criticality, number>>
-  readonly rejectedShare: number
-  readonly tooks: readonly { readonly atMs: number; readonly durationMs: number }[]
+  readonly rejectedRatio: number
+  readonly latencies: readonly { readonly atMs: number; readonly durationMs: number }[]
 }
 
 const TIMEOUT_MS = 250
@@ -61,7 +61,7 @@ class Service {
   readonly #queue: { sinceMs: number; class: Criticality; isAdmitted: boolean }[] = []
   readonly #arrived = zero()
   readonly #inTime = zero()
-  readonly #tooks: { atMs: number; durationMs: number }[] = []
+  readonly #latencies: { atMs: number; durationMs: number }[] = []
   #first = 0
   #rejected = 0
   #isBusy = false
@@ -70,9 +70,9 @@ class Service {
     this.#load = {
       seed: 1,
       workMs: 1,
-      elsewhereMs: () => 5,
-      hasDoor: true,
-      refusesBelow: 0.9,
+      dependencyMs: () => 5,
+      hasAdmissionControl: true,
+      rejectBelow: 0.9,
       ...load,
     }
     this.#queueing = new QueueSimulator(this.#load.seed)
@@ -90,18 +90,18 @@ class Service {
     return {
       goodPerSecond: (sum(this.#inTime) * 1_000) / (untilMs - fromMs),
       served,
-      rejectedShare: this.#rejected / sum(this.#arrived),
-      tooks: this.#tooks,
+      rejectedRatio: this.#rejected / sum(this.#arrived),
+      latencies: this.#latencies,
     }
   }
 
   #arrive(): void {
     const { nowMs, random } = this.#queueing
-    const { hasDoor, fromMs } = this.#load
+    const { hasAdmissionControl, fromMs } = this.#load
     const criticality = criticalities[Math.floor(random() * criticalities.length)] ?? 'critical'
     const oldestWaitMs = nowMs - (this.#queue[this.#first]?.sinceMs ?? nowMs)
     const level = priorityLevel(criticality, random() * 128)
-    const isAdmitted = !hasDoor || this.#admission.tryAdmit({ level, nowMs, oldestWaitMs }, random)
+    const isAdmitted = !hasAdmissionControl || this.#admission.tryAdmit({ level, nowMs, oldestWaitMs }, random)
     if (nowMs >= fromMs) {
       this.#arrived[criticality] += 1
       if (!isAdmitted) this.#rejected += 1
@@ -118,21 +118,21 @@ class Service {
     if (job.isAdmitted) this.#admission.recordDelay('loop', waitedMs)
     const isDone = job.isAdmitted && TIMEOUT_MS - waitedMs >= this.#neededMs()
     this.#isBusy = true
-    const { workMs, elsewhereMs } = this.#load
+    const { workMs, dependencyMs } = this.#load
     const spentMs = isDone ? this.#queueing.exponentialMs(workMs) : REJECT_MS
     this.#queueing.after(spentMs, () => {
       this.#isBusy = false
-      const restMs = elsewhereMs(job.sinceMs)
+      const restMs = dependencyMs(job.sinceMs)
       if (isDone) this.#queueing.after(restMs, () => this.#recordResponse(job, spentMs + restMs))
       this.#work()
     })
   }
 
   #neededMs(): number {
-    const { refusesBelow } = this.#load
-    if (refusesBelow === 'never') return Number.NEGATIVE_INFINITY
-    if (refusesBelow === 'expired') return 0
-    return this.#latency.quantile({ fraction: refusesBelow, nowMs: this.#queueing.nowMs }) ?? 0
+    const { rejectBelow } = this.#load
+    if (rejectBelow === 'never') return Number.NEGATIVE_INFINITY
+    if (rejectBelow === 'expired') return 0
+    return this.#latency.quantile({ fraction: rejectBelow, nowMs: this.#queueing.nowMs }) ?? 0
   }
 
   #recordResponse(job: { sinceMs: number; class: Criticality }, withoutWaitMs: number): void {
@@ -141,7 +141,7 @@ class Service {
     this.#admission.recordCompletion({ durationMs: withoutWaitMs, nowMs })
     this.#latency.record({ durationMs: withoutWaitMs, nowMs })
     if (job.sinceMs < this.#load.fromMs) return
-    this.#tooks.push({ atMs: job.sinceMs, durationMs })
+    this.#latencies.push({ atMs: job.sinceMs, durationMs })
     if (durationMs <= TIMEOUT_MS) this.#inTime[job.class] += 1
   }
 }
@@ -160,7 +160,7 @@ const goodput: Paper = {
   run: () => [
     {
       what: '2x, no admission control or deadline',
-      ours: measureSteadyState(2, { hasDoor: false, refusesBelow: 'never' }).goodPerSecond,
+      ours: measureSteadyState(2, { hasAdmissionControl: false, rejectBelow: 'never' }).goodPerSecond,
       published: '0',
       accepted: { max: 10 },
     },
@@ -177,14 +177,14 @@ const drift: Paper = {
   id: 'N8',
   title: 'Median latency during 20 minutes at twice the capacity, ms',
   run: () => {
-    const { tooks } = new Service({
+    const { latencies } = new Service({
       perMs: 0.4,
       workMs: 5,
       fromMs: 60_000,
       untilMs: 1_200_000,
     }).measure()
     const medianAt = (fromMs: number): number => {
-      const minute = tooks.filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + 60_000)
+      const minute = latencies.filter(({ atMs }) => atMs >= fromMs && atMs < fromMs + 60_000)
       return percentile(
         minute.map(({ durationMs }) => durationMs),
         0.5,
@@ -207,16 +207,16 @@ const falseShedding: Paper = {
   id: 'N9',
   title: 'A dependency becomes 20 times slower at 60% load: % rejected',
   run: () => {
-    const { rejectedShare } = new Service({
+    const { rejectedRatio } = new Service({
       perMs: 0.6,
-      elsewhereMs: (nowMs) => (nowMs < 10_000 ? 5 : 100),
+      dependencyMs: (nowMs) => (nowMs < 10_000 ? 5 : 100),
       fromMs: 5_000,
       untilMs: 30_000,
     }).measure()
     return [
       {
         what: 'Holdfast',
-        ours: 100 * rejectedShare,
+        ours: 100 * rejectedRatio,
         published: 'Gradient2 47.3, Vegas 46.6, Envoy 3',
         accepted: { max: 2 },
       },
@@ -228,8 +228,8 @@ const falseShedding: Paper = {
  * Returns the goodput at 1.2 times the capacity with the given rule for rejecting dequeued
  * requests.
  */
-function goodputWithRule(refusesBelow: Required<Load>['refusesBelow']): number {
-  const load = { hasDoor: false, refusesBelow, fromMs: 8_000, untilMs: 30_000 }
+function goodputWithRule(rejectBelow: Required<Load>['rejectBelow']): number {
+  const load = { hasAdmissionControl: false, rejectBelow, fromMs: 8_000, untilMs: 30_000 }
   const all = seeds.map((seed) => measureSteadyState(1.2, { ...load, seed }).goodPerSecond)
   return percentile(all, 0.5)
 }
@@ -267,7 +267,7 @@ const priorities: Paper = {
   id: 'N14',
   title: 'Four equally common criticalities at twice the capacity: % served in time',
   run: () => {
-    const without = measureSteadyState(2, { hasDoor: false }).served
+    const without = measureSteadyState(2, { hasAdmissionControl: false }).served
     const { served } = measureSteadyState(2)
     const line = (
       each: Criticality,

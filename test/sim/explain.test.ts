@@ -9,7 +9,7 @@ import { simulateExhaustively, parseReproToken } from '../../packages/dev/src/si
 import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { system } from 'holdfast'
 import { scenario as ofBank } from '../../examples/bank/bank.sim.ts'
-import { moveWithoutLock } from '../../examples/bank/booking.ts'
+import { moveWithoutLock } from '../../examples/bank/transfers.ts'
 import { createBankService } from '../../examples/bank/service.ts'
 import { bank, smallSystem } from './small-system.ts'
 

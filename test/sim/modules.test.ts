@@ -64,8 +64,8 @@ test('the CLI isolates modules, even if they appear to hold no state, unless the
 })
 
 test('an unsupported value of modules is rejected', async () => {
-  // @ts-expect-error -- JavaScript scenarios are not type-checked.
   await assert.rejects(
+    // @ts-expect-error -- JavaScript scenarios are not type-checked.
     collectCounts({ modules: false }),
     /modules must be a URL or 'shared'; got false/,
   )

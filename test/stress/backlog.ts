@@ -65,7 +65,7 @@ async function drain(
     url,
     name,
     poolSize: 12,
-    lostShare: 0,
+    lossRate: 0,
     before: async (source) => fill(source, events),
     onTelemetry: ({ type }) => {
       if (type === 'event.delivered') delivered += 1

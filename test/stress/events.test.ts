@@ -7,23 +7,23 @@ import { scenario } from './world/events.sim.ts'
 import { stressSystem } from './world/system.ts'
 
 test('S1 to S4: under stress, no event is lost, duplicated, delivered after a rollback or reordered', async () => {
-  const { lost, twice, ghosts, inversions, rolledBack } = await stressEvents({
+  const { lost, duplicates, phantoms, inversions, rolledBack } = await stressEvents({
     url: await freshPostgresUrl(),
     name: 'short_stress',
     events: 1_500,
     keys: 10,
     writers: 16,
     pauseMsMax: 8,
-    failShare: 0.05,
+    failureRate: 0.05,
     savepoints: true,
-    lostShare: 0.02,
+    lossRate: 0.02,
     restartMs: 300,
     heldOpen: true,
   })
 
   assert.deepEqual(
-    { lost, twice, ghosts, inversions },
-    { lost: 0, twice: 0, ghosts: 0, inversions: 0 },
+    { lost, duplicates, phantoms, inversions },
+    { lost: 0, duplicates: 0, phantoms: 0, inversions: 0 },
   )
   assert.ok(rolledBack > 0, 'some transactions were rolled back')
 })

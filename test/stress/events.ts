@@ -20,7 +20,7 @@ export interface StressOptions extends WriterOptions {
   /** The name prefix of the two databases, which must not exist yet. */
   readonly name: string
   readonly writers: number
-  readonly lostShare: number
+  readonly lossRate: number
   /** The interval between relay restarts, in milliseconds. 0 disables restarts. */
   readonly restartMs: number
   /**
@@ -38,8 +38,8 @@ export interface StressReport {
   readonly events: number
   readonly rolledBack: number
   readonly lost: number
-  readonly twice: number
-  readonly ghosts: number
+  readonly duplicates: number
+  readonly phantoms: number
   readonly inversions: number
   /** Events still in the outbox at the end. They also count as lost. */
   readonly stuck: number
@@ -63,7 +63,7 @@ export async function stressEvents(options: StressOptions): Promise<StressReport
     url: options.url,
     name: options.name,
     poolSize: options.writers + 12,
-    lostShare: options.lostShare,
+    lossRate: options.lossRate,
     onTelemetry: (event) => {
       if (event.type === 'event.delivered') lags.push(event.lagMs)
       if (event.type === 'event.delivery_failed') undelivered += 1
@@ -164,8 +164,8 @@ async function waitForDrain(source: Database): Promise<number> {
 
 interface ViolationCounts {
   readonly lost: number
-  readonly twice: number
-  readonly ghosts: number
+  readonly duplicates: number
+  readonly phantoms: number
   readonly inversions: number
 }
 
@@ -192,8 +192,8 @@ async function checkInvariants({ source, target }: StressSystem): Promise<Violat
   }
   return {
     lost: committed.rows.filter(({ id }) => !effects.has(id)).length,
-    twice: [...effects.values()].filter((count) => count > 1).length,
-    ghosts: [...effects.keys()].filter((id) => !positions.has(id)).length,
+    duplicates: [...effects.values()].filter((count) => count > 1).length,
+    phantoms: [...effects.keys()].filter((id) => !positions.has(id)).length,
     inversions,
   }
 }

@@ -69,17 +69,17 @@ async function events(url: string): Promise<boolean> {
   const faults = values['no-faults']
     ? {
         pauseMsMax: 0,
-        failShare: 0,
+        failureRate: 0,
         savepoints: false,
-        lostShare: 0,
+        lossRate: 0,
         restartMs: 0,
         heldOpen: false,
       }
     : {
         pauseMsMax: 8,
-        failShare: 0.05,
+        failureRate: 0.05,
         savepoints: true,
-        lostShare: 0.01,
+        lossRate: 0.01,
         restartMs: 2_000,
         heldOpen: true,
       }
@@ -92,7 +92,7 @@ async function events(url: string): Promise<boolean> {
     writers: Number(values.writers),
   })
   print(report)
-  return report.stuck + report.lost + report.twice + report.ghosts + report.inversions === 0
+  return report.stuck + report.lost + report.duplicates + report.phantoms + report.inversions === 0
 }
 
 /** Returns whether the long backlog drained nearly as fast as the short one. */

@@ -39,7 +39,7 @@ export async function stressSnapshot(url: string, minutes: number): Promise<Snap
     url,
     name: 'snapshot',
     poolSize: 12,
-    lostShare: 0,
+    lossRate: 0,
     onTelemetry: (event) => {
       if (event.type === 'event.delivered') delivered += 1
       if (event.type === 'error' && event.code === 'HF_DB_LONG_TRANSACTION')

@@ -98,15 +98,15 @@ export interface StressSystemOptions {
   readonly name: string
   readonly poolSize: number
   /** The fraction of responses that are lost after the consumer has committed. */
-  readonly lostShare: number
-  readonly onTelemetry: (fact: TelemetryEvent) => void
+  readonly lossRate: number
+  readonly onTelemetry: (telemetry: TelemetryEvent) => void
   /** Populates the source database before the relay starts. */
   readonly before?: (source: Database) => Promise<void>
 }
 
 /** Creates and migrates both databases, then starts the consumer and the relay. */
 export async function startStressSystem(options: StressSystemOptions): Promise<StressSystem> {
-  const { url, name, poolSize, lostShare, onTelemetry } = options
+  const { url, name, poolSize, lossRate, onTelemetry } = options
   const sourceUrl = await ensureDatabase(url, `${name}_writers`)
   const source = await openAndMigrate(sourceUrl, poolSize, SOURCE_SCHEMA)
   await options.before?.(source)
@@ -124,7 +124,7 @@ export async function startStressSystem(options: StressSystemOptions): Promise<S
       writersService,
       source,
       onTelemetry,
-      createLossySender((request) => consumer.handle(request), lostShare),
+      createLossySender((request) => consumer.handle(request), lossRate),
     ),
     wake: () => running.wake(),
   }
@@ -165,7 +165,7 @@ async function openAndMigrate(url: string, poolSize: number, tables: string): Pr
 function createContext(
   definition: Service,
   database: Database,
-  onTelemetry: (fact: TelemetryEvent) => void,
+  onTelemetry: (telemetry: TelemetryEvent) => void,
   send: Network['send'] = NO_NETWORK,
 ): ServiceContext {
   return {
@@ -196,7 +196,7 @@ function createWorld(send: Network['send']): World {
 /** Creates a sender that delivers every request to the consumer and drops some of the responses. */
 function createLossySender(
   handle: ReturnType<typeof createServiceServer>['handle'],
-  lostShare: number,
+  lossRate: number,
 ): Network['send'] {
   return async (_, { method, path, headers, body, signal }) => {
     const response = await handle({
@@ -206,7 +206,7 @@ function createLossySender(
       readBody: async () => body ?? new Uint8Array(),
       signal,
     })
-    if (nodeRandom.float() >= lostShare) return response
+    if (nodeRandom.float() >= lossRate) return response
     throw new HoldfastError('HF_CONNECTION_LOST', {
       detail: 'the stress test dropped this response',
     })

@@ -26,7 +26,7 @@ export interface WriterOptions {
   readonly keys: number
   /** The longest pause in a transaction, in milliseconds. 0 disables pauses. */
   readonly pauseMsMax: number
-  readonly failShare: number
+  readonly failureRate: number
   readonly savepoints: boolean
 }
 
@@ -131,7 +131,7 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
         })
         for (const { text, params } of early) await tx.query(text, params)
         await pause(options)
-        if (nodeRandom.float() < options.failShare)
+        if (nodeRandom.float() < options.failureRate)
           throw new IntentionalRollback('rolled back on purpose')
         return value
       }),

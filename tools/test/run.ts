@@ -50,6 +50,7 @@ const results: Result[] = []
 await runJobs(jobs, availableParallelism(), (result) => {
   results.push(result)
   console.log(`${result.failures.length > 0 ? 'FAIL' : 'ok  '} ${formatResult(result)}`)
+  for (const failure of result.failures) console.log(`  ${failure.replaceAll('\n', '\n    ')}`)
 })
 
 if (results.length > SLOWEST_COUNT) {
@@ -57,7 +58,7 @@ if (results.length > SLOWEST_COUNT) {
   console.log(`\nSlowest files:\n${slowest.map(formatResult).join('\n')}`)
 }
 const failures = results.flatMap((result) =>
-  result.failures.map((failure) => `${result.label}: ${failure.replaceAll('\n', '\n    ')}`),
+  result.failures.map((failure) => `${result.label}: ${failure.split('\n', 1)[0]}`),
 )
 for (const failure of failures) console.log(`\nFAIL ${failure}`)
 const passed = results.reduce((sum, result) => sum + result.passed, 0)

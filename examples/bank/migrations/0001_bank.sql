@@ -1,4 +1,4 @@
--- No check that a balance stays above zero: what keeps it there must be seen to do so.
+-- There is deliberately no CHECK on the balance, so that the simulator tests the handler's own logic.
 create table accounts (
   id    text    primary key,
   cents integer not null

@@ -31,31 +31,31 @@ async function placeOrder(
   key: string,
   { customer, cents }: { readonly customer: string; readonly cents: number },
 ): Promise<OrderResult> {
-  const answer = { orderId: randomUUID() }
+  const result = { orderId: randomUUID() }
   const client = await pool.connect()
   try {
     await client.query('begin')
     // Claim the key first. A concurrent request with the same key blocks here until this
     // transaction ends.
     const claimed = await client.query(
-      'insert into idempotency_keys (key, answer) values ($1, $2) on conflict do nothing',
-      [key, answer],
+      'insert into idempotency_keys (key, result) values ($1, $2) on conflict do nothing',
+      [key, result],
     )
     if (claimed.rowCount === 0) {
-      const existing = await client.query('select answer from idempotency_keys where key = $1', [
+      const existing = await client.query('select result from idempotency_keys where key = $1', [
         key,
       ])
       await client.query('commit')
-      return existing.rows[0].answer
+      return existing.rows[0].result
     }
     await client.query('insert into orders (id, customer, cents) values ($1, $2, $3)', [
-      answer.orderId,
+      result.orderId,
       customer,
       cents,
     ])
-    await client.query('insert into outbox (order_id) values ($1)', [answer.orderId])
+    await client.query('insert into outbox (order_id) values ($1)', [result.orderId])
     await client.query('commit')
-    return answer
+    return result
   } catch (error) {
     await client.query('rollback').catch(() => undefined)
     throw error

@@ -13,5 +13,5 @@ create table outbox (
 
 create table idempotency_keys (
   key text primary key,
-  answer jsonb not null
+  result jsonb not null
 );

@@ -7,16 +7,16 @@
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
-import { openChargeLog } from './books-file.ts'
+import { openChargeLog } from './charge-log-file.ts'
 import { LOST, defaultBehavior, createProvider } from './provider.ts'
 
 const BODY_BYTES_MAX = 65_536
 
 const file =
-  process.env['PROVIDER_BOOKS'] ??
+  process.env['PROVIDER_CHARGE_LOG'] ??
   join(process.env['HOLDFAST_DIR'] ?? '.holdfast', 'provider', 'charges.jsonl')
-const busyShare = Number(process.env['PROVIDER_BUSY_SHARE'] ?? 0)
-const handle = createProvider(openChargeLog(file), { ...defaultBehavior, busyShare })
+const busyRate = Number(process.env['PROVIDER_BUSY_RATE'] ?? 0)
+const handle = createProvider(openChargeLog(file), { ...defaultBehavior, busyRate })
 
 const server = createServer((incoming, outgoing) => {
   serve(incoming, outgoing).catch((error: unknown) => {

@@ -3,15 +3,15 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { openChargeLog } from './books-file.ts'
-import { ChargeLog } from './books.ts'
+import { openChargeLog } from './charge-log-file.ts'
+import { ChargeLog } from './charge-log.ts'
 import { LOST, type ProviderBehavior, createProvider } from './provider.ts'
 
 const reliable: ProviderBehavior = {
   latencyMsMin: 0,
   latencyMsMax: 0,
-  failureShare: 0,
-  lossShare: 0,
+  failureRate: 0,
+  lossRate: 0,
   centsMax: 1_000,
 }
 
@@ -72,7 +72,7 @@ test('every request without a key creates a new charge', async () => {
 test('a retry after a lost response returns the original charge', async () => {
   const log = createMemoryLog()
 
-  const lost = await createProvider(log, { ...reliable, lossShare: 1 })(charge('k1'))
+  const lost = await createProvider(log, { ...reliable, lossRate: 1 })(charge('k1'))
   const retried = await json(await createProvider(log, reliable)(charge('k1')))
 
   assert.equal(lost, LOST)
@@ -83,7 +83,7 @@ test('a retry after a lost response returns the original charge', async () => {
 test('P3: a request that fails with 500 charges nothing', async () => {
   const log = createMemoryLog()
 
-  const response = await createProvider(log, { ...reliable, failureShare: 1 })(charge('k1'))
+  const response = await createProvider(log, { ...reliable, failureRate: 1 })(charge('k1'))
 
   assert.equal(response === LOST ? 0 : response.status, 500)
   assert.deepEqual(log.list(), [])
@@ -142,7 +142,7 @@ for (const body of [
 test('the charge log survives a restart and drops a truncated entry', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'provider-'))
   try {
-    const file = join(folder, 'books', 'charges.jsonl')
+    const file = join(folder, 'charge-log', 'charges.jsonl')
     const before = openChargeLog(file)
     await createProvider(before, reliable)(charge('k1'))
     appendFileSync(file, '{"key":"k2","charge":{"chargeId":"ch_tör')

@@ -15,18 +15,18 @@
  * simulator, which controls its clock and randomness.
  */
 
-import type { ChargeLog, Charge } from './books.ts'
+import type { ChargeLog, Charge } from './charge-log.ts'
 
 /** The provider's latency and failure rates. Rates are between 0 and 1. */
 export interface ProviderBehavior {
   readonly latencyMsMin: number
   readonly latencyMsMax: number
   /** The fraction of requests that fail with 500 before charging. */
-  readonly failureShare: number
+  readonly failureRate: number
   /** The fraction of requests whose response is lost after charging. */
-  readonly lossShare: number
+  readonly lossRate: number
   /** The fraction of requests that are rejected with 503 and `Retry-After: 1`. @defaultValue 0 */
-  readonly busyShare?: number
+  readonly busyRate?: number
   /** Charges over this amount are declined. */
   readonly centsMax: number
 }
@@ -35,8 +35,8 @@ export interface ProviderBehavior {
 export const defaultBehavior: ProviderBehavior = {
   latencyMsMin: 50,
   latencyMsMax: 300,
-  failureShare: 0.05,
-  lossShare: 0.05,
+  failureRate: 0.05,
+  lossRate: 0.05,
   centsMax: 50_000,
 }
 
@@ -62,13 +62,13 @@ export function createProvider(
     )
     const key = readIdempotencyKey(request) ?? crypto.randomUUID()
     const roll = Math.random()
-    if (roll < behavior.failureShare) {
+    if (roll < behavior.failureRate) {
       log.write({ key })
       return problem(500, { title: 'internal error; nothing was charged' })
     }
-    if (roll > 1 - (behavior.busyShare ?? 0)) return busyResponse()
+    if (roll > 1 - (behavior.busyRate ?? 0)) return busyResponse()
     const response = chargeOnce(log, key, amount, behavior.centsMax)
-    return roll < behavior.failureShare + behavior.lossShare ? LOST : response
+    return roll < behavior.failureRate + behavior.lossRate ? LOST : response
   }
 }
 

@@ -4,7 +4,7 @@
  * The charge log survives a simulated crash, like the file in main.ts. A lost response never
  * arrives, which is harder on the caller than a reset connection because it has to time out.
  */
-import type { ChargeLog } from './books.ts'
+import type { ChargeLog } from './charge-log.ts'
 import { LOST, type ProviderBehavior, createProvider } from './provider.ts'
 
 /**

@@ -1,5 +1,5 @@
 /**
- * An order is placed in a transaction of Prisma: the row, the event and the key commit together.
+ * Places an order in a Prisma transaction. The row, its event and its idempotency key commit together.
  */
 import { contract, event, service, sql, system, subscribe } from 'holdfast'
 import { fromPrisma, runOnce, outbox } from 'holdfast/node'
@@ -8,13 +8,13 @@ import { z } from 'zod'
 export const orders = contract('orders', {
   placed: event({
     payload: z.object({ orderId: z.string(), cents: z.int() }),
-    idempotencyKey: (order) => order.orderId,
+    orderingKey: (order) => order.orderId,
   }),
 })
 
 const db = sql({ migrations: new URL('migrations/', import.meta.url) })
 
-/** Who tells whom. The host of this system carries the events. */
+/** Declares the publisher and subscriber. The system's host delivers the events. */
 export const shop = system('shop', {
   services: [
     service(orders, db, { handlers: {} }),
@@ -27,7 +27,7 @@ export const shop = system('shop', {
 
 const events = outbox(orders, shop)
 
-/** Places an order once, however often it is asked for. */
+/** Places an order. A repeated call with the same order ID returns the stored result. */
 export function place(prisma, { orderId, cents }) {
   return prisma.$transaction(async (tx) => {
     const executor = fromPrisma(tx)

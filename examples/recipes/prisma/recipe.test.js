@@ -1,6 +1,6 @@
 /**
- * What every library keeps whose transaction a user lends to Holdfast, kept by Prisma: see
- * `test/conformance/executor.test.ts`. On a real PostgreSQL, with a generated client.
+ * Runs the checks for caller-managed transactions (see `test/conformance/executor.test.ts`) against
+ * a generated Prisma client and a real PostgreSQL server.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -34,9 +34,9 @@ after(async () => {
   await server.stop()
 })
 
-const empty = () => holdfast.query('truncate hf.outbox, hf.inbox, orders')
+const truncateTables = () => holdfast.query('truncate hf.outbox, hf.inbox, orders')
 
-const left = async () => {
+const readTables = async () => {
   const outboxRows = await holdfast.query(
     'select edge, key, payload as body, due_at from hf.outbox',
   )
@@ -44,8 +44,8 @@ const left = async () => {
   return [outboxRows.rows, orders.rows]
 }
 
-test('T1, T2: the row, the event and the key commit together, once', async () => {
-  await empty()
+test('T1, T2: the row, the event and the idempotency key commit together, once', async () => {
+  await truncateTables()
   const first = await place(prisma, ORDER)
   const second = await place(prisma, ORDER)
 
@@ -56,14 +56,14 @@ test('T1, T2: the row, the event and the key commit together, once', async () =>
       { value: { orderId: ORDER.orderId }, isReplayed: true },
     ],
   )
-  assert.deepEqual(await left(), [
+  assert.deepEqual(await readTables(), [
     [{ edge: 'orders>mail', key: ORDER.orderId, body: ORDER, due_at: null }],
     [{ id: ORDER.orderId, cents: ORDER.cents }],
   ])
 })
 
-test('T1, T2: nothing of a transaction stays that is rolled back, or back to a savepoint', async () => {
-  await empty()
+test('T1, T2: rolling back a transaction or a savepoint discards its writes', async () => {
+  await truncateTables()
   await holdfast.query('insert into orders (id) values ($1)', [ORDER.orderId])
   await assert.rejects(place(prisma, ORDER))
   await prisma.$transaction(async (tx) => {
@@ -76,11 +76,11 @@ test('T1, T2: nothing of a transaction stays that is rolled back, or back to a s
   const { rows } = await holdfast.query('select count(*)::int as n from hf.inbox')
 
   assert.deepEqual(rows, [{ n: 0 }])
-  assert.deepEqual((await left())[0], [])
+  assert.deepEqual((await readTables())[0], [])
 })
 
-test('X1, X2: values arrive as they were sent, and touched rows are counted', async () => {
-  await empty()
+test('X1, X2: parameter values round-trip unchanged, and affected rows are counted', async () => {
+  await truncateTables()
   const { rows } = await prisma.$transaction((tx) =>
     fromPrisma(tx).query(
       `select $1::text as t, $2::int as i, $3::boolean as b, $4::jsonb as j, $5::bytea as y,
@@ -88,7 +88,7 @@ test('X1, X2: values arrive as they were sent, and touched rows are counted', as
       ['a', 7, true, '{"a":[1]}', Uint8Array.of(0, 255), ['a', 'b"c'], [1.5, null], null],
     ),
   )
-  const touched = await prisma.$transaction((tx) =>
+  const inserted = await prisma.$transaction((tx) =>
     fromPrisma(tx).query(
       "insert into hf.inbox (scope, id) select 's', n::text from generate_series(1, 3) as n",
     ),
@@ -105,11 +105,11 @@ test('X1, X2: values arrive as they were sent, and touched rows are counted', as
     fs: [1.5, null],
     nothing: null,
   })
-  assert.equal(touched.rowCount, 3)
+  assert.equal(inserted.rowCount, 3)
 })
 
-test('X3: inside a transaction of Holdfast it is refused by name', async () => {
-  await empty()
+test('X3: a Prisma query inside a Holdfast transaction throws HF_DB_OUTSIDE_TRANSACTION', async () => {
+  await truncateTables()
   const inside = prisma.$transaction((tx) =>
     holdfast.transaction({ timeoutMs: 4_000 }, () => fromPrisma(tx).query('select 1')),
   )

@@ -1,4 +1,4 @@
--- What was ever supplied, and what of it nobody has taken. The difference is reserved or sold.
+-- The difference between supplied and available is the quantity that is reserved or sold.
 create table stock (
   sku       text    primary key,
   supplied  integer not null,

@@ -1,4 +1,4 @@
--- Double entry: the entries of an order sum to zero when its transaction commits, or it does not.
+-- Double-entry bookkeeping: a transaction commits only if each order's entries sum to zero.
 create table entries (
   order_id uuid    not null,
   account  text    not null check (account in ('cash', 'sales')),

@@ -1,4 +1,4 @@
--- Money is cents in integers; nothing is ever rounded.
+-- Amounts are integer cents, so nothing is rounded.
 create table prices (
   sku   text    primary key,
   cents integer not null check (cents > 0)
@@ -8,8 +8,8 @@ insert into prices (sku, cents) values
   ('apple',    50),
   ('pear',     60),
   ('plum',     40),
-  ('truffle',  9900),   -- scarce: inventory has three
-  ('saffron', 12000);   -- dear: five of them are over the provider's limit
+  ('truffle',  9900),   -- Only three are in stock.
+  ('saffron', 12000);   -- Five of these exceed the provider's charge limit.
 
 create table orders (
   order_id uuid    primary key,
@@ -21,5 +21,5 @@ create table orders (
   check ((status = 'rejected') = (reason is not null))
 );
 
--- "Is an order stuck?" must stay cheap when there are millions that are not.
+-- Keeps the search for stuck orders fast when there are millions of completed ones.
 create index orders_pending on orders (order_id) where status = 'pending';

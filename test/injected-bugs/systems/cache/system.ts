@@ -1,5 +1,5 @@
 /**
- * A shop that keeps prices for a second, as its edge declares.
+ * A shop whose edge to the price service caches prices for one second.
  */
 import { withPrepare, command, contract, edge, query, service, sql, system } from 'holdfast'
 import { z } from 'zod'
@@ -41,7 +41,7 @@ const shopService = service(shop, database, {
       async ({ call }) => call.outcome(toPrices.get, {}),
       ({ prepared }) => {
         if (prepared.kind === 'ok') return { cents: prepared.value.cents, isOld: prepared.degraded }
-        throw new Error('nobody knows the price')
+        throw new Error('the price is unavailable')
       },
     ),
   },

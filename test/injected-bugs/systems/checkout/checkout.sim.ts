@@ -1,5 +1,5 @@
 /**
- * Twelve orders, of which the dearest are declined.
+ * Places twelve orders, of which the most expensive are declined.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 
@@ -27,10 +27,10 @@ export const scenario: Scenario = {
     },
   },
   eventually: {
-    'what is paid for is what the shop holds for paid': async ({ sql }) => {
-      const held = await sql('shop')`select id from orders where status = 'paid' order by id`
+    'the shop and the provider agree on which orders are paid': async ({ sql }) => {
+      const recorded = await sql('shop')`select id from orders where status = 'paid' order by id`
       const paid = await sql('provider')`select order_id as id from payments order by id`
-      return JSON.stringify(held) === JSON.stringify(paid)
+      return JSON.stringify(recorded) === JSON.stringify(paid)
     },
   },
 }

@@ -1,5 +1,6 @@
 /**
- * The provider: one payment for each address, and none above ten euros.
+ * A payment provider that records one payment per idempotency key and declines amounts above 1,000
+ * cents.
  */
 import express from 'express'
 import pg from 'pg'

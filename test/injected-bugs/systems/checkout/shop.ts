@@ -1,5 +1,5 @@
 /**
- * A shop in Express that asks a payment provider, as it would be written without Holdfast, and right.
+ * A correct Express shop that calls a payment provider without using Holdfast.
  */
 import express from 'express'
 import pg from 'pg'
@@ -17,9 +17,9 @@ app.post('/orders', async (request, response) => {
   response.json({ id, status: await settle(id, cents) })
 })
 
-/** Whatever nobody knows the end of is asked for again. */
+/** Retries payments whose outcome is unknown. */
 setInterval(() => {
-  sweep().catch((error) => console.error('not swept', error))
+  sweep().catch((error) => console.error('sweep failed', error))
 }, 2_000)
 
 async function sweep(): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Three members buy four things each, and insist.
+ * Three members make four purchases each and retry until they succeed.
  */
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { shop } from './system.ts'
@@ -17,7 +17,7 @@ export const scenario: Scenario = {
         select name as member, points from member where points > 0 order by name`
       return JSON.stringify(bought) === JSON.stringify(awarded)
     },
-    'what is paid for is sent to somebody': async ({ sql }) => {
+    'every paid purchase has a parcel with a recipient': async ({ sql }) => {
       const paid = await sql('till')`select id, member from purchase order by id`
       const sent = await sql('parcels')`select id, member from parcel where paid order by id`
       return JSON.stringify(paid) === JSON.stringify(sent)
@@ -27,10 +27,10 @@ export const scenario: Scenario = {
 
 async function buy(w: WorkloadContext, n: number): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another.
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { kind } = await w.client(shop).buy.outcome({ id: `b${n}`, member: `m${n % 3}` })
     if (kind === 'ok') return
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('300ms')
   }
 }

@@ -1,8 +1,8 @@
 /**
- * A shop whose members get points for what they buy, and a parcel once they have paid.
+ * A shop whose members earn points for purchases and receive a parcel after paying.
  *
- * The shop knows its purchases, but the points are given by somebody else, and the parcels hear of a
- * purchase from two sides.
+ * The shop stores the purchases and calls another service to award the points. The parcels service
+ * receives events about each purchase from two services.
  */
 import {
   withPrepare,

@@ -1,5 +1,6 @@
 /**
- * Entries have a number, and whoever wants to have them all asks for those behind the last one that he has.
+ * A feed of numbered entries. A reader follows it by requesting the entries after the last number
+ * it has seen.
  */
 import express from 'express'
 import pg from 'pg'
@@ -22,7 +23,7 @@ app.post('/entries', async (request, response) => {
     response.status(204).end()
   } catch (error) {
     await client.query('rollback').catch(() => undefined)
-    console.error('not written', error)
+    console.error('write failed', error)
     response.status(500).end()
   } finally {
     client.release()

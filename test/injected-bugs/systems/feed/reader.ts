@@ -1,19 +1,19 @@
 /**
- * Keeps a copy of all entries, and the number of the last one.
+ * Copies all entries of the feed, using the highest copied number as its cursor.
  */
 import express from 'express'
 import pg from 'pg'
 
 const pool = new pg.Pool()
 
-async function readOn(): Promise<void> {
+async function copyNextPage(): Promise<void> {
   const { rows } = await pool.query('select coalesce(max(number), 0)::int as last from copies')
-  const answer = await fetch(`http://feed/entries?after=${rows[0].last}`)
-  if (!answer.ok) return
+  const response = await fetch(`http://feed/entries?after=${rows[0].last}`)
+  if (!response.ok) return
   await pool.query(
     `insert into copies select number, id from jsonb_to_recordset($1) as entry (number int, id text)
      on conflict do nothing`,
-    [JSON.stringify(await answer.json())],
+    [JSON.stringify(await response.json())],
   )
 }
 
@@ -21,8 +21,8 @@ let isReading = false
 setInterval(() => {
   if (isReading) return
   isReading = true
-  readOn()
-    .catch((error) => console.error('not read', error))
+  copyNextPage()
+    .catch((error) => console.error('read failed', error))
     .finally(() => {
       isReading = false
     })

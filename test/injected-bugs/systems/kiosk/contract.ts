@@ -1,5 +1,5 @@
 /**
- * What may be relied on about a kiosk with customers' cards, and about its books.
+ * The contracts of a kiosk with customer cards and of its bookkeeping service.
  */
 import { command, contract, event, query } from 'holdfast'
 import { z } from 'zod'
@@ -9,10 +9,13 @@ const Sale = z.object({ id: z.string(), cents: z.int().positive() })
 const Price = z.object({ sku: z.string(), cents: z.int().positive() })
 
 export const kiosk = contract('kiosk', {
-  /** A name belongs to one card. */
+  /** Creates a card. Card names are unique. */
   join: command({ input: Card, refuses: { taken: z.object({}) }, idempotencyKey: ({ id }) => id }),
 
-  /** Without a key: whoever asks again says which sale he means, and the kiosk knows its sales. */
+  /**
+   * Has no idempotency key. A retry carries the same sale ID, and the handler deduplicates by that
+   * ID.
+   */
   buy: command({
     input: Sale,
     refuses: { soldOut: z.object({}) },
@@ -21,7 +24,7 @@ export const kiosk = contract('kiosk', {
 
   price: command({ input: Price.extend({ id: z.string() }), idempotencyKey: ({ id }) => id }),
 
-  /** Some of the sales behind a place, in their order. */
+  /** Returns the next page of sales after a cursor, in order. */
   page: query({
     input: z.object({ after: z.number() }),
     output: z.object({ sales: z.array(z.object({ id: z.string(), place: z.number() })) }),

@@ -1,5 +1,5 @@
 /**
- * Customers who want the same names and more than there is, and a reader who turns the pages meanwhile.
+ * Customers compete for card names and limited stock while a reader pages through the sales.
  */
 import type { Outcome } from 'holdfast'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
@@ -10,7 +10,7 @@ const BUYERS = 12
 const PRICES = 6
 const TRIES_MAX = 60
 
-/** What the reader has read, and whether he came to the end. Each world begins with nothing. */
+/** The sales that the reader has seen, and whether it reached the end. Reset for each run. */
 let read = { sales: new Set<string>(), isDone: false }
 
 export const scenario: Scenario = {
@@ -18,25 +18,25 @@ export const scenario: Scenario = {
     read = { sales: new Set(), isDone: false }
     let isOpen = true
     const shopping = Promise.all([
-      w.concurrently(CARDS, (n) => insist(w, () => join(w, n))),
+      w.concurrently(CARDS, (n) => retryUntilResolved(w, () => join(w, n))),
       w.concurrently(BUYERS, (n) => buy(w, n)),
-      w.concurrently(PRICES, (n) => insist(w, () => reprice(w, n))),
+      w.concurrently(PRICES, (n) => retryUntilResolved(w, () => reprice(w, n))),
     ]).finally(() => {
       isOpen = false
     })
-    await Promise.all([shopping, turnPages(w, () => isOpen)])
+    await Promise.all([shopping, readAllPages(w, () => isOpen)])
   },
 
   always: {
-    'a name belongs to one card': async ({ sql }) => {
+    'card names are unique': async ({ sql }) => {
       const twice = await sql('kiosk')`select name from card group by name having count(*) > 1`
       return twice.length === 0
     },
-    'nothing is sold that is not there': async ({ sql }) => {
+    'the stock is never negative': async ({ sql }) => {
       const [stock] = await sql('kiosk')`select items from stock`
       return Number(stock?.['items']) >= 0
     },
-    'the shares of a sale are its price': async ({ sql }) => {
+    'the shares of a sale add up to its price': async ({ sql }) => {
       const wrong = await sql('kiosk')`
         select id from sale where cents <>
           (select coalesce(sum(part.cents), 0) from part where part.sale = sale.id)`
@@ -45,65 +45,65 @@ export const scenario: Scenario = {
   },
 
   finally: {
-    'the books hold what was sold': async ({ sql }) => {
+    'the total in the books equals the total of all sales': async ({ sql }) => {
       const [sold] = await sql('kiosk')`select coalesce(sum(cents), 0)::int as cents from sale`
       const [total] = await sql('books')`select cents from total`
       return sold?.['cents'] === total?.['cents']
     },
-    'the books know the cards that there are, and no other': async ({ sql }) => {
+    'the books list exactly the cards that exist': async ({ sql }) => {
       const made = await sql('kiosk')`select id from card order by id`
-      const heard = await sql('books')`select id from card order by id`
-      return JSON.stringify(made) === JSON.stringify(heard)
+      const received = await sql('books')`select id from card order by id`
+      return JSON.stringify(made) === JSON.stringify(received)
     },
     'the latest price is shown': async ({ sql }) => {
       const latest = await sql('kiosk')`select sku, cents from price order by sku`
       const shown = await sql('books')`select sku, cents from shown order by sku`
       return JSON.stringify(latest) === JSON.stringify(shown)
     },
-    'who turned all pages has read of every sale': async ({ sql }) => {
+    'a reader that reached the last page has seen every sale': async ({ sql }) => {
       const sales = await sql('kiosk')`select id from sale`
       return !read.isDone || sales.every((row) => read.sales.has(String(row['id'])))
     },
   },
 }
 
-/** Three cards want each name. */
+/** Three customers compete for each name. */
 async function join(w: WorkloadContext, n: number): Promise<Outcome<typeof kiosk.join>> {
   return w.client(kiosk).join.outcome({ id: `c${n}`, name: `n${n % 2}` })
 }
 
 async function buy(w: WorkloadContext, n: number): Promise<void> {
   await w.sleep(`${w.random.integer(600)}ms`)
-  await insist(w, () => w.client(kiosk).buy.outcome({ id: `s${n}`, cents: 100 + n }))
+  await retryUntilResolved(w, () => w.client(kiosk).buy.outcome({ id: `s${n}`, cents: 100 + n }))
 }
 
 async function reprice(w: WorkloadContext, n: number): Promise<Outcome<typeof kiosk.price>> {
   return w.client(kiosk).price.outcome({ id: `p${n}`, sku: 'tea', cents: 200 + n })
 }
 
-/** Page after page; an empty one is the last if the shop is closed. */
-async function turnPages(w: WorkloadContext, isOpen: () => boolean): Promise<void> {
+/** Reads pages until it gets an empty one after the kiosk has closed. */
+async function readAllPages(w: WorkloadContext, isOpen: () => boolean): Promise<void> {
   let after = 0
   for (let tries = 1; tries <= 10 * TRIES_MAX; tries += 1) {
     const isLast = !isOpen()
-    // oxlint-disable-next-line no-await-in-loop -- one page after another.
+    // oxlint-disable-next-line no-await-in-loop -- pages are read sequentially.
     const page = await w.client(kiosk).page.outcome({ after })
     const sales = page.kind === 'ok' ? page.value.sales : []
     for (const { id } of sales) read.sales.add(id)
     after = sales.at(-1)?.place ?? after
     read.isDone = isLast && page.kind === 'ok' && sales.length === 0
     if (read.isDone) return
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('100ms')
   }
 }
 
-async function insist<Op>(w: WorkloadContext, ask: () => Promise<Outcome<Op>>): Promise<void> {
+async function retryUntilResolved<Op>(w: WorkloadContext, send: () => Promise<Outcome<Op>>): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another.
-    const { kind } = await ask()
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+    const { kind } = await send()
     if (kind === 'ok' || kind === 'refused') return
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('500ms')
   }
 }

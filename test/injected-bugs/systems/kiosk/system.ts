@@ -1,12 +1,15 @@
 /**
- * A kiosk with a small stock, and books that hear of its cards, its sales and its prices.
+ * A kiosk with a small stock, and a bookkeeping service that subscribes to its cards, sales and
+ * prices.
  *
- * Each line that can be forgotten or written otherwise without any test noticing stands here once.
+ * Each line that an injected bug replaces must occur exactly once in this file.
  */
 import { withPrepare, edge, service, sql, system, subscribe } from 'holdfast'
 import { books, kiosk } from './contract.ts'
 
-/** What puts the sales in order: it is given under the lock of the stock, so no later one is smaller. */
+/**
+ * The cursor column. It is assigned while the stock row is locked, so it increases in commit order.
+ */
 const PLACE = 'number'
 const PAGE = 3
 const TILLS = 3

@@ -1,5 +1,5 @@
 /**
- * Two workers take turns, as fast as the lease lets them.
+ * Two workers compete for a lease repeatedly.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 import { one, two } from './system.ts'
@@ -11,21 +11,21 @@ export const scenario: Scenario = {
     w.concurrently(2, async (n) => {
       const [own, holder] = n === 0 ? [one, 'one'] : [two, 'two']
       for (let turn = 0; turn < TURNS; turn += 1) {
-        // oxlint-disable-next-line no-await-in-loop -- one turn after another.
+        // oxlint-disable-next-line no-await-in-loop -- the rounds are sequential.
         await w.client(own).work.outcome({ holder, turn })
-        // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+        // oxlint-disable-next-line no-await-in-loop -- as above.
         await w.sleep('100ms')
       }
     }),
 
   always: {
-    'what a new holder wrote is not followed by what an old one wrote': async ({ sql }) => {
+    'a previous lease holder never writes after a newer one': async ({ sql }) => {
       const older = await sql('vault')`
         select 1 from written as late join written as early on early.seq < late.seq
         where early.token > late.token`
       return older.length === 0
     },
-    'one token belongs to one holder': async ({ sql }) => {
+    'each fencing token belongs to one holder': async ({ sql }) => {
       const shared = await sql('vault')`
         select token from written group by token having count(distinct holder) > 1`
       return shared.length === 0

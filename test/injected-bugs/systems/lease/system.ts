@@ -1,9 +1,8 @@
 /**
- * Two workers, one lease, and a vault into which only its holder may write.
+ * Two workers, one lease, and a vault that only the lease holder may write to.
  *
- * A holder can fall asleep between its last look at the clock and its write, so the lease alone
- * protects nothing: it is the vault that compares the token (Kleppmann, "How to do distributed
- * locking", 2016).
+ * A holder can be paused between checking the clock and writing, so the lease alone is not enough.
+ * The vault must check the fencing token (Kleppmann, "How to do distributed locking", 2016).
  */
 import { withPrepare, command, contract, edge, type Service, service, sql, system } from 'holdfast'
 import { z } from 'zod'
@@ -29,10 +28,10 @@ export const vault = contract('vault', {
   }),
 })
 
-const Worked = z.object({ outcome: z.enum(['written', 'stale', 'taken']) })
+const WorkResult = z.object({ outcome: z.enum(['written', 'stale', 'taken']) })
 
-/** One turn of work, under the lease. */
-const worker = { work: command({ input: turn, output: Worked, ...rule }) }
+/** Performs one round of work while holding the lease. */
+const worker = { work: command({ input: turn, output: WorkResult, ...rule }) }
 
 export const one = contract('one', worker)
 export const two = contract('two', worker)

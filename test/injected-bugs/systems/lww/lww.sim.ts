@@ -1,5 +1,6 @@
 /**
- * Somebody travels between two places, and says something new wherever the last word was heard.
+ * A client alternates between two replicas, and writes a new word to each once the previous word
+ * has reached it.
  */
 import type { Outcome } from 'holdfast'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
@@ -8,20 +9,20 @@ import { east, west } from './system.ts'
 const WORDS = 8
 const TRIES_MAX = 100
 
-/** The last word, whose speaker had heard all before it. Each world begins with none. */
+/** The last word written, which causally follows all earlier ones. Reset for each run. */
 let last = ''
 
 export const scenario: Scenario = {
   workload: async (w) => {
     last = ''
     for (let word = 1; word <= WORDS; word += 1) {
-      // oxlint-disable-next-line no-await-in-loop -- one word after another.
-      await travel(w, word)
+      // oxlint-disable-next-line no-await-in-loop -- the writes are sequential.
+      await writeNextWord(w, word)
     }
   },
 
   finally: {
-    'both places agree on the last word': async ({ sql }) => {
+    'both replicas hold the last word written': async ({ sql }) => {
       const [inEast] = await sql('east')`select text from word`
       const [inWest] = await sql('west')`select text from word`
       return inEast?.['text'] === last && inWest?.['text'] === last
@@ -29,25 +30,25 @@ export const scenario: Scenario = {
   },
 }
 
-/** Goes where the last word was not said, waits until it is heard there, and says the next. */
-async function travel(w: WorkloadContext, word: number): Promise<void> {
-  const here = w.client(word % 2 === 0 ? west : east)
+/** Switches to the other replica, waits until it has the last word, and writes the next one. */
+async function writeNextWord(w: WorkloadContext, word: number): Promise<void> {
+  const replica = w.client(word % 2 === 0 ? west : east)
   const text = `word ${word}`
-  let hasHeard = last === ''
+  let isReplicated = last === ''
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- one try after another.
-    hasHeard ||= await hears(() => here.hear.outcome({}))
+    // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
+    isReplicated ||= await hasLastWord(() => replica.hear.outcome({}))
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    if (hasHeard && (await here.say.outcome({ text })).kind === 'ok') {
+    if (isReplicated && (await replica.say.outcome({ text })).kind === 'ok') {
       last = text
       return
     }
-    // oxlint-disable-next-line no-await-in-loop -- and a pause between them.
+    // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('200ms')
   }
 }
 
-async function hears(hear: () => Promise<Outcome<typeof east.hear>>): Promise<boolean> {
+async function hasLastWord(hear: () => Promise<Outcome<typeof east.hear>>): Promise<boolean> {
   const outcome = await hear()
   return outcome.kind === 'ok' && outcome.value.text === last
 }

@@ -1,8 +1,9 @@
 /**
- * One word in two places, each of which takes it and tells the other: the last one wins.
+ * A last-write-wins register with two replicas. Each accepts writes and publishes them to the
+ * other.
  *
- * Which is the last? Whoever writes knows what it has seen, so a version that is greater than the one
- * it replaces says it; two clocks do not.
+ * Each write gets a higher version than the value it replaces, which preserves causal order.
+ * Timestamps from two different clocks would not.
  */
 import {
   command,
@@ -29,19 +30,19 @@ const place = {
 export const east = contract('east', place)
 export const west = contract('west', place)
 
-function placeService(own: typeof east, other: typeof east): Service {
+function createReplica(own: typeof east, other: typeof east): Service {
   const { name } = own['~contract']
   return service(own, sql({ migrations: new URL('./migrations/', import.meta.url) }), {
     handlers: {
       say: async ({ tx, input, emit }) => {
         const known = await current(tx)
         const word = { text: input.text, version: known.version + 1, place: name }
-        await keepTheLater(tx, word)
+        await storeIfNewer(tx, word)
         emit.said(word)
       },
       hear: async ({ tx }) => current(tx),
     },
-    subscriptions: [subscribe(other.said, async ({ tx, event: word }) => keepTheLater(tx, word))],
+    subscriptions: [subscribe(other.said, async ({ tx, event: word }) => storeIfNewer(tx, word))],
   })
 }
 
@@ -52,8 +53,8 @@ async function current(executor: SqlExecutor): Promise<z.infer<typeof Word>> {
   return rows[0] ?? { text: '', version: 0, place: '' }
 }
 
-/** Of two words that did not know of each other, the place's name decides. */
-async function keepTheLater(tx: SqlExecutor, word: z.infer<typeof Word>): Promise<void> {
+/** Stores the word if it is newer. The replica's name breaks ties between concurrent writes. */
+async function storeIfNewer(tx: SqlExecutor, word: z.infer<typeof Word>): Promise<void> {
   await tx.query(
     'update word set text = $1, version = $2, place = $3 where (version, place) < ($2, $3)',
     [word.text, word.version, word.place],
@@ -61,5 +62,5 @@ async function keepTheLater(tx: SqlExecutor, word: z.infer<typeof Word>): Promis
 }
 
 export const places = system('places', {
-  services: [placeService(east, west), placeService(west, east)],
+  services: [createReplica(east, west), createReplica(west, east)],
 })

@@ -1,8 +1,8 @@
 /**
- * A counter that moves from one shard to another while it is counted: seal, copy, publish.
+ * A counter that moves between shards while it is in use, in three steps: seal, copy and publish.
  *
- * What the old shard has answered must be known to the new one, or a repeated command counts twice;
- * and nothing may be written to the old one after it was read.
+ * The new shard must know which commands the old shard has applied, or a retried command is counted
+ * twice. The old shard must accept no writes after it has been copied.
  */
 import {
   command,
@@ -55,7 +55,7 @@ function shardService(own: typeof old): Service {
       seal: async ({ tx }) => {
         await tx.query(`update shelf set state = 'sealed'`)
         const { rows } = await tx.query<{ total: number }>('select total from shelf')
-        return { total: rows[0]?.total ?? 0, seen: await seenIn(tx) }
+        return { total: rows[0]?.total ?? 0, seen: await listSeenIds(tx) }
       },
       open: async ({ tx, input }) => {
         await tx.query(`update shelf set state = 'open', total = $1`, [input.total])
@@ -65,7 +65,7 @@ function shardService(own: typeof old): Service {
   })
 }
 
-async function seenIn(tx: SqlExecutor): Promise<string[]> {
+async function listSeenIds(tx: SqlExecutor): Promise<string[]> {
   const { rows } = await tx.query<{ id: string }>('select id from seen order by id')
   return rows.map(({ id }) => id)
 }

@@ -1,5 +1,5 @@
 /**
- * Two instances, and ten payouts.
+ * Two instances process ten payouts.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 
@@ -17,7 +17,7 @@ export const scenario: Scenario = {
       await w.request('payouts', { method: 'POST', path: '/payouts', body })
     }),
   always: {
-    'everybody has what was paid out': async ({ sql }) => {
+    'each balance equals the sum of its completed payouts': async ({ sql }) => {
       const wrong = await sql('payouts')`
         select name from accounts
         where cents <> (select 100 * count(*) from payouts where account = name and done)`

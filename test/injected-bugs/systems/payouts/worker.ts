@@ -1,5 +1,5 @@
 /**
- * Payouts are written down, and each instance takes the next one that is due.
+ * A job queue of payouts. Each instance stores new payouts and processes the next pending one.
  */
 import express from 'express'
 import pg from 'pg'
@@ -18,7 +18,7 @@ app.post('/payouts', async (request, response) => {
   response.status(202).end()
 })
 
-/** Pays the next one out. False if there is none. */
+/** Processes the next payout. Returns false if there is none. */
 async function payOut(): Promise<boolean> {
   const client = await pool.connect()
   try {
@@ -46,7 +46,7 @@ setInterval(() => {
   if (isWorking) return
   isWorking = true
   payOut()
-    .catch((error) => console.error('not paid out', error))
+    .catch((error) => console.error('payout failed', error))
     .finally(() => {
       isWorking = false
     })

@@ -1,5 +1,5 @@
 /**
- * Two members, and twenty redemptions.
+ * Two members make twenty redemptions.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 
@@ -16,7 +16,7 @@ export const scenario: Scenario = {
       await w.request('shop', { method: 'POST', path: '/redemptions', body })
     }),
   always: {
-    'what was redeemed is gone': async ({ sql }) => {
+    'redeemed points are deducted': async ({ sql }) => {
       const wrong = await sql('shop')`
         select id from members m where points <> 1000 -
           (select coalesce(sum(points), 0) from redemptions where member = m.id)`

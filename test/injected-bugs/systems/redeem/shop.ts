@@ -1,5 +1,6 @@
 /**
- * Members redeem points: what they get is written down first, then their points are counted.
+ * A shop in which members redeem points. It inserts the redemption first and then updates the
+ * balance.
  */
 import express from 'express'
 import pg from 'pg'

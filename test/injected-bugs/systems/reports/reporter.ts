@@ -1,5 +1,6 @@
 /**
- * Three instances, of which one writes the reports: whoever has the lease, for ten seconds at a time.
+ * A report writer with three instances. Only the instance that holds a ten-second lease writes
+ * reports.
  */
 import http from 'node:http'
 import pg from 'pg'
@@ -9,18 +10,19 @@ const me = crypto.randomUUID()
 let untilMs = 0
 
 async function renew(): Promise<void> {
-  const askedMs = performance.now()
+  const requestedAtMs = performance.now()
   const { rowCount } = await pool.query(
     `update lease set holder = $1, until = now() + interval '10 seconds'
      where holder = $1 or until < now()`,
     [me],
   )
-  untilMs = rowCount === 1 ? askedMs + 10_000 : 0
+  untilMs = rowCount === 1 ? requestedAtMs + 10_000 : 0
 }
 
 async function report(): Promise<void> {
   const { rows } = await pool.query('select coalesce(max(number), 0) + 1 as next from report')
-  // Between this look and the write it may fall asleep, so the database has to look, too.
+  // The process may be paused between this check and the write, so the database must also check the
+  // lease.
   if (performance.now() >= untilMs) return
   await pool.query(`insert into report select $1::int, $2::text from lease where holder = $2`, [
     rows[0].next,
@@ -28,7 +30,7 @@ async function report(): Promise<void> {
   ])
 }
 
-/** Again and again, one after another. */
+/** Runs `work` repeatedly, with a pause before each run. */
 function every(pauseMs: number, work: () => Promise<void>): void {
   const again = (): void => every(pauseMs, work)
   setTimeout(

@@ -1,5 +1,5 @@
 /**
- * Nobody asks for anything: for forty seconds reports are written.
+ * The instances write reports for forty seconds, without any client requests.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 
@@ -14,10 +14,10 @@ export const scenario: Scenario = {
   allow: { emptyWorkload: true },
   workload: (w) => w.sleep('40s'),
   always: {
-    'no number is given to two reports': async ({ sql }) => {
-      const doubles = await sql('reports')`
+    'report numbers are unique': async ({ sql }) => {
+      const duplicates = await sql('reports')`
         select number from report group by number having count(*) > 1`
-      return doubles.length === 0
+      return duplicates.length === 0
     },
   },
 }

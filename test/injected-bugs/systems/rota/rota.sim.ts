@@ -1,5 +1,5 @@
 /**
- * Two doctors who would rather be at home.
+ * Two doctors repeatedly go off call and return.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 
@@ -13,15 +13,15 @@ export const scenario: Scenario = {
   workload: async (w) =>
     w.concurrently(10, async (n) => {
       const name = n % 2 === 0 ? 'ada' : 'ben'
-      for (const wish of ['leave', 'return']) {
-        // oxlint-disable-next-line no-await-in-loop -- nobody returns before he has left.
-        await w.request('rota', { method: 'POST', path: `/doctors/${name}/${wish}` })
+      for (const action of ['leave', 'return']) {
+        // oxlint-disable-next-line no-await-in-loop -- a doctor must leave before returning.
+        await w.request('rota', { method: 'POST', path: `/doctors/${name}/${action}` })
       }
     }),
   always: {
-    'somebody is on call': async ({ sql }) => {
-      const there = await sql('rota')`select name from doctors where is_on_call`
-      return there.length > 0
+    'at least one doctor is on call': async ({ sql }) => {
+      const onCall = await sql('rota')`select name from doctors where is_on_call`
+      return onCall.length > 0
     },
   },
 }

@@ -1,5 +1,5 @@
 /**
- * Doctors leave and return; the last one who is on call has to stay.
+ * An on-call schedule. Doctors leave and return, but the last doctor on call must stay.
  */
 import express from 'express'
 import pg from 'pg'

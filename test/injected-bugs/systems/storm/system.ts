@@ -1,5 +1,6 @@
 /**
- * A service before a sick one: how much does it ask of it, while half of what it asks fails?
+ * A service that retries calls to a dependency, used to measure retry load while half of the calls
+ * fail.
  */
 import { withPrepare, contract, edge, external, query, service, sql, system } from 'holdfast'
 import { z } from 'zod'

@@ -1,5 +1,5 @@
 /**
- * A box office: each ticket has a number of its own.
+ * A box office that gives each ticket a unique number.
  */
 import { command, contract, service, sql, system } from 'holdfast'
 import { z } from 'zod'

@@ -10,10 +10,10 @@ export const scenario: Scenario = {
       await w.client(office).buy({ id: `t${n}` })
     }),
   always: {
-    'no two tickets have one number': async ({ sql }) => {
-      const doubles = await sql('office')`
+    'ticket numbers are unique': async ({ sql }) => {
+      const duplicates = await sql('office')`
         select number from ticket group by number having count(*) > 1`
-      return doubles.length === 0
+      return duplicates.length === 0
     },
   },
 }

@@ -1,5 +1,5 @@
 /**
- * What may be relied on about a till: each of its operations is easy to get wrong in one way.
+ * The contract of a cash register. Each operation exposes a different kind of framework bug.
  */
 import { command, contract, event } from 'holdfast'
 import { z } from 'zod'
@@ -17,7 +17,7 @@ export const till = contract('till', {
     idempotencyKey: (deposit) => deposit.id,
   }),
 
-  /** Books first and looks then: what it wrote before it refused must be undone. */
+  /** Writes before it checks the balance, so a refusal must roll back the writes. */
   withdraw: command({
     input: Deposit,
     output: z.object({ id: z.string() }),
@@ -25,7 +25,10 @@ export const till = contract('till', {
     idempotencyKey: (withdrawal) => withdrawal.id,
   }),
 
-  /** Without a key, so nobody may repeat it of whom it is not known that it did nothing. */
+  /**
+   * Has no idempotency key, so it may be retried only if the previous attempt definitely had no
+   * effect.
+   */
   tick: command({ input: z.object({}), http: { route: 'POST /tick' } }),
 
   deposited: event({

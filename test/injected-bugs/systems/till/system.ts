@@ -1,5 +1,6 @@
 /**
- * A till, and an auditor who must hear of every deposit, once, in the order of its account.
+ * A cash register, and an audit service that must receive every deposit once, in order for each
+ * account.
  */
 import { service, sql, system, subscribe } from 'holdfast'
 import { audit, till } from './contract.ts'

@@ -1,5 +1,5 @@
 /**
- * Money goes both ways between two accounts, at the same time.
+ * A bank that handles concurrent transfers in both directions between two accounts.
  */
 import express from 'express'
 import pg from 'pg'
@@ -15,7 +15,7 @@ app.post('/transfers', async (request, response) => {
     [from, -1],
     [to, 1],
   ]
-  // In one order, whichever way the money goes: otherwise two transfers wait for each other.
+  // Lock the accounts in a fixed order, or two opposite transfers can deadlock.
   changes.sort(([one], [other]) => (one < other ? -1 : 1))
   const client = await pool.connect()
   try {

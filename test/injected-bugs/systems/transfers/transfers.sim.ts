@@ -1,5 +1,5 @@
 /**
- * Twenty transfers in good weather.
+ * Makes twenty concurrent transfers with no injected faults.
  */
 import type { Scenario } from 'holdfast-dev/sim'
 
@@ -17,15 +17,15 @@ export const scenario: Scenario = {
     failed = 0
     await w.concurrently(20, async (n) => {
       const [from, to] = n % 2 === 0 ? ['ada', 'ben'] : ['ben', 'ada']
-      const answer = await w.request('bank', {
+      const response = await w.request('bank', {
         method: 'POST',
         path: '/transfers',
         body: { from, to },
       })
-      if (answer.status !== 200) failed += 1
+      if (response.status !== 200) failed += 1
     })
   },
   finally: {
-    'every transfer is made in good weather': () => failed === 0,
+    'every transfer succeeds when there are no faults': () => failed === 0,
   },
 }

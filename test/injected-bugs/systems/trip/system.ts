@@ -1,7 +1,8 @@
 /**
- * A trip: money is taken, a seat is taken, and if there is none left, the money is given back.
+ * Books a trip by taking a payment and reserving a seat. If no seat is left, the payment is
+ * refunded.
  *
- * A saga by hand, as it is often written: its state is the key under which each step is known.
+ * This is a typical hand-written saga, whose only state is the idempotency key of each step.
  */
 import { withPrepare, command, contract, edge, service, sql, system } from 'holdfast'
 import { z } from 'zod'
@@ -71,6 +72,6 @@ const tripsService = service(trips, database, {
   },
 })
 
-export const travelling = system('travelling', {
+export const travel = system('travelling', {
   services: [purseService, seatsService, tripsService],
 })

@@ -1,2 +1,2 @@
--- What had its effect, in that order. Without a unique constraint, which would hide a second effect.
+-- Applied events, in order. There is no unique constraint, because it would hide duplicates.
 create table seen (place bigserial primary key, id text not null, key text not null, n int not null);
