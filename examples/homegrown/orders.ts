@@ -52,7 +52,7 @@ app.post('/orders', async (request, response) => {
   response.status(201).json(result)
 })
 
-/** Claims unsent rows, so that two instances never send the same one, and sends them. */
+/** Claims pending rows, so that two instances never send the same one, and sends them. */
 async function sendOutbox(): Promise<void> {
   const { rows } = await pool.query(
     `update outbox set sent_at = now()

@@ -9,7 +9,10 @@
  *                               │◀~~~~~ booked ~~~~~~ ledger ◀~~~~~~~~~~~~~~~~~┘ (also to inventory)
  * ```
  *
- * Each service has its own database. `──▶` is a call with a deadline, and `~~▶` is an event. An event commits with the change that it describes and is delivered at least once, in sequence for each order ID. The subscriber's changes commit once. No service waits for another while it holds a transaction open.
+ * Each service has its own database. `──▶` is a call with a deadline, and `~~▶` is an event. An
+ * event commits with the change that it describes and is delivered at least once, in sequence for
+ * each order ID. The subscriber's changes commit once. No service waits for another while it holds
+ * a transaction open.
  */
 import { external, system } from 'holdfast'
 import { inventoryService } from './inventory/service.ts'

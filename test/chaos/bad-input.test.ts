@@ -152,20 +152,20 @@ suite('on the command line', () => {
     const invalid = {
       ...environment(),
       PORT: 'eighty',
-      DATABASE_URL: 'mysql://me:geheim@localhost/x',
+      DATABASE_URL: 'mysql://me:hunter2@localhost/x',
     }
     const { code, stderr } = await holdfast(['dev', marketFolder], invalid)
     assert.equal(code, 3)
     assertClear(stderr, 'HF_CONFIG_INVALID', 'PORT', 'DATABASE_URL')
-    assert.doesNotMatch(stderr, /geheim/)
+    assert.doesNotMatch(stderr, /hunter2/)
   })
 
   test('an unreachable database is reported without its password', async () => {
-    const unreachable = { ...environment(), DATABASE_URL: 'postgres://me:geheim@127.0.0.1:1/shop' }
+    const unreachable = { ...environment(), DATABASE_URL: 'postgres://me:hunter2@127.0.0.1:1/shop' }
     const { code, stderr } = await holdfast(['migrate', marketFolder], unreachable)
     assert.equal(code, 3)
     assertClear(stderr, 'HF_DB_UNREACHABLE', /127\.0\.0\.1:1/)
-    assert.doesNotMatch(stderr, /geheim/)
+    assert.doesNotMatch(stderr, /hunter2/)
   })
 
   test('a port that is in use is reported, and nothing is left running', async () => {

@@ -23,16 +23,18 @@ try {
   await market.ready()
   await place('before')
   await fill(join(disk, 'filler'))
-  const refused = await placeUntilRejected()
-  const alive = (await fetch(new URL('/livez', market.origin))).status
+  const rejected = await placeUntilRejected()
+  const livenessStatus = (await fetch(new URL('/livez', market.origin))).status
   await rm(join(disk, 'filler'))
-  const healed = await placeUntilAccepted(refused.key)
+  const retryStatus = await placeUntilAccepted(rejected.key)
   const signal = AbortSignal.timeout(60_000)
-  const endings = await Promise.all(
+  const finalStatuses = await Promise.all(
     acknowledged.map((id) => waitForFinalStatus(market.origin, id, signal)),
   )
-  const stopped = await market.stop()
-  process.stdout.write(`${JSON.stringify({ refused, alive, healed, endings, stopped })}\n`)
+  const exitCode = await market.stop()
+  process.stdout.write(
+    `${JSON.stringify({ rejected, livenessStatus, retryStatus, finalStatuses, exitCode })}\n`,
+  )
 } finally {
   await market.close()
 }

@@ -16,25 +16,29 @@ const DISK_MEGABYTES = 260
 test('a full disk rejects orders with HF_DB_FULL, loses none, and recovers when space is freed', async () => {
   const observed = await runOnSmallDisk('disk-full-program.ts')
 
-  assert.equal(observed.refused.status, 503, observed.refused.text)
-  assert.match(observed.refused.text, /HF_DB_FULL/)
-  assert.match(observed.refused.text, /"effect":"none"/)
-  assert.equal(observed.alive, 200, 'the process is still alive')
-  assert.equal(observed.healed, 202, 'the rejected order was accepted with the same idempotency key')
+  assert.equal(observed.rejected.status, 503, observed.rejected.text)
+  assert.match(observed.rejected.text, /HF_DB_FULL/)
+  assert.match(observed.rejected.text, /"effect":"none"/)
+  assert.equal(observed.livenessStatus, 200, 'the process is still alive')
+  assert.equal(
+    observed.retryStatus,
+    202,
+    'the rejected order was accepted with the same idempotency key',
+  )
   assert.deepEqual(
-    observed.endings.filter((each) => each !== 'paid'),
+    observed.finalStatuses.filter((each) => each !== 'paid'),
     [],
     'every acknowledged order was paid',
   )
-  assert.equal(observed.stopped, 0)
+  assert.equal(observed.exitCode, 0)
 })
 
 interface Observations {
-  readonly refused: { readonly status: number; readonly text: string }
-  readonly alive: number
-  readonly healed: number
-  readonly endings: readonly string[]
-  readonly stopped: number
+  readonly rejected: { readonly status: number; readonly text: string }
+  readonly livenessStatus: number
+  readonly retryStatus: number
+  readonly finalStatuses: readonly string[]
+  readonly exitCode: number
 }
 
 /** Runs a program from this folder with a tmpfs mounted, and returns the JSON that it printed. */

@@ -68,14 +68,17 @@ async function loadUnderKills(market: Market): Promise<readonly AcknowledgedOrde
     market.start()
   }
   await market.ready()
-  const { started: begun, conflicts } = await customers
+  const { started, conflicts } = await customers
   assert.deepEqual(conflicts, [])
-  assert.equal(acknowledged.length, begun, 'every order was eventually acknowledged')
+  assert.equal(acknowledged.length, started, 'every order was eventually acknowledged')
   return acknowledged
 }
 
 /** Waits until every acknowledged order is paid or rejected. */
-async function waitUntilSettled(market: Market, acknowledged: readonly AcknowledgedOrder[]): Promise<void> {
+async function waitUntilSettled(
+  market: Market,
+  acknowledged: readonly AcknowledgedOrder[],
+): Promise<void> {
   const deadlineMs = performance.now() + SETTLE_MS_MAX
   const open = acknowledged.map(({ orderId }) => orderId)
   while (open.length > 0) {

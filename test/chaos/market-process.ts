@@ -10,16 +10,16 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../support/free-ports.ts'
-import { assertNoLeaksReported, assertOneEffectPerKey } from './left-behind.ts'
-import { checkEdgeLog } from './watched-arrows.ts'
+import { assertNoLeaksReported, assertOneEffectPerKey } from './leak-detector.ts'
+import { checkEdgeLog } from './edge-monitor.ts'
 
 const repository = fileURLToPath(new URL('../../', import.meta.url))
 export const marketFolder: string = join(repository, 'examples/market')
 const cli = join(repository, 'packages/holdfast/src/cli/main.ts')
 /** The Node flag that installs the edge monitor and the leak detector in a child process. */
-export const instrumentFlag: string = `--import=${new URL('watched.ts', import.meta.url).href}`
+export const instrumentFlag: string = `--import=${new URL('instrument.ts', import.meta.url).href}`
 /** The fraction of requests that the provider rejects with `Retry-After`. */
-const BUSY_RATIO = 0.1
+const BUSY_RATE = 0.1
 /**
  * Readiness is polled ten times per second. A busy machine can take minutes to create four
  * databases.
@@ -99,10 +99,15 @@ export class Market {
   #process: ChildProcess | undefined
   #output = ''
 
-  private constructor(directory: string, port: number, providerPort: number, overrides: Environment) {
+  private constructor(
+    directory: string,
+    port: number,
+    providerPort: number,
+    overrides: Environment,
+  ) {
     this.directory = directory
-    this.#leakReport = join(directory, 'left-behind.json')
-    this.#edgeLog = join(directory, 'arrows.jsonl')
+    this.#leakReport = join(directory, 'leaks.json')
+    this.#edgeLog = join(directory, 'edges.jsonl')
     this.origin = `http://127.0.0.1:${port}`
     this.#providerOrigin = `http://127.0.0.1:${providerPort}`
     this.environment = {
@@ -110,13 +115,13 @@ export class Market {
       HOLDFAST_DIR: directory,
       HOLDFAST_URL_PROVIDER: this.#providerOrigin,
       DATABASE_URL: undefined,
-      ARROWS: this.#edgeLog,
+      EDGE_LOG: this.#edgeLog,
       ...overrides,
     }
     this.#provider = start([join(marketFolder, 'provider/main.ts')], {
       PORT: String(providerPort),
       PROVIDER_CHARGE_LOG: join(directory, 'charges.jsonl'),
-      PROVIDER_BUSY_RATE: String(BUSY_RATIO),
+      PROVIDER_BUSY_RATE: String(BUSY_RATE),
     })
   }
 
@@ -130,8 +135,11 @@ export class Market {
 
   /** Starts the process without waiting for it. */
   start(): void {
-    const leakVariables = { LEFT_BEHIND: this.#leakReport }
-    const child = start([instrumentFlag, cli, 'dev', marketFolder], { ...this.environment, ...leakVariables })
+    const leakVariables = { LEAK_REPORT: this.#leakReport }
+    const child = start([instrumentFlag, cli, 'dev', marketFolder], {
+      ...this.environment,
+      ...leakVariables,
+    })
     const appendOutput = (chunk: Buffer): void => {
       this.#output = (this.#output + chunk.toString()).slice(-8_000)
     }

@@ -22,7 +22,7 @@ import { nats } from '../../packages/holdfast/src/adapters/nats/nats.ts'
 import { byKey, Rig, waitUntil } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { NatsCluster, natsVersion } from '../support/nats-server.ts'
-import { listActiveResources, assertNoLeaksSince } from './left-behind.ts'
+import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 
 const KILLS = Math.min(20, Number(process.env['HOLDFAST_KILLS'] ?? 2))
 /** Longer than the client's ping timeout. */

@@ -17,7 +17,7 @@ import { paymentsShop } from '../support/payments-shop.ts'
 import { HOST } from '../support/raw-socket.ts'
 import type { TestServer } from '../support/test-server.ts'
 import { parseFrames, encodeFrame, encodeMessage, settingsFrame } from '../support/mux-frames.ts'
-import { listActiveResources, assertNoLeaksSince } from './left-behind.ts'
+import { listActiveResources, assertNoLeaksSince } from './leak-detector.ts'
 
 const SLOW_CLIENTS = 20
 const BYTE_INTERVAL_MS = 1_000
@@ -38,7 +38,8 @@ interface SlowClient {
   readonly end: () => void
 }
 
-const createClients = (make: () => SlowClient): readonly SlowClient[] => Array.from({ length: SLOW_CLIENTS }, make)
+const createClients = (make: () => SlowClient): readonly SlowClient[] =>
+  Array.from({ length: SLOW_CLIENTS }, make)
 const textOf = ({ received }: SlowClient): string => Buffer.concat(received).toString('latin1')
 const median = (latencies: readonly number[]): number =>
   latencies.toSorted((one, other) => one - other)[latencies.length >> 1] ?? Number.NaN
@@ -62,7 +63,10 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     await assertNoLeaksSince(baseline, { except: ['Timeout'] })
   })
 
-  function connectSlowClient(first: readonly (string | Buffer)[], nextChunk: () => string | Buffer): SlowClient {
+  function connectSlowClient(
+    first: readonly (string | Buffer)[],
+    nextChunk: () => string | Buffer,
+  ): SlowClient {
     // The client keeps its side open after the server closes the connection.
     const address = { port: Number(new URL(listener.origin).port), host: HOST, allowHalfOpen: true }
     const socket: Socket = connect(address)
@@ -70,7 +74,10 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     const received: Buffer[] = []
     const { promise, resolve } = Promise.withResolvers<void>()
     for (const each of first) socket.write(each)
-    const interval = setInterval(() => socket.writable && socket.write(nextChunk()), BYTE_INTERVAL_MS)
+    const interval = setInterval(
+      () => socket.writable && socket.write(nextChunk()),
+      BYTE_INTERVAL_MS,
+    )
     socket.on('data', (chunk: Buffer) => received.push(chunk)).on('error', () => undefined)
     socket.on('close', () => {
       clearInterval(interval)
@@ -134,7 +141,10 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
     await Promise.all(heads.map(({ closed }) => closed))
     const headsMs = performance.now() - startMs
 
-    assert.ok(underAttackMs < 3 * baselineMs + 20, `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`)
+    assert.ok(
+      underAttackMs < 3 * baselineMs + 20,
+      `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`,
+    )
     for (const each of bodies) assert.match(textOf(each), /^HTTP\/1\.1 504 .*DEADLINE_EXPIRED/s)
     for (const each of heads) assert.match(textOf(each), /^HTTP\/1\.1 408 .*REQUEST_MALFORMED/s)
     assert.ok(bodiesMs < DEADLINE_MS + 5_000, `slow bodies held a connection for ${bodiesMs} ms`)
@@ -150,18 +160,25 @@ suite('a service with 20 clients that send slow bodies and 20 that send slow hea
       'GET /holdfast/mux HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: holdfast-mux/1\r\n\r\n'
     const head = encodeMessage(`POST\n/payments/authorize\nAapplication/json\nB${DEADLINE_MS}`)
     const bodies = createClients(() =>
-      connectSlowClient([upgrade, settingsFrame, encodeFrame(2, 1, head)], () => encodeFrame(4, 1, 'a')),
+      connectSlowClient([upgrade, settingsFrame, encodeFrame(2, 1, head)], () =>
+        encodeFrame(4, 1, 'a'),
+      ),
     )
     const rest = encodeFrame(2, 1, head)
     let sent = 0
     const heads = createClients(() => {
-      return connectSlowClient([upgrade, settingsFrame], () => rest.subarray(sent++ % 8, (sent % 8) + 1))
+      return connectSlowClient([upgrade, settingsFrame], () =>
+        rest.subarray(sent++ % 8, (sent % 8) + 1),
+      )
     })
 
     const underAttackMs = median(await measureLatencies('mux', 4_000))
     await waitUntilIdle()
 
-    assert.ok(underAttackMs < 3 * baselineMs + 20, `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`)
+    assert.ok(
+      underAttackMs < 3 * baselineMs + 20,
+      `${underAttackMs} ms with slow clients, ${baselineMs} ms without them`,
+    )
     for (const { received } of bodies) {
       const bytes = Buffer.concat(received)
       const frames = parseFrames(bytes.subarray(bytes.indexOf('\r\n\r\n') + 4))

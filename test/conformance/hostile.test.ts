@@ -125,7 +125,7 @@ suite('a service with hostile callers', () => {
       )
       assert.match(text, /^HTTP\/1\.1 (431|400) /, text.slice(0, 80))
       assert.match(text, /application\/problem\+json/)
-      assert.match(text, /Send fewer headers/)
+      assert.match(text, /Send fewer or shorter headers/)
     }
     assert.equal(shop.inFlight(), 0)
   })

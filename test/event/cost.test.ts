@@ -111,7 +111,7 @@ test('a single event costs nine statements', async () => {
     'begin isolation level',
     'insert into hf.outbox',
     'commit',
-    'select',
+    'select dated as',
     'begin isolation level',
     'insert into hf.inbox',
     'insert into seen',

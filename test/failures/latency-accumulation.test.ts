@@ -64,9 +64,7 @@ function buildShop(countAll: typeof countSequentially, isNaive: boolean): System
 }
 
 /** Sends one page request. Returns its status, its duration and the number of upstream requests. */
-async function requestPage(
-  target: System,
-): Promise<{
+async function requestPage(target: System): Promise<{
   readonly status: number
   readonly durationMs: number
   readonly requestCount: number

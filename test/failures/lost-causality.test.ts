@@ -10,10 +10,10 @@ import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
 import { scenario } from '../../examples/chat/chat.sim.ts'
 import { chat } from '../../examples/chat/system.ts'
-import { hunted } from '../injected-bugs/main.ts'
+import { searchForBug } from '../injected-bugs/main.ts'
 
 test('showing messages on arrival shows a reply before its question', async () => {
-  const { found, check } = await hunted('shown-at-once')
+  const { found, check } = await searchForBug('reply-before-parent')
 
   assert.ok(found)
   assert.equal(check, 'a reply is never shown before its parent')

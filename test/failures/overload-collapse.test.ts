@@ -12,7 +12,10 @@ import { test } from 'node:test'
 import { maxGoodput, measureSteadyState } from '../papers/overload.ts'
 
 test('without admission control, goodput collapses at twice the capacity', () => {
-  const { goodPerSecond } = measureSteadyState(2, { hasAdmissionControl: false, rejectBelow: 'never' })
+  const { goodPerSecond } = measureSteadyState(2, {
+    hasAdmissionControl: false,
+    rejectBelow: 'never',
+  })
 
   assert.ok(goodPerSecond < 10, `${goodPerSecond} per second`)
 })

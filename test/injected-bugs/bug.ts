@@ -1,26 +1,26 @@
 /**
- * A planted bug: a system that is right, and the few words that make it wrong.
+ * Types for injected bugs. A bug is a correct system plus small source patches that break it.
  *
- * Nothing wrong lies on the disk. The words are exchanged while Node loads the module (`plant.ts`), so
- * the framework itself can be made wrong as easily as an example, and the same system without the
- * exchange is the proof that the simulation does not cry wolf.
+ * The patches are applied while Node loads each module (`inject.ts`), and files on disk never change.
+ * This works for the framework as well as the examples. Running the same system without the patches
+ * shows that the simulator reports no false positives.
  */
 
-/** Words in a file, and what is to stand there instead. */
-export interface Change {
-  /** From the root of the repository. */
+/** A text replacement in a source file. */
+export interface Patch {
+  /** Relative to the repository root. */
   readonly file: string
-  /** Occurs exactly once in the file. */
-  readonly right: string
-  readonly wrong: string
+  /** Must occur exactly once in the file. */
+  readonly original: string
+  readonly replacement: string
 }
 
-/** One bug. */
+/** An injected bug. */
 export interface Bug {
   readonly name: string
-  /** What somebody did, in one sentence. */
-  readonly what: string
-  /** A folder with a system and a scenario, from the root of the repository. */
+  /** A short description of the mistake. */
+  readonly description: string
+  /** The folder with the system and its scenario, relative to the repository root. */
   readonly folder: string
-  readonly changes: readonly Change[]
+  readonly patches: readonly Patch[]
 }

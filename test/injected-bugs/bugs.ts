@@ -1,19 +1,19 @@
 /**
- * Every bug that is planted.
+ * The list of all injected bugs.
  */
 import type { Bug } from './bug.ts'
-import { bugsOfArrows } from './bugs-of-arrows.ts'
-import { bugsOfExamples } from './bugs-of-examples.ts'
-import { bugsOfHoldfast } from './bugs-of-holdfast.ts'
-import { bugsOfPrograms } from './bugs-of-programs.ts'
-import { bugsOfSystems } from './bugs-of-systems.ts'
-import { bugsOfUsers } from './bugs-of-users.ts'
+import { edgeBugs } from './edge-bugs.ts'
+import { exampleBugs } from './example-bugs.ts'
+import { frameworkBugs } from './framework-bugs.ts'
+import { programBugs } from './program-bugs.ts'
+import { distributedBugs } from './distributed-bugs.ts'
+import { databaseBugs } from './database-bugs.ts'
 
 export const bugs: readonly Bug[] = [
-  ...bugsOfExamples,
-  ...bugsOfSystems,
-  ...bugsOfHoldfast,
-  ...bugsOfArrows,
-  ...bugsOfUsers,
-  ...bugsOfPrograms,
+  ...exampleBugs,
+  ...distributedBugs,
+  ...frameworkBugs,
+  ...edgeBugs,
+  ...databaseBugs,
+  ...programBugs,
 ]

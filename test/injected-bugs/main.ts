@@ -1,36 +1,36 @@
 /**
- * `npm run injected-bugs`: every planted bug is hunted, and each that is found is shrunk.
+ * `npm run injected-bugs`: runs the simulator against every injected bug and shrinks each failure.
  *
- *   npm run injected-bugs -- --json                 one line of JSON for each bug
- *   npm run injected-bugs -- lost-update dual-write only these
- *   npm run injected-bugs -- --right --seeds 1000   the same systems without the bugs
+ *   npm run injected-bugs -- --json                    prints one line of JSON for each bug
+ *   npm run injected-bugs -- lost-update dual-write    runs only these bugs
+ *   npm run injected-bugs -- --baseline --seeds 1000   runs the same systems without the bugs
  *
- * Exits with 1 if a bug was not found within 60 CPU seconds or needs more than 3 faults, or if a right
- * system failed.
+ * Exits with 1 if a bug is not found within 60 CPU seconds or needs more than 3 faults, or if a
+ * system fails without a bug.
  */
 import { execFile } from 'node:child_process'
 import { argv } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
 import { bugs } from './bugs.ts'
-import { FAULTS_MAX, type Found } from './hunt.ts'
-import { survive } from './survive.ts'
+import { FAULTS_MAX, type SearchResult } from './find-bug.ts'
+import { runBaseline } from './baseline.ts'
 
-const HUNT = fileURLToPath(new URL('./hunt.ts', import.meta.url))
+const FIND_BUG = fileURLToPath(new URL('./find-bug.ts', import.meta.url))
 
-/** Plants and hunts one bug, in a process of its own. */
-export async function hunted(name: string): Promise<Found> {
+/** Injects one bug in a child process and searches for it with the simulator. */
+export async function searchForBug(name: string): Promise<SearchResult> {
   const { stdout } = await promisify(execFile)(process.execPath, [
     '--conditions=holdfast-src',
-    HUNT,
+    FIND_BUG,
     name,
   ])
-  // The last line is what `hunt.ts` printed, so it is a `Found`.
-  return JSON.parse(stdout.trim().split('\n').at(-1) ?? '') as Found
+  // `find-bug.ts` prints a `SearchResult` as its last line.
+  return JSON.parse(stdout.trim().split('\n').at(-1) ?? '') as SearchResult
 }
 
-/** True if it was found in time and shrunk. */
-export function isShown({ found, faults }: Found): boolean {
+/** Returns true if the bug was found in time and shrunk. */
+export function isFoundAndShrunk({ found, faults }: SearchResult): boolean {
   return found && faults !== undefined && faults <= FAULTS_MAX
 }
 
@@ -40,27 +40,35 @@ async function main(): Promise<void> {
     allowPositionals: true,
     options: {
       json: { type: 'boolean' },
-      right: { type: 'boolean' },
+      baseline: { type: 'boolean' },
       seeds: { type: 'string', default: '100' },
     },
   })
-  if (values.right === true) return survive(positionals, Number(values.seeds))
+  if (values.baseline === true) return runBaseline(positionals, Number(values.seeds))
   const known = new Set(bugs.map(({ name }) => name))
   const unknown = positionals.find((name) => !known.has(name))
-  if (unknown !== undefined) throw new Error(`no bug is called '${unknown}'`)
+  if (unknown !== undefined) throw new Error(`unknown bug '${unknown}'`)
   for (const name of positionals.length === 0 ? known : positionals) {
-    // oxlint-disable-next-line no-await-in-loop -- CPU time is measured: one bug at a time.
-    const result = await hunted(name)
-    if (!isShown(result)) process.exitCode = 1
-    console.log(values.json === true ? JSON.stringify(result) : told(result))
+    // oxlint-disable-next-line no-await-in-loop -- one at a time, because CPU time is measured.
+    const result = await searchForBug(name)
+    if (!isFoundAndShrunk(result)) process.exitCode = 1
+    console.log(values.json === true ? JSON.stringify(result) : formatResult(result))
   }
 }
 
-function told({ name, found, cpuSeconds, faults, seeds, check, story }: Found): string {
+function formatResult({
+  name,
+  found,
+  cpuSeconds,
+  faults,
+  seeds,
+  check,
+  summary,
+}: SearchResult): string {
   const effort = `${cpuSeconds.toFixed(1)} CPU s, ${seeds} seed${seeds === 1 ? '' : 's'}`
   if (!found) return `✗ ${name}  not found in ${effort}`
-  const [, took = '', where = ''] = story
-  return `✓ ${name}  ${effort}, ${faults} fault${faults === 1 ? '' : 's'}  “${check}”\n    ${took}\n    ${where}`
+  const [, conditions = '', cause = ''] = summary
+  return `✓ ${name}  ${effort}, ${faults} fault${faults === 1 ? '' : 's'}  “${check}”\n    ${conditions}\n    ${cause}`
 }
 
 if (import.meta.main) await main()

@@ -1,43 +1,43 @@
 /**
- * The twelve ways in which an outbox and an inbox are usually wrong, each with the test that catches it.
+ * Twelve common mistakes in outbox and inbox implementations, each with the test that detects it.
  *
- * Where two sessions are needed the test runs on PostgreSQL, which the simulation cannot take the place of.
- * What a hostile world can show is also hunted in one (`bugs-of-holdfast.ts`).
+ * Tests that need two concurrent database connections run on PostgreSQL, which the simulator cannot
+ * replace. Mutants that the simulator can detect are also listed in `framework-bugs.ts`.
  */
-import type { Change } from './bug.ts'
+import type { Patch } from './bug.ts'
 
-/** A wrong implementation. */
+/** An incorrect implementation, and the test that detects it. */
 export interface Mutant {
-  /** `M1`: its number in the design of the state; several may share one. */
+  /** The number of the mistake, such as `M1`. Variants of one mistake share a number. */
   readonly number: string
-  readonly what: string
-  readonly changes: readonly Change[]
+  readonly description: string
+  readonly patches: readonly Patch[]
   readonly killedBy: { readonly file: string; readonly test: string }
 }
 
-/** All of them, in the order of `docs/mutants.md`. */
+/** All mutants, in the order of `docs/mutants.md`. */
 export const mutants: readonly Mutant[] = [
   {
     number: 'M1',
-    what: 'the outbox is read with a cursor over `seq`',
-    changes: [
+    description: 'the outbox is read with a cursor over `seq`',
+    patches: [
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: 'const marks = parts.map((part) => markOf({ edge, part }))',
-        wrong: 'const marks = parts.map((part) => String((cursors.get(edge + part) ?? 0n) + 1n))',
+        original: 'watermarkOf({ edge, partition })',
+        replacement: 'String((cursors.get(edge + partition) ?? 0n) + 1n)',
       },
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: '  if (dated) {',
-        wrong: `  for (const { part, seq } of rows) if (seq !== null) cursors.set(edge + part, BigInt(seq))
-  if (dated) {`,
+        original: 'if (needsFullQuery) {',
+        replacement: `for (const { partition, seq } of rows) if (seq !== null) cursors.set(edge + partition, BigInt(seq))
+  if (needsFullQuery) {`,
       },
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: '/** Takes delivered messages out. Idempotent',
-        wrong: `const cursors = new Map()
+        original: 'function totalBytes(',
+        replacement: `const cursors = new Map()
 
-/** Takes delivered messages out. Idempotent`,
+function totalBytes(`,
       },
     ],
     killedBy: {
@@ -47,27 +47,27 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M2',
-    what: 'in the order of transaction numbers, then of `seq`',
-    changes: [
+    description: 'messages are ordered by transaction ID, then by `seq`',
+    patches: [
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: 'const COLUMNS = `seq, id,',
-        wrong: 'const COLUMNS = `xmin::text::bigint as xid, seq, id,',
+        original: 'const COLUMNS = `seq, id,',
+        replacement: 'const COLUMNS = `xmin::text::bigint as xid, seq, id,',
       },
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: 'order by either.seq limit $3',
-        wrong: 'order by either.xid, either.seq limit $3',
+        original: 'order by either.seq limit $3',
+        replacement: 'order by either.xid, either.seq limit $3',
       },
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: '  order by due.seq`',
-        wrong: '  order by due.xid, due.seq`',
+        original: '  order by due.seq`',
+        replacement: '  order by due.xid, due.seq`',
       },
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: '  order by next.seq`',
-        wrong: '  order by next.xid, next.seq`',
+        original: '  order by next.seq`',
+        replacement: '  order by next.xid, next.seq`',
       },
     ],
     killedBy: {
@@ -77,12 +77,13 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M3',
-    what: 'every relay works on every partition',
-    changes: [
+    description: 'every relay processes every partition',
+    patches: [
       {
         file: 'packages/holdfast/src/messaging/relay/partition-leases.ts',
-        right: 'return lease === undefined || lease.deadline.hasPassed() ? undefined : lease.token',
-        wrong: 'return lease?.token ?? 1n',
+        original:
+          'return lease === undefined || lease.deadline.hasPassed() ? undefined : lease.token',
+        replacement: 'return lease?.token ?? 1n',
       },
     ],
     killedBy: {
@@ -92,8 +93,8 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M4',
-    what: 'no lock of the key at emit',
-    changes: [unlocked()],
+    description: '`emit` does not lock the ordering key',
+    patches: [removeKeyLock()],
     killedBy: {
       file: 'test/event/outbox.test.ts',
       test: 'X2: the second transaction to emit for a key commits second',
@@ -101,12 +102,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M4',
-    what: 'no lock where one event goes to one subscriber',
-    changes: [
+    description: 'the key is not locked for a single event with one subscriber',
+    patches: [
       {
         file: 'packages/holdfast/src/outbox/writer.ts',
-        right: '  return slot === undefined\n',
-        wrong: '  return slot !== null\n',
+        original: '  return slot === undefined\n',
+        replacement: '  return slot !== null\n',
       },
     ],
     killedBy: {
@@ -116,12 +117,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M4',
-    what: 'the sequence hands out numbers in blocks of fifty',
-    changes: [
+    description: 'the sequence caches 50 values per connection',
+    patches: [
       {
         file: 'packages/holdfast/src/db/schema.ts',
-        right: 'create sequence hf.seq cache 1;',
-        wrong: 'create sequence hf.seq cache 50;',
+        original: 'create sequence hf.seq cache 1;',
+        replacement: 'create sequence hf.seq cache 50;',
       },
     ],
     killedBy: {
@@ -131,13 +132,13 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M5',
-    what: 'a message is deleted before it is sent',
-    changes: [
+    description: 'a message is deleted before it is sent',
+    patches: [
       {
         file: 'packages/holdfast/src/messaging/relay/dispatcher.ts',
-        right: 'const readAtMs = clock.monotonicMs()',
-        wrong: `const readAtMs = clock.monotonicMs()
-    await remove(this.#serviceContext.database, this.#edge.name, batch)`,
+        original: 'const readAtMs = clock.monotonicMs()',
+        replacement: `const readAtMs = clock.monotonicMs()
+    await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
       },
     ],
     killedBy: {
@@ -147,12 +148,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M5',
-    what: 'it is acknowledged before the effect is committed',
-    changes: [
+    description: 'a message is acknowledged before its effect is committed',
+    patches: [
       {
         file: 'packages/holdfast/src/messaging/consumer/consumer.ts',
-        right: 'const count = await consumed(reception, group)',
-        wrong: 'const count = 0; void consumed(reception, group).catch(() => 0)',
+        original: 'const count = await consumeAndReport(delivery, group)',
+        replacement: 'const count = 0; void consumeAndReport(delivery, group).catch(() => 0)',
       },
     ],
     killedBy: {
@@ -162,12 +163,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M6',
-    what: 'a message that waits for its retry does not hold up its key',
-    changes: [
+    description: 'a message that is waiting for a retry does not block its key',
+    patches: [
       {
         file: 'packages/holdfast/src/outbox/reader.ts',
-        right: `and last_error is not null and key <> ''`,
-        wrong: 'and false',
+        original: `and last_error is not null and key <> ''`,
+        replacement: 'and false',
       },
     ],
     killedBy: {
@@ -177,12 +178,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M7',
-    what: 'the relay only looks when it is woken',
-    changes: [
+    description: 'the relay reads the outbox only when it is notified',
+    patches: [
       {
         file: 'packages/holdfast/src/messaging/relay/relay.ts',
-        right: 'await this.#alarm.wait(timers, POLL_MS_MIN * (1 + random.float()))',
-        wrong: 'await this.#alarm.wait(timers, 2 ** 30 + random.float())',
+        original: 'POLL_MS_MIN * (1 + random.float())',
+        replacement: '2 ** 30 + random.float()',
       },
     ],
     killedBy: {
@@ -192,39 +193,39 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M8',
-    what: 'the claim is a `select`, then an `insert`',
-    changes: [
+    description: 'the claim is a `select`, then an `insert`',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: '  return rowCount === 1\n',
-        wrong: '  return rowCount === 1 || before.rows.length === 0\n',
+        original: '  return rowCount === 1\n',
+        replacement: '  return rowCount === 1 || before.rows.length === 0\n',
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: '  const { rowCount } = await tx.query(\n',
-        wrong: `  const before = await tx.query('select 1 from hf.inbox where scope = $1 and id = $2', [scope, id])
+        original: '  const { rowCount } = await tx.query(\n',
+        replacement: `  const before = await tx.query('select 1 from hf.inbox where scope = $1 and id = $2', [scope, id])
   const { rowCount } = await tx.query(\n`,
       },
     ],
     killedBy: {
       file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'a duplicate that comes while the first works waits for it, and gets its bytes',
+      test: 'a duplicate that arrives while the original is running waits and gets the same bytes',
     },
   },
   {
     number: 'M8',
-    what: 'the same for a batch of events',
-    changes: [
+    description: 'the claim of a batch of events is a `select`, then an `insert`',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: '  return new Set(rows.map(({ id }) => id))\n',
-        wrong: `  const had = new Set(before.rows.map(({ id }) => id))
+        original: '  return new Set(rows.map(({ id }) => id))\n',
+        replacement: `  const had = new Set(before.rows.map(({ id }) => id))
   return new Set(ids.filter((id) => !had.has(id) || rows.length < 0))\n`,
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: '  const { rows } = await tx.query<{ id: string }>(\n',
-        wrong: `  const before = await tx.query<{ id: string }>(
+        original: '  const { rows } = await tx.query<{ id: string }>(\n',
+        replacement: `  const before = await tx.query<{ id: string }>(
     'select id from hf.inbox where scope = $1 and id = any($2::text[])', [scope, ids])
   const { rows } = await tx.query<{ id: string }>(\n`,
       },
@@ -236,53 +237,55 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M9',
-    what: 'the claim and the prior reply are one statement',
-    changes: [
+    description: 'one statement claims the key and reads the stored response',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: `const { rowCount } = await tx.query(
+        original: `const { rowCount } = await tx.query(
     'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
-        wrong: `const { rows } = await tx.query<{ n: number }>(
+        replacement: `const { rows } = await tx.query<{ n: number }>(
     \`with won as (insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
        on conflict do nothing returning 1 as n)
      select n from won union all select 2 from hf.inbox where scope = $1 and id = $2\`,`,
       },
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: '  return rowCount === 1\n',
-        // No row at all: the snapshot is older than the winner, who looks as if he did not exist.
-        wrong: '  return rows[0]?.n !== 2\n',
+        original: '  return rowCount === 1\n',
+        // No row is returned, because the snapshot predates the transaction that won the claim.
+        replacement: '  return rows[0]?.n !== 2\n',
       },
     ],
     killedBy: {
       file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'a duplicate that comes while the first works waits for it, and gets its bytes',
+      test: 'a duplicate that arrives while the original is running waits and gets the same bytes',
     },
   },
   {
     number: 'M10',
-    what: 'the reply is not kept',
-    changes: [
+    description: 'the response is not stored',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        right: 'tx.beforeCommit(keptReply(wanted, { status, reply }))',
-        wrong: 'void keptReply',
+        original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
+        replacement: 'void storeResponseStatement',
       },
     ],
     killedBy: {
       file: 'packages/holdfast/src/rpc/server/execute.test.ts',
-      test: 'a repeated command has one effect, and its replay is the same to the byte',
+      test: 'a repeated command takes effect once, and the replayed response is byte-identical',
     },
   },
   {
     number: 'M10',
-    what: 'it is kept after the commit',
-    changes: [
+    description: 'the response is stored after the commit',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        right: 'tx.beforeCommit(keptReply(wanted, { status, reply }))',
-        wrong:
-          'setTimeout(() => void serviceContext.database.query(keptReply(wanted, { status, reply }).text, keptReply(wanted, { status, reply }).params).catch(() => 0), 60_000).unref()',
+        original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
+        replacement: `{
+          const { text, params } = storeResponseStatement(keyClaim, { status, body })
+          setTimeout(() => void serviceContext.database.query(text, params).catch(() => 0), 60_000).unref()
+        }`,
       },
     ],
     killedBy: {
@@ -292,12 +295,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M11',
-    what: 'no fingerprint of the input',
-    changes: [
+    description: 'the input fingerprint is not checked',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
-        right: 'if (!isOneInput(found.fingerprint, wanted.fingerprint)) {',
-        wrong: 'if (false && !isOneInput(found.fingerprint, wanted.fingerprint)) {',
+        original: '!isSameInput(',
+        replacement: 'false && !isSameInput(',
       },
     ],
     killedBy: {
@@ -307,12 +310,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M11',
-    what: 'the caller is not part of the scope',
-    changes: [
+    description: 'the caller is not part of the scope',
+    patches: [
       {
         file: 'packages/holdfast/src/rpc/server/execute.ts',
-        right: '${operation.name}${owner}`',
-        wrong: '${operation.name}`; void owner',
+        original: '${operation.name}${owner}`',
+        replacement: '${operation.name}`; void owner',
       },
     ],
     killedBy: {
@@ -322,12 +325,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M12',
-    what: 'an event beyond the window is executed',
-    changes: [
+    description: 'an event older than the inbox retention is executed',
+    patches: [
       {
         file: 'packages/holdfast/src/messaging/envelope/retention.ts',
-        right: 'if (ageMs <= INBOX_MS - DRIFT_MS) return',
-        wrong: 'if (ageMs <= Infinity) return',
+        original: 'ageMs <= EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX',
+        replacement: 'ageMs <= Infinity',
       },
     ],
     killedBy: {
@@ -337,12 +340,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M12',
-    what: 'a cancelled command is executed when it comes',
-    changes: [
+    description: 'a canceled command is executed when it arrives',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: `'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
-        wrong: `\`insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
+        original: `'insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3) on conflict do nothing',`,
+        replacement: `\`insert into hf.inbox (scope, id, fingerprint) values ($1, $2, $3)
       on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled'\`,`,
       },
     ],
@@ -353,12 +356,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     number: 'M12',
-    what: 'an undone event has its effect when it comes',
-    changes: [
+    description: 'a canceled event takes effect when it arrives',
+    patches: [
       {
         file: 'packages/holdfast/src/execution/inbox.ts',
-        right: 'on conflict do nothing returning id`',
-        wrong: `on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
+        original: 'on conflict do nothing returning id`',
+        replacement: `on conflict (scope, id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
       },
     ],
     killedBy: {
@@ -368,10 +371,10 @@ export const mutants: readonly Mutant[] = [
   },
 ]
 
-function unlocked(): Change {
+function removeKeyLock(): Patch {
   return {
     file: 'packages/holdfast/src/outbox/writer.ts',
-    right: `outgoing.filter(({ emission }) => emission.key !== '')`,
-    wrong: 'outgoing.filter(() => false)',
+    original: `pendingEvent.key !== ''`,
+    replacement: 'false',
   }
 }

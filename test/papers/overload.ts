@@ -101,7 +101,8 @@ class Service {
     const criticality = criticalities[Math.floor(random() * criticalities.length)] ?? 'critical'
     const oldestWaitMs = nowMs - (this.#queue[this.#first]?.sinceMs ?? nowMs)
     const level = priorityLevel(criticality, random() * 128)
-    const isAdmitted = !hasAdmissionControl || this.#admission.tryAdmit({ level, nowMs, oldestWaitMs }, random)
+    const isAdmitted =
+      !hasAdmissionControl || this.#admission.tryAdmit({ level, nowMs, oldestWaitMs }, random)
     if (nowMs >= fromMs) {
       this.#arrived[criticality] += 1
       if (!isAdmitted) this.#rejected += 1
@@ -160,7 +161,8 @@ const goodput: Paper = {
   run: () => [
     {
       what: '2x, no admission control or deadline',
-      ours: measureSteadyState(2, { hasAdmissionControl: false, rejectBelow: 'never' }).goodPerSecond,
+      ours: measureSteadyState(2, { hasAdmissionControl: false, rejectBelow: 'never' })
+        .goodPerSecond,
       published: '0',
       accepted: { max: 10 },
     },

@@ -111,7 +111,7 @@ async function start() {
     (await world.run(running.sendPublic({ path: `${path}?text=hello` }))).status
   const hasOpened = (): boolean =>
     running.telemetry.some(
-      (fact) => fact.type === 'call.completed' && fact.code === 'HF_CIRCUIT_OPEN',
+      (event) => event.type === 'call.completed' && event.code === 'HF_CIRCUIT_OPEN',
     )
   return { world, state, flood, statusOf, hasOpened, ...running }
 }

@@ -62,7 +62,7 @@ describe('a handler failure that no fault explains is a violation', () => {
   const failures: readonly (readonly [operation: string, error: RegExp])[] = [
     ['reports.throws', /^TypeError: a bug in the handler/],
     ['reports.throwsString', /^threw 'no'/],
-    ['reports.throwsInAsk', /^RangeError: a bug in ask/],
+    ['reports.throwsInPrepare', /^RangeError: a bug in prepare/],
     ['reports.invalidResponse', /contract/],
     ['reports.invalidEvent', /reports\.published/],
     ['reports.writesInQuery', /cannot execute INSERT in a read-only transaction/],
@@ -96,13 +96,13 @@ describe('a handler failure that no fault explains is a violation', () => {
       /stock\.counted.*system\.ts:\d+/,
     ],
     [
-      'ask sends invalid input',
+      'prepare sends invalid input',
       calling('reports.sendsInvalidInput'),
       'reports.sendsInvalidInput',
       /^HF_INPUT_INVALID.*system\.ts:\d+/,
     ],
     [
-      'ask ignores a business error',
+      'prepare ignores a business error',
       calling('reports.ignoresBusinessError'),
       'reports.ignoresBusinessError',
       /^Refused.*soldOut.*system\.ts:\d+/,
@@ -154,8 +154,8 @@ describe('a handler failure that no fault explains is a violation', () => {
         w.concurrently(40, (n) =>
           w.client(reports)[n % 2 === 0 ? 'insert' : 'reactsToFailure']({ n }),
         ),
-      onTelemetry: (fact) =>
-        void (fact.type === 'error' && errors.add(`${fact.operation} ${fact.code}`)),
+      onTelemetry: (event) =>
+        void (event.type === 'error' && errors.add(`${event.operation} ${event.code}`)),
     })
 
     assert.deepEqual(violations, [])
@@ -336,7 +336,7 @@ describe('network access inside a transaction is a violation', () => {
     assert.match(violations[0]?.detail ?? '', new RegExp(markedLine('usesHttp')))
   })
 
-  test('fetch in ask is allowed', async () => {
-    assert.deepEqual(checksOf(await run(calling('reports.fetchesInAsk', { port: 80 }))), [])
+  test('fetch in prepare is allowed', async () => {
+    assert.deepEqual(checksOf(await run(calling('reports.fetchesInPrepare', { port: 80 }))), [])
   })
 })

@@ -65,7 +65,7 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   await Promise.race([ready.promise, closed])
 
   // `insert` sends SQL and an event, and `reactsToFailure` calls another service.
-  const others = ['insert', 'reactsToFailure', 'fetchesInAsk']
+  const others = ['insert', 'reactsToFailure', 'fetchesInPrepare']
   for (const operation of [...others, ...IN_TRANSACTION, ...IN_TRANSACTION]) {
     // oxlint-disable-next-line no-await-in-loop -- the reports are compared in order.
     const response = await fetch(`http://127.0.0.1:${first + 2}/reports/${operation}`, {

@@ -32,7 +32,7 @@ test('a failure that depends on an earlier seed is reported as leaking state, no
   const { code, output } = await (await counted(t, 'count === 1')).holdfast(...SIM)
 
   assert.match(output, /HF_SIM_STATE_LEAK.*the count is right.*seed 2.*not isolated: registry/)
-  assert.match(output, /fix .*`isolated`/)
+  assert.match(output, /fix .*`isolatedPackages`/)
   assert.doesNotMatch(output, /FAIL|holdfast replay|no violation|seeds? failed/)
   assert.equal(code, 3)
 })
@@ -66,12 +66,12 @@ test('a real failure that leaked state hides from the shrinker has a replay comm
   assert.deepEqual([code, replayed.code], [1, 1])
 })
 
-test('simulate() rejects `isolated` where it would have no effect', async () => {
+test('simulate() rejects `isolatedPackages` where it would have no effect', async () => {
   await assert.rejects(
     simulate(counting, { isolatedPackages: ['registry'], workload: () => undefined }),
     {
       code: 'HF_CONFIG_INVALID',
-      message: /`isolated` has no effect/,
+      message: /`isolatedPackages` has no effect/,
     },
   )
 })

@@ -30,10 +30,10 @@ test('a search that ran out of budget says so in the text, the JSON and the HTML
   const files = await failingAfter(t, 6, 20_000)
 
   const [text, json] = await Promise.all([files.holdfast(...SIM), files.holdfast(...SIM, '--json')])
-  const { failureReport: told } = JSON.parse(json.output)
-  const html = await readFile(files.url(told.file), 'utf8')
+  const { failureReport } = JSON.parse(json.output)
+  const html = await readFile(files.url(failureReport.file), 'utf8')
 
-  assert.equal(told.isMinimal, false)
+  assert.equal(failureReport.isMinimal, false)
   assert.match(text.output, /FAIL.*reproduces with \d+ of \d+ faults, not fully shrunk/)
   for (const report of [text.output, json.output, html]) {
     assert.match(report, /ran out of budget, so fewer faults may be enough/)

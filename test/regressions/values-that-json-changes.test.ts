@@ -106,7 +106,7 @@ describe('values-that-json-changes', () => {
     assert.equal(await running.call(api.count, {}), 0)
   })
 
-  test('`once` rejects a result that a replay would change', async () => {
+  test('`runOnce` rejects a result that a replay would change', async () => {
     assert.equal((await running.call.outcome(api.store, {})).kind, 'failed')
 
     assert.match(running.failures.at(-1) ?? '', /at: this Date would arrive as a string/)

@@ -72,6 +72,8 @@ function runProcess(first: Job, queue: Job[], report: (result: Result) => void):
   }
 
   child.on('message', (outcome: FileReport) => {
+    // Node sends messages of its own while a test imitates `node --watch`.
+    if (!Array.isArray(outcome.failures)) return
     finish(outcome)
     hasFailures ||= outcome.failures.length > 0
     const index = queue.findIndex(

@@ -1,6 +1,6 @@
 /**
- * `holdfast/internal`: the runtime internals that `holdfast-dev` needs. This is not a public API: it changes
- * without notice, which is why the two packages must have the same version.
+ * `holdfast/internal`: the runtime internals that `holdfast-dev` needs. This is not a public API:
+ * it changes without notice, which is why the two packages must have the same version.
  */
 export {
   getArrayRowParser,

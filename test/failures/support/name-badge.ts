@@ -1,7 +1,7 @@
 /**
  * A last-write-wins system in which two services can change a customer's name.
  *
- * A customer enters a name through `web`. A clerk at `desk` reads it and corrects it. `badge`
+ * A customer enters a name through `web`. The `clerk` service reads it and corrects it. `badge`
  * subscribes to both changes and stores the later one, judged either by the writers' wall clocks or
  * by the events' HLC timestamps.
  */
@@ -30,7 +30,7 @@ export const web = contract('web', {
 })
 
 /** The service in which clerks correct names. */
-export const desk = contract('desk', {
+export const clerk = contract('clerk', {
   correct: command({ input: Name, idempotencyKey: key }),
   read: query({
     input: z.object({ customer: z.string() }),
@@ -48,7 +48,7 @@ const webService = service(web, tables('web'), {
   handlers: { write: ({ input, emit }) => emit.written({ ...input, atMs: Date.now() }) },
 })
 
-const deskService = service(desk, tables('desk'), {
+const clerkService = service(clerk, tables('clerk'), {
   handlers: {
     correct: ({ input, emit }) => emit.corrected({ ...input, atMs: Date.now() }),
     read: async ({ tx, input }) => {
@@ -83,18 +83,18 @@ export function buildBadgeSystem(ordering: Ordering): System {
       subscribe(web.written, async ({ tx, event: { customer, name, atMs }, hlc }) => {
         await tx.query(UPSERT_IF_LATER, [customer, name, pickTimestamp(atMs, hlc)])
       }),
-      subscribe(desk.corrected, async ({ tx, event: { customer, name, atMs }, hlc }) => {
+      subscribe(clerk.corrected, async ({ tx, event: { customer, name, atMs }, hlc }) => {
         await tx.query(UPSERT_IF_LATER, [customer, name, pickTimestamp(atMs, hlc)])
       }),
     ],
   })
-  return system('names', { services: [webService, deskService, badgeService] })
+  return system('names', { services: [webService, clerkService, badgeService] })
 }
 
-/** Enters a misspelled name, waits until `desk` has received it, and then corrects it. */
+/** Enters a misspelled name, waits until `clerk` has received it, and then corrects it. */
 export async function writeAndCorrect(world: WorkloadContext, customer: string): Promise<void> {
   const { write } = world.client(web)
-  const { correct, read } = world.client(desk)
+  const { correct, read } = world.client(clerk)
   await retryUntilTrue(
     world,
     async () => (await write.outcome({ customer, name: 'Aad' })).kind === 'ok',

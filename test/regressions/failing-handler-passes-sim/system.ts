@@ -38,7 +38,7 @@ export const reports = contract('reports', {
   throwsString: read,
   invalidResponse: read,
   writesInQuery: read,
-  throwsInAsk: read,
+  throwsInPrepare: read,
   sendsInvalidInput: read,
   ignoresBusinessError: read,
   callsBroken: read,
@@ -52,7 +52,7 @@ export const reports = contract('reports', {
   publish: write,
   fetches: remote,
   fetchesWithoutAwait: remote,
-  fetchesInAsk: remote,
+  fetchesInPrepare: remote,
   usesHttp: remote,
   opensSocket: remote,
   writesToSocket: remote,
@@ -96,9 +96,9 @@ const reportsService = service(reports, sql({ migrations }), {
       await tx.query('insert into items (id) values (1)') // line: writesInQuery
       return 1
     },
-    throwsInAsk: {
+    throwsInPrepare: {
       prepare: async () => {
-        throw new RangeError('a bug in ask') // line: throwsInAsk
+        throw new RangeError('a bug in prepare') // line: throwsInPrepare
       },
       run: () => 1,
     },
@@ -139,7 +139,7 @@ const reportsService = service(reports, sql({ migrations }), {
     fetchesWithoutAwait: ({ input: { port } }) => {
       fetch(`http://127.0.0.1:${port}/`).catch(() => {}) // line: fetchesWithoutAwait
     },
-    fetchesInAsk: {
+    fetchesInPrepare: {
       prepare: async ({ input: { port } }) => fetch(`http://127.0.0.1:${port}/`).catch(() => {}),
       run: async ({ tx }) => void (await tx.query('select 1')),
     },

@@ -9,9 +9,9 @@
  * Invariants:
  *   C1. Every reduction is verified by a search, so the counterexample is proven not to be
  *       linearizable.
- *   C2. A cut only relaxes constraints. An operation in flight at the cut may or may not take
- *       effect, and the initial state may be any that the search reached. Cutting therefore never
- *       creates a violation.
+ *   C2. Cutting off the start or end of a history never creates a violation, because it only
+ *       relaxes constraints. An operation in flight at the cut may or may not take effect, and the
+ *       initial state may be any that the search reached.
  *   C3. If the budget runs out, the last verified counterexample is returned. It is larger but
  *       still valid.
  */
@@ -188,8 +188,9 @@ function truncateAt<Input, Output>(
 }
 
 /**
- * Returns the window after a cut. An operation is required if it was invoked after the cut and
- * completed.
+ * Returns the part of a history that follows the time `cut`. Operations that were invoked after the
+ * cut and completed are required. Those that were in flight at the cut or never completed are
+ * optional.
  */
 function splitAt<State, Input, Output>(
   history: History<Input, Output>,

@@ -8,8 +8,8 @@
  * Invariants:
  *   Y1. Components are found in O(edges) time and without recursion, so depth is unlimited.
  *   Y2. A returned cycle is always real, and is the shortest found within VISITS_MAX edge visits.
- *       The first search always runs to completion, so a cycle is found whenever every edge lies on
- *       one.
+ *       The search from the first edge always runs to completion. If every edge lies on a cycle of
+ *       the requested kind, one is therefore found despite the limit.
  *
  * Source: Tarjan, Depth-First Search and Linear Graph Algorithms (1972).
  */
@@ -54,8 +54,9 @@ export function shortestCycle(
   { through, others, visits }: CycleKind & { readonly visits: { remaining: number } },
 ): Cycle | undefined {
   const members = new Set(component)
-  // The other edges can be sorted topologically. If they formed a cycle, a more severe anomaly
-  // would be reported.
+  // If `others` excludes `through`, a topological order of the `others` edges prunes the search. If
+  // those edges form a cycle themselves, the order is unreliable, but `list-append.ts` then reports
+  // that cycle as a more severe anomaly.
   const positions = others.has(through) ? undefined : topologicalPositions(graph, members, others)
   let best: Cycle | undefined
   for (const node of component) {

@@ -36,7 +36,8 @@ export interface Dependency {
 export type DependencyGraph = readonly (readonly Dependency[])[]
 
 /**
- * The maximum number of unread appends per key that are ordered after the values that were read.
+ * The maximum number of unread appends per key that get dependency edges. An append is unread if no
+ * read returned its value.
  */
 const UNREAD_MAX = 16
 
@@ -88,8 +89,8 @@ function findUnreadAppends(
     ({ key, value, writer }) => hasCommitted(writer) && read.get(key)?.has(value) === false,
   )
   const byKey = Map.groupBy(unread, ({ key }) => key)
-  // Prefer the transactions that ended first, because the most reads should have seen their
-  // appends.
+  // Keep the appends whose transactions ended first, because they are the most likely to reveal a
+  // read that missed them.
   const endOf = ({ writer }: { readonly writer: number }): number =>
     history[writer]?.endedAt ?? Infinity
   const earliest = (list: readonly UnreadAppend[]): readonly UnreadAppend[] =>

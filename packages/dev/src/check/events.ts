@@ -155,7 +155,8 @@ class EdgeChecker {
   }
 
   /**
-   * Compares only with the highest position so far, so a skipped event is reported when it arrives.
+   * Compares the event with the highest position seen so far for its key. An event that was
+   * overtaken is therefore reported when it arrives, not when the later event does.
    */
   #checkOrder({ id, index }: IndexedEntry, state: EventState, what: 'delivered' | 'effect'): void {
     // Later events may overtake a dead letter, which arrives out of order if it is redriven.

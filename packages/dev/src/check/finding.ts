@@ -42,8 +42,9 @@ export class FindingCollector<Rule extends string> {
 }
 
 /**
- * Validates the length of a history. @throws HF_HISTORY_INVALID (effect none) if it exceeds the
- * limit.
+ * Validates the length of a history.
+ *
+ * @throws HF_HISTORY_INVALID (effect none) if it exceeds the limit.
  */
 export function validateLength(history: readonly unknown[]): void {
   if (history.length > HISTORY_LENGTH_MAX)

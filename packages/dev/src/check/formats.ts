@@ -22,7 +22,9 @@ const readers: Readonly<Record<HistoryFormat, (text: string) => ModelledHistory>
 export const historyFormats: readonly HistoryFormat[] = ['jepsen-register', 'kv', 'json']
 
 /**
- * Parses a history. @throws HF_HISTORY_INVALID (effect none) with the line number and the problem.
+ * Parses a history.
+ *
+ * @throws HF_HISTORY_INVALID (effect none) with the line number and the problem.
  */
 export function readHistory(text: string, format: HistoryFormat): ModelledHistory {
   return readers[format](text)

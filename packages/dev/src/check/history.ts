@@ -60,8 +60,9 @@ export function validateHistory(history: History<unknown, unknown>): void {
 const LINE_CHARACTERS_MAX = 1_000_000
 
 /**
- * Splits a log into lines. @throws HF_HISTORY_INVALID (effect none) with the line that exceeds a
- * limit.
+ * Splits a log into lines.
+ *
+ * @throws HF_HISTORY_INVALID (effect none) with the line that exceeds a limit.
  */
 export function splitLines(text: string): readonly string[] {
   const lines = text.trimEnd().split('\n', HISTORY_LENGTH_MAX + 1)

@@ -1,5 +1,6 @@
 /**
- * History checkers for linearizability, transaction anomalies, session guarantees, event delivery and fencing.
+ * History checkers for linearizability, transaction anomalies, session guarantees, event delivery
+ * and fencing.
  */
 export type { Anomaly, AnomalyKind, IsolationLevel } from './anomaly.ts'
 export { stronglyConnectedComponents } from './components.ts'

@@ -170,7 +170,7 @@ class LineReader {
   }
 }
 
-/** Every JSON object satisfies `Fields`, which requires only string keys. */
+/** Returns true for a JSON object. Its values need no check, because `Fields` allows any value. */
 function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

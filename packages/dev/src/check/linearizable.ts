@@ -6,8 +6,8 @@
  * that order gives the recorded outputs. Independent objects are checked separately, because a
  * history is linearizable if and only if each object's subhistory is.
  *
- * The searches for the objects run round-robin, and the slice doubles in each round, so that one
- * expensive object cannot hide a simple violation in another.
+ * The searches for the objects take turns, and the number of steps per turn doubles in each round.
+ * One expensive object therefore cannot use up the budget and hide a simple violation in another.
  *
  * Invariants:
  *   L1. 'linearizable' and 'not linearizable' are proven. If a limit is reached first, the verdict
@@ -47,7 +47,7 @@ export type Linearizability =
       readonly steps: number
     }
 
-/** The number of steps in each object's first slice, which is enough for most real histories. */
+/** The number of steps that each object gets in the first round. Most histories need no more. */
 const FIRST_SLICE_STEPS = 4_096
 
 /**
@@ -57,7 +57,8 @@ const FIRST_SLICE_STEPS = 4_096
  * @throws HF_HISTORY_INVALID (effect none) if the history is malformed.
  * @example
  * const history = [
- *   { process: 'a', invokedAt: 0, input: { f: 'write', value: 1 }, completion: { at: 1, output: null } },
+ *   { process: 'a', invokedAt: 0, input: { f: 'write', value: 1 },
+ *     completion: { at: 1, output: null } },
  *   { process: 'b', invokedAt: 2, input: { f: 'read' }, completion: { at: 3, output: null } },
  * ] as const
  * checkLinearizable(register, history).verdict // 'not linearizable'

@@ -93,8 +93,9 @@ export function findInvalidReads(
 }
 
 /**
- * Finds transactions that read the last observed version of a list and each appended to it. If a
- * later version had been read, the same anomaly would appear as a cycle.
+ * Finds lost updates: several transactions that read the last observed version of a list and each
+ * appended to it. Lost updates of earlier versions need no check here, because they appear as
+ * dependency cycles.
  */
 export function findLostUpdates(
   history: readonly Transaction[],

@@ -168,8 +168,8 @@ function findCycles(graph: DependencyGraph, visitsMax: number): readonly FoundCy
 }
 
 /**
- * If the search for G-single reached its limit, the search for G2 may still find a cycle with a
- * single rw edge.
+ * Relabels a G2 cycle that has a single rw edge as G-single. The search for G2 can find such a
+ * cycle if the search for G-single reached its limit first.
  */
 function classifyCycle(kind: AnomalyKind, cycle: Cycle): AnomalyKind {
   const isSingle = cycle.filter((each) => each.kind === 'rw').length === 1

@@ -8,8 +8,8 @@
  *
  * The set of linearized operations is represented by the front (see timeline.ts) and a bit set of
  * the pending operations. Everything that completed before the front is linearized, and nothing
- * invoked after it can be. A configuration therefore takes a few machine words regardless of the
- * history's length.
+ * invoked after it can be. A configuration, which is this set plus the model's state, therefore
+ * takes a few machine words regardless of the history's length.
  *
  * Invariants:
  *   S1. An operation is linearized only after every operation that completed before its invocation.
@@ -23,7 +23,7 @@
  * Lowe, Testing for Linearizability (2017).
  *
  * Rejected alternative: trying incomplete operations in invocation order, as Knossos and Porcupine
- * do. Each of them would double the remaining work.
+ * do. Each incomplete operation would double the remaining work.
  */
 import type { SearchBudget } from './search-limits.ts'
 import type { Model } from './model.ts'
@@ -31,7 +31,9 @@ import type { History, Operation } from './history.ts'
 import { NONE, Timeline } from './timeline.ts'
 import { TupleSet } from './tuple-set.ts'
 
-/** The result of a search, which is 'unfinished' if its slice or its budget ran out. */
+/**
+ * The result of a search. It is 'unfinished' if the steps given to `advance` or the budget ran out.
+ */
 export type SearchResult = 'possible' | 'impossible' | 'unfinished'
 
 /** A sentinel that is not a valid operation index. */
@@ -147,8 +149,9 @@ export class LinearizationSearch<State, Input, Output> {
   }
 
   /**
-   * Returns the operations invoked after `time`, up to the first completion among them. All others
-   * must be linearized after that one.
+   * Returns the operations invoked after `time`, up to the first completion among them. Operations
+   * invoked even later are omitted, because they can be linearized only after the one that
+   * completed.
    */
   #invokedAfter(time: number): readonly PendingOperation[] {
     const { operationAt, isCompletion, invocationOf, completionOf, slotOf } = this.#timeline
@@ -334,8 +337,8 @@ export class LinearizationSearch<State, Input, Output> {
 }
 
 /**
- * Compares two entries by time. NONE means the end of the list for `front`, and a missing
- * completion for `entry`.
+ * Returns true if `entry` precedes `front`. NONE means the end of the list for `front`, and a
+ * missing completion for `entry`.
  */
 function isBefore(entry: number, front: number): boolean {
   return entry !== NONE && (front === NONE || entry < front)

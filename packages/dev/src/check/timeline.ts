@@ -39,7 +39,10 @@ export class Timeline {
   readonly completionOf: Int32Array
   /** The operations without a completion, in invocation order. */
   readonly incomplete: readonly number[]
-  /** The bit that marks each operation as linearized while it is pending. */
+  /**
+   * The slot of each operation: its index in the search's bit set, which records the pending
+   * operations that are already linearized. A slot is reused after its operation completes.
+   */
   readonly slotOf: Int32Array
   /** The number of slots, which is the largest number of operations that were pending at once. */
   readonly slotCount: number

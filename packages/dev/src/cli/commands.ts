@@ -1,7 +1,9 @@
 /**
- * `holdfast-dev/cli`: the development commands that the `holdfast` command loads when this package is installed.
+ * `holdfast-dev/cli`: the development commands that the `holdfast` command loads when this package
+ * is installed.
  *
- * Each command imports its implementation only when it runs, so `dev` does not wait for the simulator to load.
+ * Each command imports its implementation only when it runs, so `dev` does not wait for the
+ * simulator to load.
  */
 import type { Command } from 'commander'
 import { addFrameworkFolder, FOLDER_ARGUMENT, JSON_OPTION } from 'holdfast/internal'

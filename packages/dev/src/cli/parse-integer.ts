@@ -4,8 +4,9 @@
 import { HoldfastError } from 'holdfast/internal'
 
 /**
- * Parses an integer from 0 to `max`. @throws HF_USAGE (effect none) with the option's name and
- * range.
+ * Parses an integer from 0 to `max`.
+ *
+ * @throws HF_USAGE (effect none) with the option's name and range.
  */
 export function parseInteger(option: string, text: string, max: number): number {
   const value = /^(0x[0-9a-f]+|\d+)$/i.test(text) ? Number(text) : Number.NaN

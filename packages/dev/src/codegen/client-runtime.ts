@@ -1,18 +1,21 @@
 /**
- * The source code shared by all generated clients. It implements deadlines, retries and idempotency keys.
+ * The source code shared by all generated clients. It implements deadlines, retries and idempotency
+ * keys.
  *
- * It is a string because it runs where Holdfast is not installed. `test/map/client.test.ts` compiles
- * it and runs it against a real service.
+ * It is a string that is copied into each client, because clients run where Holdfast is not
+ * installed. `test/map/client.test.ts` compiles it and runs it against a real service.
  *
  * Invariants of the generated code:
  *   R1. A call ends within its deadline, including all attempts and backoff.
  *   R2. All attempts of a call use the same idempotency key.
- *   R3. If any attempt may have taken effect, the outcome is `ok`, `refused` or `unknown`, never `failed`.
- *       A 5xx, 408 or 409 response counts as having no effect only if the service says so.
- *   R4. A call makes at most `maxAttempts` attempts, and only one if a retry could take effect twice.
+ *   R3. If any attempt may have taken effect, the outcome is `ok`, `refused` or `unknown`, never
+ *       `failed`. A 5xx, 408 or 409 response counts as having no effect only if the service says
+ *       so.
+ *   R4. A call makes at most `maxAttempts` attempts, and only one if a retry could take effect
+ *       twice.
  *
- * The constants match those of the RPC client: the first attempt gets 60 % of the deadline, and backoff
- * doubles from 50 ms to 1 s with full jitter.
+ * Each attempt except the last gets 60% of the remaining time, and backoff doubles from 50 ms to
+ * 1 s with full jitter. These constants come from the RPC client.
  */
 export const clientRuntime: string = String.raw`/** The outcome of a call. */
 export type Outcome<Output, Refusal> =

@@ -8,7 +8,7 @@
  * Invariants:
  *   O1. Each operation in the document is either in the module or listed in `warnings` with a
  *       reason.
- *   O2. A command is treated as idempotent only if its method is (PUT or DELETE: RFC 9110, 9.2.2)
+ *   O2. A command is treated as idempotent only if its method is PUT or DELETE (RFC 9110, 9.2.2),
  *       or if it accepts an `Idempotency-Key` header.
  *   O3. The same document always produces the same module.
  */

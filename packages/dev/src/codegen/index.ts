@@ -1,5 +1,6 @@
 /**
- * Generates OpenAPI and AsyncAPI documents and typed clients from contracts, and contracts from OpenAPI.
+ * Generates OpenAPI and AsyncAPI documents and typed clients from contracts, and contracts from
+ * OpenAPI.
  */
 export { generateAsyncApi } from './asyncapi.ts'
 export { generateClient } from './client.ts'

@@ -28,7 +28,7 @@ export interface ZodSource {
   readonly unsupported: readonly string[]
 }
 
-/** Deeper schemas are not validated. */
+/** A schema nested in more references and combinators than this becomes `z.unknown()`. */
 const DEPTH_MAX = 12
 const DEPTH_MIN = 2
 /** The maximum number of subschemas in one result, which keeps the output readable. */
@@ -234,8 +234,8 @@ class ZodWriter {
         isAny ? 'z.looseObject({})' : named,
       )
     }
-    // TypeScript cannot construct a value whose index signature conflicts with its named
-    // properties.
+    // An input omits `additionalProperties`. They would become an index signature, and a caller
+    // could not construct the value if that signature conflicted with a named property's type.
     if (isObject(properties) && this.#side === 'input')
       return this.#reportUnhandled(schema, location, handled, named)
     const values = this.write(others, `${location}.*`, ancestors)

@@ -75,15 +75,15 @@ export function generateOpenApi(system: System): JsonObject {
 }
 
 /**
- * OpenAPI treats paths that differ only in parameter names as identical, so all of them use the
- * names of the first.
+ * Returns a function that maps paths that differ only in parameter names to the first such path
+ * that it saw. OpenAPI treats these paths as identical.
  */
 function createPathNormalizer(): (path: string) => string {
   const known = new Map<string, string>()
   return (path) => {
-    const schema = path.replaceAll(/\{\w+\}/g, '{}')
-    const first = known.get(schema) ?? path
-    known.set(schema, first)
+    const pattern = path.replaceAll(/\{\w+\}/g, '{}')
+    const first = known.get(pattern) ?? path
+    known.set(pattern, first)
     return first
   }
 }
@@ -166,7 +166,7 @@ const REF_CHAIN_MAX = 8
 /** Inlines a top-level `$ref` so that the schema's properties can be read directly. */
 function inlineRef(schema: JsonObject): JsonObject {
   let found = schema
-  for (let names = 0; names < REF_CHAIN_MAX; names += 1) {
+  for (let hops = 0; hops < REF_CHAIN_MAX; hops += 1) {
     const { $ref: reference, ...siblings } = found
     const target = typeof reference === 'string' ? resolvePointer(schema, reference) : undefined
     if (!isObject(target) || target === schema) break
@@ -228,7 +228,8 @@ function requiredIn(required: unknown): readonly string[] {
 }
 
 function buildResponses(operation: CallableOperation, name: string): JsonObject {
-  // A public route responds with the parsed result, and the internal route with the schema's input.
+  // A public route sends the result after the schema has parsed it. The internal route sends it
+  // unparsed, so the schema's input side describes it (ADR 0030).
   const side = operation.http === undefined ? 'input' : 'output'
   const refusals = Object.entries(operation.refuses).map(([code, schema]) =>
     refusalSchema(name, code, toEmbeddedSchema(schema, side, { name: `${name}:${code}` })),

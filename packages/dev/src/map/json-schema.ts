@@ -24,7 +24,10 @@ export const DIALECT = 'https://json-schema.org/draft/2020-12/schema'
 /** The JSON Schema drafts that can be requested from a library. */
 export type Draft = 'draft-2020-12' | 'draft-07'
 
-/** A `Date` is sent as a timestamp, which Zod does not assume. */
+/**
+ * Makes Zod convert a `Date` to a `date-time` string, which is how it is sent. By default, Zod
+ * throws.
+ */
 const ZOD_OPTIONS = {
   unrepresentable: ({
     zodSchema,

@@ -139,8 +139,8 @@ function describeEntryPoint({ name, route, subscribesTo }: HandlerNode): string 
 }
 
 /**
- * Follows the largest call from each handler, starting at `root` and never visiting a handler
- * twice.
+ * Returns the path from `root` that always takes the call with the largest `size`. It never visits
+ * a handler twice.
  */
 function followLargestCalls(
   { steps }: CallGraph,

@@ -26,7 +26,9 @@ import type { CallMetrics, SystemMetrics } from './metrics.ts'
 /** Inputs to the map that the declarations do not contain. */
 export interface MapOptions {
   /**
-   * The calls and events that handlers actually cause. @defaultValue all possible calls and events
+   * The calls and events that handlers actually cause.
+   *
+   * @defaultValue all possible calls and events
    */
   readonly causes?: Causes
   /** The fraction of time that each service, external service or database (`db(orders)`) is up. */

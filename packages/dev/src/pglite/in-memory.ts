@@ -118,7 +118,7 @@ export class PgliteMemory {
     onRawData: (bytes: Uint8Array): void => void this.#responseChunks.push(bytes.slice()),
   }
 
-  // Private, so that users of Holdfast's type declarations do not need those of PGlite.
+  // The constructor is private, so that Holdfast's type declarations do not depend on PGlite's.
   private constructor(database: PGlite, isExact: boolean) {
     this.#database = database
     this.#isExact = isExact
@@ -260,7 +260,7 @@ export class PgliteMemory {
 
   #exchange(): BackendResponse {
     this.#responseChunks.length = 0
-    // The exchange completes synchronously despite the promise, because it calls
+    // The method returns a promise, but it completes the exchange synchronously through
     // `execProtocolRawSync`. Passing a listener stops PGlite from also parsing each response
     // itself.
     void this.#database.execProtocolRawStream(this.#writer.take(), this.#streamOptions)

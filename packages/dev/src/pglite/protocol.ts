@@ -231,9 +231,9 @@ class Reader {
 
   readString(): string {
     const end = this.#buffer.indexOf(0, this.#at)
-    const readString = this.#buffer.toString('utf8', this.#at, end)
+    const text = this.#buffer.toString('utf8', this.#at, end)
     this.#at = end + 1
-    return readString
+    return text
   }
 
   readRow(): readonly (string | null)[] {
@@ -243,15 +243,15 @@ class Reader {
   }
 
   readFields(): readonly Field[] {
-    const readFields: Field[] = []
+    const fields: Field[] = []
     for (let count = this.readUint16(); count > 0; count -= 1) {
       const name = this.readString()
       // The table OID and column number precede the type, and the size, modifier and format follow
       // it. None of them are needed.
-      readFields.push({ name, type: this.#buffer.readUInt32BE(this.#at + 6) })
+      fields.push({ name, type: this.#buffer.readUInt32BE(this.#at + 6) })
       this.#at += 18
     }
-    return readFields
+    return fields
   }
 
   /** Parses an ErrorResponse, using the same field names as `pg`. */
@@ -259,8 +259,8 @@ class Reader {
     const parts: Record<string, string> = {}
     for (let kind = this.readChar(); kind !== '\0'; kind = this.readChar()) {
       const name = ERROR_FIELDS[kind]
-      const readString = this.readString()
-      if (name !== undefined) parts[name] = readString
+      const value = this.readString()
+      if (name !== undefined) parts[name] = value
     }
     const { message = 'PostgreSQL returned an error without a message', ...rest } = parts
     return Object.assign(new pg.DatabaseError(message, this.#end, 'error'), rest)

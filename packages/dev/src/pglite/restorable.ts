@@ -8,9 +8,9 @@
  * Invariants:
  *   R1. After `restore`, every row, sequence, transaction ID and object ID matches the snapshot.
  *       Clocks and randomness are not reset.
- *   R2. Restoring memory depends on PGlite's internals, so two restores are compared first. If they
- *       differ or fail, `restore` reopens the database from a dump, which is slower but equally
- *       exact.
+ *   R2. Restoring memory depends on PGlite's internals, so a self-test first runs the same
+ *       statements before and after a restore. If the results differ or the test fails, `restore`
+ *       reopens the database from a dump, which is slower but equally exact.
  */
 import { PGlite, type PGliteOptions } from '@electric-sql/pglite'
 import { readSchema } from 'holdfast/internal'
@@ -19,14 +19,17 @@ import { Snapshotter, type PgliteModule, type Snapshot } from './snapshot.ts'
 /** Options for `restorable`. */
 export interface RestorableOptions {
   /**
-   * The SQL texts, or a folder of `NAME.sql` and `NAME/migration.sql` files that are applied in the order of their
-   * names. A folder without SQL, or with other migrations, is rejected with HF_MIGRATION_INVALID.
+   * The SQL texts, or a folder of `NAME.sql` and `NAME/migration.sql` files that are applied in the
+   * order of their names. A folder without SQL, or with other migrations, is rejected with
+   * HF_MIGRATION_INVALID.
    */
   readonly migrations?: URL | readonly string[]
   /** Options passed to PGlite, such as extensions. */
   readonly pglite?: PGliteOptions
   /**
-   * The restore method. `dump` always reopens the database from its files. @defaultValue 'memory'
+   * The restore method. `dump` always reopens the database from its files.
+   *
+   * @defaultValue 'memory'
    */
   readonly by?: 'memory' | 'dump'
 }

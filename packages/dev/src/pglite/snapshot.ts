@@ -12,8 +12,8 @@
  *       the WAL position.
  *   S2. A snapshot is valid only for the instance that it was taken from.
  *
- * This depends on the internals of PGlite 0.5 and Emscripten, so callers first verify that two
- * restores give the same result.
+ * This depends on the internals of PGlite 0.5 and Emscripten, so `restorable.ts` first verifies
+ * that the same statements give the same result before and after a restore.
  */
 
 /** A file, directory or device in Emscripten's in-memory file system. */
@@ -228,8 +228,8 @@ function restoreNode({ node, fields, bytes, entries }: NodeSnapshot): void {
 function restoreBytes(node: FileNode, bytes: Uint8Array): void {
   const { contents } = node
   if (!ArrayBuffer.isView(contents) || contents.byteLength < bytes.length) {
-    // Keep the array type that Emscripten uses, because an unsigned array would order negative
-    // bytes differently.
+    // Keep the array type that Emscripten uses, because signed and unsigned arrays return different
+    // numbers for bytes above 127.
     node.contents =
       ArrayBuffer.isView(contents) && contents instanceof Int8Array
         ? new Int8Array(bytes)

@@ -1,6 +1,6 @@
 /**
- * The deterministic simulator: runs services and their real SQL under injected faults, checks invariants,
- * and shrinks a failing seed. Start with `run.ts`.
+ * The deterministic simulator: runs services and their real SQL under injected faults, checks
+ * invariants, and shrinks a failing seed. Start with `run.ts`.
  */
 export { selectDiagramSteps, summarizeFailure } from './diagnosis/explanation.ts'
 export type { FaultCoverage } from './faults/coverage.ts'

@@ -19,7 +19,8 @@ import type { TraceStep } from './trace.ts'
 export interface AllowedError {
   /**
    * The operation, as the violation names it: `orders.place` for a command or query,
-   * `inventory<orders.placed` for a subscription, `shop POST /orders/:id` for an unmodified program.
+   * `inventory<orders.placed` for a subscription, `shop POST /orders/:id` for an unmodified
+   * program.
    */
   readonly operation: string
   /** Tested against the violation's `detail`, for example `/^RangeError: over the limit/`. */
@@ -35,9 +36,19 @@ export interface AllowedError {
 export interface Allow {
   /** Handler failures that are not violations. @defaultValue none */
   readonly errors?: readonly AllowedError[]
-  /** Operations that may never return a success or a business error, as the summary names them. @defaultValue none */
+  /**
+   * Operations that are exempt from the `no-result` check, which requires each operation of the
+   * workload to return a success or a business error in at least one seed. Use the names that
+   * appear in `SimulationResult.outcomes`.
+   *
+   * @defaultValue none
+   */
   readonly noResult?: readonly string[]
-  /** The workload may send no request, for programs that only do background work. @defaultValue false */
+  /**
+   * Allows the workload to send no requests, for programs that only do background work.
+   *
+   * @defaultValue false
+   */
   readonly emptyWorkload?: boolean
 }
 
@@ -46,7 +57,9 @@ export interface SimulateOptions {
   /** The seeds to run. A number `n` means the seeds 1 to `n`. @defaultValue 100 */
   readonly seeds?: number | readonly number[]
   /**
-   * The kinds of fault that may be injected. Each seed enables a random subset. @defaultValue all
+   * The kinds of fault that may be injected. Each seed enables a random subset.
+   *
+   * @defaultValue all
    */
   readonly faults?: readonly FaultKind[]
   /**
@@ -63,8 +76,9 @@ export interface SimulateOptions {
   /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
   readonly untilMs?: number
   /**
-   * The maximum length of the fault phase. It ends earlier if the workload finishes. @defaultValue
-   * '60s'
+   * The maximum length of the fault phase. It ends earlier if the workload finishes.
+   *
+   * @defaultValue '60s'
    */
   readonly faultDuration?: Duration
   /**
@@ -99,8 +113,8 @@ export interface SimulateOptions {
   readonly instances?: Instances
   /**
    * The CPU cost of each service, by name. With `{ payments: '2ms' }`, each handler run takes 2 ms,
-   * so an instance can serve 500 requests per second. By default, work takes no time and no service
-   * is overloaded.
+   * so an instance can serve at most 500 requests per second. By default, work takes no time and no
+   * service is overloaded.
    */
   readonly cpu?: Readonly<Record<string, Cost>>
   /**
@@ -163,7 +177,10 @@ export interface SimulateOptions {
   readonly keepTrace?: boolean
 }
 
-/** The options that do not select particular runs. A `*.sim.ts` file exports them as `scenario`. */
+/**
+ * What to simulate and check: `SimulateOptions` without the options that choose the seeds, narrow
+ * down a run or collect its output. A `*.sim.ts` file exports this as `scenario`.
+ */
 export type Scenario = Omit<
   SimulateOptions,
   | 'seeds'
@@ -234,7 +251,12 @@ export interface Violation {
 export interface SeedResult {
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
+  /**
+   * The number of scheduler events that ran, such as timers and message arrivals. It measures the
+   * cost of the run, and is not a count of the events that services emit.
+   */
   readonly events: number
+  /** The hash of the run's trace. */
   readonly hash: string
   readonly faultsFired: readonly string[]
   /** The faults that would have been injected in this run if `onlyFaults` had not excluded them. */
@@ -271,6 +293,7 @@ export interface SimulationResult {
   readonly violations: readonly Violation[]
   readonly simulatedMs: number
   readonly wallMs: number
+  /** The number of scheduler events in all seeds. See `SeedResult.events`. */
   readonly events: number
   /**
    * A hash of the traces. Barring collisions, two simulations have the same hash only if their

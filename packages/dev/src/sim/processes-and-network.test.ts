@@ -331,6 +331,6 @@ test('real I/O from simulated code is reported with its source line', async () =
 
   assert.match(
     world.violations[0] ?? '',
-    /^unsimulated-io a#1: accessed a real file \(\w+\) at sim\/world\.test\.ts:\d+/,
+    /^unsimulated-io a#1: accessed a real file \(\w+\) at sim\/processes-and-network\.test\.ts:\d+/,
   )
 })

@@ -2,8 +2,8 @@
  * Runs one seed through its startup, fault and recovery phases.
  *
  * In the fault phase, the workload runs, faults are injected, and the `always` checks run after
- * commits. In the recovery phase, faults stop, links heal and all processes are restarted. A live
- * system then becomes quiescent within simulated minutes, and the final checks run.
+ * commits. In the recovery phase, faults stop, links heal and crashed processes are restarted. A
+ * live system then becomes quiescent within simulated minutes, and the final checks run.
  *
  * Invariants:
  *   U1. A run is determined by the seed, the system and the options. Equal runs have equal hashes.

@@ -148,7 +148,10 @@ const RESPONSE_BYTES_MAX = 16 * 1024 * 1024
 /** Creates the context that is passed to the workload. */
 export function createWorkloadContext(options: {
   readonly world: World
-  /** The network for typed calls. The network of `world` would record each of their attempts as a raw request. */
+  /**
+   * The network for typed calls. The network of `world` would record each of their attempts as a
+   * raw request.
+   */
   readonly typedNetwork: Network
   /** Receives the outcome of each typed call. */
   readonly record: (operation: string, outcome: string) => void

@@ -1,7 +1,8 @@
 /**
  * Implementations for real infrastructure: HTTP, PostgreSQL, PGlite, SQL clients, brokers and DNS.
  *
- * Adapters that need an optional dependency are not exported here. They have their own package entry points.
+ * Adapters that need an optional dependency are not exported here. They have their own package
+ * entry points.
  */
 export { fetchHandler, nodeListener } from './http/mount.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './http/network.ts'

@@ -34,9 +34,10 @@ export interface ServeOptions {
    */
   readonly broker?: BrokerFactory
   /**
-   * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is used inside a
-   * Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process exits. `holdfast dev` and
-   * `holdfast sim` always enable it. To protect a single pool without patching, use `guardClient(pool)`.
+   * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
+   * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
+   * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
+   * patching, use `guardClient(pool)`.
    *
    * @defaultValue false
    */

@@ -1,5 +1,6 @@
 /**
- * The `holdfast` command and its operational subcommands. `holdfast-dev` adds the others, using these helpers.
+ * The `holdfast` command and its operational subcommands. `holdfast-dev` adds the others, using
+ * these helpers.
  */
 export { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 export { toLogRecord, formatError } from './format-error.ts'

@@ -32,8 +32,9 @@ const STYLE = /(\u001B\[\d{1,3}m)/g
 const usedStyles = new Set<string>()
 
 /**
- * Prints text and a line feed. Control characters and bidirectional overrides are escaped, except for line feeds,
- * tabs and the styles of `paint`. Pass untrusted values through `escapeText` first, so that they stay on one line.
+ * Prints text and a line feed. Control characters and bidirectional overrides are escaped, except
+ * for line feeds, tabs and the styles of `paint`. Pass untrusted values through `escapeText` first,
+ * so that they stay on one line.
  */
 export function print(text: string, stream: Stream = process.stdout): void {
   const parts = text.split(STYLE).map((part) => (usedStyles.has(part) ? part : escapeLines(part)))
@@ -46,8 +47,9 @@ export function printJson(value: unknown): void {
 }
 
 /**
- * Writes an output file that the user specified. @throws HF_USAGE (effect none) if it cannot be
- * written.
+ * Writes an output file that the user specified.
+ *
+ * @throws HF_USAGE (effect none) if it cannot be written.
  */
 export async function writeOutputFile(file: string, text: string): Promise<void> {
   try {

@@ -23,8 +23,9 @@ export interface ServiceContext {
    */
   readonly resolve: (target: string) => string | readonly string[]
   /**
-   * Called when a dependency cannot be reached, because its address may have changed. @defaultValue
-   * none
+   * Called when a dependency cannot be reached, because its address may have changed.
+   *
+   * @defaultValue none
    */
   readonly unreachable?: (target: string) => void
   /** The credentials for external services. @defaultValue none */
@@ -48,7 +49,11 @@ export interface PublicOptions {
    * @defaultValue none: the client is the peer of the connection
    */
   readonly trustedProxies?: readonly string[]
-  /** The deadline of a public request, 1 to 60,000 ms. A client can only shorten it. @defaultValue 5,000 */
+  /**
+   * The deadline of a public request, 1 to 60,000 ms. A client can only shorten it.
+   *
+   * @defaultValue 5,000
+   */
   readonly timeoutMs?: number
 }
 

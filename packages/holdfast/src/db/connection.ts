@@ -31,8 +31,8 @@ export interface Statement {
    */
   readonly isPlannedOnce?: boolean
   /**
-   * True if the statement only changes a setting for the statements after it. It is skipped without
-   * pipelining.
+   * True if the statement only changes a transaction-local setting for the statements after it.
+   * Without pipelining it is skipped, because those statements may run in separate transactions.
    */
   readonly isSetting?: boolean
 }

@@ -13,7 +13,10 @@ import type { Statement } from './connection.ts'
 
 /** Runs statements in an open transaction. */
 export interface Transaction extends SqlExecutor {
-  /** Runs several statements in order in one round trip, and returns the rows of each. */
+  /**
+   * Runs several statements in order and returns the rows of each. They share one round trip if the
+   * connection supports pipelining.
+   */
   queryAll(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]>
   /** Runs a multi-statement script without parameters, such as a migration. */
   script(text: string): Promise<void>
@@ -54,9 +57,11 @@ export interface Database {
     options?: { readonly timeoutMs?: number },
   ): Promise<Rows<Row>>
   /**
-   * Runs several statements in order, in one round trip and one transaction, and returns the rows
-   * of each. If the connection does not support pipelining, each statement commits separately, so
-   * use this only when partial completion is acceptable. `timeoutMs` defaults to 5 s.
+   * Runs several statements in order and returns the rows of each. `timeoutMs` defaults to 5 s.
+   *
+   * The statements are not always atomic, so use `transaction` if they must be. With pipelining,
+   * they share one round trip and one transaction. Without it, each statement commits separately,
+   * and a failure leaves the earlier ones committed.
    */
   queryAll(
     statements: readonly Statement[],

@@ -1,5 +1,6 @@
 /**
- * Database access: the connection pool interface, transactions with deadlines, migrations and SQLSTATE mapping.
+ * Database access: the connection pool interface, transactions with deadlines, migrations and
+ * SQLSTATE mapping.
  */
 export type { Connection, ConnectionPool, Executor, Statement } from './connection.ts'
 export { openDatabase } from './create-database.ts'

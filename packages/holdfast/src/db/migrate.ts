@@ -54,7 +54,9 @@ export interface MigrationStatus {
 /** Configures `migrate`. */
 export interface MigrateOptions {
   /**
-   * The timeout for one file in ms, including the wait for other processes. @defaultValue 300,000
+   * The timeout for one file in ms, including the wait for other processes.
+   *
+   * @defaultValue 300,000
    */
   readonly timeoutMs?: number
 }
@@ -283,8 +285,8 @@ function migrationFailedError(migration: Migration, error: unknown): HoldfastErr
 }
 
 /**
- * A migration has no parameters, so the server's message reveals nothing that is not already in the
- * file.
+ * Extracts the server's message, SQLSTATE and position. The message is safe to show: a migration
+ * has no parameters, so it reveals nothing that is not already in the file.
  */
 function parseServerError(cause: unknown): { message?: string; code?: string; position?: number } {
   if (!(cause instanceof Error)) return {}

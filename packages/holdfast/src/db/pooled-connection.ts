@@ -48,7 +48,9 @@ export class PooledConnection {
   }
 
   /**
-   * Calls `send` after all earlier statements have finished. @throws HF_DB_TIMEOUT at the deadline
+   * Calls `send` after all earlier statements have finished.
+   *
+   * @throws HF_DB_TIMEOUT at the deadline
    */
   async run<T>(send: (connection: Connection) => Promise<T>): Promise<T> {
     if (this.#queuedCount >= QUEUED_STATEMENTS_MAX) throw queueFullError()

@@ -27,8 +27,9 @@ comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, wit
 export const PRERELEASE_MIGRATION_NAME = 'lease_outbox_inbox'
 
 /**
- * The framework's migrations. Never edit a released migration; add a new one. It must stay compatible with the
- * previous release, which runs on the same tables during a rolling deploy and after a rollback.
+ * The framework's migrations. Never edit a released migration; add a new one. It must stay
+ * compatible with the previous release, which runs on the same tables during a rolling deploy and
+ * after a rollback.
  */
 export const FRAMEWORK_MIGRATIONS: readonly Migration[] = [
   {

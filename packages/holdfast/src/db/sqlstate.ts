@@ -99,7 +99,8 @@ export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
 /** Returns true if the error means that the connection is lost and cannot run more statements. */
 export function isConnectionLost(error: unknown): boolean {
   const { code, routine } = parseDriverError(error)
-  // A wrong number of parameters is reported as a protocol violation (08P01), but the connection stays usable.
+  // A wrong number of parameters is reported as a protocol violation (08P01), but the connection
+  // stays usable.
   return CONNECTION_LOST_CODES.test(code) && routine !== 'exec_bind_message'
 }
 

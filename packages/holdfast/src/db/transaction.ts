@@ -143,12 +143,17 @@ const TRANSACTION_CONTROL =
 
 const COMMIT: Statement = { text: 'commit', params: [] }
 
-/** Matches statements that may change the current role. A false match only costs two cheap statements. */
+/**
+ * Matches statements that may change the current role. A false match only costs two cheap
+ * statements.
+ */
 const MENTIONS_ROLE = /\brole\b/i
 
 /**
- * Runs Holdfast's own statements under the connection's role. A handler that uses `SET LOCAL ROLE` for row-level
- * security has no access to the `hf` schema. Its role is then restored, because deferred triggers run at commit.
+ * Wraps Holdfast's own statements so that they run under the connection's original role. A handler
+ * may have used `SET LOCAL ROLE`, for row-level security, to switch to a role without access to the
+ * `hf` schema. The handler's role is restored afterward, so that deferred triggers run under it at
+ * commit.
  */
 function withConnectionRole(statements: readonly Statement[]): readonly Statement[] {
   if (statements.length === 0) return statements
@@ -316,8 +321,8 @@ class OpenTransaction implements Transaction {
   }
 
   /**
-   * Checks with the server, because the handler may have recovered by rolling back to its own
-   * savepoint.
+   * Throws `failure` if the transaction is still aborted. It asks the server, because the handler
+   * may have recovered by rolling back to its own savepoint.
    */
   async #assertNotAborted(failure: HoldfastError): Promise<void> {
     try {

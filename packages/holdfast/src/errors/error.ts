@@ -17,12 +17,17 @@ import type { Code, Effect } from './code.ts'
  */
 export type RetryHint = 'never' | 'elsewhere' | 'later'
 
-/** The response of an external service that caused an error. Holdfast neither logs nor forwards it. */
+/**
+ * The response of an external service that caused an error. Holdfast neither logs nor forwards it.
+ */
 export interface ExternalResponse {
   readonly status: number
   /** Names are lowercase. `set-cookie` is removed. */
   readonly headers: Readonly<Record<string, string>>
-  /** The first 8,192 bytes of the decompressed body as UTF-8 text. Empty if it could not be decompressed. */
+  /**
+   * The first 8,192 bytes of the decompressed body as UTF-8 text. Empty if it could not be
+   * decompressed.
+   */
   readonly body: string
   /** True if the body was longer than that. */
   readonly isTruncated: boolean

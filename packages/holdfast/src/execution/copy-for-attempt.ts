@@ -1,14 +1,15 @@
 /**
  * Copies the values that a handler receives, once for each attempt of its transaction.
  *
- * A deadlock or a serialization failure runs the handler again. If the first attempt had modified its input, for
- * example with `input.ids.splice(0, 100)`, the second would commit only part of the request.
+ * A deadlock or a serialization failure runs the handler again. If the first attempt had modified
+ * its input, for example with `input.ids.splice(0, 100)`, the second would commit only part of the
+ * request.
  */
 import { types } from 'node:util'
 
 /**
- * Copies plain objects, arrays, dates, maps and sets at every depth. Other class instances cannot be copied
- * faithfully, so all attempts share them.
+ * Copies plain objects, arrays, dates, maps and sets at every depth. Other class instances cannot
+ * be copied faithfully, so all attempts share them.
  */
 export function copyForAttempt(value: unknown): unknown {
   return isObject(value) ? copy(value, new Map()) : value

@@ -75,8 +75,8 @@ export function outboxOf<C extends Contract>(
   }
   // A placeholder for the caller's database. The backlog gauge uses only its identity.
   const database = {}
-  // It is unknown whether the caller commits, so no telemetry is reported and the relay is not
-  // woken.
+  // Holdfast cannot know whether the caller commits, so it reports no telemetry and does not wake
+  // the relay.
   const serviceContext = { service, system, world, database, onTelemetry: () => {}, wake: () => {} }
   const edges = system.eventEdges.filter(({ source }) => source === name)
   const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)

@@ -1,18 +1,20 @@
 /**
  * Runs a handler in its own transaction, at most once per idempotency key or event ID.
  *
- * Commands and event handlers both end here. One transaction holds, in this order, the inbox row, the
- * handler's writes, the emitted events and the stored response. A duplicate runs no handler code and gets
- * the stored response.
+ * Commands and event handlers both use this module. One transaction writes, in this order, the
+ * inbox row that claims the key or ID, the handler's changes, the emitted events and the stored
+ * response. A duplicate runs no handler code and gets the stored response.
  *
  * Invariants:
- *   O1. The claim is the first statement, and the handler does not start until the claim has succeeded.
+ *   O1. The claim is the first statement, and the handler does not start until the claim has
+ *       succeeded.
  *   O2. A business error rolls back the handler's writes. The response that reports it is stored.
- *   O3. Events enter the outbox in the handler's transaction, so they exist if and only if it commits.
+ *   O3. Events enter the outbox in the handler's transaction, so they exist if and only if it
+ *       commits.
  *   O4. An exception rolls back everything, including the claim.
  *   O5. A transaction runs exactly one handler invocation (ADR 0029).
- *   O6. A duplicate is reported as done only when the original is as durable as a new commit would be
- *       (I4 in `execution/inbox.ts`).
+ *   O6. A duplicate is reported as done only when the original is as durable as a new commit would
+ *       be (I4 in `execution/inbox.ts`).
  */
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
 import type { SqlExecutor } from '../model/index.ts'
@@ -107,8 +109,8 @@ export interface EventClaims {
 }
 
 /**
- * Runs an event handler in one transaction. The handler gets the IDs that were not consumed before, and is
- * not called if there are none. Returns those IDs.
+ * Runs an event handler in one transaction. The handler gets the IDs that were not consumed before,
+ * and is not called if there are none. Returns those IDs.
  */
 export async function executeEventHandler(
   serviceContext: ServiceContext,

@@ -1,5 +1,5 @@
 /**
- * Runs a handler in one transaction, at most once per idempotency key or event ID. Calls and events share it.
+ * Runs a command or event handler in one transaction, at most once per idempotency key or event ID.
  */
 export {
   cancelKey,

@@ -5,9 +5,9 @@
  * database outage would then restart every process that depends on it.
  *
  * `/readyz` writes a row, because a database that has become read-only still responds to `select 1`
- * (failure mode F4). It reports reads and writes separately. It also fails while the relay is
- * stalled, because the service would accept commands whose events are not delivered. A consumer or
- * broker that is down is reported but does not make the producer unready.
+ * (`docs/failures/read-only-database.md`). It reports reads and writes separately. It also fails
+ * while the relay is stalled, because the service would accept commands whose events are not
+ * delivered. A consumer or broker that is down is reported but does not make the producer unready.
  *
  * Invariants:
  *   L1. At most one probe runs at a time, and its result is cached for one second, so that health
@@ -41,7 +41,10 @@ export interface Health {
    * stopped. Otherwise it returns `undefined`.
    */
   handle(request: Pick<IncomingRequest, 'path'>): Promise<WireResponse | undefined>
-  /** Like `/readyz`, but ignores the relay: a service can consume events while it cannot send its own. */
+  /**
+   * Like `/readyz`, but ignores the relay: a service can consume events while it cannot send its
+   * own.
+   */
   consumerReadiness(): Promise<WireResponse>
 }
 

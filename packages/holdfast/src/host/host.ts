@@ -57,7 +57,10 @@ export interface ServiceHost {
    * that the service is not ready.
    */
   readonly handle: WireHandler
-  /** Handles requests from untrusted clients: only declared routes, and no internal headers (`docs/public-port.md`). */
+  /**
+   * Handles requests from untrusted clients: only declared routes, and no internal headers
+   * (`docs/public-port.md`).
+   */
   readonly handlePublic: WireHandler
   readonly health: Health
   /** Migrates the database and starts the relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
@@ -139,7 +142,8 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
       await activateSubscriptions(serviceContext)
-      // Prepare the HTTP client now, because the first call's deadline is no longer than any other.
+      // Initialize the HTTP client now, so that the first call does not spend part of its deadline
+      // on that.
       if (callsOverHttp(options)) await world.network.prepare?.()
       await broker.receiver?.start(rpcServer.handle)
       eventRelay.start()
@@ -165,7 +169,7 @@ function isConsumerProbe({ method, path }: IncomingRequest): boolean {
   return path === EVENTS_PATH && method === 'GET'
 }
 
-/** True unless every edge of the service uses the multiplexed transport. External services always use HTTP. */
+/** True if the service makes any call over HTTP. Calls to external services always use HTTP. */
 function callsOverHttp({ service, system }: HostOptions): boolean {
   const externalNames = new Set(system.external.map(({ name }) => name))
   return service.uses.some(

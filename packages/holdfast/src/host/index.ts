@@ -1,5 +1,6 @@
 /**
- * Runs declared services: configuration, startup and shutdown, health checks and the public gateway.
+ * Runs declared services: configuration, startup and shutdown, health checks and the public
+ * gateway.
  */
 export { type Config, readConfig, toEnvName } from './config.ts'
 export type { EndpointConfig } from './endpoint-config.ts'

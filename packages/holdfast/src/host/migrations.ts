@@ -1,5 +1,6 @@
 /**
- * Reads a service's migrations from its folder. The `db` folder parses and applies them.
+ * Reads a service's migration files from disk. `db/migration.ts` parses them and `db/migrate.ts`
+ * applies them.
  */
 import { HoldfastError } from '../errors/index.ts'
 import type { Service } from '../model/index.ts'

@@ -1,5 +1,6 @@
 /**
- * Reads the schema of a program that does not use Holdfast: one SQL file, or a folder of migrations.
+ * Reads the schema of a program that does not use Holdfast: one SQL file, or a folder of
+ * migrations.
  */
 import { readFile, stat } from 'node:fs/promises'
 import { basename } from 'node:path'
@@ -11,7 +12,9 @@ import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-fo
 /** The files that are applied: `NAME.sql`, or `NAME/migration.sql` as Prisma writes it. */
 const MIGRATION_PATH = /^[^/]+(?:\/migration)?\.sql$/i
 
-/** Rollback scripts: `NAME.down.sql`, and the marked sections of dbmate, goose and node-pg-migrate. */
+/**
+ * Rollback scripts: `NAME.down.sql`, and the marked sections of dbmate, goose and node-pg-migrate.
+ */
 const ROLLBACK_FILE = /(?:^|\.)down\.sql$/i
 const ROLLBACK_SECTION = /^--\s*(?:migrate:down|\+(?:goose|migrate) down|down migration)\b/im
 
@@ -19,10 +22,11 @@ const ROLLBACK_SECTION = /^--\s*(?:migrate:down|\+(?:goose|migrate) down|down mi
 const DIGITS_MAX = 32
 
 /**
- * Returns one migration per file. A folder is applied in the order of its names, with numbers compared by value.
+ * Returns one migration per file. A folder is applied in the order of its names, with numbers
+ * compared by value.
  *
- * @throws HF_MIGRATION_INVALID (effect none) if the schema cannot be read, contains no SQL, contains a rollback
- *   script, or has a migration that would not be applied.
+ * @throws HF_MIGRATION_INVALID (effect none) if the schema cannot be read, contains no SQL,
+ *   contains a rollback script, or has a migration that would not be applied.
  */
 export async function readSchema(schema: URL): Promise<readonly Migration[]> {
   const files = await readSchemaFiles(schema).catch((cause: unknown) => {

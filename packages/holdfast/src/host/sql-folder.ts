@@ -1,12 +1,18 @@
 /**
- * Lists a folder of migrations, including its subfolders, so that a loader can reject what it would not apply.
+ * Finds and reads the migration files in a folder, for `migrations.ts` and `read-schema.ts`.
+ *
+ * The search also returns files that those loaders do not apply, such as SQL in a subfolder or a
+ * migration written as code. The loaders report them as an error instead of ignoring them.
  */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HoldfastError } from '../errors/index.ts'
 
-/** Bounds the search, which follows symbolic links. */
+/**
+ * The maximum number of directory entries to visit. The search follows symbolic links, which can
+ * form a cycle.
+ */
 const ENTRIES_MAX = 50_000
 
 /** The maximum number of paths that an error message lists. */
@@ -33,7 +39,8 @@ export async function listMigrationFiles(folder: URL): Promise<readonly string[]
   /* oxlint-disable no-await-in-loop -- the list grows as folders are found. */
   for (const path of paths) {
     if (paths.length > ENTRIES_MAX) throw new Error(`it has more than ${ENTRIES_MAX} entries`)
-    // A broken link is listed like a file, so that it fails if it is a migration.
+    // A broken link is treated as a file, so that one named like a migration causes an error
+    // instead of being skipped.
     const found = await stat(join(root, path)).catch(() => undefined)
     if (found?.isDirectory() !== true) {
       if (SQL.test(path) || NUMBERED_CODE.test(path)) files.push(path)
@@ -51,8 +58,9 @@ export async function readMigrationFile(folder: URL, path: string): Promise<stri
 }
 
 /**
- * Rejects files that would not be applied. @throws HF_MIGRATION_INVALID (effect none) unless
- * `paths` is empty.
+ * Rejects files that would not be applied.
+ *
+ * @throws HF_MIGRATION_INVALID (effect none) unless `paths` is empty.
  */
 export function rejectUnapplied(folder: URL, paths: readonly string[], fix: string): void {
   if (paths.length === 0) return

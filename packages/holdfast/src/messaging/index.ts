@@ -1,8 +1,8 @@
 /**
  * Event delivery between services.
  *
- * The `relay` reads the outbox and sends each event, in an `envelope`, through a `broker` to the `consumer`.
- * Events that keep failing become `dead-letters`.
+ * The `relay` reads the outbox and sends each event, in an `envelope`, through a `broker` to the
+ * `consumer`. Events that keep failing become `dead-letters`.
  */
 export type { Broker, BrokerFactory } from './broker/broker.ts'
 export { httpPush } from './broker/http-push.ts'

@@ -15,7 +15,10 @@ import {
 export interface BatchContext<C extends Contract, E, Tx> {
   /** The transaction that the whole batch shares. */
   readonly tx: Tx
-  /** From 1 to `maxSize` events that were not consumed before. Events with the same key are in order. */
+  /**
+   * From 1 to `maxSize` events that were not consumed before. Events with the same key are in
+   * order.
+   */
   readonly events: readonly ReceivedEvent<E>[]
   readonly emit: Emit<C>
 }
@@ -33,12 +36,14 @@ export const BATCH_SIZE_MAX = 100
  * Subscribes to an event with a handler that receives several events in one transaction. Use it for
  * throughput, for example to update a read model with one statement.
  *
- * A batch holds the events that are already waiting; Holdfast never delays an event to fill one. The events of
- * a batch can belong to different tenants, and they share everything that lasts for a transaction: `SET LOCAL`,
- * `now()`, locks, temporary tables and deferred constraints. If the handler throws, the batch is rolled back and
- * its events are delivered again one at a time, so that only the failing event is retried and dead-lettered.
+ * A batch holds the events that are already waiting; Holdfast never delays an event to fill one.
+ * The events of a batch can belong to different tenants, and they share everything that lasts for a
+ * transaction: `SET LOCAL`, `now()`, locks, temporary tables and deferred constraints. If the
+ * handler throws, the batch is rolled back and its events are delivered again one at a time, so
+ * that only the failing event is retried and dead-lettered.
  *
- * @throws HF_DECLARATION_INVALID if `maxSize` is out of range, or if the handler is not a plain function.
+ * @throws HF_DECLARATION_INVALID if `maxSize` is out of range, or if the handler is not a plain
+ *   function.
  * @example
  * subscribeBatch(orders.placed, async ({ tx, events }) => {
  *   const ids = events.map(({ event }) => event.orderId)

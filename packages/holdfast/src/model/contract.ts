@@ -42,9 +42,10 @@ export interface HttpRoute<ErrorName extends string = string> {
   /** The HTTP status of a successful response. @defaultValue 200 */
   readonly status?: number
   /**
-   * For an external service: the 2xx, 4xx or 5xx statuses of each business error, such as `{ declined: 402 }`.
-   * A response becomes the first listed error that has its status and whose schema in `refuses` accepts its
-   * body. It is then not retried and does not count against the circuit breaker.
+   * For an external service: the 2xx, 4xx or 5xx statuses of each business error, such as `{
+   * declined: 402 }`. A response becomes the first listed error that has its status and whose
+   * schema in `refuses` accepts its body. It is then not retried and does not count against the
+   * circuit breaker.
    *
    * @defaultValue none
    */
@@ -122,8 +123,9 @@ export interface Event<P extends Schema = Schema> {
  */
 export interface BacklogOptions {
   /**
-   * The maximum number of waiting events on the edge, including dead letters. @defaultValue
-   * 1,000,000
+   * The maximum number of waiting events on the edge, including dead letters.
+   *
+   * @defaultValue 1,000,000
    */
   readonly maxEvents?: number
   /** The maximum age of the oldest deliverable event. @defaultValue no limit */
@@ -195,8 +197,9 @@ interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals>
    */
   readonly refuses?: R
   /**
-   * The public HTTP route. Without one, only other services can call the command. @defaultValue
-   * none
+   * The public HTTP route. Without one, only other services can call the command.
+   *
+   * @defaultValue none
    */
   readonly http?: HttpRoute<keyof NoInfer<R> & string>
 }
@@ -293,7 +296,9 @@ export function query<
   /** How stale the response may be. @defaultValue 'latest' */
   readonly freshness?: Freshness
   /**
-   * The public HTTP route. Without one, only other services can call the query. @defaultValue none
+   * The public HTTP route. Without one, only other services can call the query.
+   *
+   * @defaultValue none
    */
   readonly http?: HttpRoute<keyof NoInfer<R> & string>
 }): Query<I, O, R> {
@@ -322,23 +327,28 @@ export function event<P extends Schema>(options: {
   /** The schema of the payload. */
   readonly payload: P
   /**
-   * Returns the ordering key. Events with the same key are delivered in commit order. @defaultValue
-   * no ordering
+   * Returns the ordering key. Events with the same key are delivered in commit order.
+   *
+   * @defaultValue no ordering
    */
   readonly orderingKey?: (payload: OutputOf<P>) => string
   /**
    * The version of the payload schema. Increase it with each change that an older subscriber cannot
-   * read. @defaultValue 1
+   * read.
+   *
+   * @defaultValue 1
    */
   readonly version?: number
   /**
-   * For each older version, a function that converts its payload to the next version. @defaultValue
-   * none, so only the current version is accepted
+   * For each older version, a function that converts its payload to the next version.
+   *
+   * @defaultValue none, so only the current version is accepted
    */
   readonly upcast?: Upcasters
   /**
-   * Limits on the events that wait for an unavailable subscriber. @defaultValue 1,000,000 events,
-   * after which emitting fails
+   * Limits on the events that wait for an unavailable subscriber.
+   *
+   * @defaultValue 1,000,000 events, after which emitting fails
    */
   readonly backlog?: BacklogOptions
 }): Event<P> {
@@ -400,7 +410,7 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  *   `http.errorStatus` is invalid.
  * @example
  * const payments = contract('payments', {
- *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (charge) => charge.orderId }),
+ *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (c) => c.orderId }),
  * })
  */
 export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops> {

@@ -2,7 +2,10 @@
  * Request criticality, with the four levels of the Google SRE book ("Handling Overload").
  */
 
-/** How important it is that a call is served. Under overload, the least important calls are rejected first. */
+/**
+ * How important it is that a call is served. Under overload, the least important calls are rejected
+ * first.
+ */
 export type Criticality = 'critical-plus' | 'critical' | 'sheddable-plus' | 'sheddable'
 
 /** All levels, most important first. */

@@ -54,8 +54,8 @@ interface CommonOperationOptions<Op> {
    *
    * @example
    * edge(payments, { deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
-   * // orders ==authorize==> payments deadline 800 ms, up to 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId
+   * // orders ==authorize==> payments deadline 800 ms, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId
    */
   readonly deadline?: Duration
   /**
@@ -63,8 +63,8 @@ interface CommonOperationOptions<Op> {
    *
    * @example
    * edge(payments, { deadline: '3s', ops: { balance: { fallback: { cents: 0 } } } })
-   * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if each is waited for); asks only;
-   * //   a declared value if it fails
+   * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out); read-only;
+   * //   fallback on failure
    */
   readonly fallback?: HandlerOutput<Op>
   /**
@@ -74,8 +74,9 @@ interface CommonOperationOptions<Op> {
    * @defaultValue true: it opens when half of at least 20 calls in the last 10 seconds have failed
    * @example
    * edge(payments, { deadline: '3s', ops: { authorize: { breaker: { failureRate: 0.3, openFor: '5s' } } } })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId; refused for 5 s once 30 % of 20 failed
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId;
+   * //   breaker opens for 5 s at 30 % failures in at least 20 calls
    */
   readonly breaker?: boolean | BreakerOption<HandlerInput<Op>>
 }
@@ -90,14 +91,14 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
         /** The total number of attempts, including the first, from 1 to 5. @defaultValue 3 */
         readonly maxAttempts?: Attempts
         /**
-         * Sends the request to a second endpoint if there is no response after this delay. `true` uses
-         * the 95th percentile of recent latency. At most 5% of calls are hedged, and none while there
-         * is only one endpoint.
+         * Sends the request to a second endpoint if there is no response after this delay. `true`
+         * uses the 95th percentile of recent latency. At most 5% of calls are hedged, and none
+         * while there is only one endpoint.
          *
          * @example
          * edge(payments, { deadline: '3s', ops: { balance: { hedge: '80ms' } } })
-         * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if each is waited for); asks only;
-         * //   asked twice after 80 ms
+         * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+         * //   read-only; hedged after 80 ms
          */
         readonly hedge?: true | Duration
         /**
@@ -106,22 +107,22 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
          * @defaultValue off
          * @example
          * edge(payments, { deadline: '3s', ops: { balance: { cache: { maxAge: '1s' } } } })
-         * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if each is waited for); asks only;
-         * //   an answer is fresh for 1 s
+         * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+         * //   read-only; cached for 1 s
          */
         readonly cache?: CacheOption
       }
     : Op extends { readonly kind: 'command'; readonly keyed: infer Keyed }
       ? {
           /**
-           * The total number of attempts, including the first, from 1 to 5. All attempts use the same
-           * idempotency key.
+           * The total number of attempts, including the first, from 1 to 5. All attempts use the
+           * same idempotency key.
            *
            * @defaultValue 3 if the command has an idempotency key, otherwise 1
            * @example
            * edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 2 } } })
-           * // orders ==authorize==> payments deadline 3 s, up to 2 attempts; may be UNKNOWN;
-           * //   repeated under the same orderId
+           * // orders ==authorize==> payments deadline 3 s, up to 2 attempts;
+           * //   outcome may be UNKNOWN; idempotency key: orderId
            */
           readonly maxAttempts?: Keyed extends true ? Attempts : RetryNeedsAKey
           readonly hedge?: HedgeNeedsAQuery
@@ -146,8 +147,8 @@ export interface BaseEdgeOptions<C extends Contract> {
    *
    * @example
    * edge(payments, { deadline: '3s' })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId
    */
   readonly deadline?: Duration
   /**
@@ -161,8 +162,8 @@ export interface BaseEdgeOptions<C extends Contract> {
    * @defaultValue none
    * @example
    * edge(payments, { preset: 'background' })
-   * // orders ==authorize==> payments deadline 10 s, up to 5 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId; claims at most 'sheddable'
+   * // orders ==authorize==> payments deadline 10 s, up to 5 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
   readonly preset?: Preset
   /**
@@ -171,8 +172,8 @@ export interface BaseEdgeOptions<C extends Contract> {
    * @defaultValue 64 in flight and 192 queued. If you set this option, the queue defaults to 16.
    * @example
    * edge(payments, { deadline: '3s', concurrency: 8 })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId; 8 at once, 16 wait
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId; concurrency 8, queue 16
    */
   readonly concurrency?: number | Concurrency
   /**
@@ -182,20 +183,20 @@ export interface BaseEdgeOptions<C extends Contract> {
    * @defaultValue the criticality of the request that makes the call, or 'critical'
    * @example
    * edge(payments, { deadline: '3s', criticality: 'sheddable' })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId; claims at most 'sheddable'
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
   readonly criticality?: Criticality
   /**
-   * The transport of this edge's calls. `'mux'` multiplexes them over one connection per instance, which uses
-   * less CPU but hides individual calls from proxies. It falls back to HTTP if the upstream refuses the upgrade.
-   * External services are always called over HTTP.
+   * The transport of this edge's calls. `'mux'` multiplexes them over one connection per instance,
+   * which uses less CPU but hides individual calls from proxies. It falls back to HTTP if the
+   * upstream refuses the upgrade. External services are always called over HTTP.
    *
    * @defaultValue 'http'
    * @example
    * edge(payments, { deadline: '3s', transport: 'mux' })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if each is waited for);
-   * //   may be UNKNOWN; repeated under the same orderId; over a multiplexed connection
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId; over a multiplexed connection
    */
   readonly transport?: Transport
   /** Options for individual operations, by operation name. @defaultValue none */

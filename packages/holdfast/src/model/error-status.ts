@@ -7,7 +7,9 @@ export type ErrorStatus<Name extends string = string> = [Name] extends [never]
   ? never
   : { readonly [K in Name]?: number | readonly number[] }
 
-/** Returns what is wrong with the `http.errorStatus` of an operation, or `undefined` if it is valid. */
+/**
+ * Returns what is wrong with the `http.errorStatus` of an operation, or `undefined` if it is valid.
+ */
 export function checkErrorStatus(errorStatus: ErrorStatus, refuses: object): string | undefined {
   for (const [name, given] of Object.entries(errorStatus)) {
     if (!Object.hasOwn(refuses, name))

@@ -1,5 +1,6 @@
 /**
- * The declarations that users write: contracts, edges, services and systems. They are frozen data and do no I/O.
+ * The declarations that users write: contracts, edges, services and systems. They are frozen data
+ * and do no I/O.
  */
 export {
   BATCH_SIZE_MAX,

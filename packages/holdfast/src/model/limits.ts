@@ -5,15 +5,17 @@
 /** The deadline of a request that does not specify one, in milliseconds. */
 export const DEADLINE_MS_DEFAULT = 5_000
 
-/** The longest deadline that a service accepts, in milliseconds. A longer one is reduced to this. */
+/**
+ * The longest deadline that a service accepts, in milliseconds. A longer one is reduced to this.
+ */
 export const DEADLINE_MS_MAX = 60_000
 
 /** The most requests that one process has in flight. It bounds memory use, not throughput. */
 export const REQUESTS_IN_FLIGHT_MAX = 256
 
 /**
- * The fraction of a call's deadline that the first of several attempts gets. It leaves time for a retry,
- * and is more than half so that few slow but healthy requests time out and are sent twice.
+ * The fraction of a call's deadline that the first of several attempts gets. It leaves time for a
+ * retry, and is more than half so that few slow but healthy requests time out and are sent twice.
  */
 export const FIRST_ATTEMPT_RATIO = 0.6
 
@@ -23,19 +25,25 @@ export const BREAKER_WINDOW_MS = 10_000
 /** The longest wait for the acknowledgement of one event delivery, in milliseconds. */
 export const DELIVERY_MS_MAX = 10_000
 
-/** The number of counted failures after which an event is dead-lettered: about two minutes of retries. */
+/**
+ * The number of counted failures after which an event is dead-lettered: about two minutes of
+ * retries.
+ */
 export const DELIVERIES_MAX = 12
 
 /**
- * The longest delay before a call's first retry, in milliseconds. If 1,000 calls fail at once, about 130
- * of them retry in the busiest 10 ms. With half this value, about 230 do.
+ * The longest delay before a call's first retry, in milliseconds. If 1,000 calls fail at once,
+ * about 130 of them retry in the busiest 10 ms. With half this value, about 230 do.
  */
 export const BACKOFF_BASE_MS = 100
 
 /** The longest delay before any retry of a call, in milliseconds. */
 export const BACKOFF_CAP_MS = 1_000
 
-/** The upper bound of the jittered delay before retry number `retry` (1 is the first), in milliseconds. */
+/**
+ * The upper bound of the jittered delay before retry number `retry` (1 is the first), in
+ * milliseconds.
+ */
 export function backoffMsMax(retry: number): number {
   return Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** (retry - 1))
 }

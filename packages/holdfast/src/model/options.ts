@@ -1,10 +1,13 @@
 /**
- * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled option would
- * otherwise be ignored.
+ * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled
+ * option would otherwise be ignored.
  */
 import { HoldfastError } from '../errors/index.ts'
 
-/** Describes the first property of `options` that is not in `valid`, or returns `undefined` if there is none. */
+/**
+ * Describes the first property of `options` that is not in `valid`, or returns `undefined` if there
+ * is none.
+ */
 export function describeUnknownOption(
   options: object,
   valid: readonly string[],
@@ -15,8 +18,9 @@ export function describeUnknownOption(
 }
 
 /**
- * Checks the names of options. @throws HF_DECLARATION_INVALID if `options` has a property that is
- * not in `valid`.
+ * Checks the names of options.
+ *
+ * @throws HF_DECLARATION_INVALID if `options` has a property that is not in `valid`.
  */
 export function assertKnownOptions(where: string, options: object, valid: readonly string[]): void {
   const problem = describeUnknownOption(options, valid)
@@ -34,7 +38,9 @@ export function assertOneOf(
   throw invalidDeclaration(where, `${name} is '${value}'. Valid values: ${valid.join(', ')}`)
 }
 
-/** Creates the error for an invalid declaration. `where` names it, for example `service 'orders'`. */
+/**
+ * Creates the error for an invalid declaration. `where` names it, for example `service 'orders'`.
+ */
 export function invalidDeclaration(where: string, problem: string): HoldfastError {
   return new HoldfastError('HF_DECLARATION_INVALID', { detail: `${where}: ${problem}` })
 }

@@ -124,7 +124,9 @@ export interface Concurrency {
   readonly queue?: number
   /**
    * The maximum time in the queue. A call never waits for more than a tenth of its remaining
-   * deadline. @defaultValue '50ms', or '250ms' if the edge has no `concurrency` option
+   * deadline.
+   *
+   * @defaultValue '50ms', or '250ms' if the edge has no `concurrency` option
    */
   readonly queueTimeout?: Duration
 }
@@ -135,8 +137,9 @@ export interface Concurrency {
  */
 export interface BreakerOption<Input = never> {
   /**
-   * The minimum number of calls in the last 10 seconds before the circuit can open. @defaultValue
-   * 20
+   * The minimum number of calls in the last 10 seconds before the circuit can open.
+   *
+   * @defaultValue 20
    */
   readonly minCalls?: number
   /**
@@ -145,8 +148,9 @@ export interface BreakerOption<Input = never> {
    */
   readonly failureRate?: number
   /**
-   * How long the circuit stays open before it allows a trial call, with 20% jitter. @defaultValue
-   * '500ms'
+   * How long the circuit stays open before it allows a trial call, with 20% jitter.
+   *
+   * @defaultValue '500ms'
    */
   readonly openFor?: Duration
   /**
@@ -164,11 +168,15 @@ export interface CacheOption {
   readonly maxAge: Duration
   /**
    * How long after `maxAge` a stale response is still returned while it is refreshed in the
-   * background. @defaultValue '10s'
+   * background.
+   *
+   * @defaultValue '10s'
    */
   readonly staleWhileRevalidate?: Duration
   /**
-   * How long after `maxAge` a stale response is returned in place of a failure. @defaultValue '5m'
+   * How long after `maxAge` a stale response is returned in place of a failure.
+   *
+   * @defaultValue '5m'
    */
   readonly staleIfError?: Duration
   /** The maximum number of cached responses, from 1 to 100,000. @defaultValue 1000 */
@@ -243,8 +251,8 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
     'queue',
     'queueTimeout',
   ])
-  // An explicit limit should take effect promptly. Without one, a burst of 256 calls must get
-  // through.
+  // With an explicit limit, the queue is short so that excess calls are rejected promptly. Without
+  // one, it is long enough for a burst of 256 calls (64 in flight and 192 queued).
   const usesDefaultLimit = concurrency === undefined
   const { inFlight = 64, queue = usesDefaultLimit ? 192 : 16, queueTimeout } = options
   assertIntegerInRange(target, 'concurrency', inFlight, { min: 1, max: IN_FLIGHT_MAX })
@@ -269,8 +277,8 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
       waitMsMax:
         queueTimeout === undefined ? (usesDefaultLimit ? 250 : 50) : durationMs(queueTimeout),
     },
-    // The hold queue is as long as the bulkhead queue, so each held call finds room when the hold
-    // ends.
+    // As many calls may wait out a `Retry-After` as fit in the bulkhead queue, so that they all
+    // find room there when the wait ends.
     retryAfter: { holdMsMax: 300_000, waitingMax: queue },
     endpoints: {
       // Large enough that a few callers do not leave most of a large fleet idle. The mux transport
@@ -306,8 +314,9 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
 }
 
 /**
- * Resolves the policy of one operation. @throws HF_DECLARATION_INVALID if an option cannot be
- * enforced.
+ * Resolves the policy of one operation.
+ *
+ * @throws HF_DECLARATION_INVALID if an option cannot be enforced.
  */
 export function resolveOperationPolicy(
   operation: (Command | Query) & { readonly name: string },
@@ -370,8 +379,9 @@ function resolveBreaker(
     // Slow successful calls open the circuit only when almost every call is slow or fails.
     failureOrSlowRate: Math.max(failureRate, 0.8),
     openMs,
-    // The open time does not grow. Two trial calls per second are a negligible load, and doubling
-    // the time blocked callers for five seconds after the upstream had recovered (paper N11).
+    // The open time does not grow. Two trial calls per second are a negligible load, whereas
+    // doubling the time kept callers blocked for five seconds after the upstream had recovered
+    // (experiment N11 in `test/papers/metastable.ts`).
     openMsMax: openMs,
     // A trial call that is still within its deadline has not failed.
     halfOpenMsMax: Math.max(10_000, deadlineMs),

@@ -2,12 +2,18 @@
  * Types that reject, at compile time, values that JSON cannot represent (docs/serialization.md).
  */
 
-/** The named field is a Set, a Map, a bigint or bytes. Declare an array, a record or a string instead. */
+/**
+ * The named field is a Set, a Map, a bigint or bytes. Declare an array, a record or a string
+ * instead.
+ */
 export interface FieldMustBeJson<Path extends string> {
   readonly '~rule': `${Path} must be JSON: declare an array, a record or a string`
 }
 
-/** `T`, or `FieldMustBeJson` if JSON cannot hold one of its fields. Deeper fields are checked at run time. */
+/**
+ * `T`, or `FieldMustBeJson` if JSON cannot hold one of its fields. Deeper fields are checked at run
+ * time.
+ */
 export type Sendable<T> = [NonJsonPaths<T>] extends [never] ? T : FieldMustBeJson<NonJsonPaths<T>>
 
 type NonJson =

@@ -1,7 +1,8 @@
 /**
  * A service: a contract, the database that the service owns, its handlers and its subscriptions.
  *
- * Each handler runs in one transaction on that database. A change that spans two services uses an event.
+ * Each handler runs in one transaction on that database. A change that spans two services uses an
+ * event.
  *
  * Invariants (S1 is in `handler.ts`):
  *   S2. Each command and query of the contract has exactly one handler.
@@ -22,8 +23,9 @@ export interface ServiceOptions<C extends Contract, Tx> {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
   /**
-   * The rate limit for each internal caller and each public client address. @defaultValue no rate
-   * limit
+   * The rate limit for each internal caller and each public client address.
+   *
+   * @defaultValue no rate limit
    */
   readonly quota?: Quota
   /**

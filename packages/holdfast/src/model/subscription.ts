@@ -46,7 +46,9 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
   readonly onDeadLetter: 'block' | 'skip'
   readonly ack: Acknowledgement
   readonly contentMode: ContentMode
-  /** The most events that one handler invocation receives. Present only for a batch subscription. */
+  /**
+   * The most events that one handler invocation receives. Present only for a batch subscription.
+   */
   readonly maxBatchSize?: number
   /**
    * Links the handler's types to those of the enclosing service. It is never present at run time.
@@ -89,8 +91,9 @@ export interface SubscriptionOptions {
 }
 
 /**
- * Subscribes to an event. Each event is handled in its own transaction, and its effect is committed once per
- * subscriber. Events with the same key are handled in order; different keys may be handled in parallel.
+ * Subscribes to an event. Each event is handled in its own transaction, and its effect is committed
+ * once per subscriber. Events with the same key are handled in order; different keys may be handled
+ * in parallel.
  */
 export function subscribe<E extends NamedOperation<Event>, C extends Contract, Tx>(
   event: E,
@@ -103,7 +106,11 @@ export function subscribe<E extends NamedOperation<Event>, C extends Contract, T
   return { event, handler: toHandler(definition), ...resolveDelivery(where, options) }
 }
 
-/** Applies the defaults to the delivery options. @throws HF_DECLARATION_INVALID if a value is unknown. */
+/**
+ * Applies the defaults to the delivery options.
+ *
+ * @throws HF_DECLARATION_INVALID if a value is unknown.
+ */
 export function resolveDelivery(
   where: string,
   options: SubscriptionOptions,

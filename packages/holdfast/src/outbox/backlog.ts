@@ -53,7 +53,9 @@ const DELAY_FACTOR = 20
 /** The timeout of a measurement. A slow server counts a few million events in this time. */
 const MEASURE_TIMEOUT_MS = 30_000
 
-/** Measures the backlogs of a service's edges, including those that only another release declares. */
+/**
+ * Measures the backlogs of a service's edges, including those that only another release declares.
+ */
 export class BacklogGauge {
   readonly #database: object
   readonly #clock: Clock
@@ -62,7 +64,7 @@ export class BacklogGauge {
    * The subscriptions whose dead letters do not block their key, such as `orders>inventory
    * orders.placed`.
    */
-  readonly #skips: readonly string[]
+  readonly #nonBlockingSubscriptions: readonly string[]
   readonly #countMax: number
   readonly #producer: string | undefined
   readonly #declared: readonly Route[]
@@ -76,7 +78,7 @@ export class BacklogGauge {
     this.#database = database
     this.#clock = clock
     this.#edges = edges.map(({ name }) => name)
-    this.#skips = edges.flatMap(({ name, source, nonBlockingEvents }) =>
+    this.#nonBlockingSubscriptions = edges.flatMap(({ name, source, nonBlockingEvents }) =>
       nonBlockingEvents.map((event) => `${name} ${source}.${event}`),
     )
     this.#countMax = Math.max(0, ...eventsOf(contract).map(({ backlog }) => backlog.eventsMax))
@@ -118,7 +120,7 @@ export class BacklogGauge {
       partitions.map(({ partition }) => partition),
       partitions.map(watermarkOf),
       this.#countMax,
-      this.#skips,
+      this.#nonBlockingSubscriptions,
       this.#producer ?? '',
     ]
     try {
@@ -131,7 +133,7 @@ export class BacklogGauge {
       )
       undeclaredByDatabase.set(this.#database, subtractRoutes(active, this.#declared))
     } finally {
-      // A failed measurement also counts toward L2.
+      // The delay also applies after a failed measurement (L2).
       const durationMs = this.#clock.monotonicMs() - startedMs
       this.#nextMeasurement = Deadline.in(
         this.#clock,

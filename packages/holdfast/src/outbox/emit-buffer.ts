@@ -113,8 +113,8 @@ function parseDeliveryTime(options: EmitOptions): DeliveryTime {
 }
 
 /**
- * An event with text that PostgreSQL cannot store. Such text usually comes from a client, so a command reports
- * it as a bad request rather than as a failure of its handler.
+ * An event with text that PostgreSQL cannot store. Such text usually comes from a client, so a
+ * command reports it as a bad request rather than as a failure of its handler.
  */
 export class UnstorableEventError extends HoldfastError {}
 

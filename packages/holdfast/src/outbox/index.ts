@@ -1,5 +1,6 @@
 /**
- * The transactional outbox: writes events with the transaction that emits them, and reads them for the relay.
+ * The transactional outbox: writes events with the transaction that emits them, and reads them for
+ * the relay.
  */
 export { adjustBacklog, BacklogGauge } from './backlog.ts'
 export { type PendingEvent, createEmitter, UnstorableEventError } from './emit-buffer.ts'

@@ -45,8 +45,9 @@ export class LongTransactionMonitor {
   }
 
   /**
-   * Checks for a long-running transaction if a check is due. @throws HF_DB_LONG_TRANSACTION (effect
-   * none)
+   * Checks for a long-running transaction if a check is due.
+   *
+   * @throws HF_DB_LONG_TRANSACTION (effect none)
    */
   async check(): Promise<void> {
     if (this.#database.exclusive || !this.#nextCheck.hasPassed()) return

@@ -1,22 +1,24 @@
 /**
- * Planner settings that make outbox queries use index scans, regardless of table statistics.
+ * Runs outbox statements with planner settings that force index scans, and with synchronous commit
+ * turned off. A write made this way can be lost if the database server crashes.
  *
  * An outbox is almost always empty, so its statistics are wrong exactly when a backlog builds up.
  * In the first minute of a backlog, or with a cached plan, PostgreSQL would read and sort every
- * pending row to find the first one. That takes 10.8 s for five million events, compared with 0.3
+ * pending row to find the first one. For five million events that takes 10.8 s, compared with 0.3
  * ms for an index scan.
  *
  * Invariants:
  *   I1. A relay statement reads no more of a backlog than it returns or counts.
  *
  * Use these settings only in Holdfast's own transactions. In a caller-managed transaction they
- * would also apply to the caller's later statements.
+ * would also apply to the caller's later statements and to its commit.
  */
 import type { Rows } from '../model/index.ts'
 import type { Database, Statement } from '../db/index.ts'
 
 /**
- * Runs statements with the outbox planner settings in one round trip. `timeoutMs` is the same as in
+ * Runs statements in one round trip, with index scans forced and synchronous commit off. Use it
+ * only for reads and for writes that are safe to lose. `timeoutMs` is the same as in
  * `Database.query`.
  */
 export async function queryWithIndexScans(

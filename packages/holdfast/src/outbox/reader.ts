@@ -237,7 +237,8 @@ export async function recordFailures(
 // so PostgreSQL would have to read every row that is scheduled for later.
 const NOW = '(select clock_timestamp())'
 
-// The two conditions are separate subqueries so that each uses its own index. Joined by `or`, they would use neither.
+// The two conditions are separate subqueries so that each uses its own index. Joined by `or`, they
+// would use neither.
 const SELECT_DUE_PARTITIONS = `
   select edge, partition from unnest($1::text[], $2::smallint[], $3::bigint[]) as held(edge, partition, mark)
   where exists (select 1 from hf.outbox o
@@ -337,8 +338,9 @@ const FETCH_READY = `
       where not dated) as next on ahead < ${FETCH_BYTES_MAX}
   order by next.seq`
 
-// A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`), and a failover would then erase
-// the cause of a delivered event. Locking any row makes this commit wait for everything that was written before it.
+// A row can be visible before a synchronous standby has it (I4 in `execution/inbox.ts`). If it were
+// delivered then, a failover could lose the transaction that emitted an already delivered event.
+// Locking any row makes this commit wait until everything written before it is replicated.
 const AWAIT_STANDBY = `
   select 1 from hf.outbox where edge = $1 and partition = any($2::smallint[]) and seq = any($3::bigint[])
   limit 1 for key share`

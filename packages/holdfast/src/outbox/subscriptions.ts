@@ -1,19 +1,22 @@
 /**
- * Active subscriptions: the record, in the producer's database, of which edges receive which events.
+ * Active subscriptions: the record, in the producer's database, of which edges receive which
+ * events.
  *
- * A process only knows the subscriptions that its own release declares. During a rolling deploy or after a
- * rollback, other releases emit into the same outbox, so the outbox insert also reads this record.
+ * A process only knows the subscriptions that its own release declares. During a rolling deploy or
+ * after a rollback, other releases emit into the same outbox, so the outbox insert also reads this
+ * record.
  *
- * `hf.subscription` is the table. A trigger copies it into the definition of the view `hf.active_subscription`,
- * which is what the insert reads. PostgreSQL locks a view until the reading transaction ends and always uses its
- * latest definition, whatever the isolation level. That gives S1 without a table scan or a serialization failure.
+ * `hf.subscription` is the table. A trigger copies it into the definition of the view
+ * `hf.active_subscription`, which is what the insert reads. PostgreSQL locks a view until the
+ * reading transaction ends and always uses its latest definition, whatever the isolation level.
+ * That gives S1 without a table scan or a serialization failure.
  *
  * Invariants:
  *   S1. Every event that commits after a subscription's activation has a row for that subscription.
  *       Activation waits for the transactions that have already emitted.
  *   S2. A host activates the subscriptions that it declares before it handles anything.
- *   S3. On a shared database only an operator retires a subscription, because a rollback looks exactly like a
- *       removal. Until then the backlog limit of the event applies.
+ *   S3. On a shared database only an operator retires a subscription, because a rollback looks
+ *       exactly like a removal. Until then the backlog limit of the event applies.
  *
  * Rejected alternatives are in ADR 0033.
  */
@@ -44,7 +47,10 @@ export const HEARTBEAT_MS = 10_000
 /** A subscription is abandoned after three missed heartbeats. */
 export const ABANDONED_MS: number = 3 * HEARTBEAT_MS
 
-/** Emitting transactions queue behind a change that waits for its lock, so each attempt is short. */
+/**
+ * The lock timeout of one attempt to change the subscriptions. It is short because transactions
+ * that emit events are blocked while the change waits for its lock.
+ */
 const LOCK_WAIT_MS = 250
 const RETRY_DELAY_MS = 750
 const CHANGE_TIMEOUT_MS = 60_000
@@ -89,10 +95,12 @@ export function isProducer({ service }: Pick<ServiceContext, 'service'>): boolea
 }
 
 /**
- * Activates the subscriptions to the service's events that this release declares. It writes and locks nothing if
- * they are already active. An embedded database never has two releases at once, so there the others are retired.
+ * Activates the subscriptions to the service's events that this release declares. It writes and
+ * locks nothing if they are already active. In an embedded database, which only one release can use
+ * at a time, it also retires the subscriptions that this release does not declare.
  *
- * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60 seconds.
+ * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60
+ *   seconds.
  */
 export async function activateSubscriptions(serviceContext: ServiceContext): Promise<void> {
   if (!isProducer(serviceContext)) return
@@ -106,7 +114,11 @@ export async function activateSubscriptions(serviceContext: ServiceContext): Pro
     await retireSubscriptions(database, world, subtractRoutes(active, declared))
 }
 
-/** Makes one attempt to activate subscriptions, for callers that must not wait. @throws HF_DB_LOCK_TIMEOUT */
+/**
+ * Makes one attempt to activate subscriptions, for callers that must not wait.
+ *
+ * @throws HF_DB_LOCK_TIMEOUT
+ */
 export async function tryActivate(database: Database, routes: readonly Route[]): Promise<void> {
   if (routes.length > 0) await tryChange(database, buildStatement(ACTIVATE, routes))
 }
@@ -114,7 +126,8 @@ export async function tryActivate(database: Database, routes: readonly Route[]):
 /**
  * Retires subscriptions. Their waiting events stay in the outbox.
  *
- * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60 seconds.
+ * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60
+ *   seconds.
  */
 export async function retireSubscriptions(
   database: Database,
@@ -124,7 +137,10 @@ export async function retireSubscriptions(
   if (routes.length > 0) await changeWithRetries(database, timing, buildStatement(RETIRE, routes))
 }
 
-/** Lists the active subscriptions as they were before the call, and records a heartbeat for `declared`. */
+/**
+ * Lists the active subscriptions as they were before the call, and records a heartbeat for
+ * `declared`.
+ */
 export async function readSubscriptions(
   database: Database,
   declared: readonly Route[] = [],

@@ -18,7 +18,7 @@
  *       subscriber.
  *
  * Rejected alternative: NOTIFY inside the transaction, which serializes all commits in the cluster
- * (ADR 0018).
+ * (ADR 0005).
  */
 import { getHybridClock, createHlcUuid, formatHlc } from '../time/index.ts'
 import { assert, HoldfastError } from '../errors/index.ts'
@@ -93,8 +93,9 @@ export async function writeEvents(
 }
 
 /**
- * Like `writeEvents`, but the caller executes the statement. @throws HF_OUTBOX_FULL,
- * HF_EVENT_INVALID
+ * Like `writeEvents`, but the caller executes the statement.
+ *
+ * @throws HF_OUTBOX_FULL, HF_EVENT_INVALID
  */
 export function prepareOutboxWrite(
   serviceContext: WriterContext,
@@ -317,7 +318,8 @@ function buildInsert(
     first !== undefined && rows.length === 1 && first.afterMs === null && first.atMs === null
       ? buildSingleInsert(first, slots[0])
       : buildBatchInsert(rows, slots)
-  // The view holds constants, so no plan depends on the size of a table.
+  // The plan can be cached: the insert reads only `hf.active_subscription`, a view of constants, so
+  // it does not depend on the size of any table.
   return { ...statement, isPlannedOnce: true }
 }
 

@@ -10,7 +10,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { AdmissionController, criticalities, type Criticality, priorityLevel } from './admission.ts'
-import { percentile, QueueSimulator } from './queueing.test.ts'
+import { percentile, QueueSimulator } from '../../../../test/support/queue-simulator.ts'
 
 interface Job {
   readonly sinceMs: number

@@ -80,7 +80,7 @@ const ARRIVALS_MIN = 20
 const TARGET_MS_MIN = 20
 /** The fraction of a caller's deadline that may be spent queueing. */
 const DEADLINE_DELAY_RATIO = 0.1
-/** Callers with typical deadlines time out at delays above this. */
+/** The highest target delay, in ms. Callers with typical deadlines time out at longer delays. */
 const TARGET_MS_MAX = 1_000
 const GAIN = 0.3
 const SMOOTHING = 0.5
@@ -207,8 +207,9 @@ export class AdmissionController {
     if (!isLate && this.#admitRatio === 1) return 1
     if (this.#arrivals < ARRIVALS_MIN) return isLate ? this.#admitRatio : 1
     const gain = Math.max(-GAIN, Math.min(GAIN, GAIN * (1 - delayMs / this.#targetMs)))
-    // At a very low ratio, a window may have no completions at all. That alone does not indicate
-    // overload.
+    // At a very low admit ratio, a window may have no completions at all. That alone does not
+    // indicate overload, so the estimate does not fall below the current ratio unless the delay is
+    // too high.
     const finished = this.#finished / this.#arrivals
     const sustainableRatio = Math.min(
       1,

@@ -10,7 +10,7 @@ import {
 import { RetryBudget } from './retry-budget.ts'
 import { Hedge } from './hedge.ts'
 import { type OutcomeClass, OUTCOME_TRAITS } from './outcome-class.ts'
-import { seededRandom } from './queueing.test.ts'
+import { seededRandom } from '../../../../test/support/queue-simulator.ts'
 
 const middle = (): number => 0.5
 const NEVER = Number.POSITIVE_INFINITY
@@ -122,8 +122,8 @@ test('A7: an empty budget settles the call without waiting and reports the faile
     step: 'settle',
     attempt: 1,
     reason: 'budget-exhausted',
-    mayHaveActed: true,
-    isStamped: true,
+    mayHaveEffect: true,
+    suppressesRetries: true,
   })
 })
 
@@ -152,8 +152,8 @@ test('A5: Retry-After is honored with jitter, and the call fails if it extends p
     step: 'settle',
     attempt: 2,
     reason: 'too-late',
-    mayHaveActed: false,
-    isStamped: true,
+    mayHaveEffect: false,
+    suppressesRetries: true,
   })
 })
 

@@ -142,7 +142,8 @@ export function attemptTimeoutMs(
  * Schedules the attempts of one call.
  *
  * @example
- * const attempts = new AttemptScheduler({ attemptsMax: 3, isIdempotent: true, budget }, nowMs + 1_000)
+ * const policy = { attemptsMax: 3, isIdempotent: true, budget }
+ * const attempts = new AttemptScheduler(policy, nowMs + 1_000)
  * let step = attempts.begin(nowMs)
  * // Send the request, then report its outcome.
  * step = attempts.onAttemptEnd({ attempt: 1, class: 'not-sent' }, nowMs, random)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { LoadBalancer, type Endpoint } from './balancer.ts'
-import { QueueSimulator, seededRandom } from './queueing.test.ts'
+import { QueueSimulator, seededRandom } from '../../../../test/support/queue-simulator.ts'
 
 function names(count: number): string[] {
   return Array.from({ length: count }, (_, index) => `${index}`)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Bulkhead } from './bulkhead.ts'
-import { QueueSimulator } from './queueing.test.ts'
+import { QueueSimulator } from '../../../../test/support/queue-simulator.ts'
 
 interface Waiter {
   readonly untilMs: number

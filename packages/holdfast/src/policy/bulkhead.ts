@@ -32,8 +32,9 @@ export interface BulkheadOptions {
   /** The maximum wait, in ms. @defaultValue 50 */
   readonly waitMsMax?: number
   /**
-   * The age of the oldest waiter, in ms, above which the queue is LIFO. @defaultValue a fifth of
-   * `waitMsMax`
+   * The age of the oldest waiter, in ms, above which the queue is LIFO.
+   *
+   * @defaultValue a fifth of `waitMsMax`
    */
   readonly lifoAfterMs?: number
 }

@@ -3,9 +3,10 @@
  *
  * Invariants:
  *   A1. An IPv4 address and its IPv4-mapped IPv6 form are the same client.
- *   A2. All addresses of one IPv6 /64 are the same client, because one subscriber controls all of them.
- *   A3. `X-Forwarded-For` is read from the right, and only past addresses that are trusted proxies. A prefix that
- *       the client wrote is never reached.
+ *   A2. All addresses of one IPv6 /64 are the same client, because one subscriber controls all of
+ *       them.
+ *   A3. `X-Forwarded-For` is read from right to left, up to the first address that is not a trusted
+ *       proxy. Entries further left, which the client could have forged, are never used.
  */
 
 /** A CIDR range. IPv4 ranges are stored in their IPv4-mapped form. */
@@ -42,7 +43,8 @@ export function clientKey(
   const hops = trustedProxies.length === 0 ? [] : forwardedFor.split(',')
   while (isInAny(address, trustedProxies)) {
     const previous = parseAddress(withoutPort(hops.pop()?.trim() ?? ''))
-    // The request is charged to the proxy: skipping the entry would lead into text that the client wrote.
+    // The entry is missing or invalid, so the proxy itself counts as the client. Skipping the entry
+    // is not safe, because the client could have forged the entries to its left.
     if (previous === undefined) break
     address = previous
   }

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { QueueDelayEstimator } from './queue-delay.ts'
-import { QueueSimulator } from './queueing.test.ts'
+import { QueueSimulator } from '../../../../test/support/queue-simulator.ts'
 import { type Waiter, DropHeadQueue } from './drop-head-queue.ts'
 
 interface NamedWaiter extends Waiter {

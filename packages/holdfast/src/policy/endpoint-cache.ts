@@ -30,7 +30,9 @@ export interface EndpointCacheOptions {
   /** The maximum time between lookups. @defaultValue 10_000 */
   readonly refreshMs?: number
   /**
-   * The delay before a much shorter list is looked up again for confirmation. @defaultValue 5_000
+   * The delay before a much shorter list is looked up again for confirmation.
+   *
+   * @defaultValue 5_000
    */
   readonly confirmMs?: number
   /** The minimum time between lookups. @defaultValue 1_000 */

@@ -1,12 +1,14 @@
 /**
- * A fixed number of slots that clients share. When all are taken, the client that holds the most loses its oldest.
- *
- * A fixed limit per client was rejected: it would also cap a proxy that is not configured as trusted, and a few
- * addresses could still fill all slots and lock out every new client.
+ * Shares a fixed number of slots, such as connections or uploads, fairly among clients. When all
+ * slots are taken, a new item evicts the oldest item of the client that holds the most.
  *
  * Invariants:
  *   F1. At most `capacity` slots are taken, and a new item always gets one.
  *   F2. A client never loses a slot while another client holds more.
+ *
+ * Rejected alternative: a fixed limit per client. All users behind a proxy that is not configured
+ * as trusted would share one limit, and a few addresses could still fill all slots and lock out
+ * every new client.
  */
 import { assert } from '../errors/index.ts'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Hedge } from './hedge.ts'
-import { percentile, seededRandom } from './queueing.test.ts'
+import { percentile, seededRandom } from '../../../../test/support/queue-simulator.ts'
 
 test('G1: in any interval, hedges do not exceed the burst plus 5% of calls', () => {
   const events = fc.array(fc.constantFrom('call', 'call', 'hedge'), { maxLength: 500 })

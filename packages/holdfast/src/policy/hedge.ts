@@ -40,8 +40,9 @@ export interface HedgeOptions {
   /** The number of unused hedges that can accumulate. @defaultValue 30 */
   readonly burst?: number
   /**
-   * The minimum number of latency samples. 100 leaves five above the 95th percentile. @defaultValue
-   * 100
+   * The minimum number of latency samples. Of 100 samples, five are above the 95th percentile.
+   *
+   * @defaultValue 100
    */
   readonly samplesMin?: number
 }

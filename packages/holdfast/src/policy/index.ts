@@ -1,6 +1,7 @@
 /**
- * Resilience policies as pure state machines: retries, circuit breakers, bulkheads, load balancing, caching
- * and admission control. A policy takes the current time as an argument and returns a decision.
+ * Resilience policies as pure state machines: retries, circuit breakers, bulkheads, load balancing,
+ * caching and admission control. A policy takes the current time as an argument and returns a
+ * decision.
  */
 export {
   AdmissionController,

@@ -97,8 +97,10 @@ export const OUTCOME_TRAITS: Readonly<Record<OutcomeClass, OutcomeTraits>> = {
   refused: { processed: 'yes', retry: 'never', circuit: 'success', endpoint: 'success' },
   'not-sent': { processed: 'no', retry: 'always', circuit: 'failure', endpoint: 'failure' },
   rejected: { processed: 'no', retry: 'always', circuit: 'failure', endpoint: 'penalty' },
-  // A callee that sheds load is healthy. At ten times capacity it sheds nine of ten calls. One
-  // stall that times out all calls in flight must not open the circuit and lose the tenth as well.
+  // A callee that sheds load is healthy: at ten times capacity it sheds nine of ten calls and still
+  // serves the tenth. Counting shed calls as successes keeps the failure rate low, so that one
+  // stall that times out all calls in flight does not open the circuit and block the tenth call as
+  // well.
   shed: { processed: 'no', retry: 'always', circuit: 'success', endpoint: 'penalty' },
   throttled: { processed: 'no', retry: 'always', circuit: 'ignored', endpoint: 'penalty' },
   conflict: {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { OutlierDetector } from './outlier-detection.ts'
-import { seededRandom } from './queueing.test.ts'
+import { seededRandom } from '../../../../test/support/queue-simulator.ts'
 
 const middle = (): number => 0.5
 

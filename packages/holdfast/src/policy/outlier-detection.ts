@@ -38,7 +38,9 @@ export interface OutlierDetectorOptions {
   /** The success rate below which an endpoint is ejected. @defaultValue 0.8 */
   readonly successMin?: number
   /**
-   * The minimum number of calls in ten seconds before the success rate applies. @defaultValue 10
+   * The minimum number of calls in ten seconds before the success rate applies.
+   *
+   * @defaultValue 10
    */
   readonly callsMin?: number
   /** The duration of the first ejection, in ms. @defaultValue 1_000 */
@@ -145,8 +147,9 @@ export class OutlierDetector {
       return false
     }
     endpoint.consecutiveFailures += 1
-    // An endpoint that returns during a service-wide outage would otherwise stay ejected for up to
-    // a minute after it.
+    // A failure on the first call after an ejection ejects the endpoint again, unless the other
+    // endpoints are mostly failing too. Otherwise an endpoint that returns during a service-wide
+    // outage would stay ejected for up to a minute after the outage has ended.
     if (endpoint.isOnProbation) return OUTLIER_FACTOR * this.#othersFailureRate(endpoint, nowMs) < 1
     const { consecutiveMax, callsMin, successMin } = this.#options
     const calls = counts.total(CALLS)

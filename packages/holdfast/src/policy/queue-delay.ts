@@ -62,7 +62,8 @@ export class QueueDelayEstimator {
     }
     if (nowMs - this.#sampledAtMs > FRESH_MS) this.#samples = 0
     this.#samples = Math.min(SAMPLES_MAX, this.#samples + 1)
-    // The queue was idle before this request arrived, so that time does not count.
+    // The sample is capped at this request's wait, because the queue may have been empty before the
+    // request arrived.
     this.#intervalMs += (Math.min(sinceMs, waitedMs) - this.#intervalMs) / this.#samples
     this.#sampledAtMs = nowMs
   }

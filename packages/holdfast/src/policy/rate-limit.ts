@@ -32,7 +32,7 @@ export interface RateLimitOptions {
 }
 
 /**
- * The decision for one request, with the values for the `RateLimiter` and `Retry-After` headers.
+ * The decision for one request, with the values for the `RateLimit` and `Retry-After` headers.
  * Times are in ms.
  */
 export type RateLimitDecision =
@@ -100,8 +100,8 @@ export class RateLimiter {
   }
 
   /**
-   * A full bucket is equivalent to no entry. Each request adds at most one key, so evicting two
-   * keeps up.
+   * Removes up to two keys whose buckets are full, because a full bucket is equivalent to no entry.
+   * Each request adds at most one key, so two removals per request are enough to shrink the map.
    */
   #evictFull(nowMs: number): void {
     let evicted = 0

@@ -32,12 +32,15 @@ export interface RetryBudgetOptions {
   /** The number of retries that a full bucket allows. The bucket starts full. @defaultValue 10 */
   readonly retriesMax?: number
   /**
-   * The number of successes that fund one retry. A value of 10 allows 10% extra load. @defaultValue
-   * 10
+   * The number of successes that fund one retry. A value of 10 allows 10% extra load.
+   *
+   * @defaultValue 10
    */
   readonly callsPerRetry?: number
   /**
-   * The time that funds one retry, in ms. Use Infinity to disable the refill. @defaultValue 10_000
+   * The time that funds one retry, in ms. Use Infinity to disable the refill.
+   *
+   * @defaultValue 10_000
    */
   readonly refillIntervalMs?: number
 }

@@ -102,6 +102,7 @@ test('the server stages include the quota only if the service declares one', () 
   assert.deepEqual(stageValues({ quota, declared: ['quota.perSecond'] }, 'quota'), [
     [20, 'service'],
     [40, 'default'],
+    ['instance', 'default'],
   ])
   assert.equal(stageValues({ quota }, 'shared quota'), 'absent')
   assert.deepEqual(stageValues({ quota: { ...quota, scope: 'global' } }, 'shared quota'), [

@@ -1,8 +1,8 @@
 /**
  * Synchronous calls between services.
  *
- * Start with `client/client-pipeline.ts` and `server/server-pipeline.ts`, which list the stages of a call in
- * order. `protocol` holds the wire format that both sides use.
+ * Start with `client/client-pipeline.ts` and `server/server-pipeline.ts`, which list the stages of
+ * a call in order. `protocol` holds the wire format that both sides use.
  */
 export { classifyHttpError } from './client/classify-http-error.ts'
 export {

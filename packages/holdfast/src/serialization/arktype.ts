@@ -1,8 +1,8 @@
 /**
  * Reads the shape of an ArkType 2 or 3 schema from its node tree.
  *
- * ArkType keeps undeclared keys by default and does not record an explicit `'+': 'ignore'`. Only an index
- * signature therefore counts as declaring other keys.
+ * ArkType keeps undeclared keys by default and does not record an explicit `'+': 'ignore'`. Only an
+ * index signature therefore counts as declaring other keys.
  */
 import type { Schema } from '../model/index.ts'
 import {
@@ -97,7 +97,8 @@ function readMorph(node: ArkNode): Shape {
   const next =
     first === ANY ? tail.filter(isNode).find((each) => shapeOf(each)() !== ANY) : undefined
   if (next === undefined) return first
-  // The function may read any field. Comparing the inputs themselves rejects a value with undeclared ones.
+  // A morph may read any field, so no field can safely be removed. `parse` returns its input
+  // unchanged, which makes the encoder reject any value that has undeclared fields.
   return { kind: 'preprocessed', inner: shapeOf(next), parse: (value) => ({ value }) }
 }
 

@@ -17,7 +17,8 @@ import {
 } from './shape.ts'
 
 /**
- * The value with its dates restored. The argument is not modified, and parts without a date are not copied.
+ * The value with its dates restored. The argument is not modified, and parts without a date are not
+ * copied.
  *
  * @throws TooComplexError, or whatever a function of the schema throws.
  */
@@ -25,7 +26,10 @@ export function restoreDates(shape: Shape, value: unknown): unknown {
   return mayHoldDate(shape) ? new DateRestorer().restore(shape, value) : value
 }
 
-/** Visits only parts of the original value, never a copy, so that their identity can be the cache key. */
+/**
+ * Visits only parts of the original value, never a copy, so that their identity can be the cache
+ * key.
+ */
 class DateRestorer {
   readonly #caches = new Map<object, ShapeCache<unknown>>()
 
@@ -72,7 +76,8 @@ class DateRestorer {
       return parts.reduce((left, right) => mergeDates(value, left, right), value)
     }
     if (shape.kind !== 'preprocessed') return value
-    // The function may convert timestamps itself, so it receives dates only if it fails without them.
+    // The preprocessing function may convert timestamps itself, so it receives dates only if it
+    // rejects the plain JSON.
     const restored = this.restore(shape.inner(), value)
     return restored === value || acceptsAsJson(shape.parse, value) ? value : restored
   }
@@ -88,7 +93,10 @@ class DateRestorer {
   }
 }
 
-/** An asynchronous schema counts as accepting. It gets a copy, because a transform may modify its argument. */
+/**
+ * Returns true if `parse` accepts the value or is asynchronous. It gets a copy, because a transform
+ * may modify its argument.
+ */
 function accepts(parse: Parse, value: unknown): boolean {
   const verdict = parse(clone(value))
   return verdict instanceof Promise || verdict.issues === undefined
@@ -122,12 +130,17 @@ function mergeDates(original: unknown, left: unknown, right: unknown): unknown {
   return Object.fromEntries(Object.keys(original).map((key) => [key, mergeAt(key)]))
 }
 
-/** A schema that creates new nodes as it recurses has no end, so the search assumes a date beyond this. */
+/**
+ * The most shapes that `mayHoldDate` visits before it assumes that there is a date. A schema that
+ * creates new nodes as it recurses would otherwise be searched forever.
+ */
 const SHAPES_MAX = 2_000
 
 const holdsDate = new WeakMap<Shape, boolean>()
 
-/** False if the shape has no date at any depth, which makes `restoreDates` free for most schemas. */
+/**
+ * False if the shape has no date at any depth, which makes `restoreDates` free for most schemas.
+ */
 function mayHoldDate(root: Shape): boolean {
   const cached = holdsDate.get(root)
   if (cached !== undefined) return cached

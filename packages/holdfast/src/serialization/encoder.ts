@@ -1,8 +1,8 @@
 /**
  * Copies the declared part of a value into plain JSON data, and rejects what JSON would change.
  *
- * It runs synchronously, so the copy is a snapshot. It never reads an undeclared field, which may therefore
- * hold anything.
+ * It runs synchronously, so the copy is a snapshot. It never reads an undeclared field, which may
+ * therefore hold anything.
  */
 import { isDeepStrictEqual, types } from 'node:util'
 import type { Issue } from '../model/index.ts'
@@ -26,9 +26,9 @@ import {
 /** How strict the encoder is. */
 export interface EncoderOptions {
   /**
-   * What happens to a `Date` at a position that the schema does not describe. `reject`: it would arrive as
-   * a string. `stringify`: the receiver expects a string. `keep`: the value is a parsed result for a receiver
-   * without the schema, so dates stay in place and `toJSON` methods are used.
+   * What happens to a `Date` at a position that the schema does not describe. `reject`: it would
+   * arrive as a string. `stringify`: the receiver expects a string. `keep`: the value is a parsed
+   * result for a receiver without the schema, so dates stay in place and `toJSON` methods are used.
    */
   readonly untypedDates: 'reject' | 'stringify' | 'keep'
   /** True if the JSON goes into a `jsonb` column, which cannot hold NUL or a lone surrogate. */
@@ -41,8 +41,9 @@ export interface EncoderOptions {
 export class Unserializable extends Error {
   readonly issues: readonly Issue[]
   /**
-   * `depth`: no other option of a union can help. `text`: the value is valid, but PostgreSQL cannot store it.
-   * `schema`: a part of the schema reported the issues.
+   * `depth`: the value nests too deeply, so trying another option of a union cannot help. `text`:
+   * the value is valid, but PostgreSQL cannot store it. `schema`: a part of the schema reported the
+   * issues.
    */
   readonly reason: 'depth' | 'text' | 'schema' | undefined
 
@@ -53,7 +54,10 @@ export class Unserializable extends Error {
   }
 }
 
-/** @throws Unserializable, TooComplexError, or whatever a getter of the value or a function of the schema throws. */
+/**
+ * @throws Unserializable, TooComplexError, or whatever a getter of the value or a function of the
+ *   schema throws.
+ */
 export function encode(shape: Shape, value: unknown, options: EncoderOptions): unknown {
   return new Encoder(options).encode(shape, value)
 }
@@ -72,7 +76,10 @@ const SEGMENT_CHARS_MAX = 80
 
 const DISCRIMINATE = 'Give each option of the union a distinct literal field, such as `type`'
 
-/** A position in the value. An object's identity is no key here, because a getter may return a new object. */
+/**
+ * A position in the value. Results are cached by position and not by object identity, because a
+ * getter may return a new object each time.
+ */
 class Position {
   readonly #children = new Map<string | number, Position>()
   readonly cache = new ShapeCache<
@@ -112,7 +119,10 @@ class Encoder {
     return types.isDate(value) ? this.#date(shape, value) : this.#container(shape, value)
   }
 
-  /** Runs `compute` once for this shape at the current position, however many enclosing options lead here. */
+  /**
+   * Runs `compute` once for this shape at the current position, however many enclosing options lead
+   * here.
+   */
   #cached(shape: Shape, value: unknown, compute: () => unknown): unknown {
     if (typeof value !== 'object') return compute()
     const root = (this.#root ??= new Position())
@@ -175,7 +185,10 @@ class Encoder {
     throw this.#error(`the schema does not declare ${found} here. Send the declared type`)
   }
 
-  /** An instance can stand in for an object whose fields are all declared by name, such as an ORM entity. */
+  /**
+   * An instance can stand in for an object whose fields are all declared by name, such as an ORM
+   * entity.
+   */
   #instance(shape: Shape, value: object): unknown {
     const fix = builtInFix(value)
     if (fix !== undefined) throw this.#error(`JSON cannot hold ${fix}`)
@@ -242,7 +255,10 @@ class Encoder {
     this.#removed += 1
   }
 
-  /** The function may read any field, so removing one is safe only if the result stays the same. */
+  /**
+   * Encodes a value that the schema passes through a preprocessing function. That function may read
+   * any field, so undeclared fields are removed only if the parsed result stays the same.
+   */
   #preprocessed(shape: Extract<Shape, { kind: 'preprocessed' }>, value: unknown): unknown {
     const removedBefore = this.#removed
     const inner = shape.inner()
@@ -265,7 +281,8 @@ class Encoder {
     if (typeof value === 'string' && parseTimestamp(value) === undefined)
       return this.encode(ANY, value)
     if (first === undefined) {
-      // Reports a Set or the like by name, and leaves a wrong string to the schema.
+      // Encoding as `ANY` gives a specific error for a built-in object such as a Set. A string
+      // passes, and the schema rejects it later.
       if (typeof value === 'string' || builtInFix(value) !== undefined)
         return this.encode(ANY, value)
       throw this.#error('the value matches no option of the union. Send one of the declared types')
@@ -274,7 +291,7 @@ class Encoder {
   }
 
   #choose(shape: UnionShape, options: readonly UnionOption[], value: unknown): unknown {
-    const matches = this.#matches(datesFirst(options, value), value, shape.isOrdered)
+    const matches = this.#matches(preferDateOptions(options, value), value, shape.isOrdered)
     if (shape.isOrdered) return this.#unambiguous(options, matches)
     const json = matches.map((match) => match.json).reduce(merge)
     if (!hasDateOption(options)) return json
@@ -282,7 +299,9 @@ class Encoder {
     throw this.#error('a Date and a string look the same in JSON. Declare only one of them')
   }
 
-  /** The options that accept the value, or may accept it because they are asynchronous. Never empty. */
+  /**
+   * The options that accept the value, or may accept it because they are asynchronous. Never empty.
+   */
   #matches(options: readonly UnionOption[], value: unknown, isOrdered: boolean): readonly Match[] {
     const depth = this.#path.length
     const matches: Match[] = []
@@ -306,7 +325,10 @@ class Encoder {
     throw encodingError ?? this.#errorFrom(issues)
   }
 
-  /** The receiver sees only the JSON, and must get from it what the sender's option gives. */
+  /**
+   * Returns the chosen option's JSON. It throws if the receiver, which sees only that JSON, could
+   * match another option and get a different result.
+   */
   #unambiguous(options: readonly UnionOption[], [chosen, ...others]: readonly Match[]): unknown {
     if (others.some(({ json }) => !isDeepStrictEqual(json, chosen?.json)))
       throw this.#error(`the matching option of an asynchronous union is unknown. ${DISCRIMINATE}`)
@@ -351,8 +373,14 @@ interface Match {
   readonly verdict: { readonly value: unknown } | undefined
 }
 
-/** A string option would also accept a `Date`, in its JSON form. */
-function datesFirst(options: readonly UnionOption[], value: unknown): readonly UnionOption[] {
+/**
+ * For a `Date`, keeps only the union's date options if it has any, because a string option would
+ * also accept the date's JSON form.
+ */
+function preferDateOptions(
+  options: readonly UnionOption[],
+  value: unknown,
+): readonly UnionOption[] {
   if (!types.isDate(value) || !hasDateOption(options)) return options
   return options.filter(({ shape }) => shape().kind === 'date')
 }
@@ -361,7 +389,7 @@ function hasDateOption(options: readonly UnionOption[]): boolean {
   return options.some(({ shape }) => shape().kind === 'date')
 }
 
-/** Protects JSON that will be sent from a transform that modifies its argument. */
+/** Copies the JSON that will be sent, so that a transform cannot modify it. */
 function copyOf(json: unknown): unknown {
   return JSON.parse(JSON.stringify(json))
 }

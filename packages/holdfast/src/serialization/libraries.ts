@@ -9,7 +9,9 @@ import { zodShape } from './zod.ts'
 
 const known = new WeakMap<Schema, Shape | undefined>()
 
-/** The shape of a schema's input, or `undefined` if Holdfast cannot read the library's definitions. */
+/**
+ * The shape of a schema's input, or `undefined` if Holdfast cannot read the library's definitions.
+ */
 export function shapeOf(schema: Schema): Shape | undefined {
   const cached = known.get(schema)
   if (cached !== undefined || known.has(schema)) return cached

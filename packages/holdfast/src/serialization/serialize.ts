@@ -1,12 +1,15 @@
 /**
- * The serialization rule for inputs, outputs, business errors and events (docs/serialization.md).
+ * Converts inputs, outputs, business errors and events to validated JSON for sending
+ * (docs/serialization.md).
  *
- * The sender writes the declared fields of the schema's input as JSON, and the receiver parses that JSON with
- * the schema (`validate`). A receiver that does not have the schema gets the parsed result instead.
+ * The sender writes the declared fields of the schema's input as JSON, and the receiver parses that
+ * JSON with the schema (`validate`). A receiver that does not have the schema gets the parsed
+ * result instead.
  *
  * Invariants:
  *   Z1. A transform or a default takes effect exactly once: a parsed result is never parsed again.
- *   Z2. A field that the schema does not declare is never sent. If it cannot be removed, nothing is sent.
+ *   Z2. A field that the schema does not declare is never sent. If it cannot be removed, nothing is
+ *       sent.
  *   Z3. The sender validates the JSON that the receiver will parse, in the same way.
  *   Z4. The value is read before `serialize` returns, even if the schema is asynchronous.
  *
@@ -26,7 +29,10 @@ export interface Rejection {
   readonly cause?: unknown
   /** True if PostgreSQL cannot store a text in the value. */
   readonly isUnstorable?: boolean
-  /** True if an option of a union or a preprocessing step reported the issues while the value was copied. */
+  /**
+   * True if an option of a union or a preprocessing step reported the issues while the value was
+   * copied.
+   */
   readonly isFromSchema?: boolean
 }
 
@@ -35,7 +41,10 @@ export interface Serialized {
   readonly issues?: undefined
   /** JSON for a receiver that has the schema, or `undefined` if the value is absent. */
   readonly text: string | undefined
-  /** What that receiver will get from it. Keys are derived from this. */
+  /**
+   * The value that the receiver gets by parsing `text`. Idempotency keys and ordering keys are
+   * derived from it.
+   */
   readonly parsed: unknown
 }
 
@@ -53,7 +62,10 @@ const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
   event: { untypedDates: 'reject', isStored: true },
 }
 
-/** Captures and validates a value. Returns a promise only if the schema does. Never throws or rejects. */
+/**
+ * Captures and validates a value. Returns a promise only if the schema does. Never throws or
+ * rejects.
+ */
 export function serialize(
   schema: Schema,
   value: unknown,
@@ -76,7 +88,10 @@ export function serialize(
 /** JSON data, or the reason why there is none. */
 export type Captured = { readonly json: unknown; readonly issues?: undefined } | Rejection
 
-/** A copy of the declared part of a value, not yet validated. For an unknown library, of the whole value. */
+/**
+ * Copies the declared part of a value without validating it. If the schema's library is not
+ * supported, it copies the whole value.
+ */
 export function capture(schema: Schema, value: unknown, destination: Destination): Captured {
   const options = OPTIONS[destination]
   return attempt(() => {
@@ -86,7 +101,10 @@ export function capture(schema: Schema, value: unknown, destination: Destination
   })
 }
 
-/** The parsed result as data for a receiver without the schema. Dates stay dates, for the caller to format. */
+/**
+ * The parsed result as data for a receiver without the schema. Dates stay dates, for the caller to
+ * format.
+ */
 export function parsedAsData({ parsed }: Serialized): Captured {
   return attempt(() => encode(ANY, parsed, { untypedDates: 'keep' }))
 }
@@ -112,7 +130,10 @@ function attempt(run: () => unknown): Captured {
   }
 }
 
-/** The schema saw the JSON and not the sender's value, so its own message can be confusing. */
+/**
+ * Adds hints to the issues. The schema validated the JSON and not the sender's original value, so
+ * its own messages can be confusing.
+ */
 function withHints({ issues, cause }: Rejection, value: unknown): Rejection {
   const hinted = Array.from(issues, (issue) => {
     const hint = hintAt(value, issue.path)
@@ -143,8 +164,8 @@ function asNull(schema: Schema, absent: Serialized): Serialization | Promise<Ser
 }
 
 /**
- * For a library whose definitions Holdfast cannot read: keeps the fields that appear in the parsed result,
- * provided that they alone give the same result.
+ * For a library whose definitions Holdfast cannot read: keeps the fields that appear in the parsed
+ * result, provided that they alone give the same result.
  */
 function pruneByResult(
   schema: Schema,

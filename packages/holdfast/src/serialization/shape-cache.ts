@@ -1,11 +1,14 @@
 /**
- * Caches what each shape made of one position in a value, which bounds the work on recursive schemas.
+ * Caches the result of applying each schema shape (`shape.ts`) to one position in a value, which
+ * bounds the work on recursive schemas.
  *
- * Every option of a union and every part of an intersection visits the same nested values. Without a cache,
- * a value that is 25 levels deep would be visited 3^25 times by a recursive union with three options.
+ * Every option of a union and every part of an intersection visits the same nested values. Without
+ * a cache, a value that is 25 levels deep would be visited 3^25 times by a recursive union with
+ * three options.
  *
  * Invariant:
- *   K1. At most `SHAPES_MAX` unions, intersections and lazy schemas are applied to one position, each once.
+ *   K1. At most `SHAPES_MAX` unions, intersections and lazy schemas are applied to one position,
+ *       each once.
  */
 import type { Shape } from './shape.ts'
 

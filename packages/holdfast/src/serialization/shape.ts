@@ -1,9 +1,9 @@
 /**
  * The structure of a schema's input: which fields it declares, and where it expects a `Date`.
  *
- * Standard Schema can validate a value but cannot describe one, and JSON Schema does not say which option
- * of a union a value takes. `zod.ts`, `valibot.ts` and `arktype.ts` therefore read each library's own
- * definitions. A shape never decides whether a value is valid: the schema does.
+ * Standard Schema can validate a value but cannot describe one, and JSON Schema does not say which
+ * option of a union a value takes. `zod.ts`, `valibot.ts` and `arktype.ts` therefore read each
+ * library's own definitions. A shape never decides whether a value is valid: the schema does.
  */
 import { types } from 'node:util'
 import type { SchemaResult } from '../model/index.ts'
@@ -33,12 +33,16 @@ export type Shape =
 export interface ObjectShape {
   readonly kind: 'object'
   readonly fields: ReadonlyMap<string, LazyShape>
-  /** For other keys. The first entry that matches applies; without `matches`, it matches every key. */
+  /**
+   * For other keys. The first entry that matches applies; without `matches`, it matches every key.
+   */
   readonly rest: readonly {
     readonly matches?: (key: string) => boolean
     readonly shape: LazyShape
   }[]
-  /** True if the field gives one result when it is `undefined` and another when its key is absent. */
+  /**
+   * True if the field gives one result when it is `undefined` and another when its key is absent.
+   */
   readonly needsKey?: (key: string) => boolean
   /** True if an undeclared key is an error. Otherwise it is removed. */
   readonly isStrict: boolean
@@ -129,7 +133,10 @@ function mayAccept(shape: Shape, value: unknown): boolean {
   return true
 }
 
-/** Runs a Standard Schema. The caller cannot wait for an asynchronous result, so its rejection is ignored. */
+/**
+ * Runs a Standard Schema. The caller cannot wait for an asynchronous result, so its rejection is
+ * ignored.
+ */
 export function parserOf(schema: { readonly '~standard': { readonly validate: Parse } }): Parse {
   return (value) => {
     const verdict = schema['~standard'].validate(value)

@@ -97,7 +97,10 @@ function readContainer(node: ValibotNode): Shape {
   }
 }
 
-/** Valibot runs the pipe of an optional field for `undefined`, but not for an absent key without a default. */
+/**
+ * Valibot runs the pipe of an optional field for `undefined`, but not for an absent key without a
+ * default.
+ */
 function transformsUndefined(field: ValibotNode | undefined): boolean {
   if (field === undefined || field.default !== undefined || !hasTransform(field)) return false
   const verdict = parserOf(field)(undefined)
@@ -119,7 +122,7 @@ function readPipe(node: ValibotNode, [head, ...tail]: NonNullable<ValibotNode['p
 function resolveLazy(node: ValibotNode, value: unknown): Shape {
   const chosen = node.getter(value)
   if (!(chosen instanceof Promise)) return shapeOf(chosen)()
-  // The fields of a schema that arrives later are unknown, so no object may be sent here.
+  // The fields of an asynchronous lazy schema are not known yet, so only scalars may be sent here.
   chosen.catch(() => {})
   return SCALAR
 }

@@ -25,9 +25,9 @@ const MESSAGE_CHARS_MAX = 200
 export type ValidationResult<Output> = SchemaResult<Output> & { readonly cause?: unknown }
 
 /**
- * Parses a received value: the receiver's half of the serialization rule. Timestamps become dates where the
- * schema expects a `Date`, and `null` stands for an absent value if the schema does not accept it. Returns a
- * promise only if the schema does. Never throws or rejects.
+ * Parses a received value: the receiver's half of the serialization rule. Timestamps become dates
+ * where the schema expects a `Date`, and `null` stands for an absent value if the schema does not
+ * accept it. Returns a promise only if the schema does. Never throws or rejects.
  */
 export function validate<Output>(
   schema: Schema<unknown, Output>,

@@ -1,5 +1,6 @@
 /**
- * Reads the shape of a Zod 4 or Zod Mini schema from `_zod.def`, which Zod documents for library authors.
+ * Reads the shape of a Zod 4 or Zod Mini schema from `_zod.def`, which Zod documents for library
+ * authors.
  */
 import type { Schema } from '../model/index.ts'
 import {

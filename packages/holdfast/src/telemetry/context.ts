@@ -27,7 +27,9 @@ export interface OperationContext {
   /** The deadline, which outgoing calls inherit. */
   readonly deadline: Deadline | undefined
   /**
-   * The criticality used for load shedding, which outgoing calls inherit. @defaultValue 'critical'
+   * The criticality used for load shedding, which outgoing calls inherit.
+   *
+   * @defaultValue 'critical'
    */
   readonly criticality?: Criticality
   /**

@@ -9,7 +9,9 @@
 /** The source folders of Holdfast's packages, URL-encoded as in a stack frame. */
 const frameworkFolders = [new URL('..', import.meta.url).pathname]
 
-/** Marks a folder as part of Holdfast, so that its stack frames are not reported as the user's code. */
+/**
+ * Marks a folder as part of Holdfast, so that its stack frames are not reported as the user's code.
+ */
 export function addFrameworkFolder(folder: URL): void {
   frameworkFolders.push(folder.pathname)
 }

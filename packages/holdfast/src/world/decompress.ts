@@ -23,7 +23,9 @@ function decoderFor(encoding: string, [firstByte = 0]: Uint8Array): Decoder | un
   return firstByte % 16 === 8 ? zlib.inflateSync : zlib.inflateRawSync
 }
 
-/** Returns the decoded body, or the reason why it cannot be decoded into at most `maxBytes` bytes. */
+/**
+ * Returns the decoded body, or the reason why it cannot be decoded into at most `maxBytes` bytes.
+ */
 export function decompress(
   body: Uint8Array,
   contentEncoding: string | undefined,

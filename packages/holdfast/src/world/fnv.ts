@@ -12,7 +12,9 @@ export const FNV_OFFSET_BASIS = 0x811c9dc5
 
 const FNV_PRIME = 0x01000193
 
-/** Adds one value of up to 32 bits to a hash state, and returns the new state as a signed integer. */
+/**
+ * Adds one value of up to 32 bits to a hash state, and returns the new state as a signed integer.
+ */
 export function fnv1aStep(state: number, value: number): number {
   return Math.imul(state ^ value, FNV_PRIME)
 }
@@ -25,8 +27,8 @@ export function fnv1aBytes(bytes: Uint8Array): number {
 }
 
 /**
- * Hashes the UTF-16 code units of a string to an unsigned 32-bit integer. For text outside ASCII, the
- * result differs from `fnv1aBytes` of its UTF-8 encoding.
+ * Hashes the UTF-16 code units of a string to an unsigned 32-bit integer. For text outside ASCII,
+ * the result differs from `fnv1aBytes` of its UTF-8 encoding.
  */
 export function fnv1aString(text: string, seed = 0): number {
   let state = FNV_OFFSET_BASIS ^ seed

@@ -24,8 +24,8 @@ export interface OutgoingRequest {
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   /**
-   * The `holdfast-*` headers that an external service does not receive. A network must not transmit them.
-   * The simulator reads them to check deadlines and retry budgets.
+   * The `holdfast-*` headers that an external service does not receive. A network must not transmit
+   * them. The simulator reads them to check deadlines and retry budgets.
    */
   readonly withheldHeaders?: Readonly<Record<string, string>> | undefined
   readonly body: Uint8Array | undefined
@@ -39,7 +39,9 @@ export interface OutgoingRequest {
   /** Larger responses are rejected. */
   readonly responseBytesMax: number
   /**
-   * The preferred transport. HTTP is used if either side does not support mux. @defaultValue 'http'
+   * The preferred transport. HTTP is used if either side does not support mux.
+   *
+   * @defaultValue 'http'
    */
   readonly transport?: Transport | undefined
 }
@@ -57,7 +59,9 @@ export interface AbortListener {
   handleEvent(): void
 }
 
-/** `'mux'` multiplexes many requests over one connection. Both transports have the same semantics. */
+/**
+ * `'mux'` multiplexes many requests over one connection. Both transports have the same semantics.
+ */
 export type Transport = 'http' | 'mux'
 
 /**
@@ -86,7 +90,11 @@ export interface IncomingRequest {
    * It takes precedence over the headers.
    */
   readonly caller?: string
-  /** The IP address of the connection's peer. @defaultValue unknown: all such clients share one rate limit */
+  /**
+   * The IP address of the connection's peer.
+   *
+   * @defaultValue unknown: all such clients share one rate limit
+   */
   readonly remoteAddress?: string | undefined
 }
 

@@ -39,9 +39,9 @@ export function afterIo(run: () => void): void {
 }
 
 /**
- * Runs a callback after the microtask queue has drained, within the same event-loop iteration. Work
- * triggered by one part of a chunk of messages can then proceed before the rest is read, without
- * waiting for another iteration.
+ * Runs a callback after the microtask queue has drained, within the same event-loop iteration. A
+ * reader can use it to pause partway through a chunk of messages, so that the work for those
+ * already read proceeds first.
  */
 export function afterMicrotasks(run: () => void): void {
   queueMicrotask(() => process.nextTick(run))

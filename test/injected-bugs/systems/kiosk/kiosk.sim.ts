@@ -98,7 +98,10 @@ async function readAllPages(w: WorkloadContext, isOpen: () => boolean): Promise<
   }
 }
 
-async function retryUntilResolved<Op>(w: WorkloadContext, send: () => Promise<Outcome<Op>>): Promise<void> {
+async function retryUntilResolved<Op>(
+  w: WorkloadContext,
+  send: () => Promise<Outcome<Op>>,
+): Promise<void> {
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
     const { kind } = await send()

@@ -14,7 +14,7 @@ const rule = { idempotencyKey: (input: z.infer<typeof turn>) => `${input.holder}
 
 export const locks = contract('locks', {
   take: command({ input: turn, output: z.object({ token: z.int().nullable() }), ...rule }),
-  giveBack: command({
+  release: command({
     input: z.object({ token: z.int() }),
     idempotencyKey: ({ token }) => `${token}`,
   }),
@@ -48,7 +48,7 @@ const locksService = service(locks, database, {
       )
       return { token: rows[0]?.token ?? null }
     },
-    giveBack: async ({ tx, input }) => {
+    release: async ({ tx, input }) => {
       await tx.query(`update lease set expires_at = '-infinity' where token = $1`, [input.token])
     },
   },
@@ -79,7 +79,7 @@ function workerService(own: typeof one): Service {
           const outcome = await call.outcome(toVault.write, { ...input, token })
           if (outcome.kind === 'refused') return 'stale' as const
           if (outcome.kind !== 'ok') throw outcome.error
-          await call(toLocks.giveBack, { token })
+          await call(toLocks.release, { token })
           return 'written' as const
         },
         ({ prepared }) => ({ outcome: prepared }),

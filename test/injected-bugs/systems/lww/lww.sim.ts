@@ -37,9 +37,9 @@ async function writeNextWord(w: WorkloadContext, word: number): Promise<void> {
   let isReplicated = last === ''
   for (let tries = 1; tries <= TRIES_MAX; tries += 1) {
     // oxlint-disable-next-line no-await-in-loop -- retries are sequential.
-    isReplicated ||= await hasLastWord(() => replica.hear.outcome({}))
+    isReplicated ||= await hasLastWord(() => replica.read.outcome({}))
     // oxlint-disable-next-line no-await-in-loop -- as above.
-    if (isReplicated && (await replica.say.outcome({ text })).kind === 'ok') {
+    if (isReplicated && (await replica.write.outcome({ text })).kind === 'ok') {
       last = text
       return
     }
@@ -48,7 +48,7 @@ async function writeNextWord(w: WorkloadContext, word: number): Promise<void> {
   }
 }
 
-async function hasLastWord(hear: () => Promise<Outcome<typeof east.hear>>): Promise<boolean> {
-  const outcome = await hear()
+async function hasLastWord(read: () => Promise<Outcome<typeof east.read>>): Promise<boolean> {
+  const outcome = await read()
   return outcome.kind === 'ok' && outcome.value.text === last
 }

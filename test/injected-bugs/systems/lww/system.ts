@@ -22,9 +22,9 @@ import { z } from 'zod'
 const Word = z.object({ text: z.string(), version: z.number(), place: z.string() })
 
 const place = {
-  say: command({ input: z.object({ text: z.string() }), idempotencyKey: ({ text }) => text }),
-  hear: query({ input: z.object({}), output: Word }),
-  said: event({ payload: Word, orderingKey: () => 'word' }),
+  write: command({ input: z.object({ text: z.string() }), idempotencyKey: ({ text }) => text }),
+  read: query({ input: z.object({}), output: Word }),
+  written: event({ payload: Word, orderingKey: () => 'word' }),
 }
 
 export const east = contract('east', place)
@@ -34,15 +34,17 @@ function createReplica(own: typeof east, other: typeof east): Service {
   const { name } = own['~contract']
   return service(own, sql({ migrations: new URL('./migrations/', import.meta.url) }), {
     handlers: {
-      say: async ({ tx, input, emit }) => {
+      write: async ({ tx, input, emit }) => {
         const known = await current(tx)
         const word = { text: input.text, version: known.version + 1, place: name }
         await storeIfNewer(tx, word)
-        emit.said(word)
+        emit.written(word)
       },
-      hear: async ({ tx }) => current(tx),
+      read: async ({ tx }) => current(tx),
     },
-    subscriptions: [subscribe(other.said, async ({ tx, event: word }) => storeIfNewer(tx, word))],
+    subscriptions: [
+      subscribe(other.written, async ({ tx, event: word }) => storeIfNewer(tx, word)),
+    ],
   })
 }
 

@@ -49,7 +49,7 @@ const auditService = service(audit, sql({ migrations: new URL('./audit/', import
   handlers: {},
   subscriptions: [
     subscribe(till.deposited, async ({ tx, event }) => {
-      await tx.query('insert into heard (account, number) values ($1, $2)', [
+      await tx.query('insert into received (account, number) values ($1, $2)', [
         event.account,
         event.number,
       ])

@@ -12,7 +12,7 @@ const TICKS = 8
 const TRIES_MAX = 60
 
 /** The results that clients received. Reset for each run. */
-let known = { deposits: new Map<string, string>(), ticks: 0, disagreements: 0, unanswered: 0 }
+let known = { deposits: new Map<string, string>(), ticks: 0, disagreements: 0, unresolved: 0 }
 
 export const scenario: Scenario = {
   // Excludes `duplicate`, because a duplicated request without an idempotency key runs twice even
@@ -33,7 +33,7 @@ export const scenario: Scenario = {
   ],
 
   workload: async (w) => {
-    known = { deposits: new Map(), ticks: 0, disagreements: 0, unanswered: 0 }
+    known = { deposits: new Map(), ticks: 0, disagreements: 0, unresolved: 0 }
     await Promise.all([
       w.concurrently(DEPOSITS, (n) => deposit(w, n)),
       w.concurrently(WITHDRAWALS, (n) => withdraw(w, n)),
@@ -57,11 +57,11 @@ export const scenario: Scenario = {
       return Number(meter?.['ticks']) <= TICKS
     },
     'the audit service receives each deposit once and in order': async ({ sql }) => {
-      const heard = await sql('audit')`
+      const received = await sql('audit')`
         select 1 from (select number, row_number() over (partition by account order by seq) as place
-                       from heard) as each
+                       from received) as each
         where number <> place`
-      return heard.length === 0
+      return received.length === 0
     },
   },
 
@@ -71,7 +71,7 @@ export const scenario: Scenario = {
       const booked = new Map(rows.map((row) => [row['id'], row['line']]))
       return [...known.deposits].every(([id, line]) => booked.get(id) === line)
     },
-    'every retried request eventually gets a response': () => known.unanswered === 0,
+    'every retried request eventually gets a response': () => known.unresolved === 0,
     'requests with the same ID get the same response': () => known.disagreements === 0,
     'every acknowledged tick is stored': async ({ sql }) => {
       const [meter] = await sql('till')`select ticks from meter`
@@ -79,8 +79,8 @@ export const scenario: Scenario = {
     },
     'the audit service receives all deposits': async ({ sql }) => {
       const [made] = await sql('till')`select sum(deposits)::int as count from account`
-      const [heard] = await sql('audit')`select count(*)::int as count from heard`
-      return made?.['count'] === heard?.['count']
+      const [received] = await sql('audit')`select count(*)::int as count from received`
+      return made?.['count'] === received?.['count']
     },
   },
 }
@@ -133,6 +133,6 @@ async function retryUntilResolved<Op>(
     // oxlint-disable-next-line no-await-in-loop -- as above.
     await w.sleep('1s')
   }
-  known.unanswered += 1
+  known.unresolved += 1
   return undefined
 }

@@ -34,7 +34,8 @@ import { onSignal } from '../signals.ts'
 /** Runs the system until SIGINT or SIGTERM. */
 export async function dev(folder: string, options: { readonly json?: boolean }): Promise<void> {
   const startedMs = nodeClock.monotonicMs()
-  // Before the system is loaded, because a module may keep a reference to `fetch`.
+  // Start watching before the system is loaded, because a module that saved a reference to the
+  // original `fetch` would bypass the watcher.
   const stopWatching = watchNetworkAccess((access) => reportNetwork(access, options.json === true))
   const system = await loadSystem(folder)
   const config = readConfig(process.env, system)

@@ -29,8 +29,9 @@ export interface LogFiles {
 }
 
 /**
- * Opens the logs under `directory`. @throws HF_CONFIG_INVALID (effect none) if the directory is not
- * writable.
+ * Opens the logs under `directory`.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) if the directory is not writable.
  */
 export function openLogFiles(directory: string): LogFiles {
   const folder = ensureLogFolder(directory)
@@ -77,8 +78,8 @@ class LogFile {
     try {
       writeSync(this.#file, serializeEvent(event))
       this.#lines += 1
-      // Check on the first line too, because under `node --watch` a run may never reach the next
-      // check.
+      // Check on the first line too, because `node --watch` may restart the process every time
+      // before it has written `SIZE_CHECK_INTERVAL_LINES` lines.
       if (this.#lines % SIZE_CHECK_INTERVAL_LINES === 1) this.#rotateIfFull(this.#file)
     } catch {
       // J2: drop this line. The next write may succeed.
@@ -114,6 +115,7 @@ function tryOpen(path: string): number | undefined {
 function serializeEvent(event: TelemetryEvent): string {
   const level = event.type === 'error' || event.type === 'event.delivery_failed' ? 40 : 30
   const time = formatTimestamp(nodeClock.wallMs())
-  // JSON leaves C1 controls and bidirectional overrides as they are.
+  // `JSON.stringify` does not escape C1 control characters or bidirectional overrides, which could
+  // manipulate a terminal that displays the log.
   return `${escapeText(JSON.stringify({ level, time, ...toLogRecord(event) }))}\n`
 }

@@ -1,12 +1,13 @@
 /**
  * Detects network access inside a handler's transaction, for `holdfast dev`.
  *
- * The types keep `call` out of a transaction, but not the global `fetch` or an SDK. Such a request holds
- * locks while it waits, is not rolled back, and is sent again when the transaction is retried.
+ * The types prevent a handler from using `call` in a transaction, but not from using the global
+ * `fetch` or an SDK. Such a request holds the transaction's locks while it waits, is not rolled
+ * back, and is sent again when the transaction is retried.
  *
- * New requests and connections are seen through `node:diagnostics_channel`. Two functions are wrapped as
- * well: `fetch`, whose channel fires after the caller has left the stack, and `Socket.write`, because a
- * write to an open connection has no channel.
+ * New requests and connections are seen through `node:diagnostics_channel`. Two functions are
+ * wrapped as well: `fetch`, whose channel fires after the caller has left the stack, and
+ * `Socket.write`, because a write to an open connection has no channel.
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { Socket } from 'node:net'
@@ -40,7 +41,9 @@ const REPORTS_MAX = 1_000
 
 const FRAMES_MAX = 60
 
-/** Calls `report` once for each operation and source line. Returns a function that stops watching. */
+/**
+ * Calls `report` once for each operation and source line. Returns a function that stops watching.
+ */
 export function watchNetworkAccess(report: (access: NetworkAccess) => void): () => void {
   const check = createCheck(report)
   const listeners = Object.entries(CHANNELS).map(([name, api]) => [name, () => check(api)] as const)
@@ -71,10 +74,12 @@ function createCheck(report: (access: NetworkAccess) => void): (api: string) => 
     const [nearest] = frames.filter(
       (frame) => !frame.includes('/node_modules/') || isFrameworkFrame(frame),
     )
-    // The database driver and Holdfast's own clients are always called from its adapters.
+    // Ignore Holdfast's own traffic. The database driver and Holdfast's clients are always called
+    // from its adapters.
     if (nearest !== undefined && isFrameworkFrame(nearest) && nearest.includes('/adapters/')) return
     const isUserCode = nearest !== undefined && !isFrameworkFrame(nearest)
-    // One request also opens a socket and writes to it, by then without the user's code on the stack.
+    // A request that was already reported goes on to open a socket and write to it, without the
+    // user's code on the stack. Do not report those steps again.
     if (!isUserCode && (api === 'a socket' || transactions.has(transaction))) return
     transactions.add(transaction)
     const line = findUserLocation(frames.join('\n'))
@@ -102,7 +107,7 @@ function intercept(
   key: string,
   before: (self: unknown, args: readonly unknown[]) => void,
 ): () => void {
-  // Both callers name a method of their target.
+  // The cast is safe, because both callers pass the name of a method of `target`.
   const original = Reflect.get(target, key) as (...args: readonly unknown[]) => unknown
   const wrapped = new Proxy(original, {
     apply: (method, self, args): unknown => {

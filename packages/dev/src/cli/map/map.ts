@@ -64,8 +64,8 @@ export async function map(path: string, options: MapCommandOptions): Promise<voi
     print(`${mark} ${breach.threshold}  ${breach.entryPoint}: ${breach.message}`, process.stderr)
   }
   const errors = systemMap.findings.filter(({ severity }) => severity === 'error')
-  // The text format already includes the errors. The other formats are for programs, so print them
-  // for the user too.
+  // The text format already includes the errors. The other formats are meant for programs, so also
+  // print the errors to standard error, where the user sees them.
   if (options.json ?? options.mermaid ?? (options.svg ?? options.diff) !== undefined)
     for (const each of errors) print(formatFinding(each), process.stderr)
   if (breaches.length + errors.length > 0) process.exitCode = 1

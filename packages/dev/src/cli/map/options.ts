@@ -64,7 +64,9 @@ function toFlag(name: string): string {
 }
 
 /**
- * Parses the threshold options. @throws HF_USAGE (effect none) with the option's name and range.
+ * Parses the threshold options.
+ *
+ * @throws HF_USAGE (effect none) with the option's name and range.
  */
 export function parseThresholds(options: MapCommandOptions): Thresholds {
   const { maxAmplification, maxLatency, maxDepth, requireAvailability } = options
@@ -81,8 +83,9 @@ export function parseThresholds(options: MapCommandOptions): Thresholds {
 }
 
 /**
- * Parses the availability, rate, capacity and instance options. @throws HF_USAGE (effect none) for
- * an invalid value.
+ * Parses the availability, rate, capacity and instance options.
+ *
+ * @throws HF_USAGE (effect none) for an invalid value.
  */
 export function parseAssumptions(options: MapCommandOptions): MapOptions {
   const { availability: assume = [], rate, capacity = [], instances = [] } = options

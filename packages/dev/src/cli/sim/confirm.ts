@@ -1,12 +1,13 @@
 /**
  * Confirms violations in a fresh process before they are reported.
  *
- * Seeds that run in one process share its packages and the scenario's variables. State left there by one seed can
- * make a later seed fail, although that seed passes when it is replayed on its own.
+ * Seeds that run in one process share its packages and the scenario's variables. State left there
+ * by one seed can make a later seed fail, although that seed passes when it is replayed on its own.
  *
  * Invariants:
  *   F1. Each reported check has failed in a process that ran nothing else.
- *   F2. Once one violation has not reproduced, only violations that were confirmed individually are reported.
+ *   F2. If any violation fails to reproduce, only the violations that were confirmed individually
+ *       are reported.
  */
 import { HoldfastError } from 'holdfast/internal'
 import {
@@ -61,7 +62,8 @@ export async function confirm(
   const packages = new Set<string>()
   const byCheck = Map.groupBy(violations, ({ kind, check }) => `${kind} ${check}`)
   for (const group of byCheck.values()) {
-    // Try the simplest, which will be shrunk, and the first, which had the fewest seeds before it.
+    // Try the simplest violation, because it is the one that will be shrunk. Then try the first,
+    // because the fewest seeds ran before it, so it is the least likely to come from leaked state.
     for (const violation of new Set([selectSimplestViolation(group), group[0]])) {
       if (violation === undefined) continue
       // oxlint-disable-next-line no-await-in-loop -- one extra process at a time.

@@ -105,8 +105,9 @@ async function runRounds(
 }
 
 /**
- * Parses `--duration`. @throws HF_USAGE (effect none) unless the text is a duration of at most 24
- * hours.
+ * Parses `--duration`.
+ *
+ * @throws HF_USAGE (effect none) unless the text is a duration of at most 24 hours.
  */
 function parseDurationLimit(text: string): number {
   const limitMs = readDuration(text)

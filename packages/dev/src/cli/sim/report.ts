@@ -123,8 +123,8 @@ function printOutcomes(outcomes: SimulationResult['outcomes']): void {
 }
 
 /**
- * Lists the kinds of fault that were never injected at a target, as in `payments.charge never had
- * response-loss`.
+ * Lists the kinds of fault that were never injected at a target, as in `payments.charge was never
+ * tested with response-loss`.
  */
 function formatUncovered({ target, faults }: FaultCoverage): readonly string[] {
   const kinds = Object.keys(faults)

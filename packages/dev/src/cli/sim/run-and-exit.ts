@@ -1,10 +1,11 @@
 /**
- * Ends the process after a simulation command, because a scenario may have left a real timer or socket open.
+ * Ends the process after a simulation command, because a scenario may have left a real timer or
+ * socket open.
  */
 import { exitIfKeptAlive } from '../../sim/index.ts'
 import { reportFailure } from 'holdfast/internal'
 
-/** Runs the command, reports its error if it has one, and exits once the output has been written. */
+/** Runs the command, reports any error, and exits once the output has been written. */
 export async function runAndExit(
   { json }: { readonly json?: boolean },
   command: () => Promise<void>,

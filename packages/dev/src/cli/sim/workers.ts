@@ -18,7 +18,10 @@ import type { WorkerRequest, WorkerResponse } from './worker.ts'
 /** The maximum number of seeds in a batch, which is a few seconds of work. */
 const BATCH_SIZE_MAX = 5
 
-/** Several times the garbage that normally accumulates between two batches. */
+/**
+ * The memory growth at which a worker is replaced (R2). It is several times the garbage that
+ * normally accumulates between two batches.
+ */
 const GROWTH_BYTES_MAX = 512 * 1024 * 1024
 
 const WORKER_FILE = fileURLToPath(

@@ -20,8 +20,8 @@
  *   M4. `product` limits a single request. `bounded` limits the average over many requests, apart
  *       from the retries that a full budget allows at once. Thresholds check `product`, because the
  *       budget may be full.
- *   M5. `bounded` does not rely on retry suppression, because a lost response cannot carry the
- *       mark.
+ *   M5. `bounded` does not rely on retry suppression. If a response is lost, the caller never
+ *       learns that the error was marked as not retryable.
  *
  * Based on Google, "Site Reliability Engineering", chapters 21 and 22, and on Finagle's
  * RetryBudget.
@@ -37,7 +37,10 @@ export interface Load {
   readonly product: number
   /** The long-run maximum under both attempt limits and retry budgets. */
   readonly bounded: number
-  /** The number of requests while this handler is down and its callers report that. */
+  /**
+   * The number of requests while this handler is down, if retry suppression stops all but its
+   * direct callers from retrying.
+   */
   readonly down: number
   /** The caller that sends the most requests. It is `undefined` at the root and in a cycle. */
   readonly heaviest: { readonly caller: number; readonly product: number } | undefined

@@ -161,7 +161,10 @@ function outputChanges(previous: Schema, current: Schema): readonly Change[] {
   return responseChanges([previous, current], 'output-widened', 'the response')
 }
 
-/** The new provider sends its schema's input, and the caller parses it with the old schema. */
+/**
+ * Compares the input sides of two response schemas. The new provider sends a value that its own
+ * schema accepts, unparsed, and the caller parses it with the old schema (ADR 0030).
+ */
 function responseChanges(
   [previous, current]: readonly [Schema, Schema],
   kind: BreakingChangeKind,
@@ -179,8 +182,8 @@ function describeForConsumer({ at, kind, detail }: Mismatch, subject: string): s
 }
 
 /**
- * Across versions, old subscribers postpone events of a newer version, and new subscribers upcast
- * events of an older one.
+ * Compares the payload schemas if the event's version is unchanged. A new version needs only an
+ * upcaster from the old one, because old subscribers postpone events of a newer version.
  */
 function payloadChanges(previous: EventOperation, current: EventOperation): readonly Change[] {
   if (previous.version in current.upcast) return []

@@ -168,7 +168,10 @@ function compareWithUnion(
   return nearest ?? [unclear(at, 'an empty union')]
 }
 
-/** A variant with a different type or discriminator ranks below one with many small mismatches. */
+/**
+ * Scores how far a union variant is from matching; lower is closer. A different type or
+ * discriminator counts for more than many small mismatches.
+ */
 function distance(all: readonly Mismatch[]): number {
   const isFar = all.some(({ kind }) => kind === 'type' || kind === 'value')
   return all.length + (isFar ? MISMATCHES_MAX : 0)
@@ -232,7 +235,7 @@ const COUNTERPARTS: Readonly<Record<string, string>> = {
   exclusiveMaximum: 'maximum',
 }
 
-/** Compares bounds and formats. Enumerated values were already compared individually. */
+/** Compares bounds and formats. `compareValues` handles `enum` and `const`. */
 function compareBounds(writer: JsonObject, reader: JsonObject, at: string): readonly Mismatch[] {
   const violated = [...LOWER, ...UPPER, ...EQUAL].filter(
     (each) => !isWithinBound(each, writer, reader),

@@ -154,11 +154,11 @@ function lintDeadlines({ graph, calls }: SystemMetrics): Finding[] {
   return graph.handlers.flatMap((handler) => {
     const inbound = findShortestInboundDeadline(handler, incoming.get(handler.name) ?? [])
     if (handler.calls.length === 0 || inbound === undefined) return []
-    const longest = handler.calls.find(({ edge }) => edge.policy.deadlineMs > inbound.ms)
-    if (longest !== undefined) return [outlivesCallerFinding(handler, longest.edge, inbound)]
+    const tooLong = handler.calls.find(({ edge }) => edge.policy.deadlineMs > inbound.ms)
+    if (tooLong !== undefined) return [outlivesCallerFinding(handler, tooLong.edge, inbound)]
     const sumMs = handler.calls.reduce(
-      // An edge that `causes` refers to may be merged from several, and then has no computed
-      // latency.
+      // An edge named in `causes` may be the result of `mergeEdgesByName`. Such an edge has no
+      // computed latency, so its deadline is used.
       (sum, { edge, times }) => sum + times * (durationMs.get(edge) ?? edge.policy.deadlineMs),
       0,
     )

@@ -161,7 +161,8 @@ export class TelemetryAggregator {
     stats.attempts += attempts
     stats.attemptsMax = Math.max(stats.attemptsMax, attempts)
     stats.outcomes.set(outcome, (stats.outcomes.get(outcome) ?? 0) + 1)
-    // A degraded result without an error code came from the callee itself, so it is not counted.
+    // An `ok` call with an error code was served from a fallback or a stale cache entry. A result
+    // that the callee itself marked as degraded has no code and is not counted.
     if (outcome === 'ok' && stringField(record, 'code') !== undefined) stats.degraded += 1
   }
 

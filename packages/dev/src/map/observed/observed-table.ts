@@ -1,6 +1,6 @@
 /**
- * A Markdown table that compares declared and observed behavior, for use in a README. It has one
- * row per call edge and one row for all events that a service consumes.
+ * Renders a Markdown table that compares declared and observed behavior, for use in a README. It
+ * has one row per call edge, one per service that consumes events, and one per undeclared edge.
  */
 import { formatCompletionRate, formatCallPolicy, describeDeliveries } from '../render/edge-label.ts'
 import { findUndeclaredEdges } from './undeclared-edges.ts'

@@ -41,8 +41,8 @@ export function* extractEdgeSamples(
   const serviceByAddress = mapAddressesToServices(spans, serverSpanByParent)
   for (const each of spans) {
     const serverSpan = serverSpanByParent.get(each.id)
-    // A successful call without a server span may have reached a different, uninstrumented service
-    // at the same address.
+    // Only a failed call is attributed by its address (G3). A successful call without a server span
+    // may have reached a different, uninstrumented service at the same address.
     const targetService =
       serverSpan?.service ?? (each.isFailed ? serviceByAddress.get(addressOf(each)) : undefined)
     const sample = toEdgeSample(each, byId, { serverSpan, targetService })

@@ -1,9 +1,10 @@
 /**
  * Graph layout: places nodes in columns from left to right and routes labeled edges between them.
  *
- * dagre assigns the columns, orders each column and chooses the coordinates. Its edges are polylines
- * through the column centers, which can cut across a neighboring node or label. This module therefore
- * routes each edge horizontally through every column and changes its height only between columns.
+ * dagre assigns the columns, orders each column and chooses the coordinates. Its edges are
+ * polylines through the column centers, which can cut across a neighboring node or label. This
+ * module therefore routes each edge horizontally through every column and changes its height only
+ * between columns.
  *
  * Invariants:
  *   L1. Nodes and labels do not overlap each other.
@@ -58,7 +59,10 @@ const COLUMN_GAP = 44
 const NODE_GAP = 32
 const EDGE_GAP = 12
 
-/** Lays out a directed graph. Cycles and parallel edges are supported; callers must remove self-loops. */
+/**
+ * Lays out a directed graph. Cycles and parallel edges are supported; callers must remove
+ * self-loops.
+ */
 export function layOut(nodes: readonly LayoutNode[], edges: readonly LayoutEdge[]): Layout {
   if (nodes.length === 0) return { width: 0, height: 0, nodes: [], routes: [] }
   const { boxes, paths } = runDagre(nodes, edges)
@@ -110,7 +114,8 @@ function runDagre(
   edges: readonly LayoutEdge[],
 ): { readonly boxes: readonly Area[]; readonly paths: readonly Path[] } {
   const graph = new Graph({ multigraph: true })
-  // dagre puts a column of labels between two columns of nodes, and gives each gap half of `ranksep`.
+  // dagre puts a column of labels between two columns of nodes, and gives each gap half of
+  // `ranksep`.
   graph.setGraph({ rankdir: 'LR', ranksep: 2 * COLUMN_GAP, nodesep: NODE_GAP, edgesep: EDGE_GAP })
   // Generated keys, because a user's id could collide with dagre's internal node names.
   const keys = new Map(nodes.map(({ id }, index) => [id, `n${index}`]))
@@ -127,7 +132,7 @@ function runDagre(
   })
   layout(graph)
   const paths = placed.map(({ source, target, edge }): Path => {
-    // The first and last points lie on the nodes' borders. Ports replace them.
+    // The first and last points lie on the nodes' borders. `assignPorts` computes better ones.
     const waypoints = edge.points.slice(1, -1)
     return {
       source: { box: get(boxes, source), toward: at(waypoints, 0) },

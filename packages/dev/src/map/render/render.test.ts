@@ -204,7 +204,7 @@ test('a control character in a name does not make the SVG invalid', () => {
   }
   const svg = renderSvg(buildMap(buildSystem(plan), { observation: aggregateTelemetry([odd]) }))
 
-  assert.match(svg, /ba nk/)
+  assert.match(svg, /ba\\u0007nk/)
   assert.doesNotMatch(svg, /[^\P{C}\n]/u)
 })
 

@@ -19,8 +19,9 @@ import { renderText } from './text.ts'
 /** Options for `renderSvg`. */
 export interface SvgOptions {
   /**
-   * Draws only this team's services and the nodes that they interact with. @defaultValue the whole
-   * system
+   * Draws only this team's services and the nodes that they interact with.
+   *
+   * @defaultValue the whole system
    */
   readonly team?: string
 }

@@ -22,10 +22,10 @@
  *   E1. A transaction that has written is suspended at most once, unless it waits for a lock or has
  *       been idle for `IDLE_US`.
  *   E2. PostgreSQL could produce every interleaving. A REPEATABLE READ transaction resumes with its
- *       original snapshot (`mvcc-snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to replay
- *       (a write with a subquery, or a routine that reads) is suspended in only two cases. If it is
- *       idle, no other transaction may write until it resumes. If it waits for a lock, every result
- *       since the unsafe statement must be the same on replay.
+ *       original snapshot (`mvcc-snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to
+ *       replay (a write with a subquery, or a routine that reads) is suspended in only two cases.
+ *       If it is idle, no other transaction may write until it resumes. If it waits for a lock,
+ *       every result since the unsafe statement must be the same on replay.
  *   E3. `now()` is constant within a transaction, however often it is suspended.
  *   E4. A transaction that PostgreSQL cannot prepare (unsatisfied deferred constraints, temporary
  *       tables, DDL) continues unaffected and keeps the backend until it ends.
@@ -170,8 +170,8 @@ export class Interleaver {
     if (!isRollingBack && this.#rules.mustWait(transaction, info, writes))
       return this.#defer(transaction, query)
     if (transaction.isCommitting || isRollingBack) return this.#finish(transaction, query)
-    // The transaction is ordered after pending commits, so this statement would have to see their
-    // writes.
+    // The transaction skipped a lock wait and counts as running after the commits in progress. This
+    // statement would have to see their writes, which are not visible yet.
     if (transaction.followsPendingCommits && info.isUserStatement) return { status: 'lost' }
     if (transaction.state === 'none' && this.#rules.needsSlowCommit(info, query.text, writes)) {
       transaction.autocommit = {}
@@ -489,8 +489,8 @@ export class Interleaver {
 }
 
 /**
- * Runs an autocommit statement as BEGIN, the statement and COMMIT, so that other transactions can run
- * during its commit (E5). If a step has to wait, the next call resumes at that step.
+ * Runs an autocommit statement as BEGIN, the statement and COMMIT, so that other transactions can
+ * run during its commit (E5). If a step has to wait, the next call resumes at that step.
  */
 function attemptAutocommit(
   transaction: TransactionState,
@@ -510,8 +510,8 @@ function attemptAutocommit(
 }
 
 /**
- * Replays a suspended transaction with its original clock, randomness, sequence values and snapshot.
- * If any result differs from the original, rolls back and returns false.
+ * Replays a suspended transaction with its original clock, randomness, sequence values and
+ * snapshot. If any result differs from the original, rolls back and returns false.
  */
 function replay(
   run: QueryRunner,
@@ -559,7 +559,9 @@ function holdsLocks(run: QueryRunner): boolean {
   return run({ text: HELD_LOCKS_SQL, params: [] }).rows.length > 0
 }
 
-/** Detects read-write races: a transaction reads, another one writes, and then the first one writes. */
+/**
+ * Detects read-write races: a transaction reads, another one writes, and then the first one writes.
+ */
 class RaceDetector {
   /** The number of writing statements so far. */
   #writes = 0

@@ -13,8 +13,8 @@ import type { TransactionState } from './transaction-state.ts'
 
 /**
  * The maximum number of prepared transactions. Of the 16 slots (`max_prepared_transactions`), one
- * is reserved for the pin in `mvcc-snapshots.ts`, four for the locks in `session-state.ts`, and one for
- * the backend's owner.
+ * is reserved for the pin in `mvcc-snapshots.ts`, four for the locks in `session-state.ts`, and one
+ * for the backend's owner.
  */
 const PREPARED_MAX = 10
 
@@ -76,8 +76,8 @@ export class PreparedTransactions {
   }
 
   /**
-   * Commits the transaction if it is still prepared, and then those that did not wait for it, with
-   * nothing in between.
+   * Commits the transaction if it is still prepared. Transactions that skipped a lock wait
+   * (`followsPendingCommits`) are committed straight afterward, before any other statement runs.
    */
   commit(transaction: TransactionState): void {
     this.#commitOne(transaction)

@@ -61,8 +61,8 @@ export class DatabaseContext implements ExecutionContext {
     this.name = name
     this.#time = time
     this.#clockError = clockError
-    // PostgreSQL's timers interrupt a running session. This one never runs between events, so only
-    // the lock timer matters.
+    // PostgreSQL uses timers to interrupt a running statement. Here, statements run synchronously
+    // and nothing runs between them, so only the short timer of a lock wait has to fire on time.
     this.programTimers = {
       after: (delayMs, fire) => {
         if (delayMs <= LOCK_WAIT_MS) this.#fireShortTimer(fire)
@@ -128,8 +128,9 @@ export class DatabaseContext implements ExecutionContext {
   }
 
   /**
-   * Fires a short timer. An overdue timer is then finished. A lock timer is set again because no
-   * time has passed, and that cancels the statement.
+   * Fires a short timer at once, and finds out whether it belongs to a lock wait. A timer that was
+   * merely overdue is not set again. PostgreSQL sets a lock timer again, because no time has
+   * passed, and that second call cancels the statement.
    */
   #fireShortTimer(timer: () => void): void {
     const isFirst = this.#lockTimer === undefined

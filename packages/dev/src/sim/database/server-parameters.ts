@@ -52,8 +52,8 @@ export function chooseLatencyUs(seed: number, name: string): number {
 }
 
 /**
- * Returns how long a statement takes to become durable if it is a commit that takes time, in
- * microseconds.
+ * Returns how long the statement with this ordinal takes to become durable, in microseconds. It
+ * applies only to commits that are not immediate (E5 in `interleaver.ts`).
  */
 export function chooseCommitUs(seed: number, name: string, ordinal: number): number {
   const { min, max } = COMMIT_US

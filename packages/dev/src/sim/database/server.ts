@@ -53,7 +53,7 @@ const CONNECT_US = 100
 /** How often a closing pool checks whether its connections have been released. */
 const CLOSE_POLL_MS = 10
 
-/** The database server of one service. */
+/** The server of one database, which belongs to one service or is shared by several programs. */
 export class DatabaseServer {
   readonly name: string
   /**

@@ -44,7 +44,10 @@ function describeViolation(violation: Violation | undefined): string {
 /** Matches the source location at the end of an error that was thrown by the user's code. */
 const SOURCE_LOCATION = / \([^()\s]+:\d+\)$/
 
-/** Returns true if the failure needs no fault and is not about data, such as an error thrown by a handler. */
+/**
+ * Returns true if the failure needs no fault and is not about data, such as an error thrown by a
+ * handler.
+ */
 function isPlainError({ faults, result }: ShrinkResult): boolean {
   const [violation] = result.violations
   const isDataInvariant = /^(?:always|finally|eventually|builtin-invariant)$/.test(

@@ -122,7 +122,10 @@ export class SimulatedNetwork implements ExchangeNetwork {
     ]
   }
 
-  /** Describes the mistake if a service was sent a request and none of its processes has ever listened. */
+  /**
+   * Describes the mistake if a service was sent a request and none of its processes has ever
+   * listened.
+   */
   explainMissingListener(service: string): string | undefined {
     if (!this.#requested.has(service) || this.#listened.has(service)) return undefined
     return (

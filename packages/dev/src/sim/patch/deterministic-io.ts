@@ -120,7 +120,10 @@ function currentIncarnation(): Incarnation | undefined {
   return actor instanceof Incarnation ? actor : undefined
 }
 
-/** A read from a pipe or a terminal may never finish, and Node cannot cancel it or exit while it is pending. */
+/**
+ * Reports a read from a pipe or a terminal as unsimulated I/O. Such a read may never finish, and
+ * Node.js cannot cancel it or exit while it is pending.
+ */
 function reportIfPipe(actor: Incarnation, file: unknown): void {
   if (isPipe(file))
     actor.onUnsimulatedIo('read from a pipe or a terminal', new Error('File read').stack)
@@ -137,7 +140,10 @@ function isPipe(file: unknown): boolean {
   }
 }
 
-/** Starts the work outside the simulation, and delivers its result `IO_DURATION_MS` later in simulated time. */
+/**
+ * Starts the work outside the simulation, and delivers its result `IO_DURATION_MS` later in
+ * simulated time.
+ */
 function runWithFixedDuration(
   actor: Incarnation,
   name: string,

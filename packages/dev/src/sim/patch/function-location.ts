@@ -4,7 +4,10 @@
  */
 import { runOutsideSimulation } from '../current-process.ts'
 
-/** The inspector can only reach a value through an expression, so the function is briefly a global. */
+/**
+ * The inspector can only reach a value through an expression, so the function is briefly stored in
+ * a global with this name.
+ */
 const GLOBAL_NAME = 'holdfastInspectedFunction'
 
 /** The part of the response to `Runtime.getProperties` that holds `[[FunctionLocation]]`. */

@@ -138,7 +138,10 @@ export function installModuleHooks(isolated: readonly string[]): () => void {
   }
 }
 
-/** Gives an ES module the `import.meta` of a main module. The code goes on line 1, so no line number changes. */
+/**
+ * Gives an ES module the `import.meta` of a main module. The code is inserted on line 1, so line
+ * numbers do not change.
+ */
 function markAsMain(url: string, loaded: LoadFnOutput): LoadFnOutput {
   const { format, source } = loaded
   if (format?.startsWith('module') !== true || source === undefined) return loaded
@@ -186,7 +189,8 @@ export async function importFresh(entry: URL): Promise<Readonly<Record<string, u
 /** Imports the entry of the current program as its main module (M4). */
 export async function importMain(entry: URL): Promise<Readonly<Record<string, unknown>>> {
   const actor = currentExecutionContext()
-  // Node identifies a module by its real path, and guards compare that with `process.argv[1]`.
+  // Node.js identifies a module by its real path. Programs compare that path with `process.argv[1]`
+  // to find out whether they are the main module.
   const path = realpathSync(fileURLToPath(entry))
   const file = pathToFileURL(path)
   const url = `${file.href}?holdfast=${evaluations + 1}`

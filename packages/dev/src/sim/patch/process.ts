@@ -94,7 +94,10 @@ export function processPatches(): readonly Patch[] {
   ]
 }
 
-/** A proxy for the running process's own object. A getter would miss `import { env } from 'node:process'`. */
+/**
+ * Returns a proxy that forwards to the running process's own object, or else to `real`. A getter on
+ * `process` would not affect code that uses `import { env } from 'node:process'`.
+ */
 function perProcess<T extends object>(real: T, own: () => T | undefined): T {
   const current = (): T => own() ?? real
   return new Proxy(real, {

@@ -1,8 +1,9 @@
 /**
- * Lets simulated processes use zlib's synchronous functions, as calls to external services do.
+ * Lets simulated processes use zlib's synchronous functions, which Holdfast itself uses in calls to
+ * external services.
  *
- * These functions are deterministic, but they create an async resource that the simulator would report
- * as real I/O. They therefore run outside the simulated process.
+ * These functions are deterministic, but they create an async resource that the simulator would
+ * report as real I/O. They therefore run outside the simulated process.
  */
 import nodeZlib from 'node:zlib'
 import { runOutsideSimulation } from '../current-process.ts'

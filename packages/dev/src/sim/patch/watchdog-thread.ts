@@ -1,8 +1,9 @@
 /**
  * The watchdog's thread: samples the simulation's progress and reports when it has stopped.
  *
- * It is a separate thread because the simulation's own thread may be in an endless loop or blocked. To find out
- * where, it pauses that thread as a debugger does and calls the function stored under `STALLED` there.
+ * It is a separate thread because the simulation's own thread may be in an endless loop or blocked.
+ * To find out where, it pauses that thread as a debugger does and calls the function stored under
+ * `STALLED` there.
  */
 import { readdirSync, readFileSync, readlinkSync, writeSync } from 'node:fs'
 import { Session } from 'node:inspector/promises'
@@ -58,10 +59,16 @@ export interface PauseRequest {
   readonly beats: number
 }
 
-/** More CPU time than the watchdog itself uses in `IDLE_MS_MAX`, in ms. */
+/**
+ * The process counts as idle while it uses less CPU time than this, in ms. It is more than the
+ * watchdog itself uses in `IDLE_MS_MAX`.
+ */
 const IDLE_CPU_MS = 250
 
-/** Samples for which a paused thread may fail to respond before it counts as blocked in a system call. */
+/**
+ * The number of samples for which the simulation's thread may ignore a request to pause before it
+ * counts as blocked in a system call.
+ */
 const PAUSE_SAMPLES_MAX = 6
 
 const STDERR = 2
@@ -96,7 +103,8 @@ async function sampleUntilProgress(shared: WatchdogData, alarms: AlarmSender): P
     const count = Atomics.load(counters, SLOT.beats)
     if (count === beat.count) beat.age += 1
     else beat = { count, cpuMs: now, age: 0, pauses: 0 }
-    // Samples are counted instead of elapsed time, so time in which the process was suspended does not count.
+    // Samples are counted instead of elapsed time, so time in which the process was suspended does
+    // not count.
     if (!isWaitingForMachine()) {
       idle.samples += 1
       waitedMs += SAMPLE_INTERVAL_MS
@@ -124,7 +132,10 @@ function cpuMs(): number {
   return (user + system) / 1_000
 }
 
-/** True if another thread of this process is waiting for a CPU or for the disk. Only Linux reports this. */
+/**
+ * True if another thread of this process is waiting for a CPU or for the disk. Only Linux reports
+ * this.
+ */
 function isWaitingForMachine(): boolean {
   try {
     const own = readlinkSync('/proc/thread-self').split('/').at(-1)
@@ -157,7 +168,10 @@ class AlarmSender {
     parentPort?.postMessage(alarm)
   }
 
-  /** Ends the process: from the simulation's thread if that can be paused, and otherwise with a signal. */
+  /**
+   * Ends the process: from the simulation's thread if that can be paused, and otherwise with a
+   * signal.
+   */
   async reportBlockedThread({ reason, progress }: Alarm): Promise<void> {
     const { counters, activity } = this.#data
     const beats = Atomics.load(counters, SLOT.beats)
@@ -173,7 +187,10 @@ class AlarmSender {
     process.kill(process.pid, 'SIGKILL')
   }
 
-  /** Pauses the simulation's thread, which ends the process if the code that it is running has taken too long. */
+  /**
+   * Pauses the simulation's thread. That thread then inspects its own stack, and ends the process
+   * if the running code has taken too long.
+   */
   async pause(request: PauseRequest): Promise<void> {
     if (!this.#data.canPause) return
     const state = { isDone: false }
@@ -195,7 +212,9 @@ interface Frame {
   readonly location: { readonly scriptId: string; readonly lineNumber: number }
 }
 
-/** Pauses the main thread, calls `STALLED` there with its stack, and resumes it if the call returns. */
+/**
+ * Pauses the main thread, calls `STALLED` there with its stack, and resumes it if the call returns.
+ */
 async function inspectMainThread(request: PauseRequest): Promise<void> {
   const session = new Session()
   session.connectToMainThread()

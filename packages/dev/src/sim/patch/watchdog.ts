@@ -65,7 +65,10 @@ let reportFatal = (error: HoldfastError): void => {
   writeSync(STDERR, `${error.code}  ${error.message}\n  fix    ${error.fix}\n`)
 }
 
-/** Sets how a stall that ends the process is reported (W3). By default it is written to standard error. */
+/**
+ * Sets how a stall that ends the process is reported (W3). By default it is written to standard
+ * error.
+ */
 export function onFatalStall(report: (error: HoldfastError) => void): void {
   reportFatal = report
 }
@@ -90,13 +93,17 @@ export async function watchWait<T>(description: string, work: () => Promise<T>):
   }
 }
 
-/** Exits with `process.exitCode` if a timer, a socket or a stalled read of user code keeps the process alive. */
+/**
+ * Exits with `process.exitCode` after `EXIT_GRACE_MS` if user code is still keeping the process
+ * alive, for example with a timer, a socket or a stalled read.
+ */
 export function exitIfKeptAlive(): void {
   setTimeout(exitProcess, EXIT_GRACE_MS).unref()
 }
 
 function exitProcess(): never {
-  // On exit Node joins its thread pool, which never finishes while one of the threads is blocked in a read.
+  // On exit, Node.js joins its thread pool, which never finishes while one of the threads is
+  // blocked in a read.
   if (hasStalled && process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq')))
     process.once('exit', () => process.kill(process.pid, 'SIGKILL'))
   process.exit()
@@ -119,7 +126,10 @@ function beat(): void {
   Atomics.store(counters, SLOT.isDebugged, inspectorUrl() === undefined ? 0 : 1)
 }
 
-/** Shares the current waits with the thread, which has to describe them if this thread is blocked. */
+/**
+ * Shares the current waits with the watchdog's thread, which has to describe them if the
+ * simulation's thread is blocked.
+ */
 function publish(): void {
   activity.fill(0).set(Buffer.from(waits.at(-1)?.description ?? '').subarray(0, ACTIVITY_BYTES_MAX))
   Atomics.store(counters, SLOT.waits, waits.length)
@@ -158,8 +168,8 @@ function inspectStack(stack: string, { cause, ...atRequest }: PauseRequest): voi
     hasStalled = true
     process.exitCode = 1
     reportFatal(error)
-    // Node would print that it is waiting for a debugger. The descriptor is reopened because exit handlers
-    // cannot start a child process without it.
+    // Close stderr, or Node.js would print that it is waiting for a debugger. Reopen the descriptor
+    // on the null device, because exit handlers cannot start a child process without it.
     closeSync(STDERR)
     openSync(devNull, 'w')
     exitProcess()

@@ -18,7 +18,9 @@ export type Cost =
   | Duration
   | {
       /**
-       * The cost of accepting a request, even if it is then rejected. @defaultValue 5% of `handler`
+       * The cost of accepting a request, even if it is then rejected.
+       *
+       * @defaultValue 5% of `handler`
        */
       readonly request?: Duration
       /**
@@ -38,8 +40,8 @@ export interface CpuCost {
 export const ZERO_CPU_COST: CpuCost = { requestUs: 0, handlerUs: 0 }
 
 /**
- * A rejected request is only parsed. The overload study (ADR 0009) measured this at 5% of a
- * handler.
+ * The default cost of accepting a request, as a fraction of the handler's cost. It is small because
+ * accepting a request only parses it.
  */
 const REQUEST_COST_RATIO = 0.05
 

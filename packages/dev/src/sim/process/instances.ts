@@ -5,8 +5,8 @@
  * Invariants:
  *   I1. A single instance has the name of its service. Multiple instances are named `payments-1`,
  *       `payments-2` and so on.
- *   I2. `resolve` returns all instances. Requests to the bare service name go to a different
- *       instance each time, as with DNS load balancing.
+ *   I2. `Cluster.resolve` returns all instances. Each request to the bare service name goes to a
+ *       randomly chosen instance, as with DNS load balancing.
  */
 import { HoldfastError } from 'holdfast/internal'
 import { randomFor } from '../prng.ts'

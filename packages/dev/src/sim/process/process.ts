@@ -76,7 +76,10 @@ const RESTART_MS = 500
 
 const UNKNOWN_LOCATION = 'an unknown location'
 
-/** The event label of the program's own timers. Labels seed the scheduler's tie-breaking, so keep it stable. */
+/**
+ * The event label of the program's own timers. Labels seed the scheduler's tie-breaking, so
+ * changing this text changes the order of events in existing seeds.
+ */
 export const PROGRAM_TIMER = 'program timer'
 
 /** One execution of a process's program, from start to crash. */
@@ -130,7 +133,10 @@ export class Incarnation implements ExecutionContext {
     })
   }
 
-  /** After `delayMs`, stops simulated time until `wait` has finished. Only for work outside the simulation. */
+  /**
+   * After `delayMs`, stops simulated time until `wait` has finished. `wait` must depend only on
+   * work outside the simulation, because no simulated event can run in the meantime.
+   */
   holdTimeAfter(delayMs: number, wait: () => Promise<void>): void {
     if (this.isDead) return
     const afterUs = simulatedUs(delayMs, this.process.clockError)

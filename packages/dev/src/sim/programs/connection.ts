@@ -31,7 +31,10 @@ interface Binding {
   readonly valueMapper: (value: unknown) => unknown
 }
 
-/** The bound statement after it has been sent, or when `pg` could not serialize the parameters. */
+/**
+ * The value of `#bound` when nothing is bound: after the statement has been sent, or when `pg`
+ * could not serialize its parameters.
+ */
 const EMPTY_STATEMENT: { readonly text: string; readonly params: readonly unknown[] } = {
   text: '',
   params: [],

@@ -31,12 +31,15 @@ import { createConnectionPool, type DatabaseServer } from '../database/server.ts
 
 /** An unmodified program that runs as a process in the simulation. */
 export interface Program {
-  /** The file that `node` would run, or one that exports `fetch`, a listener or an app. It runs as the main module. */
+  /**
+   * The file that `node` would run, or one that exports `fetch`, a listener or an app. It runs as
+   * the main module.
+   */
   readonly entry: URL
   /**
    * The SQL that is applied before the program starts: one file, or a folder of `NAME.sql` and
-   * `NAME/migration.sql` files in the order of their names. Other migrations in the folder, rollback scripts and
-   * a schema without SQL are rejected with HF_MIGRATION_INVALID.
+   * `NAME/migration.sql` files in the order of their names. Other migrations in the folder,
+   * rollback scripts and a schema without SQL are rejected with HF_MIGRATION_INVALID.
    *
    * @defaultValue an empty database
    */
@@ -44,8 +47,9 @@ export interface Program {
   /** The complete contents of `process.env`. @defaultValue no variables */
   readonly env?: Readonly<Record<string, string>>
   /**
-   * The name of the database. Programs that use the same name share it. @defaultValue the program's
-   * name
+   * The name of the database. Programs that use the same name share it.
+   *
+   * @defaultValue the program's name
    */
   readonly database?: string
 }

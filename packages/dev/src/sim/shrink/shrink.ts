@@ -28,7 +28,7 @@ import { TrialRunner, isSameCheck, range } from './trial-runner.ts'
 import { findSingleClientFailure, TriedPoints } from './single-client.ts'
 import { CLIENTS_MAX, type RunSubset, formatReproToken } from './repro-token.ts'
 
-/** The event budget for the steps that follow fault minimization. */
+/** The budget of scheduler events for the steps that follow fault minimization. */
 const EVENTS_MAX = 8_000
 
 /** The event budgets for the single-fault search and the multiple-fault search. */
@@ -107,7 +107,7 @@ const IDLE_EVENTS_MAX = 10_000
 /** The maximum number of faults that are tried individually for one violation. */
 const SINGLE_FAULT_TRIALS_MAX = 16
 
-/** The parts of a subset that leave everything except the faults unchanged. */
+/** The fields of a subset that keep all clients, all operations and the full fault durations. */
 const FULL_WORKLOAD = { halvings: {}, clients: undefined, operations: undefined }
 
 /** The result of shrinking a failing seed. */
@@ -117,7 +117,10 @@ export interface ShrinkResult extends RunSubset {
   readonly violation: Violation
   /** The number of faults in the original run. */
   readonly faultsBefore: number
-  /** True if each remaining fault was shown to be needed. False if the search ran out of budget first. */
+  /**
+   * True if each remaining fault was shown to be needed. False if the search ran out of budget
+   * first.
+   */
   readonly isMinimal: boolean
   readonly runs: number
   readonly token: string

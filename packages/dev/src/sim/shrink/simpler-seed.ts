@@ -93,8 +93,8 @@ async function* findSameViolations(
 }
 
 /**
- * Shrinks the first violation that can be reproduced. One caused only by the shortened timeout
- * cannot.
+ * Shrinks the first violation that can be reproduced. A violation that was caused only by the
+ * shortened recovery timeout is not reproducible (K4 in `shrink.ts`).
  */
 async function shrinkFirstReproducible(
   searches: readonly ShrinkSearch[],

@@ -1,11 +1,14 @@
 /**
- * Runs one seed repeatedly with smaller subsets of its faults, clients and operations, and caches
- * the outcomes.
+ * Runs the trials for shrinking, and caches their outcomes. A trial reruns the failing seed with a
+ * subset of its faults, clients and operations (`RunSubset`).
+ *
+ * A trial reproduces the violation if it fails the same check. A trial that fails only a different
+ * check does not. Budgets count scheduler events (`SeedResult.events`).
  *
  * Invariants:
- *   A1. A trial is skipped if an earlier passing run implies its outcome. A fault that would not
- *       fire changes nothing.
- *   A2. A subset that did not reproduce the violation is not run again.
+ *   A1. `findInvolvedFaults` skips a trial that would repeat an earlier run that did not reproduce
+ *       the violation. Two subsets give the same run if they differ only in faults that never fire.
+ *   A2. The search does not retry a subset that did not reproduce the violation.
  */
 import type { System } from 'holdfast/internal'
 import { formatHalvings } from '../faults/fault.ts'
@@ -13,12 +16,12 @@ import type { SeedResult, SimulateOptionsWithEngine, Violation } from '../option
 import { simulateEach } from '../simulate.ts'
 import type { RunSubset } from './repro-token.ts'
 
-/** The maximum number of runs for shrinking. */
+/** The number of runs after which the search tries no further subsets. */
 const RUNS_MAX = 80
 
 /**
- * The event budget once a different check has also failed, since that violation may shrink more
- * easily.
+ * Once a trial has failed a different check, the remaining event budget is cut to this, because
+ * that other violation may be easier to shrink.
  */
 const EVENTS_AFTER_OTHER_VIOLATION_MAX = 8_000
 
@@ -33,12 +36,16 @@ export class TrialRunner {
   runs = 0
   /** The number of clients in the workload, or 0 before the first run. */
   clients = 0
+  /** The run of the smallest subset so far that reproduces the violation. */
   smallest: SeedResult | undefined
+  /** Of the violations of other checks that trials found, the one with the fewest faults. */
   otherViolation: Violation | undefined
   readonly #system: System
   readonly #options: SimulateOptionsWithEngine
   readonly #violation: Violation
-  readonly #passed: Trial[] = []
+  /** The trials that passed or failed only a different check. */
+  readonly #negativeTrials: Trial[] = []
+  /** The subsets of those trials, as JSON. */
   readonly #notReproduced = new Set<string>()
   #lastFailure: Trial | undefined
   #isWorkloadShrinkable = true
@@ -50,17 +57,18 @@ export class TrialRunner {
     this.#violation = violation
   }
 
-  /** Limits the total number of events that the following runs may use. */
+  /** Sets how many scheduler events the following trials may use in total. */
   setEventBudget(max: number): void {
     this.#eventsRemaining = max
   }
 
   /**
-   * Returns the faults that fired if the subset fails the same check, and remembers that run as the
-   * smallest.
+   * If the subset reproduces the violation, stores the run in `smallest` and returns those of the
+   * subset's faults that fired. Returns `undefined` if the subset passes, fails only a different
+   * check, or is not run because the budget is used up.
    */
   async findInvolvedFaults(subset: RunSubset): Promise<readonly string[] | undefined> {
-    if (this.#isKnownToPass(subset.faults)) return undefined
+    if (this.#isKnownNotToReproduce(subset.faults)) return undefined
     const result = await this.#runIfNeeded(subset)
     if (result === undefined) return undefined
     this.smallest = result
@@ -69,20 +77,22 @@ export class TrialRunner {
   }
 
   /**
-   * True if removing any single fault was shown not to fail. A trial skipped for lack of budget
-   * shows nothing.
+   * True if earlier trials show that the violation disappears when any one fault is removed. False
+   * if one of those trials never ran, for example because the budget was used up.
    */
   isMinimal(subset: RunSubset): boolean {
     return subset.faults.every((_, index) => {
       const faults = subset.faults.toSpliced(index, 1)
       return (
-        this.#isKnownToPass(faults) ||
+        this.#isKnownNotToReproduce(faults) ||
         this.#notReproduced.has(JSON.stringify({ ...subset, faults }))
       )
     })
   }
 
-  /** True if the subset fails the same check. */
+  /**
+   * True if the subset reproduces the violation. False if it does not, or if the budget is used up.
+   */
   async fails(subset: RunSubset): Promise<boolean> {
     const result = await this.#runIfNeeded(subset)
     this.smallest = result ?? this.smallest
@@ -90,9 +100,9 @@ export class TrialRunner {
   }
 
   /**
-   * Like `fails`, but also requires that the same clients and operations pass without faults (K3).
-   * If they do not, a check depends on the size of the workload, so no further workload subsets are
-   * tried. This saves two runs for each.
+   * Like `fails`, but also requires that the same clients and operations pass without faults (K3 in
+   * `shrink.ts`). If they do not, some check depends on the size of the workload. Every later call
+   * then returns false at once, instead of spending two runs to find the same.
    */
   async failsOnlyWithFaults(subset: RunSubset): Promise<boolean> {
     const result = this.#isWorkloadShrinkable ? await this.#runIfNeeded(subset) : undefined
@@ -105,8 +115,8 @@ export class TrialRunner {
   }
 
   /**
-   * Returns the run with one fault or one client fewer, if it passes. A run without any client is
-   * not useful.
+   * Returns the run without the subset's last fault or, if it has no faults, without its last
+   * client. Returns `undefined` if that run fails any check or would have no clients.
    */
   async findNearestPassingRun(subset: RunSubset): Promise<SeedResult | undefined> {
     const { faults, clients = range(this.clients) } = subset
@@ -117,15 +127,16 @@ export class TrialRunner {
         : { ...subset, clients: clients.slice(0, -1) }
     const runsToCompletion = this.#options.untilMs === undefined
     const known = runsToCompletion
-      ? this.#passed.find((each) => isSameSubset(each.subset, reduced))
+      ? this.#negativeTrials.find((each) => isSameSubset(each.subset, reduced))
       : undefined
     const result = known === undefined ? await this.#run(reduced, Infinity) : known.result
     return result?.violations.length === 0 ? result : undefined
   }
 
   /**
-   * Returns the failing run of the subset, reusing the last failure if it matches, or `undefined`
-   * if it passes.
+   * Returns a run of the subset that reproduces the violation, or `undefined` if the subset passes
+   * or fails only a different check. Ignores the budget, and reuses the last failing run if it had
+   * the same subset.
    */
   async reproduce(subset: RunSubset): Promise<SeedResult | undefined> {
     const last = this.#lastFailure
@@ -135,12 +146,13 @@ export class TrialRunner {
   }
 
   /**
-   * A run equals an earlier passing run if it has every fault that fired there and no other that
-   * would have fired.
+   * True if a run with these faults would repeat an earlier run of the full workload that did not
+   * reproduce the violation (A1). That is the case if `faults` includes every fault that fired in
+   * the earlier run and none that was suppressed in it.
    */
-  #isKnownToPass(faults: readonly string[]): boolean {
+  #isKnownNotToReproduce(faults: readonly string[]): boolean {
     const included = new Set(faults)
-    return this.#passed.some(
+    return this.#negativeTrials.some(
       ({ subset, result }) =>
         subset.clients === undefined &&
         subset.operations === undefined &&
@@ -169,11 +181,12 @@ export class TrialRunner {
   }
 
   /**
-   * Records a run that did not reproduce the violation. Other violations count only with the full
-   * workload (K3).
+   * Records a run that did not reproduce the violation. If it failed a different check, that
+   * violation may become `otherViolation`, but only if the full workload ran: a reduced workload
+   * can fail a check merely because operations are missing (K3 in `shrink.ts`).
    */
   #recordNotReproduced(subset: RunSubset, result: SeedResult): void {
-    this.#passed.push({ subset, result })
+    this.#negativeTrials.push({ subset, result })
     const [other] = result.violations
     if (other === undefined || subset.clients !== undefined || subset.operations !== undefined)
       return
@@ -192,6 +205,7 @@ export class TrialRunner {
       untilMs,
       ...(clients === undefined ? {} : { onlyClients: clients }),
       ...(operations === undefined ? {} : { operationsMax: operations }),
+      // `halvings` shortens faults: the name `delay:a>b#1~2` halves that fault's duration twice.
       onlyFaults: faults.map((name) => formatHalvings(name, halvings[name] ?? 0)),
       seeds: [this.#violation.seed],
       keepTrace: true,

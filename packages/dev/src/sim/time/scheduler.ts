@@ -25,8 +25,8 @@ import { progress, flushMicrotasks } from '../real-timers.ts'
 import type { Trace } from '../trace.ts'
 
 /**
- * A scheduled event. If `run` returns a promise, time stands still until it settles, so `run` must never return
- * a promise from user code, which may itself be waiting for simulated time.
+ * A scheduled event. If `run` returns a promise, time stands still until it settles, so `run` must
+ * never return a promise from user code, which may itself be waiting for simulated time.
  */
 export interface ScheduledEvent {
   readonly afterUs: number
@@ -52,8 +52,8 @@ export interface ScheduledEvent {
 const TIE_BREAKER = { deferred: -3, endsWork: -2, head: -1 }
 
 /**
- * More consecutive event-loop iterations than any correct program needs. They take about a second
- * of real time.
+ * The maximum number of events at one instant (V6). No correct program needs this many, and they
+ * take about a second of real time.
  */
 const EVENTS_PER_INSTANT_MAX = 50_000
 

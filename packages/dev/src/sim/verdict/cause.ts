@@ -1,15 +1,15 @@
 /**
  * Decides whether the error of a failed handler comes from its environment or from a bug.
  *
- * The decision depends on the error and its chain of causes, not on whether the run has faults. Most
- * runs have some, and a TypeError is a bug in all of them. The exception is an unexpected response from
- * an external service, which only certain faults can explain.
+ * The decision depends on the error and its chain of causes, not on whether the run has faults.
+ * Most runs have faults, and a TypeError is a bug regardless. The exception is an unexpected
+ * response from an external service, which only certain faults can explain.
  */
 import { catalog, type Code, type HoldfastError, isHoldfastError } from 'holdfast/internal'
 import { isInjected } from '../database/sql-error.ts'
 import type { FaultKind } from '../faults/fault.ts'
 
-/** A chain of causes can be circular. */
+/** The maximum length of a chain of causes, which could otherwise be circular. */
 const CAUSES_MAX = 12
 
 /** Besides the codes with status 400, these mean that the caller built a wrong request. */
@@ -43,7 +43,8 @@ export function causeChain(error: unknown): readonly unknown[] {
 
 /** True if the chain contains a failure of the database, the network or another service. */
 export function isEnvironmental(chain: readonly unknown[], run: RunState): boolean {
-  // An external service reports nothing, so a response that violates its contract is reported in the caller.
+  // An external service cannot report its own bugs. A response that violates its contract therefore
+  // counts as a bug in the caller, unless a fault may have altered the response.
   if (chain.some((error) => isInvalidExternalResponse(error, run)))
     return ALTERS_RESPONSE.some((kind) => run.fired.includes(kind))
   return chain.some((error) => isHoldfastError(error) && !isBug(error, chain))
@@ -59,7 +60,8 @@ function isBug({ code, edge }: HoldfastError, chain: readonly unknown[]): boolea
   if (status === 400 || WRONG_REQUEST.has(code)) return true
   // A bug in another service is reported there, with that service's source line.
   if (edge !== undefined) return false
-  // PostgreSQL uses one SQLSTATE for a write on a standby and for a write in a query.
+  // PostgreSQL uses the same SQLSTATE for a write on a standby (an injected fault) and for a write
+  // in a query handler (a bug).
   if (code === 'HF_DB_READ_ONLY') return !chain.some(isInjected)
   return status === 500
 }
@@ -73,7 +75,9 @@ export function isFetchFailure(chain: readonly unknown[]): boolean {
   )
 }
 
-/** True if the handler's code threw on purpose, as opposed to the runtime, an assertion or Holdfast. */
+/**
+ * True if the handler's code threw on purpose, as opposed to the runtime, an assertion or Holdfast.
+ */
 export function isDeliberate(error: unknown): boolean {
   const notDeliberate = /^(?:(?:Type|Reference|Range|Syntax|URI|Assertion|Holdfast)Error|Refused)$/
   return error instanceof Error && !notDeliberate.test(error.name)

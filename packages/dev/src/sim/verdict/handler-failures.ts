@@ -1,8 +1,9 @@
 /**
  * Reports the handler failures of one run that no injected fault explains.
  *
- * Holdfast turns a handler's exception into a 500 response and a rollback. That keeps the data consistent,
- * so the scenario's invariants usually still hold and the bug would go unnoticed without this check.
+ * Holdfast turns a handler's exception into a 500 response and a rollback. That keeps the data
+ * consistent, so the scenario's invariants usually still hold and the bug would go unnoticed
+ * without this check.
  *
  * Invariants:
  *   H1. A failure is reported in the service where it originates, not in the services that call it.
@@ -51,7 +52,10 @@ export class HandlerFailures {
   readonly #faults: Faults
   readonly #violate: (check: string, detail: string) => void
   readonly #operations: ReadonlySet<string>
-  /** Failed outgoing calls by `service traceId`. They are counted because duplicates of a request share a trace. */
+  /**
+   * The number of failed outgoing calls, by `service traceId`. A set would not be enough, because
+   * duplicates of a request share a trace ID.
+   */
   readonly #failedCalls = new Map<string, number>()
   #hasReported = false
 
@@ -106,8 +110,9 @@ export class HandlerFailures {
   }
 
   /**
-   * Examines the response of an unmodified program to the workload. Its cause is not visible, so a 5xx
-   * counts only before the first fault. A 503 is deliberate load shedding and never counts.
+   * Examines an unmodified program's response to the workload. The simulator cannot see what caused
+   * a 5xx status, so it is a violation only before the first fault. A 503 is deliberate load
+   * shedding and is never a violation.
    */
   checkResponse(operation: string, status: number, describe: () => string): void {
     if (status < 500 || status === 503 || this.#hasFaultFired) return
@@ -129,14 +134,18 @@ export class HandlerFailures {
     const external = this.#system.external.map(({ name }) => name)
     if (isEnvironmental(chain, { external, fired: this.#faults.fired.map(kindOf) })) return
     const thrown = removeWrappers(chain, operation)
-    // `if (outcome.kind === 'unknown') throw new Error('…')` has no cause, but the failed call explains it.
+    // A handler may react to a failed call by throwing its own error without a `cause`, as in `if
+    // (outcome.kind === 'unknown') throw new Error('…')`. The failed call explains that error.
     const isReaction = hadFailedCall && isDeliberate(thrown.at(-1))
     if (this.#hasFaultFired && (isReaction || isFetchFailure(chain))) return
     const detail = this.#withLine(describeErrors(thrown), chain, operation)
     this.#report(operation, `${operation} does not fail`, detail)
   }
 
-  /** Each failed call explains one failure, so that it does not excuse later attempts of the same request. */
+  /**
+   * Uses up one failed call, if there is one. Each explains only one handler failure, so that it
+   * does not excuse later attempts of the same request.
+   */
   #takeFailedCall(key: string): boolean {
     const count = this.#failedCalls.get(key) ?? 0
     if (count > 1) this.#failedCalls.set(key, count - 1)

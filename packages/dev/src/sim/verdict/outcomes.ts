@@ -1,9 +1,9 @@
 /**
- * Outcomes per operation of the workload, and the check that every operation produced a result.
+ * Counts the outcomes of the workload's operations, and checks that each produced a result.
  *
- * Invariants hold trivially in a system that rejects every request, so a simulation in which an operation
- * never worked says nothing about that operation. The check applies to all seeds together, because the
- * faults of a single seed may defeat every request.
+ * Invariants hold trivially in a system that rejects every request, so a simulation in which an
+ * operation never worked says nothing about that operation. The check applies to all seeds
+ * together, because the faults of a single seed may defeat every request.
  */
 import type { Outcomes, SimulateOptions, SimulationResult, Violation } from '../options.ts'
 
@@ -16,7 +16,9 @@ const OPERATIONS_MAX = 500
 /** Where operations beyond the limit are counted. */
 const OTHER_OPERATIONS = '(other requests)'
 
-/** The HTTP statuses that count as business errors. Other 4xx statuses suggest a malformed workload. */
+/**
+ * The HTTP statuses that count as business errors. Other 4xx statuses suggest a malformed workload.
+ */
 const BUSINESS_ERRORS: ReadonlySet<string> = new Set(['402', '409', '410', '412', '422'])
 
 /** Counts outcomes. */
@@ -55,7 +57,8 @@ export function withResultCheck(
   seed: number,
 ): SimulationResult {
   const { onlyFaults, onlyClients, operationsMax, untilMs, plan, allow = {} } = options
-  // A run stops at its first violation, and a shrunk run omits requests: neither shows what could work.
+  // Skip the check if a run stopped at a violation or was narrowed down, as in shrinking. An
+  // operation may then lack a result only because its requests were never sent.
   const isPartial = (onlyFaults ?? onlyClients ?? operationsMax ?? untilMs ?? plan) !== undefined
   if (isPartial || result.seeds === 0 || result.violations.length > 0) return result
   const violation = (check: string, detail: string): Violation => {

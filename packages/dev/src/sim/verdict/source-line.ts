@@ -1,9 +1,9 @@
 /**
  * Finds the line of the user's code that a handler failure comes from.
  *
- * An exception usually has that line in its stack. A SQL error does not, because it is created when the
- * database responds, so the stack of each statement is captured when it is sent. An invalid response has
- * no line at all, and is reported at the definition of its handler.
+ * An exception usually has that line in its stack. A SQL error does not, because it is created when
+ * the database responds, so the stack of each statement is captured when it is sent. An invalid
+ * response has no line at all, and is reported at the definition of its handler.
  */
 import {
   type Rows,
@@ -44,7 +44,8 @@ function withStackCapture(executor: SqlExecutor): SqlExecutor {
   return {
     // Returns the original promise, so that tracing does not change the order of execution.
     query: <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
-      // After the transaction, a rejection that the handler ignores must remain an unhandled one.
+      // The `catch` below marks a rejection as handled. Skip it once the transaction has ended, so
+      // that a rejection that the handler ignores is still reported as unhandled.
       if (currentTransaction() === undefined) return executor.query<Row>(text, params, rowMode)
       const stack = captureStack()
       const rows: Promise<Rows<Row>> = executor.query<Row>(text, params, rowMode)

@@ -77,7 +77,8 @@ export class WorkloadRecorder {
 
   #recordResponse(service: string, operation: string, { status, body }: WireResponse): void {
     const text = status < 400 ? '' : new TextDecoder().decode(body)
-    // Holdfast also uses 409 and 422 for errors that are not business errors; their code tells them apart.
+    // Holdfast also uses 409 and 422 for errors that are not business errors. The error code in the
+    // body tells them apart.
     const [, code] = /"type":"urn:holdfast:error:(\w+)"/.exec(text) ?? []
     this.record(operation, code === undefined ? String(status) : `${status} ${code}`)
     const { services, external } = this.#system

@@ -47,9 +47,9 @@ export function dnsLookup(
       dns.resolve4(host, { ttl: true }),
       dns.resolve6(host, { ttl: true }),
     ])
-    // A partial result would replace a complete one, so an IPv4 failure fails the lookup. IPv6
-    // failures are tolerated, because many name servers always fail AAAA queries on networks
-    // without IPv6.
+    // An IPv4 failure fails the lookup, because otherwise an incomplete address list would replace
+    // the previous, complete one. IPv6 failures are tolerated, because many name servers always
+    // fail AAAA queries on networks without IPv6.
     if (ipv4.status === 'rejected' && !isNoSuchRecord(ipv4.reason)) throw ipv4.reason
     const found = [ipv4, ipv6].flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
     const failed = [ipv4, ipv6].find((each) => each.status === 'rejected')

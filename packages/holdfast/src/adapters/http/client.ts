@@ -62,7 +62,10 @@ const lookup = createSharedLookup()
 
 /** Sends HTTP requests and reads their responses. */
 export class HttpClient {
-  /** Created on first use, because undici takes about 100 ms to load and some services send no requests. */
+  /**
+   * Created on first use, because undici takes about 100 ms to load and some services send no
+   * requests.
+   */
   #channels: OriginPools<Channel> | undefined
   #closeCount = 0
 
@@ -145,8 +148,8 @@ class Channel {
         },
       })
       const { method, path, headers, body } = request
-      // By the end of this event-loop iteration, connections that received a response are free
-      // again, and requests can be sent together.
+      // Dispatch at the end of this event-loop iteration. By then, connections that have received a
+      // response are free for reuse, and the iteration's requests can be sent together.
       afterIo(() => this.#pool.dispatch({ method, path, headers, body: body ?? null }, exchange))
     })
   }

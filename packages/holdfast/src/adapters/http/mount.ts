@@ -44,12 +44,12 @@ export function createListener(handle: WireHandler, isClosing?: () => boolean): 
   }
   const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     try {
-      // After one microtask, Node.js has parsed the rest of the chunk, which usually includes the
-      // whole body.
+      // Wait one microtask, so that Node.js can parse the rest of the bytes that it read from the
+      // socket. They usually include the whole body, which can then be read synchronously.
       const incoming = await Promise.resolve(new NodeRequest(request, response))
       const result = await handle(incoming)
-      // Responses are written in a batch. Otherwise each would wake the client, which would sleep
-      // again before the next.
+      // Write all responses of this event-loop iteration together. If they were written one by one,
+      // the operating system would have to wake the client process once for each response.
       if (pending.push({ request, response, result }) === 1) afterIo(flush)
     } catch {
       response.destroy()
@@ -231,7 +231,8 @@ function write(
 ): void {
   // Unread body bytes would be parsed as the next request.
   if (!request.complete) response.shouldKeepAlive = false
-  // A stream that was read before it completed emits 'end' only after another read.
+  // If the body was read before Node.js marked the request as complete, the stream needs one more
+  // `read` to emit 'end'.
   else if (!request.readableEnded) request.read()
   if (!mayHaveBody(result.status)) {
     response.writeHead(result.status, result.headers).end()
@@ -241,9 +242,9 @@ function write(
   response.writeHead(result.status, { ...result.headers, 'content-length': result.body.byteLength })
   if (!request.complete) linger(request, response, result.body)
   else if (result.body.byteLength <= TEXT_BYTES_MAX) response.end(toLatin1(result.body), 'latin1')
-  // End the response only after it has been flushed, because `server.close` cuts off responses that
-  // have already ended. In a third-party server, middleware such as `compression` may never call
-  // the write callback.
+  // End the response only after it has been flushed, because `server.close` treats an ended
+  // response as finished and cuts it off. This is safe only in Holdfast's own server: elsewhere,
+  // middleware such as `compression` may never call the write callback.
   else if (isOwnServer) response.write(result.body, () => response.end())
   else response.end(result.body)
 }
@@ -252,8 +253,8 @@ function write(
 const TEXT_BYTES_MAX = 16_384
 
 /**
- * Decodes the bytes as Latin-1. Node.js combines a string body with the head in one buffer, but not
- * a byte body.
+ * Converts the bytes to a Latin-1 string, one character per byte. Node.js writes a string body in
+ * the same buffer as the headers, but writes a byte body separately.
  */
 function toLatin1(body: Uint8Array): string {
   return Buffer.from(body.buffer, body.byteOffset, body.byteLength).toString('latin1')
@@ -282,11 +283,11 @@ function mayHaveBody(status: number): boolean {
 }
 
 /**
- * Adapts a service to servers that are built on `Request` and `Response`. Pass `handlePublic` if untrusted
- * clients can connect.
+ * Adapts a service to servers that are built on `Request` and `Response`. Pass `handlePublic` if
+ * untrusted clients can connect.
  *
- * A `Request` does not carry the client's IP address, so pass it as `remoteAddress`. Without it, all public clients
- * share one rate limit.
+ * A `Request` does not carry the client's IP address, so pass it as `remoteAddress`. Without it,
+ * all public clients share one rate limit.
  *
  * @example
  * const handler = fetchHandler(orders.handlePublic)

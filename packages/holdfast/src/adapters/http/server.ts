@@ -83,8 +83,9 @@ export async function listen(address: Address, handle: WireHandler): Promise<Lis
 }
 
 /**
- * Limits the server to `connectionsMax` connections. A new one replaces the least recently used connection of the
- * address that has the most, so idle connections cannot lock out other clients.
+ * Limits the server to `connectionsMax` connections. At the limit, a new connection evicts the
+ * least recently used connection of the client address that has the most connections, so idle
+ * connections cannot lock out other clients.
  */
 export function shareConnections(server: Server, connectionsMax: number): void {
   const slots = new FairSlots<Socket>(connectionsMax)

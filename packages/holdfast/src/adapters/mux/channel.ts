@@ -138,8 +138,9 @@ export class Channel {
   }
 
   /**
-   * Opens a mux connection or falls back to HTTP. @throws HF_CALL_NOT_SENT if the origin is
-   * unreachable
+   * Opens a mux connection or falls back to HTTP.
+   *
+   * @throws HF_CALL_NOT_SENT if the origin is unreachable.
    */
   async #open(): Promise<ClientConnection | 'http'> {
     try {

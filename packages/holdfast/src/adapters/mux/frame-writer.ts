@@ -2,9 +2,9 @@
  * Serializes frames and writes them in one batch at the end of each event-loop iteration. A frame
  * can be retracted until it is flushed.
  *
- * A system call costs more than a service call, so all frames from one iteration are packed into a
- * slab and passed to the transport in a single write. Slab memory is never reused, so buffers that
- * the transport still holds do not change.
+ * A write to a socket costs more than processing a request, so all frames from one iteration are
+ * packed into one large buffer (a slab) and passed to the transport in a single write. Slab memory
+ * is never reused, so buffers that the transport still holds do not change.
  *
  * Invariants:
  *   W1. Bytes that were not passed to the transport were not sent, so `isBuffered` is exact.

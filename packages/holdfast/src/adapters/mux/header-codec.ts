@@ -212,8 +212,8 @@ function decodeHeaders(text: string, from: number, headers: Record<string, strin
     const valueAt = at + 2 + (indexedName === undefined ? name.length + 1 : 0)
     count += 1
     if (count > HEADERS_MAX) throwProtocolError(`head has more than ${HEADERS_MAX} headers`)
-    // Names with a code never match an inherited property, but an untrusted peer may send
-    // `constructor`.
+    // An untrusted peer may send a literal name such as `constructor`, which every object inherits,
+    // so that case needs `Object.hasOwn`. Names with a one-letter code do not.
     const isDuplicate =
       indexedName === undefined ? Object.hasOwn(headers, name) : headers[name] !== undefined
     if (isDuplicate) throwProtocolError(`duplicate header '${name}'`)

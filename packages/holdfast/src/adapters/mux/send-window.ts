@@ -88,8 +88,9 @@ export class SendWindow {
   }
 
   /**
-   * Adds credit from a WINDOW_UPDATE frame. @throws ProtocolError if the increment is 0 or the
-   * window overflows
+   * Adds credit from a WINDOW_UPDATE frame.
+   *
+   * @throws ProtocolError if the increment is 0 or the window overflows.
    */
   addCredit(stream: number, bytes: number): void {
     if (bytes === 0) throwProtocolError('WINDOW_UPDATE must not grant 0 bytes')

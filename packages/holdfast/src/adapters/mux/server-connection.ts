@@ -55,8 +55,9 @@ const LOCAL_SETTINGS: Settings = {
 const HELD_BYTES_MAX = 33_554_432
 
 /**
- * The number of handlers whose body may be a view into the read buffer. Each view pins 64 KB, but
- * copying it costs a tenth of a call. At this limit, the views pin `HELD_BYTES_MAX` in total.
+ * The number of running handlers whose request body may be a view into the socket's read buffer.
+ * Further bodies are copied. A copy adds a tenth to the cost of a call, but each view keeps a 64 KB
+ * buffer alive. At this limit, the views keep `HELD_BYTES_MAX` alive in total.
  */
 const ZERO_COPY_BODIES_MAX = 512
 

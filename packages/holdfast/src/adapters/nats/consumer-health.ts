@@ -14,9 +14,9 @@
  *   W3. A replica that has lost messages that the others store does not lead a consumer for long,
  *       because such a consumer sees no pending messages and is recreated.
  *
- * Source: nats-server pull request 6469. The most common cause was diverged replicas (S5 in
- * `queues.ts`). On 2.9.10, one or two of 12 leader kills caused a skip. With S5, none of 48 did,
- * but a later run showed some again, for unknown reasons.
+ * Source: nats-server pull request 6469. The most common cause of skips was diverged replicas,
+ * which S5 in `queues.ts` prevents. On 2.9.10, one or two of 12 leader kills caused a skip without
+ * S5, and none of 48 did with it. A later run showed some skips again, for unknown reasons.
  *
  * Rejected alternative: include the previous message's ID in each message and query the server only
  * after a gap. Messages with different keys are published concurrently, so one of them could hide a
@@ -50,7 +50,10 @@ interface ConsumerManager {
 export class PartitionState {
   readonly names: PartitionNames
   readonly stallDetector: StallDetector
-  /** No message of the partition remains at or below this sequence number. */
+  /**
+   * The stream sequence number up to which all messages of the partition are known to have been
+   * acknowledged and removed. `detectSkip` searches for remaining messages after it.
+   */
   clearedSeq = 0
 
   constructor(names: PartitionNames, nowMs: number) {

@@ -16,18 +16,23 @@ export interface NatsOptions {
    */
   readonly servers: string | readonly string[]
   /**
-   * The number of servers that store each message: 1, 3 or 5. @defaultValue 3 if at least three
-   * servers are listed, otherwise 1
+   * The number of servers that store each message: 1, 3 or 5.
+   *
+   * @defaultValue 3 if at least three servers are listed, otherwise 1
    */
   readonly replicas?: number
   /**
    * The maximum number of messages that NATS stores per edge. Once 75% is used, events wait in the
-   * outbox. @defaultValue 1,000,000
+   * outbox.
+   *
+   * @defaultValue 1,000,000
    */
   readonly messagesMax?: number
   /**
    * The maximum number of bytes that NATS stores per edge, which is reserved on each replica's
-   * disk. Once 75% is used, events wait in the outbox. @defaultValue 256 MiB
+   * disk. Once 75% is used, events wait in the outbox.
+   *
+   * @defaultValue 256 MiB
    */
   readonly bytesMax?: number
   /** The prefix of stream names. @defaultValue `holdfast-` followed by the system name */

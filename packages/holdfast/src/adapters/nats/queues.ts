@@ -160,12 +160,12 @@ export class NatsQueues implements Queues {
     }
   }
 
-  listen(onResponse: (ticket: string, body: Uint8Array) => void): string {
+  listen(onReply: (correlationId: string, body: Uint8Array) => void): string {
     assert(this.#clients !== undefined, 'open() must be called before the queues are used')
     const address = createInbox(this.#address.connection.inboxPrefix)
     this.#clients.connection.subscribe(`${address}.*`, {
       callback: (error, { subject, data }) => {
-        if (error === null) onResponse(subject.slice(address.length + 1), data)
+        if (error === null) onReply(subject.slice(address.length + 1), data)
       },
     })
     return address
@@ -242,7 +242,8 @@ export class NatsQueues implements Queues {
   }
 
   /**
-   * Returns the connection, after recreating the edge's stream if the broker has lost it.
+   * Returns the NATS and JetStream clients. If an earlier error suggested that the edge's stream or
+   * consumers no longer exist, it recreates them first.
    *
    * @throws HF_BROKER_UNAVAILABLE (effect none) while the connection is down.
    */
@@ -391,6 +392,7 @@ function toReceivedMessage(message: JsMsg, partition: PartitionState): ReceivedM
     keepAlive: () => message.working(),
     ack: async () => {
       await message.ackAck({ timeout: REQUEST_MS_MAX })
+      // The stream removes an acknowledged message, so the next skip check can start after it.
       partition.clearedSeq = message.seq
     },
     nack: (delayMs) => message.nak(Math.ceil(Math.min(delayMs, REDELIVERY_DELAY_MS_MAX))),

@@ -8,13 +8,16 @@
  *
  * Invariants:
  *   K1. At most one process per machine holds the lock, even if containers share a directory and a
- *       host name. Copy the directory only from another process, because the kernel releases a lock
- *       when the holder closes any descriptor for the file.
+ *       host name.
  *   K2. The lock of a dead owner is taken over, unless that owner was on another host. A shared
  *       disk may not expose the locks of other hosts.
  *
- * Rejected: checking the owner's process ID. IDs from another container are meaningless, so a live
- * owner there was considered dead.
+ * The process that holds the lock must not open the SQLite file in any other way, for example by
+ * copying the directory for a backup. Closing any descriptor of a file releases all of that
+ * process's POSIX locks on the file.
+ *
+ * Rejected: checking whether the owner's process ID exists. A process in another container is not
+ * visible under its ID, so a live owner there would be considered dead.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -44,7 +47,9 @@ export class FileLock {
   }
 
   /**
-   * Acquires the lock. @throws HF_DB_IN_USE (effect none), which names the process that holds it
+   * Acquires the lock.
+   *
+   * @throws HF_DB_IN_USE (effect none), which names the process that holds it.
    */
   static acquire(path: string): FileLock {
     // Loaded lazily, because Node.js before 24.15 prints an experimental warning for this module.

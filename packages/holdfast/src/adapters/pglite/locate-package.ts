@@ -6,8 +6,9 @@ import { readFileSync } from 'node:fs'
 import { HoldfastError } from '../../errors/index.ts'
 
 /**
- * Returns the URL of PGlite's `package.json`. @throws HF_DB_UNREACHABLE (effect none) if it is not
- * installed.
+ * Returns the URL of PGlite's `package.json`.
+ *
+ * @throws HF_DB_UNREACHABLE (effect none) if it is not installed.
  */
 export function pgliteManifest(): URL {
   try {
@@ -22,8 +23,10 @@ export function pgliteManifest(): URL {
 }
 
 /**
- * Returns the installed version, to which database files are tied. @throws HF_DB_UNREACHABLE if it
- * is not installed.
+ * Returns the installed PGlite version. Database files are specific to the version that created
+ * them.
+ *
+ * @throws HF_DB_UNREACHABLE if it is not installed.
  */
 export function pgliteVersion(): string {
   const { version }: { readonly version: string } = JSON.parse(

@@ -6,7 +6,7 @@
  * timeouts, so the layer above enforces them. It also has no background processes, so this module
  * runs VACUUM and CHECKPOINT while the database is idle.
  *
- * Invariants, in addition to N1 to N3 of the `ConnectionPool` interface:
+ * Invariants, in addition to N1 to N3 of `db/connection.ts`:
  *   L1. Only one process at a time has the directory open, regardless of how the previous one
  *       exited.
  *   L2. A statement that cannot be canceled is stopped by terminating the worker. An on-disk
@@ -29,18 +29,22 @@ import { Semaphore } from '../postgres/semaphore.ts'
 /** Options for an embedded database. */
 export interface PgliteOptions {
   /**
-   * The database directory, which is created if it is missing. @defaultValue in memory, lost when
-   * the process exits
+   * The database directory, which is created if it is missing.
+   *
+   * @defaultValue in memory, lost when the process exits
    */
   readonly directory?: string | undefined
   /**
-   * The directory in which the output of `initdb` is cached. @defaultValue the parent of
-   * `directory`
+   * The directory in which the output of `initdb` is cached.
+   *
+   * @defaultValue the parent of `directory`
    */
   readonly templates?: string | undefined
   /**
    * 'own' uses a worker thread. 'main' blocks the event loop during each statement and is meant for
-   * tests. @defaultValue 'own'
+   * tests.
+   *
+   * @defaultValue 'own'
    */
   readonly thread?: 'own' | 'main'
 }

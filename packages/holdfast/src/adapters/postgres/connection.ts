@@ -10,8 +10,8 @@
  *       process.
  *   C2. Every error from a dead client carries either a SQLSTATE of class 08 or the server's own
  *       code.
- *   C3. A prepared statement name is never reused, by any connection or process, because a pooler may
- *       hand one process's connection to another.
+ *   C3. A prepared statement name is never reused, by any connection or process, because a pooler
+ *       may hand one process's connection to another.
  *   C4. A commit whose wait for a synchronous standby was canceled does not count as a success.
  *   C5. Statements that are sent together are atomic, and COMMIT succeeds only if the server's
  *       command tag is COMMIT.
@@ -36,7 +36,10 @@ export class ConnectionLost extends Error {
 /** The maximum number of prepared statements per connection. */
 const PREPARED_MAX = 50
 
-/** Outdated statements stay on the server, so a connection stops preparing after this many in total. */
+/**
+ * The maximum number of statements that a connection ever prepares. Statements that a migration
+ * made stale stay on the server, so their number needs a bound too.
+ */
 const PREPARED_TOTAL_MAX = 500
 
 /**
@@ -72,8 +75,9 @@ export class PgConnection {
     client.on('error', (error) => this.#markClosed(error))
     client.on('end', () => this.#markClosed(undefined))
     client.on('notice', ({ routine }) => {
-      // After `pg_cancel_backend`, PostgreSQL only warns and then reports COMMIT. The warning's text is
-      // translated, but the name of the routine that raised it is not.
+      // If `pg_cancel_backend` cancels the wait for a standby, PostgreSQL only warns and then
+      // reports COMMIT (C4). The warning is recognized by the routine that raised it, because its
+      // text depends on the server's language.
       if (routine !== 'SyncRepWaitForLSN') return
       this.#replicationError = new ConnectionLost(
         'the wait for synchronous replication was canceled',
@@ -139,8 +143,8 @@ export class PgConnection {
 
   /**
    * Sends several statements in one write and returns the rows of each. A script returns no rows.
-   * Rejects with the first error. Parameters must be plain values: `pg` converts them one statement at
-   * a time, and a failed conversion would not stop the statements that follow.
+   * Rejects with the first error. Parameters must be plain values: `pg` converts them one statement
+   * at a time, and a failed conversion would not stop the statements that follow.
    */
   async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
     // `pg` ends each statement with a Sync message, which commits it unless a transaction is open.
@@ -164,7 +168,9 @@ export class PgConnection {
     return this.#canPipeline
   }
 
-  /** Returns the name to prepare a statement under, or `undefined` to plan it on every execution. */
+  /**
+   * Returns the name to prepare a statement under, or `undefined` to plan it on every execution.
+   */
   #getPreparedName({ text, isPlannedOnce = false }: Statement): string | undefined {
     const known = this.#names.get(text)
     const isFull = this.#names.size >= PREPARED_MAX || this.#preparedTotal >= PREPARED_TOTAL_MAX
@@ -198,8 +204,8 @@ export class PgConnection {
       if (command !== 'SELECT') this.#rowsWritten += rowCount ?? 0
       return { rows, rowCount: rowCount ?? 0 }
     } catch (error) {
-      // Forget all names: a migration often changes several tables, and each statement would
-      // otherwise fail once.
+      // Forget all prepared statements, not only this one. A migration often changes several
+      // tables, and each stale statement would otherwise fail once.
       if (isStalePreparedStatement(error)) this.#names.clear()
       if (this.isAlive || hasCode(error)) throw error
       throw new ConnectionLost('the connection was lost', { cause: this.#closeReason ?? error })

@@ -135,8 +135,8 @@ class PostgresPool implements ConnectionPool {
   }
 
   /**
-   * Takes the most recently used connection. Its backend is warm, and unneeded connections can time
-   * out.
+   * Takes the most recently used connection, because its server process has warm caches. This also
+   * leaves surplus connections idle, so that they can time out.
    */
   #takeIdle(): PgConnection | undefined {
     for (;;) {

@@ -82,8 +82,8 @@ export class RedisConnection {
       return await send()
     } catch (error) {
       const reason = error instanceof Error ? error.message || error.name : String(error)
-      // Closing also rejects the other commands in flight. The socket timeout would not close it,
-      // because every write counts as activity.
+      // Disconnect explicitly (R2), which also rejects the other commands in flight. The socket
+      // timeout would not close a stalled connection, because every write counts as activity.
       const shouldDisconnect = error instanceof TimeoutReadError || reason.startsWith('READONLY')
       if (shouldDisconnect && this.#client.isOpen) this.#client.destroy()
       throw new HoldfastError('HF_BROKER_UNAVAILABLE', {
@@ -102,8 +102,8 @@ export class RedisConnection {
   }
 }
 
-// The return type is inferred because it depends on the options, which determine the replies that
-// are buffers.
+// The return type is left to inference, because it depends on the options: `typeMapping` determines
+// which replies are buffers.
 function createRedisClient(url: URL) {
   return createClient({
     url: url.href,

@@ -4,7 +4,7 @@
  * As in the relay, polling guarantees delivery and notifications only reduce latency. A waiting
  * consumer is woken by Pub/Sub, but also polls twice per second.
  *
- * Invariants, in addition to M1 to M3 of the queue interface:
+ * Invariants, in addition to M1 to M3 of `messaging/broker/queues.ts`:
  *   S1. At most one message of a queue is claimed at a time, by one consumer. The claim expires
  *       after CLAIM_TIMEOUT_MS without a heartbeat.
  *   S2. Startup fails if the server could evict acknowledged messages, or if it would lose them on
@@ -130,13 +130,13 @@ export class RedisQueues implements Queues {
         [name],
         [this.#consumerId, CLAIM_TIMEOUT_MS],
       )
-      const [state, id, fields, returns] = replyToArray(reply)
+      const [state, id, fields, redeliveries] = replyToArray(reply)
       if (state === 0)
         return this.#toReceivedMessage(
           queue,
           replyToString(id),
           replyToArray(fields),
-          Number(returns),
+          Number(redeliveries),
         )
       const timeoutMs = Math.min(
         POLL_INTERVAL_MS,
@@ -150,10 +150,10 @@ export class RedisQueues implements Queues {
     return undefined
   }
 
-  listen(onResponse: (ticket: string, body: Uint8Array) => void): string {
+  listen(onReply: (correlationId: string, body: Uint8Array) => void): string {
     const address = `${this.#settings.prefix}:replies:${this.#consumerId}`
     void this.#subscribe(`${address}.*`, (channel, body) =>
-      onResponse(channel.slice(address.length + 1), body),
+      onReply(channel.slice(address.length + 1), body),
     )
     return address
   }

@@ -74,8 +74,9 @@ export function fromDrizzle(transaction: DrizzleLike): SqlExecutor {
 }
 
 /**
- * A Drizzle database exposes `$client`, and a transaction does not. A single client is accepted,
- * because it may be in a transaction.
+ * Returns true if `database` is a Drizzle database on a connection pool. A database exposes
+ * `$client`, and a transaction does not. A database on a single connection does not count, because
+ * that connection may be in a transaction.
  */
 function usesPool(database: object): boolean {
   const client: unknown = Reflect.get(database, '$client')

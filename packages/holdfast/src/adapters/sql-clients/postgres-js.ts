@@ -31,8 +31,8 @@ export function postgresJs(options: DatabaseOptions): DatabaseDeclaration<Templa
 export interface PostgresJsLike {
   unsafe(
     text: string,
-    // postgres.js lists every parameter type, and the values that Holdfast passes are a subset of
-    // them.
+    // postgres.js declares its own union of parameter types. `never[]` is assignable to it, so its
+    // `sql` object matches this interface without Holdfast importing those types.
     params?: never[],
   ): PromiseLike<readonly unknown[] & { readonly count: number | null }>
   typed(value: never, type: number): unknown

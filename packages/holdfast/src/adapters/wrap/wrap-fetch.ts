@@ -13,8 +13,8 @@
  *   F3. If the last attempt got a response, it is returned whatever its status. Otherwise a
  *       HoldfastError is thrown. It is also thrown if an earlier attempt of a write got no
  *       response, because a later rejection does not show whether that attempt took effect.
- *   F4. A failure to connect counts as not sent only if no redirect could have been followed before
- *       it.
+ *   F4. A failure to connect counts as not sent only if redirects are not followed. Otherwise the
+ *       request may have reached a server that redirected it to the unreachable one.
  *   F5. An invalid request, such as one with a relative URL, fails as it does without the wrapper
  *       and does not count against the upstream.
  */
@@ -225,7 +225,10 @@ function isNetworkError({ cause }: TypeError): boolean {
   return cause !== undefined && Reflect.get(Object(cause), 'code') !== 'ERR_INVALID_URL'
 }
 
-/** Called only after a failure, because some `fetch` implementations accept relative URLs. */
+/**
+ * Returns true if the arguments form a valid `Request`. It is called only after a failure, because
+ * some `fetch` implementations accept relative URLs, which `Request` rejects.
+ */
 function isValidRequest({ input, init = {} }: RequestState): boolean {
   if (input instanceof Request) return !input.bodyUsed
   try {

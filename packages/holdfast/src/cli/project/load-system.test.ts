@@ -58,7 +58,7 @@ test('a system without a scenario gets a template that compiles', async () => {
 
   await assert.rejects(loadTarget(folder), {
     message: /there is no shop\.sim\.ts/,
-    fix: /load: \(w\)/,
+    fix: /workload: \(w\)/,
   })
   const texts = {
     'shop.sim.ts': systemScenarioTemplate(system('shop', { services: [] })),
@@ -73,7 +73,7 @@ const SHOP = `import { system } from 'holdfast'\nexport const shop = system('sho
 test('a named scenario uses the system in its folder, and a folder with two scenarios is rejected', async () => {
   const folder = createProject('two', SHOP)
   for (const name of ['day', 'night'])
-    writeFileSync(`${folder}/${name}.sim.ts`, 'export const scenario = { load: () => {} }')
+    writeFileSync(`${folder}/${name}.sim.ts`, 'export const scenario = { workload: () => {} }')
 
   assert.equal((await loadTarget(`${folder}/night.sim.ts`)).system.name, 'shop')
   await assert.rejects(loadTarget(folder), { message: /has day\.sim\.ts and night\.sim\.ts/ })
@@ -88,7 +88,7 @@ test('the TypeScript source is loaded instead of compiled output next to it', as
 
 test('a scenario without a system or programs is rejected', async () => {
   mkdirSync(`${ROOT}/nothing`, { recursive: true })
-  writeFileSync(`${ROOT}/nothing/day.sim.ts`, 'export const scenario = { load: () => {} }')
+  writeFileSync(`${ROOT}/nothing/day.sim.ts`, 'export const scenario = { workload: () => {} }')
 
   await assert.rejects(loadTarget(`${ROOT}/nothing/day.sim.ts`), { message: /no system\.ts/ })
 })

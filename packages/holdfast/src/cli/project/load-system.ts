@@ -25,8 +25,9 @@ export async function loadSystem(folder: string): Promise<System> {
 }
 
 /**
- * Finds the file that declares the system in a folder. @throws HF_SYSTEM_NOT_FOUND (effect none) if
- * there is none.
+ * Finds the file that declares the system in a folder.
+ *
+ * @throws HF_SYSTEM_NOT_FOUND (effect none) if there is none.
  */
 export async function findSystemFile(folder: string): Promise<string> {
   return findFile(folder, (name) => /^system\.(ts|js|mjs)$/.test(name), 'system.ts')

@@ -22,8 +22,9 @@ export interface Broker {
   /** The broker's delivery guarantees, which the map displays. */
   readonly guarantees: BrokerGuarantees
   /**
-   * Delivers one message. @throws HoldfastError with any code. The relay retains the message and
-   * retries.
+   * Delivers one message.
+   *
+   * @throws HoldfastError with any code. The relay retains the message and retries.
    */
   deliver(target: string, message: Message, timeoutMs: number): Promise<void>
   /**

@@ -58,8 +58,9 @@ const KEEP_ALIVE_INTERVAL_MS = 5_000
 const REDELIVERIES_MAX = OUTAGE_ATTEMPTS_MAX
 
 /**
- * A message whose sender waits for a reply is rarely redelivered unless its consumer crashed. One
- * or two crashes may have other causes.
+ * The number of redeliveries after which a message whose sender waits for a reply is assumed to
+ * crash its consumer. Such a message is never requeued on purpose, so a redelivery usually means a
+ * crash, but one or two crashes may have other causes.
  */
 const CRASHES_MAX = 2
 

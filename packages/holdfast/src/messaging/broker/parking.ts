@@ -1,6 +1,7 @@
 /**
- * Parks failed events in the consumer's own outbox, under the edge on which they arrived. This is
- * needed when the producer no longer has a copy.
+ * Parks events that a consumer failed to handle: stores them in the consumer's own outbox, under
+ * the edge on which they arrived, so that they can be retried. The producer has already deleted its
+ * copy if the broker acknowledged the event.
  *
  * Failed events therefore use the same table and the same commands, regardless of the transport.
  * The consumer's relay delivers parked rows to the consumer itself.
@@ -25,7 +26,7 @@ const PARKED_MAX = 10_000
 export class Parking {
   readonly #serviceContext: ServiceContext
   readonly #queue: Partition
-  readonly #skips: readonly string[]
+  readonly #nonBlockingTypes: readonly string[]
 
   /**
    * `skips` lists the event types, such as `orders.placed`, whose dead letters do not block their
@@ -34,7 +35,7 @@ export class Parking {
   constructor(serviceContext: ServiceContext, queue: Partition, skips: readonly string[]) {
     this.#serviceContext = serviceContext
     this.#queue = queue
-    this.#skips = skips
+    this.#nonBlockingTypes = skips
   }
 
   /**
@@ -46,7 +47,7 @@ export class Parking {
     const { edge, partition } = this.#queue
     const { rows } = await this.#serviceContext.database.query<{ keys: string[]; parked: number }>(
       SELECT_BLOCKED_KEYS,
-      [edge, partition, [...new Set(keys)], this.#skips],
+      [edge, partition, [...new Set(keys)], this.#nonBlockingTypes],
     )
     const { keys: blocked = [], parked = 0 } = rows[0] ?? {}
     if (parked < PARKED_MAX) return blocked
@@ -116,7 +117,10 @@ const SELECT_BLOCKED_KEYS = `
       and (due_at is distinct from 'infinity' or headers ->> 'event' <> all($4::text[]))
     limit ${PARKED_MAX}) as parked`
 
-/** If the row exists, the lock makes the commit wait for its replication (I4 in `execution/inbox.ts`). */
+/**
+ * If the event is already parked, locking its row makes this commit wait until that row is
+ * replicated (I4 in `execution/inbox.ts`).
+ */
 const PARK = `
   insert into hf.outbox (edge, partition, id, key, payload, headers, attempts, last_error, due_at)
   select $1, $2, $3, $4, $5::jsonb, $6::jsonb, $7, $8,

@@ -60,7 +60,9 @@ export interface Queues {
    */
   open(edges: readonly EventEdge[]): Promise<void>
   /**
-   * Appends a message to a queue. @throws HF_BROKER_UNAVAILABLE, HF_BROKER_FULL, HF_BODY_TOO_LARGE
+   * Appends a message to a queue.
+   *
+   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_FULL, HF_BODY_TOO_LARGE
    */
   put(queue: Partition, message: BrokerMessage, timeoutMs: number): Promise<void>
   /**

@@ -122,8 +122,9 @@ async function parseReceivedEvent(
   checkEventAge(serviceContext, envelope)
   const event = await validatePayload(envelope, subscription)
   const operation = operationNameOf(serviceContext, envelope)
-  // A payload can hold a public client's bad input, so circuit breakers treat a subscription as one client.
-  // Counting per event or ordering key would not help, because a client can create any number of them.
+  // A payload can contain bad input from a public client, which must not open a circuit breaker for
+  // everyone. Breakers therefore count each subscription as one public client. Counting each event
+  // or ordering key as a client would not help, because one client can create any number of them.
   const client = { id: publicClientId(operation), hasShortDeadline: false }
   return {
     envelope,
@@ -133,7 +134,10 @@ async function parseReceivedEvent(
   }
 }
 
-/** Runs one handler invocation, reports its events to telemetry, and returns how many were duplicates. */
+/**
+ * Runs one handler invocation, reports its events to telemetry, and returns how many were
+ * duplicates.
+ */
 async function consumeAndReport(
   delivery: DeliveryContext,
   receivedEvents: readonly ReceivedEvent[],

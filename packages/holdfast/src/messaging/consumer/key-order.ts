@@ -1,32 +1,39 @@
 /**
- * Schedules the handlers of one delivery: events with the same ordering key run in order, and different keys
- * run in parallel.
+ * Schedules the handlers of one delivery: events with the same ordering key run in order, and
+ * different keys run in parallel.
  *
- * The events are divided into stages that run one after another. A stage is either one batch for a batch
- * subscription, or a set of events whose handlers take one event each.
+ * The events are divided into stages that run one after another. A stage is either one batch for a
+ * batch subscription, or a set of events whose handlers take one event each.
  *
  * Invariants:
- *   K1. An event starts only after every earlier event with its key has committed, unless both are in one batch,
- *       where they keep their order.
+ *   K1. An event starts only after every earlier event with its key has committed, unless both are
+ *       in one batch, where they keep their order.
  *   K2. At most `CONCURRENCY_MAX` handlers of one delivery run at a time.
- *   K3. After a failure no further handler starts. The failure is thrown when the running handlers have ended.
+ *   K3. After a failure no further handler starts. The failure is thrown when the running handlers
+ *       have ended.
  */
 import type { Subscription } from '../../model/index.ts'
 
 /**
- * An edge has four partitions, each with at most one delivery in flight, so an edge runs at most 16 handlers.
- * That is also its limit when events are delivered one at a time (`messaging/relay/send-batch.ts`).
+ * An edge has four partitions, each with at most one delivery in flight, so an edge runs at most 16
+ * handlers. That is also its limit when events are delivered one at a time
+ * (`messaging/relay/send-batch.ts`).
  */
 const CONCURRENCY_MAX = 4
 
-/** What the scheduler needs to know about an event. An empty key means that the event is unordered. */
+/**
+ * What the scheduler needs to know about an event. An empty key means that the event is unordered.
+ */
 export interface Schedulable {
   readonly envelope: { readonly key: string }
   readonly subscription: Pick<Subscription, 'maxBatchSize'>
 }
 
 interface Stage<E extends Schedulable> {
-  /** The batch subscription that receives all of `events`, or `undefined` if each has its own invocation. */
+  /**
+   * The batch subscription that receives all of `events`, or `undefined` if each has its own
+   * invocation.
+   */
   readonly batch: E['subscription'] | undefined
   readonly events: E[]
 }
@@ -42,7 +49,10 @@ export async function runInKeyOrder<E extends Schedulable>(
   }
 }
 
-/** Puts each event into the earliest stage that can take it without overtaking an event with the same key. */
+/**
+ * Puts each event into the earliest stage that can take it without overtaking an event with the
+ * same key.
+ */
 function planStages<E extends Schedulable>(events: readonly E[]): readonly Stage<E>[] {
   const stages: Stage<E>[] = []
   const lastStageByKey = new Map<string, number>()

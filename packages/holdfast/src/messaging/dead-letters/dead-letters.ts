@@ -55,8 +55,9 @@ const MATCHES_FILTER = `last_error is not null and ($1::text is null or edge = $
 
 const IS_DEAD = `due_at = 'infinity' and ${MATCHES_FILTER}`
 
-// A message younger than a minute may have failed because of one lost response. The attempt count
-// is a poor signal, because an unhealthy consumer is retried rarely.
+// Only messages older than a minute count as failing, because a younger one may have failed on a
+// single lost response. Age is used instead of the attempt count, which grows slowly while the
+// relay backs off from an unhealthy consumer.
 const IS_FAILING = `due_at < 'infinity' and created_at < clock_timestamp() - interval '1 minute' and ${MATCHES_FILTER}`
 
 /** Returns up to 1,000 dead letters of a service, oldest first. */
@@ -202,7 +203,8 @@ export async function listDecisions(database: Database): Promise<readonly Decisi
 export interface RenewalOptions {
   /**
    * The subscriptions whose dead letters block their key, such as `orders>inventory orders.placed`.
-   * A message behind such a dead letter was never sent without it, so it has had no effect either.
+   * If such a dead letter had no effect, neither did the messages that wait behind it, because they
+   * cannot be handled before it.
    */
   readonly blocking: readonly string[]
   /** True if the operator has verified that none of the messages had an effect. */

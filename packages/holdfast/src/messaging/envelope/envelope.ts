@@ -77,8 +77,9 @@ export function readEnvelope(bytes: Uint8Array): Envelope {
 }
 
 /**
- * Decodes a binary-mode request. @throws HF_REQUEST_MALFORMED (effect none), naming every invalid
- * attribute.
+ * Decodes a binary-mode request.
+ *
+ * @throws HF_REQUEST_MALFORMED (effect none), naming every invalid attribute.
  */
 export function readBinary(headers: Readonly<Record<string, string>>, bytes: Uint8Array): Envelope {
   return parseEnvelope(fromBinaryMode(headers, bytes))

@@ -1,21 +1,24 @@
 /**
- * The dispatcher of one edge, which fetches the messages that are due, sends them and records the
- * results.
+ * Delivers the outbox rows of one edge: fetches the messages that are due, sends them to the
+ * consumer and records the results.
  *
- * Round trips dominate the cost of a message, and a hundred messages need about as many as one.
- * While deliveries succeed, all partitions of an edge are therefore fetched and sent together.
- * After a failure they are dispatched separately, so that a hung message delays only a quarter of
- * the edge.
+ * An edge has four partitions. Delivery cost is mostly round trips, and a batch of a hundred
+ * messages needs about as many round trips as a single message. While deliveries succeed, the
+ * dispatcher therefore fetches and sends all four partitions together. After a delivery fails, it
+ * dispatches each partition separately, so that a message whose handler hangs delays only its own
+ * partition. An unreachable consumer does not cause this split: it affects every partition, so the
+ * whole edge backs off instead.
  *
  * Invariants:
  *   V1. Delivered rows are deleted before the next batch of their partition is sent.
- *   V2. After a failure, the partitions are dispatched separately for SPLIT_MS.
+ *   V2. After a delivery fails for any reason other than an unreachable consumer or broker, the
+ *       partitions are dispatched separately for SPLIT_MS.
  *   V3. No transaction is open while a message is in flight.
  *   V4. An event type that always fails does not delay other types, except for later messages with
  *       the same key.
- *   V5. After a process crashes, each attempt is recorded before it is made. A message that crashes
- *       the process could otherwise be retried forever. This way it is dead-lettered after the
- *       usual number of attempts.
+ *   V5. After a relay process crashes, the next one records each attempt as failed before making
+ *       it. A message that crashes the process is therefore dead-lettered after the usual number of
+ *       attempts, instead of being retried forever.
  */
 import { Deadline } from '../../time/index.ts'
 import { HoldfastError, isHoldfastError } from '../../errors/index.ts'
@@ -48,13 +51,13 @@ import {
 import { LEASE_MS } from './partition-leases.ts'
 
 /**
- * The maximum number of messages fetched per partition, which is five full send batches. Each fetch
- * has to skip rows that have not been vacuumed, so few large fetches limit the cost of a
- * long-running transaction.
+ * The maximum number of messages fetched per partition, which is five full send batches. While a
+ * long-running transaction blocks vacuum, every fetch has to scan past deleted rows. Fetching more
+ * messages at once pays that cost less often.
  */
 const FETCH_SIZE_MAX = 500
 
-/** How long the partitions of an edge are dispatched separately after a failure. */
+/** How long the partitions of an edge are dispatched separately after a failed delivery (V2). */
 const SPLIT_MS = 30_000
 
 /** The callbacks through which the relay controls and observes a dispatch. */
@@ -86,7 +89,7 @@ export class Dispatcher {
   readonly #serviceContext: ServiceContext
   readonly #broker: Broker
   readonly #edge: EventEdge
-  readonly #skips: readonly string[]
+  readonly #nonBlockingTypes: readonly string[]
   readonly #backoff: ConsumerBackoff
   readonly #breaker: EventTypeBreaker
   readonly #batchSizers = new Map<number | 'all', BatchSizer>()
@@ -110,7 +113,7 @@ export class Dispatcher {
     this.#abandoned = abandoned
     this.#unreachable = new FailureStreaks(clock)
     // The outbox stores qualified event names.
-    this.#skips = edge.nonBlockingEvents.map((name) => `${edge.source}.${name}`)
+    this.#nonBlockingTypes = edge.nonBlockingEvents.map((name) => `${edge.source}.${name}`)
     this.#backoff = new ConsumerBackoff(clock, random)
     this.#breaker = new EventTypeBreaker(
       { clock, random },
@@ -166,7 +169,7 @@ export class Dispatcher {
     while (canContinue()) {
       control.beforeFetch()
       const { pausedTypes } = this.#breaker
-      const skips = [...this.#skips, ...this.#abandoned()]
+      const skips = [...this.#nonBlockingTypes, ...this.#abandoned()]
       const { messages, isComplete } = await deleteAndFetch(
         database,
         { edge, partitions },
@@ -239,11 +242,11 @@ export class Dispatcher {
   }
 
   #createSenders(
-    stream: number | 'all',
+    partitionOrAll: number | 'all',
     { shouldContinue, isRecoveringFromCrash }: SendControl,
   ): Senders {
     const { target, name } = this.#edge
-    const batchSizer = this.#getBatchSizer(stream)
+    const batchSizer = this.#getBatchSizer(partitionOrAll)
     const { clock } = this.#serviceContext.world
     const send = (messages: readonly OutboxRow[], deliver: () => Promise<void>): Promise<void> =>
       this.#sendAndTrack(
@@ -274,9 +277,9 @@ export class Dispatcher {
     }
   }
 
-  #getBatchSizer(stream: number | 'all'): BatchSizer {
-    const batchSizer = this.#batchSizers.get(stream) ?? new BatchSizer()
-    this.#batchSizers.set(stream, batchSizer)
+  #getBatchSizer(partitionOrAll: number | 'all'): BatchSizer {
+    const batchSizer = this.#batchSizers.get(partitionOrAll) ?? new BatchSizer()
+    this.#batchSizers.set(partitionOrAll, batchSizer)
     return batchSizer
   }
 
@@ -428,8 +431,8 @@ function toFailureUpdates(
 }
 
 /**
- * Returns true if a handler on the edge has a prepare phase. A batch of those would take too long
- * for one request.
+ * Returns true if a handler on the edge has a prepare phase. Such events are not batched, because
+ * each calls other services and a whole batch could exceed the delivery timeout.
  */
 function hasPreparePhase({ services }: System, { source, target }: EventEdge): boolean {
   const subscriptions = services.find(({ name }) => name === target)?.subscriptions ?? []

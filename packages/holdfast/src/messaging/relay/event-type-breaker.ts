@@ -27,8 +27,9 @@ import type { World } from '../../world/index.ts'
 import { ConsumerBackoff } from './consumer-backoff.ts'
 
 /**
- * The number of different failing messages that opens the breaker. A bad release can dead-letter
- * fewer messages than this, and this many real poison messages pause their type.
+ * The number of different failing messages that opens the breaker. With a higher value, a bad
+ * release could dead-letter more messages before it opens. With a lower one, a few real poison
+ * messages would pause their whole type.
  */
 export const MESSAGES_MIN = 5
 
@@ -73,7 +74,8 @@ export class EventTypeBreaker {
     this.#failuresByType.set(event, { ids, backoff, failure })
     if (ids.size < MESSAGES_MIN) ids.add(id)
     if (!this.isOpen(event)) return
-    // A new pause begins, and the messages ahead may now be of another type.
+    // Each pause gets a new allowance of deferrals, because messages of a working type may now be
+    // within reach.
     if (!backoff.isActive()) this.#deferredCount = 0
     backoff.recordFailure(failure)
   }

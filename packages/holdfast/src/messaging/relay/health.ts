@@ -30,7 +30,10 @@ export interface RelayProblem {
 
 /** The state of a relay that has problems. */
 export interface RelayHealth {
-  /** `stalled`: the relay's own work keeps failing. `degraded`: it works, but some events have to wait. */
+  /**
+   * `stalled`: the relay's own work keeps failing. `degraded`: it works, but some events have to
+   * wait.
+   */
   readonly status: 'stalled' | 'degraded'
   readonly problems: readonly RelayProblem[]
 }
@@ -90,12 +93,18 @@ export class FailureStreaks {
   }
 }
 
-/** The readiness probe reports these itself, and stops reporting them as soon as the database is back. */
+/**
+ * These errors are not tracked here. The readiness probe detects them itself, and recovers as soon
+ * as the database is back.
+ */
 function isDatabaseDown(error: unknown): boolean {
   return isHoldfastError(error, 'HF_DB_UNREACHABLE') || isHoldfastError(error, 'HF_DB_READ_ONLY')
 }
 
-/** Health is served on the public port too, and the detail of a connection error names an internal address. */
+/**
+ * Describes an error, in most cases without its detail: health is also served on the public port,
+ * and the detail of a connection error names an internal address.
+ */
 function reasonOf(error: unknown): string {
   if (!isHoldfastError(error) || error.code === 'HF_DB_STATEMENT_FAILED')
     return formatFailure(error)

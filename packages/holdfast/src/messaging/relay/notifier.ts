@@ -4,7 +4,7 @@
  *
  * A commit wakes only the relay of its own process. If another process holds the partition's lease,
  * its relay would find the row at its next poll, up to a second later. A NOTIFY inside each
- * transaction would serialize all commits in the cluster (ADR 0018), so one separate statement
+ * transaction would serialize all commits in the cluster (ADR 0005), so one separate statement
  * covers all commits of a short interval.
  *
  * Invariants:

@@ -155,8 +155,8 @@ class EventRelay implements Relay {
 
   health(): RelayHealth | undefined {
     const own = this.#failures.problems()
-    // The backoff can last 30 s, and the instance must not stay out of rotation that long after a
-    // repair.
+    // Retry now instead of waiting out a backoff of up to 30 s. Otherwise the instance would stay
+    // unready that long after the problem was fixed.
     if (own.length > 0) this.#retryWakeup.signal()
     const problems = [
       ...own,
@@ -191,7 +191,10 @@ class EventRelay implements Relay {
     if (!isRunning) this.#running = this.#run()
   }
 
-  /** A producer without edges still measures the backlogs of subscriptions that other releases declare. */
+  /**
+   * A producer without edges still measures the backlogs of subscriptions that other releases
+   * declare.
+   */
   #hasWork(): boolean {
     return this.#dispatchers.size > 0 || isProducer(this.#serviceContext)
   }
@@ -242,8 +245,8 @@ class EventRelay implements Relay {
     try {
       await this.#dispatchDue(held)
     } catch (error) {
-      // This runs before the background checks, which may have to advance the watermarks in
-      // response.
+      // Handle the error here as well as in `#run`, so that the background checks below see any
+      // watermark advance that it requests.
       this.#onDatabaseError(error)
       throw error
     } finally {

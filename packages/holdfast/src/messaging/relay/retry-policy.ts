@@ -35,8 +35,8 @@ import { DELIVERIES_MAX } from '../../model/index.ts'
 import type { Random } from '../../world/index.ts'
 
 /**
- * The most attempts that an outage can use up. It is enough to reach the longest delay and leaves
- * four more attempts.
+ * The cap on a message's attempt count while its consumer is unavailable. It is high enough for the
+ * backoff to reach its longest delay, and leaves four attempts before `DELIVERIES_MAX`.
  */
 export const OUTAGE_ATTEMPTS_MAX = 8
 

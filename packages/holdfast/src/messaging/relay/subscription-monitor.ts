@@ -1,9 +1,11 @@
 /**
- * Sends the heartbeat for the subscriptions that this release declares, and tracks the abandoned ones.
+ * Sends the heartbeat for the subscriptions that this release declares, and tracks the abandoned
+ * ones.
  *
- * A subscription is abandoned when it is active but no running instance of the producer declares it: it was removed
- * or rolled back. If the consumer rejects its events too, the relay makes them dead letters that do not block their
- * keys, so that the edge's other subscriptions keep working. They are redriven when the subscription returns.
+ * A subscription is abandoned when it is active but no running instance of the producer declares
+ * it: it was removed or rolled back. If the consumer rejects its events too, the relay makes them
+ * dead letters that do not block their keys, so that the edge's other subscriptions keep working.
+ * They are redriven when the subscription returns.
  */
 import { Deadline } from '../../time/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
@@ -60,8 +62,8 @@ export class SubscriptionMonitor {
     const active = all.filter(({ event }) => event.startsWith(`${service.name}.`))
     const withoutHeartbeat = active.filter(({ isAbandoned }) => isAbandoned)
     this.#abandoned = subtractRoutes(withoutHeartbeat, this.#declared)
-    // Other relays only see that the subscription is back at their next heartbeat, so one redrive
-    // is not enough.
+    // Keep redriving for a while: other relays go on dead-lettering these events until their next
+    // heartbeat shows that the subscription is back.
     for (const { edge } of subtractRoutes(withoutHeartbeat, this.#abandoned))
       this.#restoredEdges.set(edge, Deadline.in(world.clock, ABANDONED_MS))
     // A failover to an asynchronous standby can lose an activation.

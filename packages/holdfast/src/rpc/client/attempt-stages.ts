@@ -44,7 +44,8 @@ export function breakerStage(runtime: EdgeRuntime): Interceptor | undefined {
       // A shed request also counts as a success for the breaker, but its duration is not the
       // operation's latency.
       if (result !== undefined && !('error' in result)) latency.record(durationMs, nowMs)
-      // A public client could make every success slow by choosing a deadline just above the response time.
+      // A success is never slow if a public client shortened the deadline. Otherwise that client
+      // could open the circuit by choosing a deadline just above the response time.
       const isSlow =
         verdict === 'success' &&
         durationMs > allowedMs * SLOW_CALL_RATIO &&

@@ -288,7 +288,7 @@ export function attemptDeadlineStage(runtime: EdgeRuntime): Interceptor {
     onRequest: (call) => {
       const remainingMs = Math.max(0, call.attemptUntilMs - call.nowMs)
       // The local timeout must equal the one that is sent. Rounding down never extends the deadline
-      // (D1).
+      // (D1 in `time/deadline.ts`).
       call.attemptMs = Math.floor(remainingMs)
       if (call.attemptMs >= 1) return undefined
       return createFailure(runtime, call, 'HF_DEADLINE_EXPIRED', {

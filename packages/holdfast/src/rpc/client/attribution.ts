@@ -1,16 +1,22 @@
 /**
- * Attribution: decides whether a failed attempt is evidence against the callee or against the client.
+ * The client stage that decides whether a failed attempt counts against the callee, or was caused
+ * by the input or deadline of the public client that the call is made for.
  *
- * Circuit breakers and endpoint ejection are shared by all clients, so one client must not be able to trip them.
+ * Circuit breakers and outlier detection are shared by all public clients, so one client must not
+ * be able to open a circuit or eject an endpoint. Below, "counted" means counted against the
+ * callee.
  *
  * Invariants:
  *   T1. A failure that the callee attributes to the input is never counted.
- *   T2. Any other 500, and a response that violates the contract, is counted once per public client, until that
- *       client has caused none for a minute. A callee that fails for one client's input looks the same as a broken
- *       one, except that a broken one fails for many. All events of one subscription count as one client.
- *   T3. The same holds for a timeout if the client's own deadline limited the attempt. It is not counted at all if
- *       the attempt had less than a second and less than a quarter of the edge's deadline.
- *   T4. Refused and broken connections, and timeouts under the system's own deadlines, are not reclassified.
+ *   T2. Any other 500, or a response that violates the contract, is counted once per public client.
+ *       Further ones are ignored until that client has caused none for a minute. A callee that is
+ *       really broken fails for many clients, so it is still detected. All events of one
+ *       subscription count as one client.
+ *   T3. T2 also applies to a timeout if the client's own deadline limited the attempt. Such a
+ *       timeout is not counted at all if the attempt had less than a second and less than a quarter
+ *       of the edge's deadline.
+ *   T4. Refused and broken connections, and timeouts under the system's own deadlines, are not
+ *       reclassified.
  */
 import type { Code } from '../../errors/index.ts'
 import type { OutcomeClass } from '../../policy/index.ts'
@@ -23,7 +29,10 @@ export const CLIENT_QUIET_MS = 60_000
 /** Clients remembered per operation. The one that failed longest ago is forgotten first. */
 export const CLIENTS_MAX = 1_000
 
-/** An attempt that a client cut short says something about the callee only with this much time, or this share. */
+/**
+ * If a client's deadline limited an attempt, its timeout can be counted only if the attempt had at
+ * least `ms` milliseconds or this share of the edge's deadline (T3).
+ */
 const MEANINGFUL = { ms: 1_000, shareOfDeadline: 0.25 } as const
 
 const TIMEOUTS: ReadonlySet<Code> = new Set<Code>([
@@ -71,7 +80,11 @@ export function attribution({ reference }: EdgeRuntime): Interceptor {
   }
 }
 
-/** A deadline also surfaces under other codes, such as a commit that was cut off. Those arrive late in the attempt. */
+/**
+ * Returns true if the attempt probably failed because its time ran out. An expired deadline can
+ * also cause other error codes, for example by interrupting a commit, so any failure in the second
+ * half of the attempt's time qualifies.
+ */
 function ranOutOfTime(call: CallContext, { error }: CallFailure, nowMs: number): boolean {
   const allowedMs = call.attemptUntilMs - call.attemptBeganMs
   return TIMEOUTS.has(error.code) || nowMs - call.attemptBeganMs >= allowedMs / 2

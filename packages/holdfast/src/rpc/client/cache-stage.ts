@@ -82,8 +82,8 @@ class CachingClient {
       case 'serve':
         return cachedResult(lookup.value)
       case 'serve-and-refresh':
-        // The refresh runs in the background. If it throws, the next call that needs a response
-        // gets the same error.
+        // The refresh runs in the background, so an exception is ignored here. If its cause
+        // persists, the next call that waits for a response throws it.
         this.#start(call, lookup.lead).result.catch(() => {})
         return cachedResult(lookup.value)
       case 'lead':
@@ -214,7 +214,7 @@ const dateFreeValues = new WeakSet<object>()
 function withOwnDates(value: unknown): unknown {
   if (types.isDate(value)) return structuredClone(value)
   if (!(Array.isArray(value) || isPlainObject(value)) || dateFreeValues.has(value)) return value
-  // Added first, so that a cycle ends here.
+  // Mark the value before visiting its fields, so that the recursion ends if it contains itself.
   dateFreeValues.add(value)
   const entries = Object.entries(value).map(([key, inner]) => [key, withOwnDates(inner)] as const)
   if (entries.every(([key, inner]) => Object.is(inner, Reflect.get(value, key)))) return value

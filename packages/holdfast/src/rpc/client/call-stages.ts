@@ -62,7 +62,10 @@ export function startCall(
   })
 }
 
-/** Returns the client for a call that has its edge's whole deadline, whatever the client asked for. */
+/**
+ * Returns the public client with `hasShortDeadline` cleared, for a call that has its edge's whole
+ * deadline and is therefore not limited by the client's.
+ */
 export function withFullDeadline(client: PublicClient | undefined): PublicClient | undefined {
   return client?.hasShortDeadline === true ? { ...client, hasShortDeadline: false } : client
 }

@@ -44,7 +44,7 @@ export function classifyFailure(code: Code, effect: Effect): OutcomeClass {
   const { status } = catalog[code]
   if (status === 500) return 'failed'
   if (effect === 'unknown') return 'ambiguous'
-  // A database conflict (409) ends with the other transaction. Any other status below 500 is the
-  // caller's error.
+  // A database conflict (409) can be retried, because it lasts only until the other transaction
+  // ends. Any other status below 500 is the caller's error.
   return status < 500 && status !== 409 ? 'client' : 'rejected'
 }

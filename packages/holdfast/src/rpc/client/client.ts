@@ -57,7 +57,9 @@ export function createClient(options: {
   readonly name?: string
   /**
    * The names of callees that are not Holdfast services. They are called through the HTTP routes in
-   * their contracts. @defaultValue none
+   * their contracts.
+   *
+   * @defaultValue none
    */
   readonly external?: readonly string[]
 }): Call {

@@ -38,7 +38,7 @@ export class IdempotencyKeyDeriver {
     if (!needsKey || options.idempotencyKey !== undefined) return options
     // Undeclared fields are not sent and may differ between runs, so they must not change the key.
     const sent = capture(operation.input, input, 'external input')
-    // The `input` stage rejects this call.
+    // An invalid input needs no key, because the `input` stage will reject the call.
     if (sent.issues !== undefined) return options
     const request = `${target}.${operation.name} ${canonicalJson(sent.json)}`
     this.#counts ??= new Map()

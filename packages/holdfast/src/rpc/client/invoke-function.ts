@@ -39,7 +39,7 @@ export interface FunctionContext {
    * The idempotency key, which is the same for all attempts, or `undefined` if the contract
    * declares none.
    */
-  readonly key: string | undefined
+  readonly idempotencyKey: string | undefined
   /** The attempt number, starting at 1. */
   readonly attempt: number
   /** The time remaining for this attempt, in whole milliseconds. */
@@ -136,7 +136,7 @@ async function invoke(
     operation: runtime.name,
   }
   return runInContext(context, () =>
-    run(call.validated, { signal, key, attempt, remainingMs, refuse }),
+    run(call.validated, { signal, idempotencyKey: key, attempt, remainingMs, refuse }),
   )
 }
 

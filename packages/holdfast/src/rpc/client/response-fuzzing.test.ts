@@ -47,12 +47,10 @@ const mutation: fc.Arbitrary<Mutation> = fc.oneof(
     .map(([index, text]) => mutateBytes((all) => void all.splice(index, 0, ...Buffer.from(text)))),
   at.map((length) => mutateBytes((all) => void all.splice(length))),
   fc.json().map<Mutation>((text) => (response) => ({ ...response, body: Buffer.from(text) })),
-  fc
-    .json()
-    .map<Mutation>((text) => (response) => ({
-      ...response,
-      body: Buffer.from(`{"authId":${text}}`),
-    })),
+  fc.json().map<Mutation>((text) => (response) => ({
+    ...response,
+    body: Buffer.from(`{"authId":${text}}`),
+  })),
   fc.constant<Mutation>((response) => ({ ...response, body: new Uint8Array() })),
   fc
     .constantFrom('text/html', '', 'application/jsonp', 'application/json; charset=utf-16', 'x')

@@ -40,7 +40,10 @@ import { writePublicClient } from '../protocol/public-client.ts'
  */
 export const RESPONSE_BYTES_MAX = 8_388_608
 
-/** Sent to every external service. Some default to XML, and some reject requests without a user agent. */
+/**
+ * Headers sent to every external service. Some services default to XML, and some reject requests
+ * without a user agent.
+ */
 const EXTERNAL_HEADERS = {
   accept: 'application/json',
   'accept-encoding': ACCEPT_ENCODING,
@@ -89,7 +92,10 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
   }
 }
 
-/** Withholds the `holdfast-*` headers, which describe our system, and adds the service's credentials. */
+/**
+ * Withholds the `holdfast-*` headers, which describe our system, and adds the credentials for the
+ * external service.
+ */
 function externalHeaders(
   fields: OutgoingRequest['headers'],
   credentials: OutgoingRequest['headers'] | undefined,

@@ -94,7 +94,10 @@ export interface CallInit {
   readonly criticality: Criticality
   /** The priority among calls of the same criticality, if the call is made for a known user. */
   readonly userPriority: number | undefined
-  /** The public client that the call is made for. `hasShortDeadline` is true only if its deadline limits this call. */
+  /**
+   * The public client that the call is made for. `hasShortDeadline` is true only if that client's
+   * deadline limits this call.
+   */
   readonly client: PublicClient | undefined
 }
 
@@ -113,7 +116,7 @@ export interface EncodedRequest {
 
 /** What the redirects of one attempt mean for its result. */
 export interface Redirects {
-  /** True if a command received a 301, 302 or 303 (R3). */
+  /** True if a command received a 301, 302 or 303 (R3 in `external/redirect.ts`). */
   readonly mayHaveActed: boolean
   /** Why the last response, a redirect, was not followed. */
   readonly notFollowed?: string

@@ -32,7 +32,10 @@ export interface Waiter {
 /** The callee of an edge, as seen by this process. */
 export class Upstream {
   readonly budget: RetryBudget
-  /** Pays for retries of calls that a public client's deadline limits, so that those cannot drain `budget`. */
+  /**
+   * A separate retry budget for calls that a public client's deadline limits, so that their retries
+   * cannot drain `budget`.
+   */
   readonly shortDeadlineBudget: RetryBudget
   readonly bulkhead: Bulkhead<Waiter>
   readonly retryAfterHold: RetryAfterHold

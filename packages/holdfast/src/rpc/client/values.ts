@@ -1,5 +1,6 @@
 /**
- * Applies the serialization rule to the values that a caller supplies: inputs and fallbacks.
+ * Validates and serializes the values that a caller supplies: the input of a call, and the fallback
+ * value of an edge.
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -54,8 +55,9 @@ export function createInputPreparer(
 }
 
 /**
- * The callee derives the idempotency key again for every attempt. If the key came from a generated default,
- * each retry would have its own key and repeat the effect.
+ * Rejects an input whose idempotency key depends on a value that the schema generates, such as a
+ * random default. The callee parses the input and derives the key again for every attempt, so each
+ * retry would have its own key and repeat the effect.
  */
 function requireStableKey(
   { reference: { operation } }: EdgeRuntime,
@@ -66,7 +68,7 @@ function requireStableKey(
   if (typeof rule !== 'function' || isDeepStrictEqual(input.sent, input.parsed)) return input
   return andThen(validate(operation.input, jsonOf({ text })), (reparsed) => {
     if (reparsed.issues !== undefined) return reparsed
-    // The rule was declared for this schema's output, which both values are.
+    // The key function takes this schema's output, and both values were parsed by that schema.
     if (Object.is(rule(input.parsed as never), rule(reparsed.value as never))) return input
     const message =
       'the idempotency key depends on a value that the schema generates, so each retry would have its own. Pass that field explicitly'

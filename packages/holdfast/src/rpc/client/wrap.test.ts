@@ -72,8 +72,8 @@ test('a function receives its parsed input, the same key for all attempts, and i
   const { charge } = wrapFunctions(
     createEdge(),
     {
-      charge: (input, { key, attempt, remainingMs, signal }) => {
-        seen.push([input, key, attempt, remainingMs <= 1_000, signal.aborted])
+      charge: (input, { idempotencyKey, attempt, remainingMs, signal }) => {
+        seen.push([input, idempotencyKey, attempt, remainingMs <= 1_000, signal.aborted])
         return next()
       },
     },

@@ -49,7 +49,7 @@ export interface AttemptContext<Op> {
    * The idempotency key, which is the same for all attempts of a call. Pass it to APIs that accept
    * one.
    */
-  readonly key: Op extends { readonly keyed: true } ? string : undefined
+  readonly idempotencyKey: Op extends { readonly keyed: true } ? string : undefined
   /** The attempt number, starting at 1. */
   readonly attempt: number
   /** The time remaining for this attempt, in whole milliseconds. */
@@ -92,7 +92,9 @@ export type Wrapped<C extends Contract, Names> = {
 /** The options for wrapping functions. */
 export interface WrapOptions {
   /**
-   * The clock, timers and random source, which a test can replace. @defaultValue those of Node.js
+   * The clock, timers and random source, which a test can replace.
+   *
+   * @defaultValue in `wrap`, those of Node.js
    */
   readonly world: Pick<World, 'clock' | 'timers' | 'random'>
   /** Receives each telemetry event as it occurs. @defaultValue none */
@@ -134,7 +136,11 @@ export function buildFunctionStages(implementation: FunctionImplementation): rea
  *
  * @throws HF_DECLARATION_INVALID if a function matches no operation, or its operation is hedged.
  * @example
- * const stripe = wrapFunctions(pay, { charge: (order, { key, signal }) => post(order, key, signal) }, { world })
+ * const stripe = wrapFunctions(
+ *   pay,
+ *   { charge: (order, { idempotencyKey, signal }) => post(order, idempotencyKey, signal) },
+ *   { world },
+ * )
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })
  */
 export function wrapFunctions<C extends Contract, F extends FunctionsOf<C>>(

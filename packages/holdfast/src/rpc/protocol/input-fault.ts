@@ -1,8 +1,9 @@
 /**
- * Recognizes failures that the input of a request caused, and that therefore say nothing about a service's health.
+ * Recognizes failures that the input of a request caused, and that therefore say nothing about a
+ * service's health.
  *
- * A service marks such a 5xx response with `holdfast-fault: input`. Its caller keeps the mark on the error, so the
- * mark reaches every service further up.
+ * A service marks such a 5xx response with `holdfast-fault: input`. Its caller keeps the mark on
+ * the error and marks its own response too, so the mark reaches every service in the call chain.
  */
 import { type Code, isHoldfastError } from '../../errors/index.ts'
 import { Refused } from '../../model/index.ts'
@@ -31,17 +32,23 @@ const UNEXPECTED_RESPONSES: ReadonlySet<Code> = new Set<Code>([
   'HF_CALL_REDIRECTED',
 ])
 
-/** A chain of causes can be cyclic. */
+/** The maximum number of causes to follow, because a chain of causes can be circular. */
 const CAUSES_MAX = 12
 
-/** True if the error or one of its causes is a rejection of the input, by a database or by a callee. */
+/**
+ * Returns true if the error or one of its causes is a rejection of the input, by a database or by a
+ * callee.
+ */
 export function isInputFault(thrown: unknown): boolean {
   return hasCause(thrown, rejectsInput)
 }
 
 /**
- * True if a service marks its response to this failure. That includes an unexpected response from one of its
- * dependencies: the input may have caused it, and the service's own edge has already counted it where appropriate.
+ * Returns true if a service must send `holdfast-fault: input` when it reports this failure.
+ *
+ * Besides input faults, this covers an unexpected response from one of the service's dependencies.
+ * The input may have caused that response, and the edge to the dependency has already counted it
+ * where appropriate, so callers need not count it against this service too.
  */
 export function isMarkedAsInputFault(thrown: unknown): boolean {
   return hasCause(

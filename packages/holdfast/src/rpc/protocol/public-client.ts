@@ -1,7 +1,9 @@
 /**
- * The `holdfast-client` header, which tells an internal service that a call is made for a public client.
+ * The `holdfast-client` header, which tells an internal service that a call is made for a public
+ * client.
  *
- * The value is an id, followed by `;short` if the client's own deadline limits the call: `9f3a01bc;short`.
+ * The value is the client's ID, followed by `;short` if the client's own deadline limits the call:
+ * `9f3a01bc;short`.
  */
 import type { PublicClient } from '../../telemetry/index.ts'
 import { hash32 } from '../../policy/index.ts'

@@ -22,7 +22,7 @@ export interface FailureKind {
 }
 
 /**
- * The class of an error that a wrapped function threw.
+ * The class of an HTTP error status, or of an error that a wrapped function threw.
  *
  * - `not-sent`, `busy` and `throttled`: the attempt had no effect and can be retried.
  * - `denied`: the attempt had no effect, and a retry would not help.

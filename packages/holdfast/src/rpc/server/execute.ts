@@ -139,7 +139,8 @@ function buildClaim(incoming: RequestContext): Claim | undefined {
   const { key, caller, rawInput, input } = incoming
   if (key === undefined) return undefined
   const operation = operationOf(incoming)
-  // Not per address: a client that retries from another network must get the stored response.
+  // The scope omits a public client's address, because a client that retries from another network
+  // must get the stored response.
   const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
   const owner =
     operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''

@@ -74,7 +74,10 @@ export interface AdmittedRequest extends PendingRequest {
   waitedMs: number
   /** The duration of its prepare phase. */
   prepareMs: number
-  /** How long its body took to arrive. The sender controls this, so it is not part of the service time. */
+  /**
+   * How long its body took to arrive. The sender controls this, so it is not part of the service
+   * time.
+   */
   uploadMs: number
   /** True once its handler has started. */
   isRunning: boolean

@@ -31,7 +31,9 @@ export function admission({
   return {
     onRequest: ({ startedMs: nowMs, criticality, userPriority, trace, deadline, client }) => {
       const level = admissionLevel(criticality, userPriority, trace.traceId)
-      // The shortest deadline sets how much delay is tolerated for all requests, so a public client's does not count.
+      // The shortest deadline determines how much delay is tolerated for all requests. A deadline
+      // that a public client shortened is ignored, so that one client cannot cause shedding for
+      // everyone.
       const remainingMs =
         client?.hasShortDeadline === true ? publicPolicy.timeoutMs : deadline.atMs - nowMs
       const arrival = { level, nowMs, oldestWaitMs: loadMonitor.stallMs(nowMs), remainingMs }

@@ -4,7 +4,10 @@
 import type { BasePrepareContext, Call } from '../../model/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 
-/** Creates the context for one request or event. The `AbortSignal` is created only if the handler reads it. */
+/**
+ * Creates the context for one request or event. The `AbortSignal` is created only if the handler
+ * reads it.
+ */
 export function createPrepareContext<Subject extends object>(
   subject: Subject,
   call: Call,

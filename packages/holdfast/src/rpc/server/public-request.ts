@@ -1,9 +1,10 @@
 /**
- * The trust boundary for public requests.
+ * The trust boundary for public requests: removes untrusted headers and identifies the client by
+ * its address.
  *
- * Every public request passes through `restrict`, whether it came from the public port or from a mounted
- * `handlePublic`. The pipeline then sees only the headers on the allow list, so a header that is added to the
- * protocol later is internal until it is listed here (ADR 0032).
+ * Every public request passes through `restrict`, whether it came from the public port or from a
+ * mounted `handlePublic`. The pipeline then sees only the headers on the allow list, so a header
+ * that is added to the protocol later is internal until it is listed here (ADR 0032).
  */
 import { HoldfastError } from '../../errors/index.ts'
 import { type AddressRange, clientKey, parseAddressRange } from '../../policy/index.ts'
@@ -19,8 +20,11 @@ export interface PublicPolicy {
 }
 
 /**
- * `traceparent` is absent on purpose: the trace id decides which requests are shed first under overload.
- * `baggage` is absent because internal services may read it as the system's own statement, a tenant for example.
+ * The headers that a public client may send.
+ *
+ * `traceparent` is omitted because the trace ID determines which requests are shed first under
+ * overload. `baggage` is omitted because internal services may trust its values, such as a tenant
+ * ID.
  */
 const ALLOWED_HEADERS = [
   header.contentType,

@@ -27,7 +27,8 @@ export const SHARED_QUOTA_WAIT_MS_MAX = 250
 export function quota({ serviceContext }: ServerContext): Interceptor | undefined {
   const { quota: declared } = serviceContext.service
   if (declared === undefined) return undefined
-  // Two tables, so that a flood of addresses cannot evict the counts of internal callers.
+  // Public clients have a separate limiter, so that requests from many addresses cannot evict the
+  // counts of internal callers.
   const internalRate = new RateLimiter(declared)
   const publicRate = new RateLimiter(declared)
   const reject = prebuildQuotaRejection(declared)

@@ -105,7 +105,7 @@ function refusalSchema(operation: CallableOperation, refusal: Refusal): Schema {
 /** Separates the two forms of a stored response. `JSON.stringify` never writes a line break. */
 const SEPARATOR = '\n'
 
-/** Returns the response body for one client, from the `reply` of an `EncodedResult` (R2). */
+/** Returns the response body for one client, from the `body` of an `EncodedResult` (R2). */
 export function bodyFor(reply: string, isPublic: boolean): string {
   const at = reply.indexOf(SEPARATOR)
   if (at === -1) return reply

@@ -15,7 +15,10 @@ import { createRouter } from './router.ts'
 export interface Server {
   /** Handles a request from another service in the system. Never rejects. */
   readonly handle: WireHandler
-  /** Handles a public request: only declared routes, and only the headers on the allow list. Never rejects. */
+  /**
+   * Handles a public request, which can use only declared routes and the headers on the allow list.
+   * Never rejects.
+   */
   readonly handlePublic: WireHandler
   /**
    * Rejects new requests, and resolves when in-flight requests have ended or the longest accepted

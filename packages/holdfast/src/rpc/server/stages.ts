@@ -91,14 +91,16 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
       const { traceId } = incoming.trace
       const failure = isHoldfastError(error) ? error : unexpectedError(error)
       const isPublic = incoming.publicAddress !== undefined
-      // A schema that threw may have a bug, so it is logged, and the caller gets no details. A
-      // dependency's error reveals its address and implementation, so it is hidden from public
-      // clients. A key in progress concerns only the caller's own request.
+      // A dependency's error reveals its address and implementation, so it is logged and hidden
+      // from public clients. The exception is an idempotency key that is in progress, which
+      // concerns only the caller's own request. An exception from a schema is also logged below,
+      // because the schema may have a bug.
       const isDependencyError =
         isPublic &&
         isHoldfastError(failure.cause) &&
         failure.code !== 'HF_IDEMPOTENCY_KEY_IN_PROGRESS'
-      // A dependency does not know that its response violated the contract, so only this service can report it.
+      // A dependency does not know that its response violated the contract, so only this service
+      // can report it.
       const gotInvalidResponse = isHoldfastError(failure.cause, 'HF_RESPONSE_INVALID')
       if (
         isInternal(failure.code) ||
@@ -276,8 +278,9 @@ function deadlineExpiredError(ms: number): HoldfastError {
 }
 
 /**
- * Reads the body. Public and internal requests have separate limits on bodies that are still arriving, so slow
- * public clients cannot block internal calls. At the public limit, the address with the most uploads loses its oldest.
+ * Reads the body. Public and internal requests have separate limits on bodies that are still
+ * arriving, so slow public clients cannot block internal calls. At the public limit, a new upload
+ * evicts the oldest upload of the client that has the most.
  */
 export function body({ serviceContext }: ServerContext): Interceptor {
   const { clock } = serviceContext.world

@@ -48,7 +48,10 @@ export interface RequestContext {
   readonly request: IncomingRequest
   readonly trace: Trace
   readonly route: Route
-  /** The key of the client's address if the request is public, and `undefined` if it is internal. */
+  /**
+   * The client's address, as returned by `clientKey`, if the request is public. It is `undefined`
+   * for an internal request.
+   */
   readonly publicAddress: string | undefined
   /**
    * The public client that sent the request, or that an internal caller acts for. Set by the
@@ -187,8 +190,9 @@ export function createRequestContext(
 }
 
 /**
- * The name under which the caller's requests are counted. A public client is counted by its address, unless the
- * server authenticated it. The prefix keeps public and internal names apart: a caller's name has no colon.
+ * Returns the name under which the caller's requests are counted. A public client is counted by its
+ * address, unless the server authenticated it. The `public:` prefix cannot collide with an internal
+ * caller's name, because those names contain no colon.
  */
 export function accountOf({ caller, publicAddress, request }: RequestContext): string {
   return publicAddress === undefined ? caller : `public:${request.caller ?? publicAddress}`

@@ -1,2 +1,2 @@
--- In the order in which they were heard; nothing here forbids to hear of a deposit twice.
-create table heard (seq serial primary key, account text not null, number int not null);
+-- Deposits in the order received. There is no unique constraint, so duplicates are visible.
+create table received (seq serial primary key, account text not null, number int not null);

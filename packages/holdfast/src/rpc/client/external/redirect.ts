@@ -2,14 +2,20 @@
  * Follows the redirects of an external service, within one attempt and its deadline.
  *
  * Invariants:
- *   R1. Every request goes to the configured origin. Credentials, idempotency keys and bodies therefore
- *       never reach another host, and HTTPS is never downgraded.
+ *   R1. Every request goes to the configured origin. Credentials, idempotency keys and bodies
+ *       therefore never reach another host, and HTTPS is never downgraded.
  *   R2. A request is sent again only after a 307 or 308, which say that it was not processed.
- *   R3. After a 301, 302 or 303 a command may have run, so any later failure has the effect `unknown`.
+ *   R3. After a 301, 302 or 303 a command may have run, so any later failure has the effect
+ *       `unknown`.
  *
- * Source: RFC 9110, 15.4. Rejected: following to another origin without credentials, because `withHeaders`
- * adds them below this layer and the service could point us at internal hosts; and changing POST to GET
- * after a 301 or 302 as browsers do, because the GET's 200 would confirm a command that never ran.
+ * Source: RFC 9110, section 15.4.
+ *
+ * Rejected alternatives:
+ *   - Following a redirect to another origin without credentials. `withHeaders` adds credentials
+ *     below this layer, where they cannot be removed, and the service could redirect to an internal
+ *     host.
+ *   - Changing POST to GET after a 301 or 302, as browsers do. The GET's 200 would confirm a
+ *     command that never ran.
  */
 import { assert } from '../../../errors/index.ts'
 import { voidSchema } from '../../../model/index.ts'
@@ -22,7 +28,10 @@ const MAX_REDIRECTS = 5
 
 const REDIRECT_STATUSES = new Set([301, 302, 303, 307, 308])
 
-/** Sends the request and returns the last response. Keeps `call.redirects` current, also when it throws. */
+/**
+ * Sends the request, follows its redirects and returns the last response. It updates
+ * `call.redirects` after each redirect, so the field is also accurate if a later request throws.
+ */
 export async function sendFollowingRedirects(
   runtime: EdgeRuntime,
   call: CallContext,
@@ -71,7 +80,8 @@ function nextRequest(
   if (keepsMethod(status)) return { ...common, method, headers, body }
   if (status !== 303 && method !== 'GET')
     return `it does not say whether the ${method} request was processed`
-  // Any 2xx would count as success, including that of a login page.
+  // Without an output schema, any 2xx from the redirect's target would count as success, even that
+  // of a login page.
   if (!hasOutput) return 'the command has no output schema with which to verify the result'
   const { [header.contentType]: _type, [header.key]: _key, ...remainingHeaders } = headers
   return { ...common, method: 'GET', headers: remainingHeaders, body: undefined }

@@ -1,20 +1,21 @@
 /**
  * Encodes the input of a call to an external service as a method, a path and a JSON body.
  *
- * An external service does not run our schema, so it is sent the schema's parsed output: defaults and
- * transforms are applied, and undeclared fields are removed.
+ * An external service does not run our schema, so it is sent the schema's parsed output: defaults
+ * and transforms are applied, and undeclared fields are removed.
  *
  * Invariants:
  *   A1. Each field of the input is sent in one place: the path, the query string or the body.
  *   A2. A path parameter never changes which route is requested.
- *   A3. A value that has no unambiguous encoding is rejected with its path, before anything is sent.
+ *   A3. A value that has no unambiguous encoding is rejected before anything is sent, with an error
+ *       that names the field.
  */
 import { type EncodedRequest, type EdgeRuntime, createFailure, type Interceptor } from '../types.ts'
 import { publicIssues } from '../../../serialization/index.ts'
 
 type Path = readonly (string | number)[]
 
-/** Also ends the traversal of a value that contains itself. */
+/** The maximum nesting depth of a body. It also ends the traversal of a circular value. */
 const MAX_DEPTH = 64
 
 /** Servers and proxies resolve these path segments to a different resource. */
@@ -84,7 +85,8 @@ function encodeQueryParameter(name: string, value: unknown): readonly string[] {
   const pair = (item: unknown, path: Path): string =>
     `${encodeScalar(name, [name], 'a parameter name')}=${encodeScalar(item, path, 'a query parameter')}`
   if (!Array.isArray(value)) return [pair(value, [name])]
-  // Omitting the parameter would turn "none of them" into "no filter", also for a DELETE.
+  // An empty array would produce no parameter at all. The service would then apply no filter
+  // instead of matching nothing, and a DELETE could remove everything.
   if (value.length === 0) {
     const message = 'a query parameter cannot be an empty array; use undefined to omit it'
     throw new UnencodableValue([name], message)
@@ -114,7 +116,10 @@ function toJson(original: unknown, path: Path): unknown {
   return Object.fromEntries(fields.map(([name, field]) => [name, toJson(field, [...path, name])]))
 }
 
-/** Converts a Date, a URL or a decimal to its JSON form. A Buffer's JSON form is specific to Node. */
+/**
+ * Calls `toJSON` on a value that has it, such as a Date, a URL or a decimal. A Buffer is left
+ * unchanged, because its JSON form is specific to Node.js.
+ */
 function applyToJson(value: unknown, path: Path): unknown {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
   if (!('toJSON' in value) || typeof value.toJSON !== 'function') return value

@@ -2,10 +2,12 @@
  * Interprets the response of an external service as a result, a business error or a failure.
  *
  * Invariants:
- *   E1. A response is a business error only if the contract declares it and its schema accepts the body.
- *   E2. Any other 2xx is a success for a command without an output, whatever its body.
- *   E3. A failure carries the response in `error.response`. Its `detail` and `fix` are forwarded to our
- *       own callers, so they contain no values from the body.
+ *   E1. A response is a business error only if the contract declares it and its schema accepts the
+ *       body.
+ *   E2. For a command without an output, any 2xx that is not a business error is a success,
+ *       whatever its body.
+ *   E3. A failure carries the response in `error.response`. The error's `detail` and `fix` are
+ *       forwarded to our own callers, so they contain no values from the body.
  */
 import {
   assert,
@@ -84,7 +86,8 @@ async function interpret(received: Received): Promise<CallResult> {
   const mapped = await mappedBusinessError(received)
   if (mapped !== undefined) return mapped
   if (isSuccess) return parseSuccess(received)
-  // The service may be another Holdfast system, which names its business errors and codes itself.
+  // The service may be another Holdfast system, whose problem document names the business error or
+  // the error code.
   const problem = readProblem(response)
   return (
     (await businessError(received, problem?.refusal, problem?.data)) ??
@@ -148,7 +151,8 @@ async function parseSuccess(received: Received): Promise<CallResult> {
   if (validation.issues === undefined) return toResult(validation.value)
   return fail(received, 'HF_RESPONSE_INVALID', {
     detail: `the body does not match the output schema at ${describePaths(validation.issues)}`,
-    // Some schema libraries quote the value in their messages (E3).
+    // The schema's messages go in `cause` instead of `detail`, because some schema libraries quote
+    // the value in them (E3).
     cause: validation.cause ?? new Error(describeIssues(validation.issues)),
   })
 }

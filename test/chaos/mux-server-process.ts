@@ -1,0 +1,15 @@
+/**
+ * A server process that responds to `/quick` and leaves all other requests pending until it is
+ * killed.
+ */
+import { httpNetwork } from '../../packages/holdfast/src/adapters/index.ts'
+import type { WireHandler } from '../../packages/holdfast/src/world/index.ts'
+
+const handle: WireHandler = async ({ path }) => {
+  process.send?.({ started: path })
+  if (path !== '/quick') await new Promise(() => {})
+  return { status: 200, headers: {}, body: new Uint8Array() }
+}
+
+const { origin } = await httpNetwork().listen({ host: '127.0.0.1', port: 0 }, handle)
+process.send?.({ origin })

@@ -1,0 +1,134 @@
+/**
+ * Bugs in the examples that a code review could miss.
+ */
+import type { Bug } from './bug.ts'
+
+const MARKET = 'examples/market'
+const CHAT = 'examples/chat'
+const HOMEGROWN = 'examples/homegrown/fixed'
+
+export const exampleBugs: readonly Bug[] = [
+  {
+    name: 'lost-update',
+    description: 'The bank updates a balance with an unlocked read-modify-write.',
+    folder: 'examples/bank',
+    patches: [
+      {
+        file: 'examples/bank/service.ts',
+        original: 'type MoveMoney, moveAtomically }',
+        replacement: 'type MoveMoney, moveWithoutLock as moveAtomically }',
+      },
+    ],
+  },
+  {
+    name: 'no-idempotency',
+    description: 'Each request to the payment provider has a new idempotency key.',
+    folder: MARKET,
+    patches: [
+      {
+        file: `${MARKET}/provider/contract.ts`,
+        original: 'idempotencyKey: (charge) => charge.orderId',
+        replacement: 'idempotencyKey: () => crypto.randomUUID()',
+      },
+    ],
+  },
+  {
+    name: 'unknown-charge-declined',
+    description:
+      'An order is declined when its charge gets no response, although the card may have been charged.',
+    folder: MARKET,
+    patches: [
+      {
+        file: `${MARKET}/payments/service.ts`,
+        original: 'throw outcome.error',
+        replacement: `return { declined: 'nobody answered' }`,
+      },
+    ],
+  },
+  {
+    name: 'missing-compensation',
+    description: 'The stock reserved for a declined order is not released.',
+    folder: MARKET,
+    patches: [
+      {
+        file: `${MARKET}/inventory/service.ts`,
+        original: `eb('available', '+', quantity)`,
+        replacement: `eb('available', '+', 0)`,
+      },
+    ],
+  },
+  {
+    name: 'poison-message',
+    description: 'The ledger always fails to process the charges of large orders.',
+    folder: MARKET,
+    patches: [
+      {
+        file: `${MARKET}/ledger/service.ts`,
+        original: 'select order_id, account, sign * cents',
+        replacement:
+          'select order_id, account, case when cents > 5000 then 0 else sign * cents end',
+      },
+    ],
+  },
+  {
+    name: 'order-by-wall-clock',
+    description: 'Messages are ordered by wall-clock time alone.',
+    folder: CHAT,
+    patches: [
+      {
+        file: `${CHAT}/messages.ts`,
+        original: 'Math.max(Date.now(), (rows[0]?.latest ?? 0) + 1)',
+        replacement: 'Math.max(Date.now(), rows.length)',
+      },
+    ],
+  },
+  {
+    name: 'reply-before-parent',
+    description: 'A reply is shown on arrival, even if its parent message has not arrived.',
+    folder: CHAT,
+    patches: [
+      {
+        file: `${CHAT}/messages.ts`,
+        original: 'if (replyTo !== null && !(await isShown(tx, replyTo))) return',
+        replacement: '',
+      },
+    ],
+  },
+  {
+    name: 'no-timeout',
+    description: 'The outbox sender waits for a response without a timeout.',
+    folder: HOMEGROWN,
+    patches: [
+      {
+        file: `${HOMEGROWN}/orders.ts`,
+        original: 'signal: AbortSignal.timeout(1_500),',
+        replacement: '',
+      },
+    ],
+  },
+  {
+    name: 'pool-leak',
+    description: 'A connection is not returned to the pool after an error.',
+    folder: HOMEGROWN,
+    patches: [
+      {
+        file: `${HOMEGROWN}/orders.ts`,
+        original: `    await client.query('commit')
+    return result
+  } catch (error) {
+    await client.query('rollback').catch(() => undefined)
+    throw error
+  } finally {
+    client.release()
+  }`,
+        replacement: `    await client.query('commit')
+    client.release()
+    return result
+  } catch (error) {
+    await client.query('rollback').catch(() => undefined)
+    throw error
+  }`,
+      },
+    ],
+  },
+]

@@ -1,0 +1,129 @@
+/**
+ * Bugs in Holdfast itself, modeled on common mistakes in outboxes, inboxes and clients.
+ */
+import type { Bug, Patch } from './bug.ts'
+
+const TILL = 'test/injected-bugs/systems/till'
+
+function frameworkBug(name: string, description: string, ...patches: readonly Patch[]): Bug {
+  return { name, description, folder: TILL, patches }
+}
+
+/** A prefix such as `M5` is the number of the corresponding mutant. */
+export const frameworkBugs: readonly Bug[] = [
+  frameworkBug(
+    'dual-write',
+    'Events are written in a second transaction, after the first has committed.',
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)',
+      replacement: '',
+    },
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'committed.flushed?.afterCommit()',
+      replacement: `const { text, params } = committed.flushed?.statement ?? {}
+  if (text !== undefined) await serviceContext.database.query(text, params)
+  committed.flushed?.afterCommit()`,
+    },
+  ),
+  frameworkBug(
+    'delete-before-send',
+    'M5: the relay deletes messages from the outbox before it sends them.',
+    {
+      file: 'packages/holdfast/src/messaging/relay/dispatcher.ts',
+      original: 'const readAtMs = clock.monotonicMs()',
+      replacement: `const readAtMs = clock.monotonicMs()
+    await deleteDelivered(this.#serviceContext.database, this.#edge.name, batch)`,
+    },
+  ),
+  frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
+    file: 'packages/holdfast/src/messaging/consumer/consumer.ts',
+    original: 'const count = await consumeAndReport(delivery, group)',
+    replacement: 'const count = 0; void consumeAndReport(delivery, group).catch(() => 0)',
+  }),
+  frameworkBug(
+    'failed-key-not-blocked',
+    'M6: a failed message does not block later messages with the same ordering key.',
+    {
+      file: 'packages/holdfast/src/outbox/reader.ts',
+      original: `and last_error is not null and key <> ''`,
+      replacement: 'and false',
+    },
+  ),
+  frameworkBug('relay-never-polls', 'M7: the relay reads the outbox only when it is notified.', {
+    file: 'packages/holdfast/src/messaging/relay/relay.ts',
+    original: 'POLL_MS_MIN * (1 + random.float())',
+    replacement: '2 ** 30 + random.float()',
+  }),
+  frameworkBug(
+    'response-not-stored',
+    'M10: the response is not stored, so a retried command gets an empty one.',
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))',
+      replacement: 'void storeResponseStatement',
+    },
+  ),
+  frameworkBug(
+    'fingerprint-not-checked',
+    'M11: an idempotency key can be reused with a different input.',
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: '!isSameInput(',
+      replacement: 'false && !isSameInput(',
+    },
+  ),
+  frameworkBug(
+    'refusal-commits-writes',
+    'The writes that a handler made before it refused are committed.',
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'keep: !result.isRefused',
+      replacement: 'keep: true',
+    },
+  ),
+  frameworkBug('consumer-without-inbox', 'The consumer does not deduplicate events.', {
+    file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+    original: 'claimAll(tx, scope, ids)',
+    replacement: 'Promise.resolve(new Set(ids))',
+  }),
+  frameworkBug('command-without-inbox', 'The server does not record idempotency keys.', {
+    file: 'packages/holdfast/src/rpc/server/execute.ts',
+    original: 'if (key === undefined) return undefined',
+    replacement: 'if (key !== undefined || caller === input) return undefined',
+  }),
+  frameworkBug(
+    'claim-commits-first',
+    'The idempotency key is claimed in a separate transaction, before the effect.',
+    {
+      file: 'packages/holdfast/src/execution/idempotent-transaction.ts',
+      original: 'claim(tx, keyClaim)',
+      replacement: 'claim(serviceContext.database, keyClaim)',
+    },
+  ),
+  frameworkBug(
+    'dead-letter-on-first-failure',
+    'A message is dead-lettered after its first failure.',
+    {
+      file: 'packages/holdfast/src/model/limits.ts',
+      original: 'export const DELIVERIES_MAX = 12',
+      replacement: 'export const DELIVERIES_MAX = 1',
+    },
+  ),
+  frameworkBug(
+    'unknown-commit-as-success',
+    'M19: a commit that gets no response is treated as successful.',
+    {
+      file: 'packages/holdfast/src/db/transaction.ts',
+      original:
+        'throw isServerError(error) ? this.#recordFailure(error) : commitUnknownError(error)',
+      replacement: 'if (isServerError(error)) throw this.#recordFailure(error)',
+    },
+  ),
+  frameworkBug('timeout-as-ack', 'A delivery that times out is treated as acknowledged.', {
+    file: 'packages/holdfast/src/messaging/broker/http-push.ts',
+    original: 'throw timed.signal.aborted ? createTimeoutError() : error',
+    replacement: 'if (!timed.signal.aborted) throw error',
+  }),
+]

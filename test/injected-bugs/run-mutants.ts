@@ -1,0 +1,52 @@
+/**
+ * `npm run mutants`: injects each outbox and inbox mutant and runs the test that must then fail.
+ *
+ *   npm run mutants -- M4 M9   runs only these mutants
+ *
+ * Exits with 1 if a mutant survives. The regular suites show that the tests pass without mutants.
+ */
+import { spawn } from 'node:child_process'
+import { argv, env, execPath } from 'node:process'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { type Mutant, mutants } from './mutants.ts'
+
+/** A test that hangs because of a mutant times out, which counts as a failure. */
+const TEST_MS_MAX = 60_000
+
+const PRELOAD = fileURLToPath(new URL('./inject-mutant.ts', import.meta.url))
+
+/** Returns true if the named test fails on at least one database engine. */
+async function isKilled(mutant: Mutant): Promise<boolean> {
+  const { file, test } = mutant.killedBy
+  const child = spawn(
+    execPath,
+    [
+      '--conditions=holdfast-src',
+      `--import=${PRELOAD}`,
+      '--test',
+      '--test-isolation=none',
+      '--test-reporter=tap',
+      `--test-timeout=${TEST_MS_MAX}`,
+      `--test-name-pattern=${test.replaceAll(/[.*+?^${}()|[\]\\]/g, String.raw`\$&`)}$`,
+      file,
+    ],
+    {
+      env: { ...env, HOLDFAST_MUTANT: String(mutants.indexOf(mutant)) },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  )
+  const output = await text(child.stdout)
+  return output.split('\n').some((line) => /^\s*not ok/.test(line) && line.trimEnd().endsWith(test))
+}
+
+const selected = argv.slice(2)
+for (const mutant of mutants) {
+  if (selected.length > 0 && !selected.includes(mutant.number)) continue
+  // oxlint-disable-next-line no-await-in-loop -- mutants run one at a time.
+  const killed = await isKilled(mutant)
+  if (!killed) process.exitCode = 1
+  console.log(
+    `${mutant.number.padEnd(4)} ${killed ? 'killed  ' : 'SURVIVED'}  ${mutant.description}`,
+  )
+}
