@@ -187,12 +187,14 @@ suite('on the command line', () => {
     await cp(marketFolder, copy, { recursive: true })
     const repository = fileURLToPath(new URL('../../', import.meta.url))
     await linkPackage(copy, repository)
-    const first = await holdfast(['migrate', copy, '--json'], environment())
+    // Only one service is selected, because creating a database is slow.
+    const onlyOrders = { ...environment(), HOLDFAST_SERVICES: 'orders' }
+    const first = await holdfast(['migrate', copy, '--json'], onlyOrders)
     assert.equal(first.code, 0, first.stderr)
 
     const file = join(copy, 'orders/migrations/0001_orders.sql')
     await writeFile(file, `${await readFile(file, 'utf8')}\n-- a later edit`)
-    const second = await holdfast(['migrate', copy], environment())
+    const second = await holdfast(['migrate', copy], onlyOrders)
 
     assert.equal(second.code, 3)
     assertClear(second.stderr, 'HF_MIGRATION_CHANGED', '0001_orders')

@@ -27,6 +27,8 @@ const BUSY_RATE = 0.1
 const READY_TRIES_MAX = 1_800
 /** How long a process may take to shut down gracefully before it is killed, in ms. */
 const STOP_MS_MAX = 70_000
+/** How long a CLI command may run, in ms. Like startup, it may have to create four databases. */
+const COMMAND_MS_MAX = 300_000
 
 /** Environment variables for a child process. `undefined` removes a variable. */
 export type Environment = Readonly<Record<string, string | undefined>>
@@ -38,7 +40,7 @@ export interface CommandResult {
   readonly stderr: string
 }
 
-/** Runs the CLI until it exits, and kills it after one minute. */
+/** Runs the CLI until it exits, and kills it after `COMMAND_MS_MAX`. */
 export async function holdfast(
   args: readonly string[],
   environment: Environment = {},
@@ -47,7 +49,7 @@ export async function holdfast(
   const output = { stdout: '', stderr: '' }
   child.stdout?.on('data', (chunk: Buffer) => (output.stdout += chunk.toString()))
   child.stderr?.on('data', (chunk: Buffer) => (output.stderr += chunk.toString()))
-  const limit = setTimeout(() => child.kill('SIGKILL'), 60_000)
+  const limit = setTimeout(() => child.kill('SIGKILL'), COMMAND_MS_MAX)
   const [code] = (await once(child, 'close')) as [number | null]
   clearTimeout(limit)
   return { code, ...output }

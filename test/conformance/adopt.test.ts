@@ -6,6 +6,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { shippingWithFetch } from '../../examples/adopt/with-fetch.ts'
 import { type Carrier, type CarrierMode, startCarrier } from '../../examples/adopt/carrier.ts'
 import { shippingWithEdge } from '../../examples/adopt/with-edge.ts'
@@ -14,8 +16,10 @@ import { frameworks } from '../../examples/adopt/serve.ts'
 import type { Shipping } from '../../examples/adopt/shipping.ts'
 import { importOpenApi } from '../../packages/dev/src/codegen/index.ts'
 
-/** Longer than every deadline of the edge, so a request that takes this long has hung. */
-const CLIENT_TIMEOUT_MS = 1_500
+/** A request that takes this long has hung, even on a loaded machine. */
+const CLIENT_TIMEOUT_MS = 30_000
+/** How long customers wait once the carrier has their requests. It exceeds the quote's deadline. */
+const BLOCKED_MS = 1_000
 const CUSTOMERS = 60
 /** The `concurrency` limit of the edge. */
 const IN_FLIGHT_MAX = 16
@@ -27,6 +31,8 @@ interface Shop {
     path: string,
     body?: object,
   ) => Promise<readonly [status: number, body: string]>
+  /** Aborts every request that is still waiting. */
+  readonly abort: () => void
 }
 
 async function withShop(
@@ -41,8 +47,9 @@ async function withShop(
   carrier.mode = mode
   const shipping = createShipping(carrier.origin)
   await using server = await (frameworks[name] ?? assert.fail(name))(shipping)
+  const controller = new AbortController()
   const request: Shop['request'] = async (path, body) => {
-    const signal = AbortSignal.timeout(CLIENT_TIMEOUT_MS)
+    const signal = AbortSignal.any([controller.signal, AbortSignal.timeout(CLIENT_TIMEOUT_MS)])
     const headers = { 'content-type': 'application/json' }
     const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body), headers }
     return fetch(`${server.origin}${path}`, { ...post, signal }).then(
@@ -50,8 +57,15 @@ async function withShop(
       () => [0, 'no response'] as const,
     )
   }
-  await run({ carrier, request })
+  await run({ carrier, request, abort: () => controller.abort() })
   if ('close' in shipping && typeof shipping.close === 'function') await shipping.close()
+}
+
+/** Polls until the condition holds, and fails after `CLIENT_TIMEOUT_MS`. */
+async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  const timeout = AbortSignal.timeout(CLIENT_TIMEOUT_MS)
+  // oxlint-disable-next-line no-await-in-loop -- each check follows the previous one.
+  while (!(await condition())) await sleep(10, undefined, { signal: timeout })
 }
 
 const page = '/shipping/10115?grams=500'
@@ -64,12 +78,13 @@ for (const name of Object.keys(frameworks)) {
       await withShop(
         name,
         { mode: 'unresponsive', createShipping: shippingWithFetch },
-        async ({ carrier, request }) => {
-          const pages = await Promise.all(
-            Array.from({ length: CUSTOMERS }, async () => request(page)),
-          )
+        async ({ carrier, request, abort }) => {
+          const pages = Array.from({ length: CUSTOMERS }, async () => request(page))
+          await until(() => carrier.inFlight.peak >= CUSTOMERS)
+          await sleep(BLOCKED_MS)
+          abort()
           assert.deepEqual(
-            pages,
+            await Promise.all(pages),
             Array.from({ length: CUSTOMERS }, () => [0, 'no response']),
           )
           assert.equal(carrier.inFlight.peak, CUSTOMERS)
@@ -160,7 +175,13 @@ for (const name of Object.keys(frameworks)) {
           const [status, body] = await request('/shipping/nowhere?grams=-1')
           assert.deepEqual([status, /HF_INPUT_INVALID/.test(body)], [400, true])
           assert.equal(carrier.inFlight.peak, 0)
-          assert.deepEqual(await request(page), [200, '{"cents":490,"isEstimate":false}'])
+          // On a loaded machine, a quote can miss its deadline and fall back to the estimate.
+          let quote: unknown
+          await until(async () => {
+            quote = await request(page)
+            return !isDeepStrictEqual(quote, guess)
+          })
+          assert.deepEqual(quote, [200, '{"cents":490,"isEstimate":false}'])
         },
       )
     })

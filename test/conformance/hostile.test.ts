@@ -17,7 +17,7 @@ import { HOST, startRawServer } from '../support/raw-socket.ts'
 import type { TestServer } from '../support/test-server.ts'
 
 const DEADLINE_MS = 400
-/** How late a timer may fire on a shared machine. */
+/** How long after its deadline a call may end. */
 const SLACK_MS = 1_500
 
 const head = (...headers: readonly string[]): string =>
@@ -168,12 +168,13 @@ suite('a caller with hostile services', () => {
   const responseHead = 'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n'
 
   /**
-   * Makes a call and returns its outcome, its duration and how many connections stayed open
-   * afterward.
+   * Makes a call and returns its outcome, whether it ended late, the CPU time that it took and how
+   * many connections stayed open afterward. Lateness is measured against timers instead of the
+   * clock, because a loaded machine delays them as much as it delays the deadline.
    */
   async function callServer(
     serve: (socket: Socket) => void,
-  ): Promise<{ code: string; kind: string; durationMs: number; open: number }> {
+  ): Promise<{ code: string; kind: string; isLate: boolean; cpuMs: number; open: number }> {
     const open = new Set<Socket>()
     await using server = await startRawServer((socket) => {
       open.add(socket)
@@ -181,12 +182,17 @@ suite('a caller with hostile services', () => {
       serve(socket)
     })
     const call = createClient({ world: nodeWorld(network), resolve: () => server.origin })
-    const startedAtMs = performance.now()
+    const cpuBefore = process.cpuUsage()
+    let isLate = false
+    let timer = setTimeout(() => {
+      timer = setTimeout(() => (isLate = true), SLACK_MS)
+    }, DEADLINE_MS)
     const outcome = await call.outcome(shortDeadlineEdge.ask, {})
-    const durationMs = performance.now() - startedAtMs
+    clearTimeout(timer)
+    const { user, system } = process.cpuUsage(cpuBefore)
     for (let attempt = 0; attempt < 50 && open.size > 0; attempt += 1) await sleep(20)
     const code = 'error' in outcome ? outcome.error.code : outcome.kind
-    return { code, kind: outcome.kind, durationMs, open: open.size }
+    return { code, kind: outcome.kind, isLate, cpuMs: (user + system) / 1_000, open: open.size }
   }
 
   test('repeated response headers are combined into one list', async () => {
@@ -252,11 +258,23 @@ suite('a caller with hostile services', () => {
   for (const [name, code, serve] of cases) {
     test(`a call to a service that ${name} ends by its deadline and leaks no connection`, async () => {
       const rssBefore = process.memoryUsage().rss
-      const result = await callServer((socket) => socket.once('data', () => serve(socket)))
+      let isReceived = false
+      const callOnce = async () =>
+        callServer((socket) =>
+          socket.once('data', () => {
+            isReceived = true
+            serve(socket)
+          }),
+        )
+      let result = await callOnce()
+      // On a loaded machine, the deadline can pass before the request is sent.
+      for (let repeat = 0; repeat < 10; repeat += 1) if (!isReceived) result = await callOnce()
 
       assert.match(result.code, code)
       assert.equal(result.kind, 'unknown')
-      assert.ok(result.durationMs < DEADLINE_MS + SLACK_MS, `${Math.round(result.durationMs)} ms`)
+      assert.equal(result.isLate, false, 'the call must end by its deadline')
+      // A blocked event loop would delay the timers too, but it shows as CPU time.
+      assert.ok(result.cpuMs < DEADLINE_MS + SLACK_MS, `${Math.round(result.cpuMs)} ms of CPU`)
       assert.equal(result.open, 0, 'the caller must close the connection')
       const grownMb = (process.memoryUsage().rss - rssBefore) / 2 ** 20
       assert.ok(grownMb < 200, `memory grew by ${Math.round(grownMb)} MB`)

@@ -10,13 +10,13 @@ import pg from 'pg'
 import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import { openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
-import { guardPools } from '../../packages/holdfast/src/adapters/sql-clients/guard-pg-pools.ts'
+import { guardPgPools } from '../../packages/holdfast/src/adapters/sql-clients/guard-pg-pools.ts'
 import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 test('a plain pg pool rejects queries only inside a Holdfast transaction', async () => {
-  guardPools()
-  guardPools()
+  guardPgPools()
+  guardPgPools()
   const url = await freshPostgresUrl()
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const database = openDatabase(connectPostgres({ url }), world)

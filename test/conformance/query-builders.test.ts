@@ -174,17 +174,19 @@ for (const engine of engines) {
   })
 }
 
-test('D3: the simulated database supports array-mode rows and returns dates in PostgreSQL text format', async () => {
-  const memory = await openPgliteMemory({ isExact: false })
+if (engines.includes(pglite)) {
+  test('D3: the simulated database supports array-mode rows and returns dates in PostgreSQL text format', async () => {
+    const memory = await openPgliteMemory({ isExact: false })
 
-  const { rows } = memory.query(
-    `select 1 as id, 2 as id, '2026-03-01'::date as day, true as yes`,
-    [],
-    'array',
-  )
+    const { rows } = memory.query(
+      `select 1 as id, 2 as id, '2026-03-01'::date as day, true as yes`,
+      [],
+      'array',
+    )
 
-  assert.deepEqual(rows, [[1, 2, '2026-03-01', true]])
-})
+    assert.deepEqual(rows, [[1, 2, '2026-03-01', true]])
+  })
+}
 
 test('the declaration preserves the isolation level and the migrations folder', () => {
   assert.deepEqual([declaration.isolation, declaration.migrations], ['serializable', migrations])
@@ -211,19 +213,21 @@ async function createShop(conflicts: number) {
   })
 }
 
-test('a conflict that Drizzle wraps in its own error is retried and reported as HF_DB_CONFLICT', async () => {
-  const [conflictsTwice, conflictsAlways] = [
-    await createShop(2),
-    await createShop(Number.POSITIVE_INFINITY),
-  ]
+if (engines.includes(pglite)) {
+  test('a conflict that Drizzle wraps in its own error is retried and reported as HF_DB_CONFLICT', async () => {
+    const [conflictsTwice, conflictsAlways] = [
+      await createShop(2),
+      await createShop(Number.POSITIVE_INFINITY),
+    ]
 
-  const joined = await conflictsTwice.send({ path: '/shop/join', body: {} })
-  const rejected = await conflictsAlways.send({ path: '/shop/join', body: {} })
+    const joined = await conflictsTwice.send({ path: '/shop/join', body: {} })
+    const rejected = await conflictsAlways.send({ path: '/shop/join', body: {} })
 
-  assert.deepEqual(
-    [joined.status, await conflictsTwice.queryNumber('select count(*) from buyers')],
-    [200, 1],
-  )
-  assert.deepEqual([rejected.status, rejected.json['code']], [409, 'HF_DB_CONFLICT'])
-  await Promise.all([conflictsTwice.database.close(), conflictsAlways.database.close()])
-})
+    assert.deepEqual(
+      [joined.status, await conflictsTwice.queryNumber('select count(*) from buyers')],
+      [200, 1],
+    )
+    assert.deepEqual([rejected.status, rejected.json['code']], [409, 'HF_DB_CONFLICT'])
+    await Promise.all([conflictsTwice.database.close(), conflictsAlways.database.close()])
+  })
+}

@@ -12,7 +12,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import { httpPush } from '../../packages/holdfast/src/messaging/broker/http-push.ts'
 import {
-  CLOUD_EVENTS,
+  BATCH_MEDIA_TYPE,
   writeEnvelopes,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
@@ -94,7 +94,7 @@ for (const engine of engines) {
     const deliver = (messages: readonly Message[]) =>
       receive(
         serviceContext,
-        incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': CLOUD_EVENTS }),
+        incomingRequest(writeEnvelopes(messages, 'orders'), { 'content-type': BATCH_MEDIA_TYPE }),
       )
     return { batches, deliver, shop, serviceContext }
   }

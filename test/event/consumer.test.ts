@@ -13,7 +13,7 @@ import {
 import { currentContext } from '../../packages/holdfast/src/telemetry/index.ts'
 import type { WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import {
-  CLOUD_EVENT,
+  EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
@@ -209,7 +209,7 @@ for (const engine of engines) {
     if (!database.exclusive)
       test('C5: a locked inbox is reported as a lock timeout, even before the prepare step', async () => {
         const serviceContext = createPreparingConsumer(database, () => 'unused')
-        const headers = { 'content-type': CLOUD_EVENT, 'holdfast-deadline-ms': '300' }
+        const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '300' }
         const event = writeEnvelope({ ...placed, edge: 'orders>preparer' }, 'orders')
         const outsideTransaction = AsyncLocalStorage.snapshot()
 
@@ -221,7 +221,7 @@ for (const engine of engines) {
         assert.equal(parseProblem(response)['code'], 'HF_DB_LOCK_TIMEOUT')
       })
 
-    test('C5: an unreachable dependency is reported as such, not as an unsent delivery', async () => {
+    test('C5: an unreachable dependency is reported as such, not as a delivery that was never sent', async () => {
       const serviceContext = createPreparingConsumer(database, () => {
         throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'the dependency is unreachable' })
       })
@@ -235,7 +235,7 @@ for (const engine of engines) {
     test('C6: the consumer responds by the deadline if a dependency hangs or the request body never ends', async () => {
       const never = new Promise<never>(() => {})
       const serviceContext = createPreparingConsumer(database, () => never)
-      const headers = { 'content-type': CLOUD_EVENT, 'holdfast-deadline-ms': '900' }
+      const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '900' }
       const shop = incomingRequest(
         writeEnvelope({ ...placed, edge: 'orders>preparer' }, 'orders'),
         headers,
@@ -256,7 +256,7 @@ for (const engine of engines) {
 
     test('a request that is not a CloudEvent is rejected with all of its issues', async () => {
       const serviceContext = inventory()
-      const type = { 'content-type': CLOUD_EVENT }
+      const type = { 'content-type': EVENT_MEDIA_TYPE }
       const bad = '{"specversion":"0.3","id":"","type":"orders.placed","holdfastedge":"x"}'
 
       const details = parseProblem(await receive(serviceContext, incomingRequest(bad, type)))
@@ -356,7 +356,7 @@ const WAITING_FOR_LOCK = `
   select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
 
 async function post(serviceContext: ServiceContext, message: Message): Promise<WireResponse> {
-  const headers = { 'content-type': CLOUD_EVENT, traceparent: message.traceparent }
+  const headers = { 'content-type': EVENT_MEDIA_TYPE, traceparent: message.traceparent }
   return receive(serviceContext, incomingRequest(writeEnvelope(message, 'orders'), headers))
 }
 

@@ -98,27 +98,29 @@ function startEdge(database = target) {
   return { world, running: relay, emit }
 }
 
-test('a single event costs nine statements', async () => {
-  const { running: relay, emit } = startEdge()
-  await emit()
-  sent.length = 0
+if (engines.includes(pglite)) {
+  test('a single event costs nine statements', async () => {
+    const { running: relay, emit } = startEdge()
+    await emit()
+    sent.length = 0
 
-  await emit()
-  const statements = sent.map(statementPrefix)
-  await relay.stop()
+    await emit()
+    const statements = sent.map(statementPrefix)
+    await relay.stop()
 
-  assert.deepEqual(statements, [
-    'begin isolation level',
-    'insert into hf.outbox',
-    'commit',
-    'select dated as',
-    'begin isolation level',
-    'insert into hf.inbox',
-    'insert into seen',
-    'commit',
-    'delete from hf.outbox',
-  ])
-})
+    assert.deepEqual(statements, [
+      'begin isolation level',
+      'insert into hf.outbox',
+      'commit',
+      'select dated as',
+      'begin isolation level',
+      'insert into hf.inbox',
+      'insert into seen',
+      'commit',
+      'delete from hf.outbox',
+    ])
+  })
+}
 
 if (engines.includes(postgres)) {
   test('consuming an event takes three round trips: BEGIN with the claim, the handler, and COMMIT', async () => {
@@ -140,18 +142,20 @@ if (engines.includes(postgres)) {
   })
 }
 
-test('low watermarks are queried only after 100 events have been delivered', async () => {
-  const { world, running: relay, emit } = startEdge()
-  sent.length = 0
+if (engines.includes(pglite)) {
+  test('low watermarks are queried only after 100 events have been delivered', async () => {
+    const { world, running: relay, emit } = startEdge()
+    sent.length = 0
 
-  for (let n = 0; n < 10; n += 1) {
-    world.advance(300)
-    await emit()
-  }
-  const queriesBefore = sent.filter(isWatermarkQuery).length
-  await emit(100)
-  await until(world, () => sent.some(isWatermarkQuery))
-  await relay.stop()
+    for (let n = 0; n < 10; n += 1) {
+      world.advance(300)
+      await emit()
+    }
+    const queriesBefore = sent.filter(isWatermarkQuery).length
+    await emit(100)
+    await until(world, () => sent.some(isWatermarkQuery))
+    await relay.stop()
 
-  assert.equal(queriesBefore, 0)
-})
+    assert.equal(queriesBefore, 0)
+  })
+}

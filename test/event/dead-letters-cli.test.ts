@@ -134,7 +134,7 @@ describe('holdfast dead-letters', () => {
     assert.match(out, new RegExp(`^${EDGE} {2}orders.placed {2}3 dead with 2 keys, oldest `))
     assert.match(
       out,
-      /\n {4}HF_HANDLER_FAILED: RangeError; [a-z ]+ trace …\n {4}holdfast dead-letters show id-1\n/,
+      /\n {4}HF_HANDLER_FAILED: RangeError; see the service log for details, under trace …\n {4}holdfast dead-letters show id-1\n/,
     )
     assert.match(out, /\n {4}HF_EVENT_INVALID: orders\.placed: no total\n/)
     assert.match(

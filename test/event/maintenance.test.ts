@@ -110,8 +110,8 @@ test('orphaned events are reported with their edge and count', async () => {
   assert.deepEqual(
     matches.map((each) => each?.slice(1)),
     [
-      ['aaa>mail', '3 events'],
-      ['orders>stock', '3 events'],
+      ['aaa>mail', '3 events are pending'],
+      ['orders>stock', '3 events are pending'],
     ],
   )
 })

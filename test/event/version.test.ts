@@ -20,7 +20,7 @@ import type { Upcasters } from '../../packages/holdfast/src/model/contract.ts'
 import { formatTimestamp, type WireResponse } from '../../packages/holdfast/src/world/index.ts'
 import { purgeInboxRange } from '../../packages/holdfast/src/messaging/envelope/retention.ts'
 import {
-  CLOUD_EVENT,
+  EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import type { Message } from '../../packages/holdfast/src/messaging/envelope/message.ts'
@@ -91,7 +91,7 @@ for (const engine of engines) {
     }
     return receive(
       serviceContext,
-      incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': CLOUD_EVENT }),
+      incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': EVENT_MEDIA_TYPE }),
     )
   }
 

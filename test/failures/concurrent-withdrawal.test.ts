@@ -10,7 +10,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import type { TransactionIsolation } from 'holdfast'
 import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
-import { postgres } from '../support/databases.ts'
+import { engines, pglite, postgres } from '../support/databases.ts'
 import {
   createTestServer,
   createDatabaseWithTables,
@@ -95,34 +95,38 @@ async function withdrawUntilResolved(
   assert.fail(`No definite response after ${MAX_ATTEMPTS} attempts.`)
 }
 
-test('two withdrawals that both passed the check overdraw the account', async () => {
-  for (let round = 0; round < ROUNDS; round += 1) {
-    const { statuses, balance } = await raceWithdrawals('read committed')
+if (engines.includes(postgres)) {
+  test('two withdrawals that both passed the check overdraw the account', async () => {
+    for (let round = 0; round < ROUNDS; round += 1) {
+      const { statuses, balance } = await raceWithdrawals('read committed')
 
-    assert.deepEqual(statuses, [200, 200])
-    assert.equal(balance, -60)
-  }
-})
+      assert.deepEqual(statuses, [200, 200])
+      assert.equal(balance, -60)
+    }
+  })
 
-test('under serializable isolation, the second withdrawal is retried and refused', async () => {
-  for (let round = 0; round < ROUNDS; round += 1) {
-    const { statuses, balance, runs } = await raceWithdrawals('serializable')
+  test('under serializable isolation, the second withdrawal is retried and refused', async () => {
+    for (let round = 0; round < ROUNDS; round += 1) {
+      const { statuses, balance, runs } = await raceWithdrawals('serializable')
 
-    assert.deepEqual(statuses, [200, 422])
-    assert.equal(balance, 20)
-    assert.equal(runs, 2, 'both had passed the check')
-  }
-})
+      assert.deepEqual(statuses, [200, 422])
+      assert.equal(balance, 20)
+      assert.equal(runs, 2, 'both had passed the check')
+    }
+  })
+}
 
-test('under read committed, the simulation finds overdrafts in many seeds', async () => {
-  const { violations } = await simulateWithdrawals('read committed')
+if (engines.includes(pglite)) {
+  test('under read committed, the simulation finds overdrafts in many seeds', async () => {
+    const { violations } = await simulateWithdrawals('read committed')
 
-  assert.ok(violations.length >= SEEDS / 4, `${violations.length} of ${SEEDS} seeds`)
-})
+    assert.ok(violations.length >= SEEDS / 4, `${violations.length} of ${SEEDS} seeds`)
+  })
 
-test('under serializable isolation, no seed overdraws an account, even with injected conflicts', async () => {
-  const { violations, faultsFired } = await simulateWithdrawals('serializable')
+  test('under serializable isolation, no seed overdraws an account, even with injected conflicts', async () => {
+    const { violations, faultsFired } = await simulateWithdrawals('serializable')
 
-  assert.deepEqual(violations, [])
-  assert.ok((faultsFired['sql-error'] ?? 0) > 0)
-})
+    assert.deepEqual(violations, [])
+    assert.ok((faultsFired['sql-error'] ?? 0) > 0)
+  })
+}

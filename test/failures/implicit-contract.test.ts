@@ -69,7 +69,10 @@ test('an event that violates the contract is not emitted', async () => {
 
   for (const payload of drifted) {
     const run = createEmitter(orders)
-    run.emit['placed']?.(payload)
-    await assert.rejects(run.collect(), (error) => isHoldfastError(error, 'HF_EVENT_INVALID'))
+    assert.throws(
+      () => run.emit['placed']?.(payload),
+      (error) => isHoldfastError(error, 'HF_EVENT_INVALID'),
+    )
+    assert.deepEqual(await run.collect(), [])
   }
 })

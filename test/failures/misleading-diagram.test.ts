@@ -45,7 +45,7 @@ test('a hand-drawn diagram does not show that three attempts per layer cause 27 
   const { requests } = await observeOneRequest('naive')
 
   assert.equal(requests, NAIVE_ATTEMPTS ** 3)
-  assert.doesNotMatch(manualDiagram, /27|tries|ms/)
+  assert.doesNotMatch(manualDiagram, /27|attempts|ms/)
 })
 
 test('the map reports each undeclared edge as an error', async () => {

@@ -68,7 +68,7 @@ test('with a size limit, large lines are rejected with the limit and small lines
   for (const { status, text } of responses.slice(3)) {
     assert.equal(status, 413)
     assert.match(text, /HF_BODY_TOO_LARGE/)
-    assert.match(text, /more than 1048576/)
+    assert.match(text, /exceeds the limit of 1048576/)
   }
 })
 
@@ -94,5 +94,5 @@ test('an oversized response fails the call with an error that states the limit',
   )
 
   assert.deepEqual(violations, [])
-  assert.match(messages[0] ?? '', /more than 8388608/)
+  assert.match(messages[0] ?? '', /exceeds the limit of 8388608/)
 })

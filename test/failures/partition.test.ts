@@ -13,7 +13,8 @@ const faults = ['partition'] as const
 
 test('three naive attempts run out during the partition, and the line is lost', async () => {
   const { violations } = await simulateShop('naive', {
-    seeds: 40,
+    // About one seed in 25 loses a line.
+    seeds: 100,
     faults,
     invariant: 'no line is lost',
   })

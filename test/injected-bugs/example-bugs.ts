@@ -41,7 +41,7 @@ export const exampleBugs: readonly Bug[] = [
       {
         file: `${MARKET}/payments/service.ts`,
         original: 'throw outcome.error',
-        replacement: `return { declined: 'nobody answered' }`,
+        replacement: `return { declined: 'no response' }`,
       },
     ],
   },

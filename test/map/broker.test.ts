@@ -52,10 +52,7 @@ test("the JSON output includes the broker's guarantees", () => {
 
   assert.deepEqual(json.broker, NATS)
   assert.deepEqual(
-    json.events.map((each: { name: string; acknowledged: string }) => [
-      each.name,
-      each.acknowledged,
-    ]),
+    json.events.map((each: { name: string; ack: string }) => [each.name, each.ack]),
     [
       ['orders>inventory.placed', 'end-to-end'],
       ['orders>inventory.noted', 'end-to-end'],

@@ -35,5 +35,5 @@ test('an outdated line is regenerated, and an invalid declaration throws', () =>
     /\* \/\/ orders ==authorize==> payments deadline 2 s, up to 3 attempts/,
   )
   assert.doesNotMatch(withLines(old), /outdated/)
-  assert.throws(() => withLines(' * edge(payments, {})\n'), /has no deadline/)
+  assert.throws(() => withLines(' * edge(payments, {})\n'), /no deadline is set/)
 })

@@ -66,7 +66,8 @@ git('init', '--quiet')
 git('add', '.')
 git('commit', '--quiet', '--message', 'shop: initial commit')
 
-const [output, ...commands] = ['output', 'map/map', 'contracts'].map(
+const output = new URL('../../packages/holdfast/src/cli/output.ts', import.meta.url).href
+const commands = ['map/map', 'contracts'].map(
   (name) => new URL(`../../packages/dev/src/cli/${name}.ts`, import.meta.url).href,
 )
 const script = `
@@ -96,7 +97,7 @@ test('an unchanged working tree has no differences and no breaking changes', () 
 
   assert.match(run('map', { diff: 'HEAD' }).text, /No changes\./)
   const { code, text } = run('contracts', { diff: 'HEAD' })
-  assert.deepEqual([code, /still can/.test(text)], [0, true])
+  assert.deepEqual([code, /No breaking changes\./.test(text)], [0, true])
 })
 
 test('assumptions and observations do not count as differences', () => {

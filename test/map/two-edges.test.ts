@@ -26,7 +26,7 @@ import {
   type System,
 } from '../../packages/holdfast/src/model/index.ts'
 
-const keyed = { input: voidSchema, output: voidSchema, key: 'from-caller' } as const
+const keyed = { input: voidSchema, output: voidSchema, idempotencyKey: 'from-caller' } as const
 const payments = contract('payments', { charge: command(keyed) })
 const db = sql({ migrations: new URL('file:///nowhere/') })
 

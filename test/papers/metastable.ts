@@ -231,7 +231,7 @@ const recovery: Paper = {
   title: 'Seconds to recover from a 10 s stall at load 0.8 with 4 attempts (worst of 9 seeds)',
   run: () => {
     const base = { load: 0.8, attemptsMax: 4 }
-    const both = { ...base, hasBudget: true, isAdmitting: true }
+    const both = { ...base, hasBudget: true, hasAdmissionControl: true }
     const worst = (options: Options): number =>
       Math.max(...seeds.map((seed) => recoveryS(options, seed)))
     const line = (

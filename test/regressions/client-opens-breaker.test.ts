@@ -20,7 +20,7 @@ import {
   service,
   subscribe,
 } from '../../packages/holdfast/src/model/index.ts'
-import { CLOUD_EVENT } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
+import { EVENT_MEDIA_TYPE } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { sleep } from '../../packages/holdfast/src/world/index.ts'
 import {
   manualDatabase,
@@ -111,7 +111,7 @@ async function start() {
     (await world.run(running.sendPublic({ path: `${path}?text=hello` }))).status
   const hasOpened = (): boolean =>
     running.telemetry.some(
-      (event) => event.type === 'call.completed' && event.code === 'HF_CIRCUIT_OPEN',
+      (each) => each.type === 'call.completed' && each.code === 'HF_CIRCUIT_OPEN',
     )
   return { world, state, flood, statusOf, hasOpened, ...running }
 }
@@ -298,7 +298,7 @@ async function startWithProvider(t: TestContext) {
     return running.sendInternal({
       method: 'POST',
       path: EVENTS_PATH,
-      headers: { 'content-type': CLOUD_EVENT },
+      headers: { 'content-type': EVENT_MEDIA_TYPE },
       readBody: () => Buffer.from(JSON.stringify(envelope)),
     })
   }

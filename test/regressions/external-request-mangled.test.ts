@@ -43,7 +43,7 @@ const encoded: readonly (readonly [Route, unknown, string])[] = [
   ['POST /ping', undefined, 'POST /ping'],
   ['POST /a/:id', { id: 'x/y', n: [null], no: undefined }, 'POST /a/x%2Fy {"n":[null]}'],
   ['GET /a/:id', { id: '../b?c#d%2e' }, 'GET /a/..%2Fb%3Fc%23d%252e'],
-  ['GET /a/:id/b/:id', { id: 7n }, 'GET /a/7/b/7'],
+  ['GET /a/:id/b/:id', { id: 7 }, 'GET /a/7/b/7'],
   ['GET /a/:day', { day: epoch }, 'GET /a/1970-01-01T00%3A00%3A00.000Z'],
   ['GET /a', { ids: ['a', 'b,c'] }, 'GET /a?ids=a&ids=b%2Cc'],
   ['GET /a', { since: epoch }, 'GET /a?since=1970-01-01T00%3A00%3A00.000Z'],
@@ -60,7 +60,7 @@ for (const [route, value, expected] of encoded) {
 }
 
 const rejected: readonly (readonly [Route, unknown, string])[] = [
-  ...['', '.', '..', null, undefined, ['a'], { a: 1 }, NaN, '\ud800'].map(
+  ...['', '.', '..', null, undefined, ['a'], { a: 1 }, NaN, 7n, '\ud800'].map(
     (id) => ['GET /a/:id', { id }, 'id'] as const,
   ),
   ['POST /a/:length', ['a'], 'length'],
@@ -75,7 +75,8 @@ const rejected: readonly (readonly [Route, unknown, string])[] = [
     (price) => ['POST /a', { items: [{ price }] }, 'items.0.price'] as const,
   ),
   ['POST /a', [undefined], '0'],
-  ['POST /a', circular, Array.from({ length: 64 }, () => 'self').join('.')],
+  // An error message shows at most 16 segments of a path.
+  ['POST /a', circular, Array.from({ length: 16 }, () => 'self').join('.')],
 ]
 
 for (const [route, value, path] of rejected) {
@@ -105,6 +106,17 @@ test('a transform is applied once, and its result is what is checked', async () 
 
   assert.deepEqual((await send('POST /a', { amount: 5 }, cents)).sent, ['POST /a {"amount":500}'])
   assert.deepEqual((await send('GET /a/:id', { id: ' .. ' }, trimmed)).sent, [])
+})
+
+test('a bigint that the schema produces is sent in the URL and rejected in the body', async () => {
+  const input = z.object({ id: z.string().transform(BigInt) })
+  const { outcome, sent } = await send('POST /a', { id: '7' }, input)
+
+  assert.deepEqual((await send('GET /a/:id', { id: '7' }, input)).sent, ['GET /a/7'])
+  assert.deepEqual((await send('GET /a', { id: '7' }, input)).sent, ['GET /a?id=7'])
+  assert.deepEqual(sent, [])
+  assert.ok(outcome.kind === 'failed')
+  assert.equal(outcome.error.detail, 'id: a JSON body cannot contain a bigint')
 })
 
 test('a retry sends the same body although the caller changed the input', async () => {

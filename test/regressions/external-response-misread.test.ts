@@ -210,6 +210,7 @@ test('in the simulator, redirects and gzip work, and an error body does not reac
     seeds: 1,
     faults: [],
     stubs: { api: () => ({ fetch: provider }) },
+    allow: { noResult: ['shop.look'] },
     workload: async (w) => {
       const result = await w.client(shop).look.outcome({})
       assert.ok('error' in result)

@@ -198,13 +198,13 @@ describe('a handler failure that no fault explains is a violation', () => {
   })
 })
 
-describe('an external response that does not match its contract', () => {
-  const responding = (body: unknown): Options => ({
-    seeds: 1,
-    faults: [],
-    stubs: { geo: () => ({ fetch: () => Response.json(body) }) },
-  })
+const responding = (body: unknown): Options => ({
+  seeds: 1,
+  faults: [],
+  stubs: { geo: () => ({ fetch: () => Response.json(body) }) },
+})
 
+describe('an external response that does not match its contract', () => {
   for (const [request, operation] of [
     ['addresses.city', 'addresses.city'],
     ['addresses.add', 'labels<addresses.added'],

@@ -113,13 +113,18 @@ export const fetch = () => Response.json(isMain)`,
 const request: SimulateOptions['workload'] = async (w) => w.request('app', { path: '/' })
 const ignoringErrors: SimulateOptions['workload'] = async (w) => request(w)?.catch(() => undefined)
 
-async function violationsOf(entry: URL, workload: SimulateOptions['workload']): Promise<string[]> {
+async function violationsOf(
+  entry: URL,
+  workload: SimulateOptions['workload'],
+  allow: SimulateOptions['allow'] = {},
+): Promise<string[]> {
   const programs = { app: { entry } }
   const { violations } = await simulate(plain, {
     programs,
     seeds: 1,
     faults: [],
     recoveryTimeout: '1m',
+    allow,
     workload,
   })
   return violations.map(({ detail }) => detail)
@@ -152,6 +157,12 @@ import { scheduler } from 'node:timers/promises'
 void scheduler.wait(5000).then(() => http.createServer((_, response) => response.end()).listen(80))`,
   })
 
-  assert.deepEqual(await violationsOf(files.url('worker.js'), () => undefined), [])
-  assert.deepEqual(await violationsOf(files.url('late.js'), ignoringErrors), [])
+  assert.deepEqual(
+    await violationsOf(files.url('worker.js'), () => undefined, { emptyWorkload: true }),
+    [],
+  )
+  assert.deepEqual(
+    await violationsOf(files.url('late.js'), ignoringErrors, { noResult: ['app GET /'] }),
+    [],
+  )
 })

@@ -33,6 +33,7 @@ test('the simulator applies a Prisma folder in order', async (t) => {
     programs: { app: { entry: files.url('app.js'), schema: files.url('db/') } },
     seeds: 1,
     workload: () => undefined,
+    allow: { emptyWorkload: true },
     finally: { 'notes can be read': async ({ sql }) => (rows = await sql('app')`table notes`) },
   })
 

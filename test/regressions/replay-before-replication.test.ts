@@ -30,7 +30,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
-  CLOUD_EVENTS,
+  BATCH_MEDIA_TYPE,
   writeEnvelopes,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { deleteAndFetch } from '../../packages/holdfast/src/outbox/reader.ts'
@@ -112,7 +112,7 @@ async function deliver(name: string, ids: readonly string[], timeoutMs: number):
     attempt: 1,
   }))
   const body = writeEnvelopes(messages, 'feed')
-  return (await post('/holdfast/events', body, CLOUD_EVENTS, timeoutMs)).status < 300
+  return (await post('/holdfast/events', body, BATCH_MEDIA_TYPE, timeoutMs)).status < 300
 }
 
 /** Every path that can acknowledge a duplicate. Each resolves to true if it reported success. */

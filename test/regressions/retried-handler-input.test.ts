@@ -19,7 +19,7 @@ import { httpNetwork, nodeWorld } from 'holdfast/node'
 import { copyForAttempt } from '../../packages/holdfast/src/execution/copy-for-attempt.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import {
-  CLOUD_EVENTS,
+  BATCH_MEDIA_TYPE,
   writeEnvelopes,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { pglite } from '../support/databases.ts'
@@ -86,7 +86,7 @@ function requestFor(name: string) {
     attempt: 1,
   }
   return incomingRequest(writeEnvelopes([message], 'feed'), {
-    'content-type': CLOUD_EVENTS,
+    'content-type': BATCH_MEDIA_TYPE,
     ...deadline,
   })
 }

@@ -23,7 +23,7 @@ import {
 } from '../../packages/holdfast/src/model/index.ts'
 import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
 import {
-  CLOUD_EVENTS,
+  BATCH_MEDIA_TYPE,
   writeEnvelopes,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
@@ -140,7 +140,7 @@ async function deliver(events: readonly z.infer<typeof Statements>[]): Promise<v
     traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
     attempt: 1,
   }))
-  const headers = { 'content-type': CLOUD_EVENTS, ...DEADLINE }
+  const headers = { 'content-type': BATCH_MEDIA_TYPE, ...DEADLINE }
   const { status } = await createServiceServer(serviceContext).handle(
     incomingRequest(writeEnvelopes(messages, 'feed'), headers),
   )

@@ -39,5 +39,5 @@ test('service output goes to the trace, and workload output goes to the terminal
     printed.mock.calls.map(({ arguments: args }) => args),
     [['from the workload']],
   )
-  assert.match(violations[0]?.trace?.join('\n') ?? '', /parrot#1 +said +hello, says the parrot/)
+  assert.match(violations[0]?.trace?.join('\n') ?? '', /parrot#1 +output +hello, says the parrot/)
 })

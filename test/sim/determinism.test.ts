@@ -21,7 +21,7 @@ test('another process gives the same hash, regardless of which seeds ran earlier
 })
 
 test('three processes give the same hash with several instances, CPU costs and connection faults', async () => {
-  const seeds = Array.from({ length: 16 }, (_, index) => index + 1)
+  const seeds = Array.from({ length: 17 }, (_, index) => index + 1)
   const local = await runForHash(seeds, { isMultiInstance: true })
 
   for (const kind of [

@@ -11,7 +11,8 @@ import { command, contract, service, sql, type SqlExecutor, system } from 'holdf
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 
-const SEEDS = 20
+/** About one seed in eight shows the race. */
+const SEEDS = 60
 const GUESTS = 6
 
 const Guest = z.object({ guest: z.string() })

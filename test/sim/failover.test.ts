@@ -99,7 +99,7 @@ test('a failover combined with other faults leaves nothing stuck', async () => {
 test('a standby of an unknown database is rejected with its name', async () => {
   await assert.rejects(runDeposits({ standby: { banc: '1s' }, seeds: 1 }), (error) => {
     assert.ok(isHoldfastError(error, 'HF_CONFIG_INVALID'))
-    assert.match(error.message, /'banc'.*there are bank, audit/)
+    assert.match(error.message, /'banc'.*Valid databases: bank, audit/)
     return true
   })
 })

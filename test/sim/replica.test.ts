@@ -104,7 +104,7 @@ test('a replica of an unknown database is rejected with its name', async () => {
 
   await assert.rejects(notes({ replicas }), (error) => {
     assert.ok(isHoldfastError(error, 'HF_CONFIG_INVALID'))
-    assert.match(error.message, /'reader'.*'note'.*there are notes/)
+    assert.match(error.message, /'reader'.*'note'.*Valid databases: notes/)
     return true
   })
 })

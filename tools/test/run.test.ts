@@ -99,6 +99,7 @@ test('a file is assigned to the suites by its folder and its imports', () => {
   assert.deepEqual(kindsOf('test/conformance/inbox.test.ts'), ['unit', 'integration postgresql'])
   assert.deepEqual(kindsOf('test/failures/read-only-database.test.ts'), ['integration postgresql'])
   assert.deepEqual(runsOf('test/chaos/nats.test.ts'), ['integration postgresql nats-server'])
+  assert.deepEqual(runsOf('test/chaos/kill-pglite.test.ts'), ['integration'])
   assert.deepEqual(runsOf('test/chaos/disk-full.test.ts'), ['integration'])
   assert.deepEqual(
     allTestFiles().filter((file) => runsOf(file).length === 0),

@@ -4,7 +4,7 @@
  */
 export {
   getArrayRowParser,
-  guardPools,
+  guardPgPools,
   natsGuarantees,
   NETWORK_CONSTANTS,
   formatOrigin,

@@ -94,7 +94,12 @@ export async function importPrices(
   const { violations } = await simulate(pricesSystem, {
     seeds: 1,
     faults: [],
-    allow: { errors: [{ operation: 'prices.importNaively', error: /^SyntaxError/ }] },
+    allow: {
+      errors: [
+        { operation: 'prices.importNaively', error: /^SyntaxError/ },
+        { operation: 'prices.importPrice', error: /the response does not match the contract/ },
+      ],
+    },
     stubs: { list: () => ({ fetch: async (request) => respond(request, responses) }) },
     workload: async (world) => {
       await world.concurrently(responses.length, async (n) => {

@@ -18,7 +18,7 @@ import {
 import type { Database } from '../../../packages/holdfast/src/db/index.ts'
 import type { WireResponse } from '../../../packages/holdfast/src/world/index.ts'
 import {
-  CLOUD_EVENT,
+  EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from '../../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { receive } from '../../../packages/holdfast/src/messaging/consumer/consumer.ts'
@@ -93,7 +93,7 @@ export async function deliver(
   }
   return receive(
     serviceContext,
-    incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': CLOUD_EVENT }),
+    incomingRequest(writeEnvelope(message, 'orders'), { 'content-type': EVENT_MEDIA_TYPE }),
   )
 }
 

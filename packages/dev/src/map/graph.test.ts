@@ -59,7 +59,7 @@ test('G1: a handler without a prepare phase makes no calls, and one with it may 
   assert.deepEqual(handler(graph, 'stock.get').calls, [])
   assert.deepEqual(handler(graph, 'mail<orders.sent').calls, [])
   assert.deepEqual(
-    handler(graph, 'mail.get').calls.map(({ edge, times }) => [edge.name, times]),
+    handler(graph, 'mail.get').calls.map((call) => [call.edge.name, call.times]),
     [['mail>stock.get', 1]],
   )
 })

@@ -88,16 +88,15 @@ export interface Cluster {
 }
 
 /** Builds the cluster for a seed without starting any process. */
-export function buildCluster(clusterOptions: ClusterOptions): Cluster {
-  const { system, scheduler, network, surroundings } = clusterOptions
+export function buildCluster(options: ClusterOptions): Cluster {
+  const { seed, system, scheduler, faults, network, surroundings } = options
   const ready = new WeakSet<Incarnation>()
   const started = new WeakMap<Incarnation, Stoppable>()
   const servers = new Map<string, DatabaseServer>()
   const primaries = new Map<string, Primary>()
   const replicas: Replica[] = []
   const processes: Process[] = []
-  const { seed, faults } = clusterOptions
-  const instances = drawInstanceCounts(clusterOptions.seed, clusterOptions.instances)
+  const instances = drawInstanceCounts(seed, options.instances)
   const instanceOrigins = listInstanceOrigins(instances)
   const discovery = new SimulatedDiscovery({ seed, scheduler, faults, origins: instanceOrigins })
   const resolve: Cluster['resolve'] = (target) => instanceOrigins.get(target) ?? `http://${target}`
@@ -106,7 +105,7 @@ export function buildCluster(clusterOptions: ClusterOptions): Cluster {
     program: ProcessMain,
     processOptions: Pick<ProcessOptions, 'service' | 'cpuCost'> = {},
   ): Process => {
-    const clockError = chooseClockError(name, clusterOptions)
+    const clockError = chooseClockError(name, options)
     const process = new Process(name, program, surroundings, { ...processOptions, clockError })
     network.register(process)
     processes.push(process)
@@ -116,45 +115,28 @@ export function buildCluster(clusterOptions: ClusterOptions): Cluster {
     (name: string): TelemetryListener =>
     (event) => {
       scheduler.note(name, 'telemetry', formatTelemetryEvent(event))
-      clusterOptions.onTelemetry?.(event)
+      options.onTelemetry?.(event)
     }
-  const services = clusterOptions.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
+  const shared = { replicas, discovery, createTelemetryListener, ready, started }
+  const services = options.prepared.flatMap(({ users: databaseUsers, ...prepared }) => {
     const users: (readonly Process[])[] = []
     const hasProgram = databaseUsers.some((each) => 'program' in each)
-    const server = createDatabaseServer(clusterOptions, prepared, { users, hasProgram })
+    const server = createDatabaseServer(options, prepared, { users, hasProgram })
     servers.set(prepared.name, server)
     primaries.set(prepared.name, { server, postgres: prepared.postgres })
     const { migrations } = prepared
     for (const tenant of databaseUsers) {
-      const environment = {
-        migrations,
-        server,
-        replicas,
-        discovery,
-        createTelemetryListener,
-        ready,
-        started,
-      }
-      const program = createMain(tenant, clusterOptions, environment)
+      const program = createMain(tenant, options, { ...shared, migrations, server })
       const kind = 'service' in tenant ? 'service' : 'program'
-      const processOptions = {
-        service: tenant.name,
-        cpuCost: resolveCpuCost(clusterOptions.cpu?.[tenant.name], kind),
-      }
+      const cpuCost = resolveCpuCost(options.cpu?.[tenant.name], kind)
       const names = instanceNames(tenant.name, instances[tenant.name])
-      users.push(names.map((name) => addProcess(name, program, processOptions)))
+      users.push(names.map((name) => addProcess(name, program, { service: tenant.name, cpuCost })))
     }
     return users.flat()
   })
-  replicas.push(
-    ...createReplicas(clusterOptions.replicas ?? {}, {
-      seed: clusterOptions.seed,
-      scheduler,
-      primaries,
-    }),
-  )
+  replicas.push(...createReplicas(options.replicas ?? {}, { seed, scheduler, primaries }))
   const stubs = system.external.map(({ name }) =>
-    addProcess(name, createStubMain(name, findStub(name, clusterOptions.stubs), ready)),
+    addProcess(name, createStubMain(name, findStub(name, options.stubs), ready)),
   )
   const crashable = [...services, ...stubs]
   return {
@@ -169,7 +151,7 @@ export function buildCluster(clusterOptions: ClusterOptions): Cluster {
       return process
     },
     describeUnavailable: () =>
-      crashable.flatMap((each) => explainUnavailability(each, ready, clusterOptions)),
+      crashable.flatMap((each) => explainUnavailability(each, ready, options)),
     resolve,
     createTelemetryListener,
     listRunning: () => services.flatMap(({ alive }) => findRunning(started, alive)),

@@ -21,7 +21,7 @@ export type {
   ViolationKind,
 } from './options.ts'
 export { sharedPackages } from './patch/modules.ts'
-export { exitIfKeptAlive, onFatalStall, watchWait } from './patch/watchdog.ts'
+export { exitIfKeptAlive, onFatalStall, withWatchdog } from './patch/watchdog.ts'
 export type { StubContext, Stub } from './process/external-stub.ts'
 export type { Program } from './programs/program.ts'
 export { renderReport } from './report/space-time-diagram.ts'

@@ -27,7 +27,12 @@ import { InvariantScheduler } from './invariants/invariant-scheduler.ts'
 import { startNemesis } from './faults/nemesis.ts'
 import { SimulatedNetwork } from './network/network.ts'
 import type { SeedResult, SimulateOptions, Violation, ViolationKind } from './options.ts'
-import { buildCluster, type Cluster, type PreparedDatabase } from './cluster.ts'
+import {
+  buildCluster,
+  type Cluster,
+  type PreparedDatabase,
+  type ClusterOptions,
+} from './cluster.ts'
 import { CLIENT, type Incarnation } from './process/process.ts'
 import {
   allowedFaultKinds,
@@ -147,29 +152,33 @@ export class Run {
       faults,
       network,
       onCommit: () => this.#invariants.markChanged(),
-      surroundings: {
-        seed,
-        scheduler,
-        connectNetwork: (incarnation) => this.#connectNetwork(incarnation),
-        onCrash: (incarnation) => {
-          network.onCrash(incarnation)
-          this.#broker?.onCrash(incarnation)
-          for (const server of this.#cluster.servers.values()) server.onCrash(incarnation)
-        },
-        // Omit the incarnation number, which changes during shrinking although the failure is the
-        // same.
-        onViolation: (kind, processName, detail) =>
-          this.#reportViolation(
-            kind,
-            `${processName.replace(/#\d+$/, '')} ${PROCESS_CHECK_NAMES[kind]}`,
-            detail,
-          ),
-      },
+      surroundings: this.#createProcessHost(),
     })
     const { servers } = this.#cluster
     this.#invariants = new InvariantScheduler(options, { servers, observer, scheduler })
     const onPromote = (name: string): void => this.#onPromote(name)
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
+  }
+
+  #createProcessHost(): ClusterOptions['surroundings'] {
+    return {
+      seed: this.#seed,
+      scheduler: this.#scheduler,
+      connectNetwork: (incarnation) => this.#connectNetwork(incarnation),
+      onCrash: (incarnation) => {
+        this.#network.onCrash(incarnation)
+        this.#broker?.onCrash(incarnation)
+        for (const server of this.#cluster.servers.values()) server.onCrash(incarnation)
+      },
+      // Omit the incarnation number, which changes during shrinking although the failure is the
+      // same.
+      onViolation: (kind, processName, detail) =>
+        this.#reportViolation(
+          kind,
+          `${processName.replace(/#\d+$/, '')} ${PROCESS_CHECK_NAMES[kind]}`,
+          detail,
+        ),
+    }
   }
 
   /** Runs the seed to completion. Call it only once. */

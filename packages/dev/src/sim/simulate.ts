@@ -13,7 +13,7 @@ import type { SeedResult, SimulateOptionsWithEngine, SimulationResult } from './
 import { installModuleHooks } from './patch/modules.ts'
 import { installGlobals } from './patch/install.ts'
 import { switchToUtc } from './patch/time-zone.ts'
-import { watchWait } from './patch/watchdog.ts'
+import { withWatchdog } from './patch/watchdog.ts'
 import type { OpenPostgres } from './database/postgres.ts'
 import { planDatabases } from './programs/prepare.ts'
 import { stopwatchMs } from './real-timers.ts'
@@ -81,7 +81,7 @@ async function runSeeds(
   }
   const pool = instancePools.get(options.postgres) ?? new InstancePool(options.postgres)
   instancePools.set(options.postgres, pool)
-  const preparations = await watchWait('the migrations to be read', async () =>
+  const preparations = await withWatchdog('the migrations to be read', async () =>
     planDatabases(system, options),
   )
   const migrations = preparations.map((each) => each.migrations)
@@ -95,11 +95,11 @@ async function runSeeds(
   try {
     if (!pool.hasWarmupStatements)
       pool.setWarmupStatements(
-        await watchWait(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
+        await withWatchdog(DATABASE_STARTUP, async () => collectFrameworkStatements(pool)),
       )
     for (const seed of seeds) {
       // oxlint-disable-next-line no-await-in-loop -- runs share databases and globals.
-      const databases = await watchWait(DATABASE_STARTUP, async () =>
+      const databases = await withWatchdog(DATABASE_STARTUP, async () =>
         pool.resetDatabases(migrations),
       )
       const prepared = preparations.flatMap((each, index) => {
@@ -108,7 +108,7 @@ async function runSeeds(
       })
       const run = new Run(seed, system, prepared, options)
       // oxlint-disable-next-line no-await-in-loop -- as above.
-      results.push(await watchWait(`seed ${seed} to finish`, async () => run.finish()))
+      results.push(await withWatchdog(`seed ${seed} to finish`, async () => run.finish()))
       if (hasReachedViolationLimit(results)) break
     }
   } catch (error) {

@@ -9,7 +9,7 @@ import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
-import { guardPools } from './sql-clients/guard-pg-pools.ts'
+import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { connectService, nodeWorld } from './node.ts'
 
 /** Options for `serve`. */
@@ -55,7 +55,7 @@ export interface ServeOptions {
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, onTelemetry = () => undefined } = options
   const config = readConfig(environment, system)
-  if (options.guardPgPools === true) guardPools()
+  if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
   const world = nodeWorld(network)
   const resolvers = createResolvers(config, world)

@@ -51,6 +51,8 @@ function addOperationalCommands(cli: Command): void {
   )
 }
 
+const deadLetters = () => import('./dead-letters.ts')
+
 function addDeadLetterCommands(parent: Command): void {
   parent
     .command('list')
@@ -59,16 +61,14 @@ function addDeadLetterCommands(parent: Command): void {
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
     .option(...JSON_OPTION)
-    .action(async (folder, options) => (await import('./dead-letters.ts')).runList(folder, options))
+    .action(async (folder, options) => (await deadLetters()).runList(folder, options))
   parent
     .command('show')
     .description('print one dead letter with its payload')
     .argument('<id>')
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
-    .action(async (id, folder, options) =>
-      (await import('./dead-letters.ts')).runShow(id, folder, options),
-    )
+    .action(async (id, folder, options) => (await deadLetters()).runShow(id, folder, options))
   parent
     .command('redrive')
     .description('deliver dead letters again, in order; without --yes, only list them')
@@ -84,9 +84,7 @@ function addDeadLetterCommands(parent: Command): void {
     )
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
-    .action(async (folder, options) =>
-      (await import('./dead-letters.ts')).runRedrive(folder, options),
-    )
+    .action(async (folder, options) => (await deadLetters()).runRedrive(folder, options))
   parent
     .command('skip')
     .description('permanently discard a dead letter; without --yes, change nothing')
@@ -97,9 +95,7 @@ function addDeadLetterCommands(parent: Command): void {
     .option(...EDGE_OPTION)
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
-    .action(async (id, folder, options) =>
-      (await import('./dead-letters.ts')).runSkip(id, folder, options),
-    )
+    .action(async (id, folder, options) => (await deadLetters()).runSkip(id, folder, options))
   parent
     .command('purge')
     .description(
@@ -111,17 +107,13 @@ function addDeadLetterCommands(parent: Command): void {
     .option(...BY_OPTION)
     .option('--yes', 'apply the change')
     .option(...JSON_OPTION)
-    .action(async (edge, folder, options) =>
-      (await import('./dead-letters.ts')).runPurge(edge, folder, options),
-    )
+    .action(async (edge, folder, options) => (await deadLetters()).runPurge(edge, folder, options))
   parent
     .command('history')
     .description('list past redrives and skips, with their author and reason')
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
-    .action(async (folder, options) =>
-      (await import('./dead-letters.ts')).runHistory(folder, options),
-    )
+    .action(async (folder, options) => (await deadLetters()).runHistory(folder, options))
 }
 
 function withSubcommands(command: Command): Command[] {

@@ -5,7 +5,7 @@
 import { HoldfastError } from '../errors/index.ts'
 import type { Service } from '../model/index.ts'
 import { type Migration, parseMigrations } from '../db/index.ts'
-import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-folder.ts'
+import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
 
 /**
  * Returns the migrations of a service, in order.
@@ -17,7 +17,7 @@ export async function readMigrations(service: Service): Promise<readonly Migrati
   const folder = service.db.migrations
   try {
     const names = await listMigrationFiles(folder)
-    rejectUnapplied(
+    rejectUnsupportedFiles(
       folder,
       names.filter((name) => name.includes('/') || !name.endsWith('.sql')),
       'Put each migration directly in the folder as NNNN_name.sql, and move other SQL out of it.',

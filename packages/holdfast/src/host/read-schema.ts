@@ -7,7 +7,7 @@ import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { HoldfastError } from '../errors/index.ts'
 import type { Migration, MigrationFile } from '../db/index.ts'
-import { listMigrationFiles, readMigrationFile, rejectUnapplied } from './sql-folder.ts'
+import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'
 
 /** The files that are applied: `NAME.sql`, or `NAME/migration.sql` as Prisma writes it. */
 const MIGRATION_PATH = /^[^/]+(?:\/migration)?\.sql$/i
@@ -61,7 +61,7 @@ async function readSchemaFiles(schema: URL): Promise<readonly MigrationFile[]> {
   if (!(await stat(schema)).isDirectory())
     return [{ fileName: basename(fileURLToPath(schema)), text: await readFile(schema, 'utf8') }]
   const paths = await listMigrationFiles(schema)
-  rejectUnapplied(
+  rejectUnsupportedFiles(
     schema,
     paths.filter((path) => !MIGRATION_PATH.test(path)),
     'Only NAME.sql and NAME/migration.sql are applied. Name the folder that contains them, or move the other files out of it.',

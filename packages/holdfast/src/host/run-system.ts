@@ -149,7 +149,7 @@ function createResolver(
     if (origin !== undefined) return origin
     throw new HoldfastError('HF_CALL_NOT_SENT', {
       detail: `no address is configured for '${target}'`,
-      fix: `Set HOLDFAST_URL_${toEnvName(target)} to its origin.`,
+      fix: `Set HOLDFAST_URL_${toEnvName(target)} to its origin. For an external service under \`holdfast dev\`, you can declare a \`stub\` instead.`,
     })
   }
 }

@@ -62,7 +62,7 @@ export async function readMigrationFile(folder: URL, path: string): Promise<stri
  *
  * @throws HF_MIGRATION_INVALID (effect none) unless `paths` is empty.
  */
-export function rejectUnapplied(folder: URL, paths: readonly string[], fix: string): void {
+export function rejectUnsupportedFiles(folder: URL, paths: readonly string[], fix: string): void {
   if (paths.length === 0) return
   const more = paths.length > LISTED_MAX ? ` and ${paths.length - LISTED_MAX} more` : ''
   throw new HoldfastError('HF_MIGRATION_INVALID', {

@@ -230,6 +230,22 @@ export interface SharedPolicy {
   readonly declared: Readonly<Record<string, PolicySource>>
 }
 
+const ENDPOINT_POLICY: EdgePolicy['endpoints'] = {
+  // Large enough that a few callers do not leave most of a large fleet idle. The mux transport
+  // allows 256.
+  endpointsMax: 100,
+  decayMs: 10_000,
+  penaltyMs: 5_000,
+  slowStartMs: 10_000,
+  failuresInARowMax: 5,
+  callsMin: 10,
+  successMin: 0.8,
+  ejectMs: 1_000,
+  ejectMsMax: 60_000,
+  ejectedRatioMax: 0.5,
+  panicThreshold: 0.5,
+}
+
 /** Resolves the edge-level options and records which of them were declared. */
 export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration): SharedPolicy {
   const { concurrency, transport, preset } = declaration
@@ -280,21 +296,7 @@ export function resolveEdgePolicy(target: string, declaration: EdgeDeclaration):
     // As many calls may wait out a `Retry-After` as fit in the bulkhead queue, so that they all
     // find room there when the wait ends.
     retryAfter: { holdMsMax: 300_000, waitingMax: queue },
-    endpoints: {
-      // Large enough that a few callers do not leave most of a large fleet idle. The mux transport
-      // allows 256.
-      endpointsMax: 100,
-      decayMs: 10_000,
-      penaltyMs: 5_000,
-      slowStartMs: 10_000,
-      failuresInARowMax: 5,
-      callsMin: 10,
-      successMin: 0.8,
-      ejectMs: 1_000,
-      ejectMsMax: 60_000,
-      ejectedRatioMax: 0.5,
-      panicThreshold: 0.5,
-    },
+    endpoints: ENDPOINT_POLICY,
   }
   const edgePaths = {
     'edge.criticality': declaration.criticality,

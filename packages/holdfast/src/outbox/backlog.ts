@@ -26,7 +26,7 @@ import { Deadline } from '../time/index.ts'
 import type { Contract, Event, EventEdge, Rows } from '../model/index.ts'
 import type { Database, Executor, Statement } from '../db/index.ts'
 import type { Clock } from '../world/index.ts'
-import { queryWithIndexScans } from './planner-settings.ts'
+import { queryWithRelaySettings } from './planner-settings.ts'
 import { PARTITIONS } from './partition.ts'
 import { noWatermark, selectBlockingRows, keyNotIn, type WatermarkLookup } from './reader.ts'
 import { declaredRoutes, type Route, subtractRoutes } from './subscriptions.ts'
@@ -90,7 +90,7 @@ export class BacklogGauge {
   /** Measures the backlogs, unless a measurement is running or has just finished. */
   async measure(database: Database, watermarkOf: WatermarkLookup = noWatermark): Promise<void> {
     await this.#runMeasurement(watermarkOf, async (statement) => {
-      const [rows] = await queryWithIndexScans(database, [statement], {
+      const [rows] = await queryWithRelaySettings(database, [statement], {
         timeoutMs: MEASURE_TIMEOUT_MS,
       })
       return rows

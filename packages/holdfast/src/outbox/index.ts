@@ -7,7 +7,7 @@ export { type PendingEvent, createEmitter, UnstorableEventError } from './emit-b
 export { LongTransactionMonitor } from './long-transaction-monitor.ts'
 export { LowWatermarks } from './low-watermark.ts'
 export { KEY_LENGTH_MAX, partitionOf, PARTITIONS } from './partition.ts'
-export { queryWithIndexScans } from './planner-settings.ts'
+export { queryWithRelaySettings } from './planner-settings.ts'
 export {
   findDuePartitions,
   deleteAndFetch,

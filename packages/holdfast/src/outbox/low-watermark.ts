@@ -31,7 +31,7 @@
 import { Deadline } from '../time/index.ts'
 import type { Database } from '../db/index.ts'
 import type { Clock } from '../world/index.ts'
-import { queryWithIndexScans } from './planner-settings.ts'
+import { queryWithRelaySettings } from './planner-settings.ts'
 import type { Partition } from './reader.ts'
 
 /**
@@ -158,7 +158,7 @@ export class LowWatermarks {
       partitions.map((each) => (isFullScan ? '0' : this.get(each))),
     ]
     const lowest = { text: SELECT_LOWEST_SEQ, params, isPlannedOnce: true }
-    const [found] = await queryWithIndexScans(this.#database, [lowest], {
+    const [found] = await queryWithRelaySettings(this.#database, [lowest], {
       timeoutMs: SCAN_TIMEOUT_MS,
     })
     // The query determines the row type.

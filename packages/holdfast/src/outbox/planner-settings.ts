@@ -21,7 +21,7 @@ import type { Database, Statement } from '../db/index.ts'
  * only for reads and for writes that are safe to lose. `timeoutMs` is the same as in
  * `Database.query`.
  */
-export async function queryWithIndexScans(
+export async function queryWithRelaySettings(
   database: Database,
   statements: readonly Statement[],
   options?: { readonly timeoutMs?: number },

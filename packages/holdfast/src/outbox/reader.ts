@@ -30,7 +30,7 @@
  * the whole backlog on every poll, and an array would be searched linearly for every row.
  */
 import type { Database, Statement } from '../db/index.ts'
-import { queryWithIndexScans } from './planner-settings.ts'
+import { queryWithRelaySettings } from './planner-settings.ts'
 
 /** One of an edge's queues. Messages with the same key stay in order within it. */
 export interface Partition {
@@ -119,7 +119,7 @@ export async function findDuePartitions(
     candidates.map((each) => each.partition),
     candidates.map(watermarkOf),
   ]
-  const [due] = await queryWithIndexScans(database, [
+  const [due] = await queryWithRelaySettings(database, [
     { text: SELECT_DUE_PARTITIONS, params, isPlannedOnce: true },
   ])
   // The query determines the row type.
@@ -165,7 +165,7 @@ export async function deleteAndFetch(
     params: [edge, partitions, watermarks, limit],
     isPlannedOnce: true,
   }
-  const results = await queryWithIndexScans(database, [
+  const results = await queryWithRelaySettings(database, [
     ...(delivered.length === 0 ? [] : [buildDeleteStatement(edge, delivered)]),
     next,
   ])
@@ -176,7 +176,9 @@ export async function deleteAndFetch(
   if (needsFullQuery) {
     const params = [edge, partitions, limit, skips, watermarks, pausedTypes]
     const statement = { text: FETCH_DUE, params, isPlannedOnce: true }
-    const [read] = await queryWithIndexScans(database, [statement], { timeoutMs: FETCH_TIMEOUT_MS })
+    const [read] = await queryWithRelaySettings(database, [statement], {
+      timeoutMs: FETCH_TIMEOUT_MS,
+    })
     // The query determines the row type.
     messages = (read?.rows ?? []) as readonly OutboxRow[]
   }
@@ -206,7 +208,7 @@ export async function deleteDelivered(
   delivered: readonly OutboxRow[],
 ): Promise<void> {
   if (delivered.length === 0) return
-  await queryWithIndexScans(database, [buildDeleteStatement(edge, delivered)])
+  await queryWithRelaySettings(database, [buildDeleteStatement(edge, delivered)])
 }
 
 function buildDeleteStatement(edge: string, delivered: readonly OutboxRow[]): Statement {

@@ -31,6 +31,8 @@ export interface EncoderOptions {
    * result for a receiver without the schema, so dates stay in place and `toJSON` methods are used.
    */
   readonly untypedDates: 'reject' | 'stringify' | 'keep'
+  /** True if a bigint stays in place, because the caller can write it in a URL. */
+  readonly keepsBigints?: boolean | undefined
   /** True if the JSON goes into a `jsonb` column, which cannot hold NUL or a lone surrogate. */
   readonly isStored?: boolean | undefined
   /** Levels of nesting that an envelope adds around the value. */
@@ -147,6 +149,7 @@ class Encoder {
     if (typeof value === 'number' && Number.isFinite(value)) return value + 0
     if (typeof value === 'number')
       throw this.#error(`JSON cannot hold ${value}. Send a finite number or null`)
+    if (typeof value === 'bigint' && this.#options.keepsBigints === true) return value
     if (typeof value === 'bigint')
       throw this.#error('JSON cannot hold a bigint. Declare a string and send String(value)')
     throw this.#error(`JSON cannot hold a ${typeof value}. Send plain data`)

@@ -105,8 +105,11 @@ export function capture(schema: Schema, value: unknown, destination: Destination
  * The parsed result as data for a receiver without the schema. Dates stay dates, for the caller to
  * format.
  */
-export function parsedAsData({ parsed }: Serialized): Captured {
-  return attempt(() => encode(ANY, parsed, { untypedDates: 'keep' }))
+export function parsedAsData(
+  { parsed }: Serialized,
+  options: Pick<EncoderOptions, 'keepsBigints'> = {},
+): Captured {
+  return attempt(() => encode(ANY, parsed, { ...options, untypedDates: 'keep' }))
 }
 
 /** A new copy of the JSON data. */

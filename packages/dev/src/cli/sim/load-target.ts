@@ -5,14 +5,14 @@ import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import {
-  guardPools,
+  guardPgPools,
   HoldfastError,
   system,
   type System,
   loadSystem,
   findSystemFile,
 } from 'holdfast/internal'
-import { type Scenario, watchWait } from '../../sim/index.ts'
+import { type Scenario, withWatchdog } from '../../sim/index.ts'
 import { programScenarioTemplate, systemScenarioTemplate } from './scenario-template.ts'
 import { findScenarioFile, loadScenario } from '../project/load-scenario.ts'
 
@@ -35,13 +35,14 @@ export interface LoadedTarget {
  *   HF_USAGE (effect none) if the folder has several scenarios.
  */
 export async function loadTarget(path: string, previousPath?: string): Promise<LoadedTarget> {
-  guardPools()
-  const target = await watchWait(`the top-level code of ${path} and its imports`, async () =>
+  guardPgPools()
+  const target = await withWatchdog(`the top-level code of ${path} and its imports`, async () =>
     loadFromPath(path),
   )
   if (previousPath === undefined) return target
-  const previousVersion = await watchWait('the top-level code of the previous version', async () =>
-    loadSystem(previousPath),
+  const previousVersion = await withWatchdog(
+    'the top-level code of the previous version',
+    async () => loadSystem(previousPath),
   )
   return { ...target, scenario: { ...target.scenario, previousVersion } }
 }

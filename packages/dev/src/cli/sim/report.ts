@@ -95,9 +95,7 @@ function printCoverage({
     print(`${paint('dim', 'not covered')}  ${line}`)
   const omitted = uncovered.length - UNCOVERED_MAX
   if (omitted > 0)
-    print(
-      `${paint('dim', 'not covered')}  and ${plural(omitted, 'more target')} (use --json to list all)`,
-    )
+    print(`${paint('dim', 'not covered')}  and ${omitted} more (use --json to list all)`)
   for (const condition of unreached)
     print(
       `${paint('yellow', 'never satisfied')}  ${condition}  ${unreachedReasons[condition] ?? ''}`.trimEnd(),

@@ -130,7 +130,7 @@ export function describeLastWrite(steps: readonly TraceStep[]): string | undefin
 export function describeLastRequest(steps: readonly TraceStep[]): string | undefined {
   const last = steps.findLast(({ kind, detail }) => kind === 'event' && parseServedExchange(detail))
   const exchange = last && parseServedExchange(last.detail)
-  return exchange && `${requestOf(steps, exchange)} on ${edgeOf(exchange)}`
+  return exchange && describeExchange(steps, exchange)
 }
 
 /** Returns the write or commit after which this fault broke the database connection. */
@@ -322,7 +322,16 @@ function describeRequestAt(steps: readonly TraceStep[], index: number): string |
   }
   const [exchange, another] = open
   if (exchange === undefined || another !== undefined) return undefined
-  return `${requestOf(steps, exchange)} on ${edgeOf(exchange)}`
+  return describeExchange(steps, exchange)
+}
+
+/** Names an event delivery by its subscription, because users never write its HTTP route. */
+function describeExchange(steps: readonly TraceStep[], exchange: string): string {
+  const [request, edge] = [requestOf(steps, exchange), edgeOf(exchange)]
+  const [producer, consumer] = edge.split('>')
+  return request === `POST ${EVENTS_PATH}`
+    ? `the subscription of ${consumer} to ${producer}`
+    : `${request} on ${edge}`
 }
 
 /**

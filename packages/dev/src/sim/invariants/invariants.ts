@@ -56,7 +56,7 @@ const VALUE_CHARS_MAX = 100
 const READS_MAX = 16
 
 /** The failure detail of a check that returned `false`. */
-export const NO_DETAIL = 'is not true'
+export const NO_DETAIL = 'the invariant returned false'
 
 /** A failed check and the reason. */
 export interface CheckFailure {

@@ -76,7 +76,7 @@ export class SimulatedBroker {
   readonly #monitor: Monitor
   readonly #mode: BrokerMode
   readonly #stores = new Map<string, PartitionQueue>()
-  readonly #responseListeners = new Map<string, (ticket: string, body: Uint8Array) => void>()
+  readonly #responseListeners = new Map<string, (correlationId: string, body: Uint8Array) => void>()
   readonly #ordinals = new Map<string, number>()
 
   constructor(options: {
@@ -147,8 +147,10 @@ export class SimulatedBroker {
       },
       reply: (replyTo, body) => {
         const at = replyTo.lastIndexOf('.')
-        const [address, ticket] = [replyTo.slice(0, at), replyTo.slice(at + 1)]
-        this.#afterLatency('response', () => this.#responseListeners.get(address)?.(ticket, body))
+        const [address, correlationId] = [replyTo.slice(0, at), replyTo.slice(at + 1)]
+        this.#afterLatency('response', () =>
+          this.#responseListeners.get(address)?.(correlationId, body),
+        )
       },
     }
   }

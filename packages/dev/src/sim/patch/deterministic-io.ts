@@ -19,7 +19,7 @@ import nodeZlib from 'node:zlib'
 import { findUserLocation } from 'holdfast/internal'
 import { currentExecutionContext, never, runOutsideSimulation } from '../current-process.ts'
 import { Incarnation } from '../process/process.ts'
-import { watchWait } from './watchdog.ts'
+import { withWatchdog } from './watchdog.ts'
 import type { Patch } from './patch.ts'
 
 /** The duration of every wrapped operation, in simulated ms. */
@@ -154,7 +154,7 @@ function runWithFixedDuration(
   const description = `${name}, called by ${actor.name}${location === undefined ? '' : ` at ${location}`} (seed ${actor.seed})`
   return new Promise((resolve) => {
     actor.holdTimeAfter(IO_DURATION_MS, async () =>
-      resolve(await watchWait(description, async () => real)),
+      resolve(await withWatchdog(description, async () => real)),
     )
   })
 }

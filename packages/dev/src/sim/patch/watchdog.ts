@@ -12,7 +12,7 @@
  *       much while its modules load. All other code may use `BUSY_CPU_MS_MAX`.
  *   W3. A stalled wait rejects. If the thread never returns to the event loop, nothing can be
  *       rejected, so the stall is reported and the process exits with a non-zero status.
- *   W4. Nothing is watched outside of `watchWait`, or while a debugger can attach.
+ *   W4. Nothing is watched outside of `withWatchdog`, or while a debugger can attach.
  */
 import { closeSync, openSync, writeSync } from 'node:fs'
 import { url as inspectorUrl } from 'node:inspector'
@@ -78,7 +78,7 @@ export function onFatalStall(report: (error: HoldfastError) => void): void {
  *
  * @throws HF_SIM_STALLED (effect none) if neither `work` finishes nor the simulation advances.
  */
-export async function watchWait<T>(description: string, work: () => Promise<T>): Promise<T> {
+export async function withWatchdog<T>(description: string, work: () => Promise<T>): Promise<T> {
   const { promise: stalled, reject } = Promise.withResolvers<never>()
   const wait = { description, reject }
   if (waits.length === 0) start()

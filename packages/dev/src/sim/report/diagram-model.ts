@@ -249,7 +249,7 @@ function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
     return [{ line, atUs, kind: 'fault', text }]
   }
   if (kind === 'violation') {
-    const text = detail.replace(/^\w+: (.*?)(?:: is not true)?$/, 'failed: $1')
+    const text = detail.replace(/^\w+: (.*?)(?:: the invariant returned false)?$/, 'failed: $1')
     return [{ line: '*', atUs, kind: 'violation', text }]
   }
   return []

@@ -151,6 +151,8 @@ export async function shrink(
 /** The search for the smallest run that reproduces one violation. */
 export class ShrinkSearch {
   readonly violation: Violation
+  /** The fewest faults that are known to reproduce the violation. */
+  sufficientFaults: readonly string[]
   readonly #system: System
   readonly #options: SimulateOptionsWithEngine
   readonly #runner: TrialRunner
@@ -168,6 +170,7 @@ export class ShrinkSearch {
     this.#tried = tried
     this.#options = { ...options, seeds: [violation.seed] }
     this.violation = violation
+    this.sufficientFaults = violation.faults
     const shortOptions = withShortRecoveryTimeout(this.#options, violation)
     this.#hasShortTimeout = shortOptions !== this.#options
     this.#runner = new TrialRunner(system, withCutoff(shortOptions, violation), violation)
@@ -193,7 +196,7 @@ export class ShrinkSearch {
 
   /** Shrinks a violation that needs any number of faults. */
   async shrinkMultipleFaults(): Promise<ShrinkResult | undefined> {
-    const { faults } = this.violation
+    const faults = this.sufficientFaults
     this.#runner.setEventBudget(MULTIPLE_FAULTS_EVENTS_MAX)
     const sufficient = await findSufficientKind(faults, this.#testSubset)
     return this.#finish(await ddmin(sufficient ?? faults, this.#testSubset))
@@ -203,8 +206,10 @@ export class ShrinkSearch {
   async #minimizeClockFaults(): Promise<readonly string[] | undefined> {
     const all = this.violation.faults.filter((name) => CLOCK_FAULT_KINDS.has(kindOf(name)))
     const clocks = all.length === 0 ? undefined : await this.#findInvolvedFaults(all)
-    const minimized = clocks && (await ddmin(clocks, this.#testSubset))
-    return minimized !== undefined && minimized.length <= SMALL_FAULT_COUNT ? minimized : undefined
+    if (clocks === undefined) return undefined
+    // If the budget runs out here, `shrinkMultipleFaults` continues from these faults.
+    this.sufficientFaults = await ddmin(clocks, this.#testSubset)
+    return this.sufficientFaults.length <= SMALL_FAULT_COUNT ? this.sufficientFaults : undefined
   }
 
   readonly #testSubset: SubsetTest<string> = async (some) => this.#findInvolvedFaults(some)

@@ -107,11 +107,8 @@ async function shrinkFirstReproducible(
   return undefined
 }
 
-function compareFaultCounts(
-  { violation: one }: ShrinkSearch,
-  { violation: other }: ShrinkSearch,
-): number {
-  return one.faults.length - other.faults.length
+function compareFaultCounts(one: ShrinkSearch, other: ShrinkSearch): number {
+  return one.sufficientFaults.length - other.sufficientFaults.length
 }
 
 /**

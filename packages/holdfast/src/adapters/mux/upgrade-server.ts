@@ -53,7 +53,7 @@ export function acceptMuxConnections(server: Server, handle: WireHandler): MuxSe
       if (isClosing && open.size === 0) allClosed.resolve()
     }
     // Use a lingering close, because the client may send WINDOW_UPDATE while the last response is
-    // still in transit. A closed socket would answer with a reset, which discards that response.
+    // still in transit. A closed socket would send a reset, which discards that response.
     const end = (): void => lingeringClose(socket, LINGER_MS_MAX)
     const muxConnection = new ServerConnection(
       { handle, onClosed },

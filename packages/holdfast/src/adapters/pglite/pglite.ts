@@ -186,7 +186,7 @@ class PglitePool implements ConnectionPool {
   }
 
   async #vacuumIfIdle(): Promise<void> {
-    if (!this.#semaphore.isIdle || this.#isClosed) return
+    if (!this.#semaphore.hasFreeSlot || this.#isClosed) return
     await this.#acquireSlot(0)
     await this.#vacuum()
   }

@@ -39,7 +39,7 @@ test('P2: slots are granted in the order of the requests', async () => {
   await Promise.all(waiting)
 
   assert.deepEqual(order, [1, 2, 3])
-  assert.ok(semaphore.isIdle)
+  assert.ok(semaphore.hasFreeSlot)
 })
 
 test('P2: a caller that timed out never gets a slot', async () => {
@@ -54,7 +54,7 @@ test('P2: a caller that timed out never gets a slot', async () => {
   await late
   semaphore.release()
 
-  assert.ok(semaphore.isIdle)
+  assert.ok(semaphore.hasFreeSlot)
   assert.equal(activeTimers.size, 0)
 })
 

@@ -34,7 +34,7 @@ export class Semaphore {
   }
 
   /** True if a slot is free and no caller is waiting. */
-  get isIdle(): boolean {
+  get hasFreeSlot(): boolean {
     return this.#free > 0 && this.#waiters.size === 0
   }
 

@@ -20,7 +20,7 @@ let isGuarded = false
  * Makes every `pg.Pool` throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is used inside a
  * Holdfast transaction.
  */
-export function guardPools(): void {
+export function guardPgPools(): void {
   if (isGuarded) return
   isGuarded = true
   const originalConnect: unknown = Reflect.get(pg.Pool.prototype, 'connect')

@@ -100,9 +100,9 @@ interface RequestState {
 
 const shape = { input: unchecked<RequestState>(), output: unchecked<Response>() }
 const operations = {
-  ask: query(shape),
-  repeat: command({ ...shape, idempotencyKey: 'from-caller' }),
-  act: command(shape),
+  read: query(shape),
+  idempotentWrite: command({ ...shape, idempotencyKey: 'from-caller' }),
+  write: command(shape),
 }
 
 /**
@@ -131,7 +131,11 @@ export function wrapFetch(
     deadline,
     ...(concurrency === undefined ? {} : { concurrency }),
     ...(criticality === undefined ? {} : { criticality }),
-    ops: { ask: { ...common, maxAttempts }, repeat: { ...common, maxAttempts }, act: common },
+    ops: {
+      read: { ...common, maxAttempts },
+      idempotentWrite: { ...common, maxAttempts },
+      write: common,
+    },
   })
   const run = async (
     state: RequestState,
@@ -149,7 +153,7 @@ export function wrapFetch(
     throw new ErrorStatusError(response)
   }
   const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
-  const functions = { ask: run, repeat: run, act: run }
+  const functions = { read: run, idempotentWrite: run, write: run }
   const client = wrapFunctions(fetchEdge, functions, { world, classifyError, ...rest })
   return async (input, init) => {
     const state: RequestState = {
@@ -166,7 +170,7 @@ export function wrapFetch(
     if (state.invalidRequestError !== undefined) throw state.invalidRequestError
     const { lastResponse } = state
     const isInDoubt =
-      state.isLost && kind !== 'ask' && lastResponse !== undefined && !isAmbiguous(lastResponse)
+      state.isLost && kind !== 'read' && lastResponse !== undefined && !isAmbiguous(lastResponse)
     if (lastResponse !== undefined && !isInDoubt) return lastResponse
     assert(outcome.kind !== 'refused', 'these operations declare no business errors')
     throw outcome.error
@@ -185,11 +189,11 @@ function isAmbiguous({ status, headers }: Response): boolean {
 function selectOperation({ input, init }: RequestState): keyof typeof operations {
   const request = input instanceof Request ? input : undefined
   const method = (init?.method ?? request?.method ?? 'GET').toUpperCase()
-  if (method === 'GET' || method === 'HEAD' || method === 'OPTIONS') return 'ask'
-  if (isSingleUse(init?.body)) return 'act'
-  if (method === 'PUT' || method === 'DELETE') return 'repeat'
+  if (method === 'GET' || method === 'HEAD' || method === 'OPTIONS') return 'read'
+  if (isSingleUse(init?.body)) return 'write'
+  if (method === 'PUT' || method === 'DELETE') return 'idempotentWrite'
   const headers = new Headers(init?.headers ?? request?.headers)
-  return headers.has('idempotency-key') ? 'repeat' : 'act'
+  return headers.has('idempotency-key') ? 'idempotentWrite' : 'write'
 }
 
 /**

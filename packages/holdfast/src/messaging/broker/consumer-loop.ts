@@ -27,8 +27,8 @@ import { problemReply } from '../../rpc/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { encodeConsumerAck } from './consumer-ack.ts'
 import {
-  CLOUD_EVENT,
-  CLOUD_EVENTS,
+  EVENT_MEDIA_TYPE,
+  BATCH_MEDIA_TYPE,
   type Envelope,
   readEnvelope,
   readEnvelopes,
@@ -201,7 +201,7 @@ export class ConsumerLoop {
     if (first === undefined) return undefined
     const isSingle = messages.length === 1
     const response = await this.#inbox.deliver({
-      type: isSingle ? CLOUD_EVENT : CLOUD_EVENTS,
+      type: isSingle ? EVENT_MEDIA_TYPE : BATCH_MEDIA_TYPE,
       body: isSingle ? writeEnvelope(first, source) : writeEnvelopes(messages, source),
       source,
       timeoutMs: DELIVERY_TIMEOUT_MS,
@@ -213,7 +213,7 @@ export class ConsumerLoop {
   /** Decodes the events in a message. An invalid message is reported and treated as empty. */
   #decode({ type, body }: ReceivedMessage): readonly Envelope[] {
     try {
-      return type === CLOUD_EVENTS ? readEnvelopes(body) : [readEnvelope(body)]
+      return type === BATCH_MEDIA_TYPE ? readEnvelopes(body) : [readEnvelope(body)]
     } catch (error) {
       this.#reportError(error)
       return []

@@ -34,8 +34,8 @@ import {
 import type { ServiceContext } from '../../context/index.ts'
 import type { Broker } from './broker.ts'
 import {
-  CLOUD_EVENT,
-  CLOUD_EVENTS,
+  EVENT_MEDIA_TYPE,
+  BATCH_MEDIA_TYPE,
   writeBinary,
   writeEnvelope,
   writeEnvelopes,
@@ -75,7 +75,7 @@ export function httpPush(serviceContext: ServiceContext): Broker {
   const encode = (message: Message): EncodedBody =>
     binaryEdges.has(message.edge)
       ? writeBinary(message, caller)
-      : withContentType(CLOUD_EVENT, writeEnvelope(message, caller))
+      : withContentType(EVENT_MEDIA_TYPE, writeEnvelope(message, caller))
   return {
     guarantees: HTTP_PUSH,
     async deliver(target, message, timeoutMs) {
@@ -88,7 +88,7 @@ export function httpPush(serviceContext: ServiceContext): Broker {
       const [message] = messages
       if (message === undefined) return
       const description = `${messages.length} events`
-      const batch = withContentType(CLOUD_EVENTS, writeEnvelopes(messages, caller))
+      const batch = withContentType(BATCH_MEDIA_TYPE, writeEnvelopes(messages, caller))
       await post(serviceContext, { target, message, description, ...batch, timeoutMs })
     },
   }

@@ -25,7 +25,12 @@ import { uuid, type WireHandler, type WireResponse, withDeadline } from '../../w
 import type { ServiceContext } from '../../context/index.ts'
 import type { Broker, BrokerReceiver } from './broker.ts'
 import { decodeConsumerAck } from './consumer-ack.ts'
-import { CLOUD_EVENT, CLOUD_EVENTS, writeEnvelope, writeEnvelopes } from '../envelope/envelope.ts'
+import {
+  EVENT_MEDIA_TYPE,
+  BATCH_MEDIA_TYPE,
+  writeEnvelope,
+  writeEnvelopes,
+} from '../envelope/envelope.ts'
 import { ConsumerLoop } from './consumer-loop.ts'
 import type { Message } from '../envelope/message.ts'
 import { isAcknowledged, LocalDelivery } from './local-delivery.ts'
@@ -159,11 +164,11 @@ function buildBrokerMessage(messages: readonly Message[], source: string): Broke
   const [first] = messages
   assert(first !== undefined, 'a broker message must contain at least one event')
   if (messages.length === 1)
-    return { id: first.id, type: CLOUD_EVENT, body: writeEnvelope(first, source) }
+    return { id: first.id, type: EVENT_MEDIA_TYPE, body: writeEnvelope(first, source) }
   const ids = messages.map(({ id }) => id).join(' ')
   return {
     id: createHash('sha256').update(ids).digest('hex'),
-    type: CLOUD_EVENTS,
+    type: BATCH_MEDIA_TYPE,
     body: writeEnvelopes(messages, source),
   }
 }

@@ -48,8 +48,8 @@ import { validate } from '../../serialization/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type PendingEvent, createEmitter } from '../../outbox/index.ts'
 import {
-  CLOUD_EVENT,
-  CLOUD_EVENTS,
+  EVENT_MEDIA_TYPE,
+  BATCH_MEDIA_TYPE,
   type Envelope,
   readBinary,
   readEnvelope,
@@ -173,11 +173,11 @@ async function readRequest(
   if (isBinaryMode(request.headers)) return [readBinary(request.headers, await body())]
   const type = request.headers[header.contentType] ?? 'absent'
   const kind = type.split(';', 1)[0]?.trim().toLowerCase()
-  if (kind === CLOUD_EVENT) return [readEnvelope(await body())]
-  if (kind === CLOUD_EVENTS) return readEnvelopes(await body())
+  if (kind === EVENT_MEDIA_TYPE) return [readEnvelope(await body())]
+  if (kind === BATCH_MEDIA_TYPE) return readEnvelopes(await body())
   throw new HoldfastError('HF_REQUEST_MALFORMED', {
-    detail: `the content type is ${type.slice(0, 80)}, not ${CLOUD_EVENT} or ${CLOUD_EVENTS}`,
-    fix: `Send one CloudEvent 1.0 with \`content-type: ${CLOUD_EVENT}\`.`,
+    detail: `the content type is ${type.slice(0, 80)}, not ${EVENT_MEDIA_TYPE} or ${BATCH_MEDIA_TYPE}`,
+    fix: `Send one CloudEvent 1.0 with \`content-type: ${EVENT_MEDIA_TYPE}\`.`,
   })
 }
 

@@ -14,7 +14,7 @@
 import type { System } from '../../model/index.ts'
 import type { Database } from '../../db/index.ts'
 import { type Decision, buildAuditInsert } from './dead-letters.ts'
-import { queryWithIndexScans } from '../../outbox/index.ts'
+import { queryWithRelaySettings } from '../../outbox/index.ts'
 
 /** The pending events of an edge that the system no longer has. */
 export interface OrphanedEvents {
@@ -37,7 +37,7 @@ export async function findOrphanedEvents(
   { eventEdges }: Pick<System, 'eventEdges'>,
 ): Promise<readonly OrphanedEvents[]> {
   const params = [eventEdges.map(({ name }) => name)]
-  const [found] = await queryWithIndexScans(database, [{ text: SELECT_ORPHANED, params }])
+  const [found] = await queryWithRelaySettings(database, [{ text: SELECT_ORPHANED, params }])
   // The query determines the row type.
   return (found?.rows ?? []) as readonly OrphanedEvents[]
 }

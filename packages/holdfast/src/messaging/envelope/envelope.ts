@@ -20,10 +20,10 @@ import type { Message } from './message.ts'
 import { KEY_LENGTH_MAX } from '../../outbox/index.ts'
 
 /** The media type of one CloudEvent as JSON. */
-export const CLOUD_EVENT = 'application/cloudevents+json'
+export const EVENT_MEDIA_TYPE = 'application/cloudevents+json'
 
 /** The media type of several CloudEvents as JSON. */
-export const CLOUD_EVENTS = 'application/cloudevents-batch+json'
+export const BATCH_MEDIA_TYPE = 'application/cloudevents-batch+json'
 
 /** The maximum number of events in one request. */
 const EVENTS_MAX = 1_000
@@ -179,6 +179,6 @@ const SPEC_VERSION: AttributeRule = { pattern: /^1\.0$/, expected: "'1.0'" }
 function createMalformedError(issues: readonly string[]): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', {
     detail: `invalid CloudEvent: ${issues.join('; ')}`,
-    fix: `Send one CloudEvent 1.0 with \`content-type: ${CLOUD_EVENT}\`.`,
+    fix: `Send one CloudEvent 1.0 with \`content-type: ${EVENT_MEDIA_TYPE}\`.`,
   })
 }

@@ -42,7 +42,7 @@ export function createInputPreparer(
     return (input) =>
       andThen(serialize(schema, input, 'external input'), (result): PreparedInput => {
         if (result.issues !== undefined) return result
-        const data = parsedAsData(result)
+        const data = parsedAsData(result, { keepsBigints: true })
         return data.issues === undefined ? { sent: data.json, parsed: result.parsed } : data
       })
   }

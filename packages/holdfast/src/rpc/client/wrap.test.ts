@@ -328,7 +328,7 @@ test('calls leave no slots, timers or listeners behind and never exceed the conc
     ops: { rate: { maxAttempts: 3 } },
   })
   await fc.assert(
-    fc.asyncProperty(plan, async ({ behaviors: behaviors, calls }) => {
+    fc.asyncProperty(plan, async ({ behaviors, calls }) => {
       const world = new ManualWorld()
       const state = { started: 0, running: 0, peak: 0 }
       const sleep = async (ms: number): Promise<void> =>
@@ -350,10 +350,7 @@ test('calls leave no slots, timers or listeners behind and never exceed the conc
       }
       const { rate } = wrapFunctions(limitedEdge, { rate: run }, { world })
       const signals: AbortSignal[] = []
-      const runCall = async ({
-        atMs,
-        abortAfterMs: abortAfterMs,
-      }: (typeof calls)[number]): Promise<void> => {
+      const runCall = async ({ atMs, abortAfterMs }: (typeof calls)[number]): Promise<void> => {
         await sleep(atMs)
         const controller = new AbortController()
         signals.push(controller.signal)

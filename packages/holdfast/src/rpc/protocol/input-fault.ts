@@ -50,7 +50,7 @@ export function isInputFault(thrown: unknown): boolean {
  * The input may have caused that response, and the edge to the dependency has already counted it
  * where appropriate, so callers need not count it against this service too.
  */
-export function isMarkedAsInputFault(thrown: unknown): boolean {
+export function shouldMarkAsInputFault(thrown: unknown): boolean {
   return hasCause(
     thrown,
     (error) =>

@@ -77,7 +77,7 @@ export function problemReply(
     title,
     status,
     detail:
-      isSecret || isInternal(code)
+      isSecret || isOperatorOnly(code)
         ? `${kind === undefined ? '' : `${kind}; `}see the service log for details, under trace ${traceId}`
         : error.detail,
     code,
@@ -98,7 +98,7 @@ export function problemReply(
  * Returns true if the detail of an error is intended only for operators. This applies to bugs and
  * database errors.
  */
-export function isInternal(code: Code): boolean {
+export function isOperatorOnly(code: Code): boolean {
   return catalog[code].status === 500 || code.startsWith('HF_DB_')
 }
 

@@ -101,16 +101,18 @@ for (const engine of engines) {
   })
 }
 
-test('a thenable that a handler returns is awaited, even though it is not a promise', async () => {
-  const shop = await paymentsShop(pglite, {
-    // oxlint-disable-next-line unicorn/no-thenable -- some query builders return thenables.
-    balance: () => ({ then: (resolve: (value: unknown) => void) => resolve({ cents: 7 }) }),
+if (engines.includes(pglite)) {
+  test('a thenable that a handler returns is awaited, even though it is not a promise', async () => {
+    const shop = await paymentsShop(pglite, {
+      // oxlint-disable-next-line unicorn/no-thenable -- some query builders return thenables.
+      balance: () => ({ then: (resolve: (value: unknown) => void) => resolve({ cents: 7 }) }),
+    })
+
+    const response = await shop.send({ method: 'GET', path: '/accounts/o1' })
+
+    assert.deepEqual([response.status, response.json], [200, { cents: 7 }])
   })
-
-  const response = await shop.send({ method: 'GET', path: '/accounts/o1' })
-
-  assert.deepEqual([response.status, response.json], [200, { cents: 7 }])
-})
+}
 
 if (engines.includes(postgres)) {
   test('postgres: of 50 concurrent duplicates, one is executed and 49 get the same bytes', async () => {
@@ -195,168 +197,174 @@ if (engines.includes(postgres)) {
   })
 }
 
-test('a command without an idempotency key runs every time', async () => {
-  const shop = await paymentsShop()
-  const ping = { path: '/payments/ping', body: {} }
+if (engines.includes(pglite)) {
+  test('a command without an idempotency key runs every time', async () => {
+    const shop = await paymentsShop()
+    const ping = { path: '/payments/ping', body: {} }
 
-  assert.deepEqual((await shop.send(ping)).json, { count: 1 })
-  assert.deepEqual((await shop.send(ping)).json, { count: 2 })
-  assert.equal(await shop.queryNumber('select count(*) from hf.inbox'), 0)
-})
+    assert.deepEqual((await shop.send(ping)).json, { count: 1 })
+    assert.deepEqual((await shop.send(ping)).json, { count: 2 })
+    assert.equal(await shop.queryNumber('select count(*) from hf.inbox'), 0)
+  })
 
-test('idempotency keys are scoped to the caller', async () => {
-  const shop = await paymentsShop()
-  const send = (caller: string): ReturnType<TestServer['send']> =>
-    shop.send(payRequest('"k1"', { 'holdfast-caller': caller }))
+  test('idempotency keys are scoped to the caller', async () => {
+    const shop = await paymentsShop()
+    const send = (caller: string): ReturnType<TestServer['send']> =>
+      shop.send(payRequest('"k1"', { 'holdfast-caller': caller }))
 
-  assert.deepEqual((await send('orders')).json, { count: 1 })
-  assert.deepEqual((await send('web')).json, { count: 2 })
-  assert.deepEqual((await send('orders')).json, { count: 1 })
-})
+    assert.deepEqual((await send('orders')).json, { count: 1 })
+    assert.deepEqual((await send('web')).json, { count: 2 })
+    assert.deepEqual((await send('orders')).json, { count: 1 })
+  })
 
-test('a quoted key and a bare key are the same key', async () => {
-  const shop = await paymentsShop()
-  const send = (key: string): ReturnType<TestServer['send']> => shop.send(payRequest(key))
+  test('a quoted key and a bare key are the same key', async () => {
+    const shop = await paymentsShop()
+    const send = (key: string): ReturnType<TestServer['send']> => shop.send(payRequest(key))
 
-  assert.equal((await send('"k1"')).headers['idempotency-replayed'], undefined)
-  assert.equal((await send('k1')).headers['idempotency-replayed'], 'true')
-})
+    assert.equal((await send('"k1"')).headers['idempotency-replayed'], undefined)
+    assert.equal((await send('k1')).headers['idempotency-replayed'], 'true')
+  })
 
-test('reusing a key with a different input is rejected with HF_IDEMPOTENCY_KEY_MISMATCH', async () => {
-  const shop = await paymentsShop()
-  await shop.send(authorize)
+  test('reusing a key with a different input is rejected with HF_IDEMPOTENCY_KEY_MISMATCH', async () => {
+    const shop = await paymentsShop()
+    await shop.send(authorize)
 
-  const other = await shop.send({ ...authorize, body: { ...charge, cents: 501 } })
+    const other = await shop.send({ ...authorize, body: { ...charge, cents: 501 } })
 
-  assert.deepEqual(
-    [other.status, other.json['code'], other.json['effect']],
-    [422, 'HF_IDEMPOTENCY_KEY_MISMATCH', 'none'],
-  )
-  assert.equal(await shop.queryNumber('select sum(cents) from charge'), 500)
-})
+    assert.deepEqual(
+      [other.status, other.json['code'], other.json['effect']],
+      [422, 'HF_IDEMPOTENCY_KEY_MISMATCH', 'none'],
+    )
+    assert.equal(await shop.queryNumber('select sum(cents) from charge'), 500)
+  })
 
-test('the order of fields does not affect the input fingerprint', async () => {
-  const shop = await paymentsShop()
-  await shop.send(authorize)
+  test('the order of fields does not affect the input fingerprint', async () => {
+    const shop = await paymentsShop()
+    await shop.send(authorize)
 
-  const again = await shop.send({ ...authorize, body: '{"cents":500, "orderId":"o1"}' })
+    const again = await shop.send({ ...authorize, body: '{"cents":500, "orderId":"o1"}' })
 
-  assert.equal(again.headers['idempotency-replayed'], 'true')
-})
+    assert.equal(again.headers['idempotency-replayed'], 'true')
+  })
 
-test('a deploy that adds a field with a default does not charge a card again', async () => {
-  const { database } = await paymentsShop()
-  let defaults = 0
-  const version = (added: Readonly<Record<string, z.ZodType>>): TestServer => {
-    const input = z.object({ cents: z.number(), ...added })
-    const cards = contract('cards', {
-      charge: command({ input, output: z.number(), idempotencyKey: 'from-caller' }),
+  test('a deploy that adds a field with a default does not charge a card again', async () => {
+    const { database } = await paymentsShop()
+    let defaults = 0
+    const version = (added: Readonly<Record<string, z.ZodType>>): TestServer => {
+      const input = z.object({ cents: z.number(), ...added })
+      const cards = contract('cards', {
+        charge: command({ input, output: z.number(), idempotencyKey: 'from-caller' }),
+      })
+      const provider = service(cards, sql({ migrations: new URL('file:///nowhere/') }), {
+        handlers: { charge: () => (defaults += 1) },
+      })
+      return createTestServer(database, {
+        service: provider,
+        system: system('shop', { services: [provider] }),
+      })
+    }
+    const paying = {
+      path: '/cards/charge',
+      headers: { 'idempotency-key': 'k' },
+      body: { cents: 5 },
+    }
+
+    const before = await version({}).send(paying)
+    const after = await version({
+      currency: z.string().default('EUR'),
+      at: z.number().default(() => (defaults += 1)),
+    }).send(paying)
+
+    assert.equal(before.text, '1')
+    assert.deepEqual([after.text, after.headers['idempotency-replayed']], ['1', 'true'])
+  })
+
+  test('a response that violates the contract is not sent, and the transaction is rolled back', async () => {
+    const shop = await paymentsShop(pglite, { pong: () => ({ count: 'many' }) })
+
+    const response = await shop.send({ path: '/payments/ping', body: {} })
+
+    assert.deepEqual([response.status, response.json['code']], [500, 'HF_HANDLER_FAILED'])
+    assert.equal(await shop.queryNumber('select count(*) from ping'), 0)
+  })
+
+  test('output that only resembles a business error is a normal response, and undeclared fields are removed', async () => {
+    const shop = await paymentsShop(pglite, {
+      pong: () => ({ '~refusal': 'declined', data: {}, count: 4, password: 'x' }),
     })
-    const provider = service(cards, sql({ migrations: new URL('file:///nowhere/') }), {
-      handlers: { charge: () => (defaults += 1) },
+
+    const response = await shop.send({ path: '/payments/ping', body: {} })
+
+    assert.deepEqual([response.status, response.json], [200, { count: 4 }])
+  })
+
+  test('the prepare phase is skipped if the key already has a stored response', async () => {
+    let prepareRuns = 0
+    const shop = await paymentsShop(pglite, { beforePay: async () => (prepareRuns += 1) })
+
+    await shop.send(payRequest('k1'))
+    await shop.send(payRequest('k1'))
+
+    assert.equal(prepareRuns, 1)
+  })
+
+  test("a dependency's HF_INPUT_INVALID is reported as this service's HF_HANDLER_FAILED", async () => {
+    let isCommand = false
+    const shop = await paymentsShop(pglite, {
+      beforePay: async (call) => {
+        if (isCommand) await call(audit.note, { orderId: 'o1' })
+        await call(audit.check, { orderId: 'o1' })
+      },
     })
-    return createTestServer(database, {
-      service: provider,
-      system: system('shop', { services: [provider] }),
+    await shop.network.listen({ host: 'audits', port: 1 }, async ({ path }) => ({
+      status: path === '/audits/note' ? 200 : 400,
+      headers: { 'content-type': 'application/json' },
+      body: new TextEncoder().encode(
+        path === '/audits/note' ? 'null' : '{"code":"HF_INPUT_INVALID","effect":"none"}',
+      ),
+    }))
+
+    const afterQuery = await shop.send(payRequest('k1'))
+    isCommand = true
+    const afterCommand = await shop.send(payRequest('k2'))
+
+    assert.deepEqual(
+      [afterQuery.status, afterQuery.json['code'], afterQuery.json['effect']],
+      [500, 'HF_HANDLER_FAILED', 'none'],
+    )
+    assert.deepEqual(
+      [afterCommand.json['code'], afterCommand.json['effect']],
+      ['HF_HANDLER_FAILED', 'unknown'],
+    )
+    assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
+  })
+
+  test("Q2: a transaction that fails after a dependency's command ran reports the effect as unknown", async () => {
+    const shop = await paymentsShop(pglite, {
+      beforePay: async (call) => call(audit.note, { orderId: 'o1' }),
     })
-  }
-  const paying = { path: '/cards/charge', headers: { 'idempotency-key': 'k' }, body: { cents: 5 } }
+    await shop.network.listen({ host: 'audits', port: 1 }, json(200, null))
+    const tooMuch = { ...payRequest('k1'), body: { orderId: 'o1', cents: 1_000_000 } }
 
-  const before = await version({}).send(paying)
-  const after = await version({
-    currency: z.string().default('EUR'),
-    at: z.number().default(() => (defaults += 1)),
-  }).send(paying)
+    const response = await shop.send(tooMuch)
 
-  assert.equal(before.text, '1')
-  assert.deepEqual([after.text, after.headers['idempotency-replayed']], ['1', 'true'])
-})
-
-test('a response that violates the contract is not sent, and the transaction is rolled back', async () => {
-  const shop = await paymentsShop(pglite, { pong: () => ({ count: 'many' }) })
-
-  const response = await shop.send({ path: '/payments/ping', body: {} })
-
-  assert.deepEqual([response.status, response.json['code']], [500, 'HF_HANDLER_FAILED'])
-  assert.equal(await shop.queryNumber('select count(*) from ping'), 0)
-})
-
-test('output that only resembles a business error is a normal response, and undeclared fields are removed', async () => {
-  const shop = await paymentsShop(pglite, {
-    pong: () => ({ '~refusal': 'declined', data: {}, count: 4, password: 'x' }),
+    assert.deepEqual(
+      [response.json['code'], response.json['effect']],
+      ['HF_DB_STATEMENT_FAILED', 'unknown'],
+    )
+    assert.equal(shop.network.sent.length, 1)
   })
 
-  const response = await shop.send({ path: '/payments/ping', body: {} })
+  test('an unreachable dependency makes the call fail with no effect, so that it can be retried', async () => {
+    const shop = await paymentsShop(pglite, {
+      beforePay: (call) => call(audit.check, { orderId: 'o1' }),
+    })
 
-  assert.deepEqual([response.status, response.json], [200, { count: 4 }])
-})
+    const response = await shop.send(payRequest('k1'))
 
-test('the prepare phase is skipped if the key already has a stored response', async () => {
-  let prepareRuns = 0
-  const shop = await paymentsShop(pglite, { beforePay: async () => (prepareRuns += 1) })
-
-  await shop.send(payRequest('k1'))
-  await shop.send(payRequest('k1'))
-
-  assert.equal(prepareRuns, 1)
-})
-
-test("a dependency's HF_INPUT_INVALID is reported as this service's HF_HANDLER_FAILED", async () => {
-  let isCommand = false
-  const shop = await paymentsShop(pglite, {
-    beforePay: async (call) => {
-      if (isCommand) await call(audit.note, { orderId: 'o1' })
-      await call(audit.check, { orderId: 'o1' })
-    },
+    assert.deepEqual(
+      [response.status, response.json['code'], response.json['effect']],
+      [503, 'HF_CALL_NOT_SENT', 'none'],
+    )
   })
-  await shop.network.listen({ host: 'audits', port: 1 }, async ({ path }) => ({
-    status: path === '/audits/note' ? 200 : 400,
-    headers: { 'content-type': 'application/json' },
-    body: new TextEncoder().encode(
-      path === '/audits/note' ? 'null' : '{"code":"HF_INPUT_INVALID","effect":"none"}',
-    ),
-  }))
-
-  const afterQuery = await shop.send(payRequest('k1'))
-  isCommand = true
-  const afterCommand = await shop.send(payRequest('k2'))
-
-  assert.deepEqual(
-    [afterQuery.status, afterQuery.json['code'], afterQuery.json['effect']],
-    [500, 'HF_HANDLER_FAILED', 'none'],
-  )
-  assert.deepEqual(
-    [afterCommand.json['code'], afterCommand.json['effect']],
-    ['HF_HANDLER_FAILED', 'unknown'],
-  )
-  assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
-})
-
-test("Q2: a transaction that fails after a dependency's command ran reports the effect as unknown", async () => {
-  const shop = await paymentsShop(pglite, {
-    beforePay: async (call) => call(audit.note, { orderId: 'o1' }),
-  })
-  await shop.network.listen({ host: 'audits', port: 1 }, json(200, null))
-  const tooMuch = { ...payRequest('k1'), body: { orderId: 'o1', cents: 1_000_000 } }
-
-  const response = await shop.send(tooMuch)
-
-  assert.deepEqual(
-    [response.json['code'], response.json['effect']],
-    ['HF_DB_STATEMENT_FAILED', 'unknown'],
-  )
-  assert.equal(shop.network.sent.length, 1)
-})
-
-test('an unreachable dependency makes the call fail with no effect, so that it can be retried', async () => {
-  const shop = await paymentsShop(pglite, {
-    beforePay: (call) => call(audit.check, { orderId: 'o1' }),
-  })
-
-  const response = await shop.send(payRequest('k1'))
-
-  assert.deepEqual(
-    [response.status, response.json['code'], response.json['effect']],
-    [503, 'HF_CALL_NOT_SENT', 'none'],
-  )
-})
+}

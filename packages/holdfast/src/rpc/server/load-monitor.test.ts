@@ -75,7 +75,7 @@ test('Q4: when the queue is full, the oldest request is evicted only for one tha
     const unmetNeedMs = monitor.unmetNeedMs(pending, world.clock.monotonicMs())
     return {
       newcomer: pending,
-      unmetNeedMs: unmetNeedMs,
+      unmetNeedMs,
       enter: () => monitor.enter(pending, () => evicted.push(name)),
     }
   }
@@ -102,7 +102,7 @@ test('Q4: when the queue is full, the oldest request is evicted only for one tha
 
   assert.ok(before > 180, `${before} ms`)
   assert.deepEqual(
-    [sameDeadline, unimportant, urgent].map(({ unmetNeedMs: unmetNeedMs }) => unmetNeedMs),
+    [sameDeadline, unimportant, urgent].map(({ unmetNeedMs }) => unmetNeedMs),
     [before, before, before],
   )
   assert.equal(fresh.unmetNeedMs, undefined)

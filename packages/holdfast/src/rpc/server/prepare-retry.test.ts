@@ -54,7 +54,9 @@ async function startFailingOnce(cardsHandler: WireHandler = json(200, null)): Pr
   }
   const provider = service(till, unusedDatabase, {
     uses: [pay],
-    handlers: { sell: withPrepare(async ({ call, input }) => chargeTwice(call, input.cents), run) },
+    handlers: {
+      sell: withPrepare(async ({ call, input: sale }) => chargeTwice(call, sale.cents), run),
+    },
     subscriptions: [
       subscribe(
         shop.sold,

@@ -18,11 +18,11 @@ import {
   type Interceptor,
   operationNameOf,
 } from './types.ts'
-import { INPUT_FAULT, isMarkedAsInputFault } from '../protocol/input-fault.ts'
+import { INPUT_FAULT, shouldMarkAsInputFault } from '../protocol/input-fault.ts'
 import { publicClientId, readPublicClient } from '../protocol/public-client.ts'
 import { deriveKey, readKey } from '../protocol/idempotency-key.ts'
 import { UPLOADS_MAX } from './load-shedding.ts'
-import { isInternal, problemReply, type Reply } from '../protocol/problem-details.ts'
+import { isOperatorOnly, problemReply, type Reply } from '../protocol/problem-details.ts'
 import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { PublicPolicy } from './public-request.ts'
 import { NO_PARAMS } from './router.ts'
@@ -103,7 +103,7 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
       // can report it.
       const gotInvalidResponse = isHoldfastError(failure.cause, 'HF_RESPONSE_INVALID')
       if (
-        isInternal(failure.code) ||
+        isOperatorOnly(failure.code) ||
         isSchemaException(failure) ||
         isDependencyError ||
         gotInvalidResponse
@@ -121,7 +121,7 @@ export function errorMapping({ serviceContext }: ServerContext): Interceptor {
       }
       const effect = incoming.hasCalledCommand ? 'unknown' : failure.effect
       const reply = problemReply(failure, traceId, { effect, isSecret: isDependencyError })
-      if (!isPublic && reply.status >= 500 && isMarkedAsInputFault(failure))
+      if (!isPublic && reply.status >= 500 && shouldMarkAsInputFault(failure))
         reply.headers[header.fault] = INPUT_FAULT
       return reply
     },
