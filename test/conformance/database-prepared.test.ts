@@ -114,3 +114,21 @@ test('statements that are sent together are atomic', async () => {
   assert.deepEqual((await other.query('select a from t order by a')).rows, [{ a: 1 }, { a: 3 }])
   await Promise.all([database.close(), other.close()])
 })
+
+test('a parameter that cannot be converted commits nothing, and leaves the statement usable', async () => {
+  const [database, other] = await openTwoDatabases()
+  const text = 'insert into t values ($1)'
+  const invalid = { n: 1n }
+
+  await assert.rejects(database.queryAll([9, invalid].map((a) => ({ text, params: [a] }))))
+  await database.transaction(bounds, async (tx) => {
+    for (const a of [1, invalid, 3]) {
+      const insert = async () => ({ keep: true, value: await tx.query(text, [a]) })
+      // oxlint-disable-next-line no-await-in-loop -- one savepoint at a time.
+      await tx.savepoint(insert).catch(() => undefined)
+    }
+  })
+
+  assert.deepEqual((await other.query('select a from t order by a')).rows, [{ a: 1 }, { a: 3 }])
+  await Promise.all([database.close(), other.close()])
+})

@@ -83,3 +83,12 @@ test('an unknown value of an option is rejected, and the valid values are listed
     invalid(/'all'. Valid values: instance, global/),
   )
 })
+
+test('an unknown isolation level is rejected', () => {
+  const db = sql({ migrations: new URL('file:///nowhere/'), isolation: 'snapshot' as never })
+
+  assert.throws(
+    () => service(contract('shop', {}), db, { handlers: {} }),
+    /isolation is 'snapshot'/,
+  )
+})

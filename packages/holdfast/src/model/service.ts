@@ -103,6 +103,8 @@ export function service<C extends Contract, Tx>(
     'serverTiming',
     'team',
   ])
+  // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
+  assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
@@ -166,3 +168,5 @@ function findConflictingRoutes(contract: Contract): readonly string[] {
     second === undefined ? [] : [`the routes '${first}' and '${second}' match the same paths`],
   )
 }
+
+const ISOLATION_LEVELS = ['read committed', 'repeatable read', 'serializable']

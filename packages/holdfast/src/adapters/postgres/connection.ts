@@ -20,7 +20,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { Client, type ClientConfig, type QueryResult } from 'pg'
+import { Client, type ClientConfig, DatabaseError, type QueryResult } from 'pg'
 import type { Rows, RowMode } from '../../model/index.ts'
 import { type Connection, isStalePreparedStatement, type Statement } from '../../db/index.ts'
 import { nodeRandom, randomHex } from '../../world/index.ts'
@@ -143,8 +143,7 @@ export class PgConnection {
 
   /**
    * Sends several statements in one write and returns the rows of each. A script returns no rows.
-   * Rejects with the first error. Parameters must be plain values: `pg` converts them one statement
-   * at a time, and a failed conversion would not stop the statements that follow.
+   * Rejects with the first error.
    */
   async runPipelined<Row>(statements: readonly Statement[]): Promise<readonly Rows<Row>[]> {
     // `pg` ends each statement with a Sync message, which commits it unless a transaction is open.
@@ -153,6 +152,8 @@ export class PgConnection {
       this.#client.getTransactionStatus() === 'I' &&
       !/^begin\b/.test(statements[0]?.text ?? '')
     const all = needsTransaction ? [BEGIN, ...statements, COMMIT] : statements
+    // `pg` converts parameters one statement at a time, and a failure would not stop the COMMIT.
+    for (const { params = [] } of all.slice(0, -1)) params.forEach(assertConvertible)
     this.#stream.cork()
     const pending = all.map((statement) => this.#send<Row>(statement))
     this.#stream.uncork()
@@ -207,6 +208,8 @@ export class PgConnection {
       // Forget all prepared statements, not only this one. A migration often changes several
       // tables, and each stale statement would otherwise fail once.
       if (isStalePreparedStatement(error)) this.#names.clear()
+      // If a parameter cannot be converted, `pg` closes the statement but still counts it as prepared.
+      if (!(error instanceof DatabaseError)) this.#names.delete(statement.text)
       if (this.isAlive || hasCode(error)) throw error
       throw new ConnectionLost('the connection was lost', { cause: this.#closeReason ?? error })
     } finally {
@@ -256,6 +259,12 @@ export function checkout(
 }
 
 const NO_ROWS = { rows: [], rowCount: 0 }
+
+/** Throws what `pg` would throw for an object that JSON cannot represent. */
+function assertConvertible(param: unknown): void {
+  if (Array.isArray(param)) param.forEach(assertConvertible)
+  else if (typeof param === 'object' && !ArrayBuffer.isView(param)) JSON.stringify(param)
+}
 
 function hasCode(error: unknown): boolean {
   return error instanceof Error && typeof Reflect.get(error, 'code') === 'string'
