@@ -6,6 +6,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+// Node.js cannot import Express for the first time after a simulation has isolated it, and other test
+// files in this process need it.
+// oxlint-disable-next-line import/no-unassigned-import
+import 'express'
 import { system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { loadTarget } from '../../packages/dev/src/cli/sim/load-target.ts'
@@ -89,4 +93,21 @@ test('P1: CommonJS modules and isolated packages belong to one process, even if 
 
   const [first, second] = [1, 2].map((count) => ({ isSame: true, users: 1, count }))
   assert.deepEqual(seen, [first, first, second, first, first, second])
+})
+
+test('every process that imports an isolated CommonJS package gets its own copy', async () => {
+  const program = { entry: new URL('programs/express-counter.ts', import.meta.url) }
+  const seen: unknown[] = []
+
+  const { violations } = await simulate(system('plain', { services: [] }), {
+    programs: { one: program, two: program },
+    isolatedPackages: ['express'],
+    seeds: 2,
+    faults: [],
+    workload: async (w) => {
+      for (const name of ['one', 'two']) seen.push((await w.request(name, { path: '/' })).json())
+    },
+  })
+
+  assert.deepEqual([violations, seen], [[], [1, 1, 1, 1]])
 })

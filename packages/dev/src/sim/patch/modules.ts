@@ -105,6 +105,7 @@ export function installModuleHooks(isolated: readonly string[]): () => void {
   const isShared = createSharedPredicate(isolated)
   const hooks = registerHooks({
     resolve: (specifier, context, next) => {
+      isInRequireShortcut = false
       const pgMatch = currentEnvironment() && PG_SPECIFIER.exec(specifier)
       if (pgMatch) {
         const pg = context.conditions.includes('require') ? PG : PG_WITH_DEFAULT
@@ -132,10 +133,36 @@ export function installModuleHooks(isolated: readonly string[]): () => void {
   // The Node.js typings omit this property.
   const shared = Reflect.get(Module, CACHE_PROPERTY) as Cache
   Reflect.set(Module, CACHE_PROPERTY, createCacheProxy(shared, isShared))
+  const restoreLoad = watchRequireShortcut()
   return () => {
+    restoreLoad()
     Reflect.set(Module, CACHE_PROPERTY, shared)
     hooks.deregister()
   }
+}
+
+/** True between the start of a `require` and its call to the resolve hook. */
+let isInRequireShortcut = false
+
+/**
+ * Before it resolves a specifier, `require` looks in the cache if it has seen the same specifier in
+ * the same folder. It treats an entry that is not loaded yet as a circular import, and returns `{}`.
+ * `import` creates such entries for the files that a CommonJS module re-exports, so the second
+ * process to import an isolated package would get nothing. The cache proxy therefore reports a miss
+ * during this lookup. Returns a function that restores the loader.
+ */
+function watchRequireShortcut(): () => void {
+  // The Node.js typings omit this function. Its second argument is the requiring module.
+  const load = Reflect.get(Module, '_load') as (...args: unknown[]) => unknown
+  Reflect.set(Module, '_load', (...args: unknown[]) => {
+    isInRequireShortcut = args[1] instanceof Module
+    try {
+      return load.apply(Module, args)
+    } finally {
+      isInRequireShortcut = false
+    }
+  })
+  return () => Reflect.set(Module, '_load', load)
 }
 
 /**
@@ -165,7 +192,12 @@ function createCacheProxy(shared: Cache, isShared: (url: string) => boolean): Ca
       : shared
   }
   return new Proxy(shared, {
-    get: (_, path): unknown => selectCache(path)[path],
+    get: (_, path): unknown => {
+      const cache = selectCache(path)
+      const isShortcut = isInRequireShortcut
+      isInRequireShortcut = false
+      return isShortcut && cache !== shared ? undefined : cache[path]
+    },
     set: (_, path, module: object) => {
       if (path === currentMain()?.path) Object.assign(module, { id: '.', parent: null })
       return Reflect.set(selectCache(path), path, module)
