@@ -85,10 +85,10 @@ test('an unknown value of an option is rejected, and the valid values are listed
 })
 
 test('an unknown isolation level is rejected', () => {
-  const db = sql({ migrations: new URL('file:///nowhere/'), isolation: 'snapshot' as never })
+  const snapshot = sql({ migrations: new URL('file:///nowhere/'), isolation: 'snapshot' as never })
 
   assert.throws(
-    () => service(contract('shop', {}), db, { handlers: {} }),
+    () => service(contract('shop', {}), snapshot, { handlers: {} }),
     /isolation is 'snapshot'/,
   )
 })
