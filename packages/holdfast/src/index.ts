@@ -38,6 +38,7 @@ export {
   type CallOptions,
   type Command,
   type CommandContext,
+  type TransactionContext,
   type Contract,
   type ContractOf,
   type DatabaseDeclaration,

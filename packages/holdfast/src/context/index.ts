@@ -2,3 +2,4 @@
  * The dependencies of one running service, which the layers above this one share.
  */
 export type { Credentials, PublicOptions, ServiceContext } from './service-context.ts'
+export type { BackgroundWorker } from './background-worker.ts'

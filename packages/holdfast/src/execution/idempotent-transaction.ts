@@ -17,7 +17,7 @@
  *       be (I4 in `execution/inbox.ts`).
  */
 import { HoldfastError, isHoldfastError } from '../errors/index.ts'
-import type { SqlExecutor } from '../model/index.ts'
+import { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 import {
   type Claim,
   type InboxRecord,
@@ -78,7 +78,7 @@ export interface ExecuteOptions {
 export async function executeCommand(
   serviceContext: ServiceContext,
   { claim: keyClaim, timeoutMs }: ExecuteOptions,
-  handler: (tx: SqlExecutor) => Promise<HandlerResult>,
+  handler: (tx: Transaction) => Promise<HandlerResult>,
 ): Promise<CommandResponse> {
   const committed = await serviceContext.database.transaction(
     buildTransactionOptions(serviceContext, timeoutMs),
@@ -115,7 +115,7 @@ export interface EventClaims {
 export async function executeEventHandler(
   serviceContext: ServiceContext,
   { scope, ids, timeoutMs }: EventClaims,
-  handler: (tx: SqlExecutor, newIds: ReadonlySet<string>) => Promise<readonly PendingEvent[]>,
+  handler: (tx: Transaction, newIds: ReadonlySet<string>) => Promise<readonly PendingEvent[]>,
 ): Promise<ReadonlySet<string>> {
   const { newIds, outgoing } = await serviceContext.database.transaction(
     buildTransactionOptions(serviceContext, timeoutMs),
@@ -132,6 +132,29 @@ export async function executeEventHandler(
   )
   outgoing?.afterCommit()
   return newIds
+}
+
+/**
+ * Runs background work in one transaction, and writes the events that it emits (O3). Nothing is
+ * claimed in the inbox, so `work` must begin with a statement that prevents it from running twice.
+ */
+export async function executeTransaction<T>(
+  serviceContext: ServiceContext,
+  timeoutMs: number,
+  work: (tx: Transaction, context: HandlerScope['context']) => Promise<T>,
+): Promise<T> {
+  const { result, outgoing } = await serviceContext.database.transaction(
+    buildTransactionOptions(serviceContext, timeoutMs),
+    async (tx) => {
+      const scope = openHandlerScope(serviceContext, tx)
+      const value = await work(tx, scope.context)
+      const prepared = prepareOutboxWrite(serviceContext, await scope.collect())
+      if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
+      return { result: value, outgoing: prepared }
+    },
+  )
+  outgoing.afterCommit()
+  return result
 }
 
 function buildTransactionOptions(

@@ -15,7 +15,9 @@ export {
   type HandlerResult,
   executeCommand,
   executeEventHandler,
+  executeTransaction,
   findStoredResponse,
 } from './idempotent-transaction.ts'
+export { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 export type { Claim } from './inbox.ts'
 export { copyForAttempt } from './copy-for-attempt.ts'

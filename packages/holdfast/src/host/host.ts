@@ -15,6 +15,7 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
 import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
 import { edgeOperations, type Service, type System } from '../model/index.ts'
@@ -107,6 +108,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     wake: (edges) => eventRelay.wake(edges),
   }
   const rpcServer = createServiceServer(serviceContext)
+  const workers = createWorkers(serviceContext, rpcServer.calls)
   const broker = createBroker(serviceContext)
   const eventRelay = createRelay(serviceContext, broker)
   const serviceHealth = createHealth(
@@ -120,7 +122,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
     // would be rejected and redelivered.
     await broker.receiver?.stop()
-    await rpcServer.drain()
+    await Promise.all([rpcServer.drain(), ...workers.map((worker) => worker.stop())])
     await eventRelay.stop()
     await broker.receiver?.close()
     await database.close()
@@ -141,12 +143,14 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       const migrated = await migrate(database, migrations)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
+      for (const worker of workers) await worker.verify?.()
       await activateSubscriptions(serviceContext)
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
       if (callsOverHttp(options)) await world.network.prepare?.()
       await broker.receiver?.start(rpcServer.handle)
       eventRelay.start()
+      for (const worker of workers) worker.start()
       enterPhase('ready', describeMigrations(migrated))
     },
     drain: () => (drainPromise ??= drain()),

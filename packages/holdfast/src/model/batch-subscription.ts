@@ -2,7 +2,7 @@
  * A batch subscription handles several events in one transaction (ADR 0029).
  */
 import type { Contract, Event, NamedOperation } from './contract.ts'
-import type { Emit } from './handler.ts'
+import type { TransactionContext } from './handler.ts'
 import { assertKnownOptions, invalidDeclaration } from './options.ts'
 import {
   type ReceivedEvent,
@@ -11,16 +11,13 @@ import {
   type SubscriptionOptions,
 } from './subscription.ts'
 
-/** The context of a batch subscription's handler. */
-export interface BatchContext<C extends Contract, E, Tx> {
-  /** The transaction that the whole batch shares. */
-  readonly tx: Tx
+/** The context of a batch subscription's handler. The whole batch shares `tx`. */
+export interface BatchContext<C extends Contract, E, Tx> extends TransactionContext<C, Tx> {
   /**
    * From 1 to `maxSize` events that were not consumed before. Events with the same key are in
    * order.
    */
   readonly events: readonly ReceivedEvent<E>[]
-  readonly emit: Emit<C>
 }
 
 /** Options of a batch subscription. */

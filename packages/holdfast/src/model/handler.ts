@@ -119,14 +119,18 @@ export interface PrepareContext<Input> extends BasePrepareContext {
   readonly input: Input
 }
 
-/** The context of a command's transaction phase. */
-export interface CommandContext<C extends Contract, Op, Tx> {
-  /** The transaction. It commits when the handler returns an output. */
+/** The context that every handler with a read-write transaction receives. */
+export interface TransactionContext<C extends Contract, Tx> {
+  /** The transaction. It commits when the handler returns, unless it returns a business error. */
   readonly tx: Tx
-  /** The input, as parsed by the command's schema. */
-  readonly input: HandlerInput<Op>
   /** Emits this service's events. They are delivered only if the transaction commits. */
   readonly emit: Emit<C>
+}
+
+/** The context of a command's transaction phase. */
+export interface CommandContext<C extends Contract, Op, Tx> extends TransactionContext<C, Tx> {
+  /** The input, as parsed by the command's schema. */
+  readonly input: HandlerInput<Op>
   /** Creates a declared business error for the handler to return. */
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
   /** The idempotency key, or `undefined` if the command has none. */

@@ -59,6 +59,7 @@ export {
   type Call,
   type CallOptions,
   type CommandContext,
+  type TransactionContext,
   type Emit,
   type EmitOptions,
   type Handler,

@@ -5,10 +5,10 @@ import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
 import type { Contract, Event, NamedOperation, ReceivedPayload } from './contract.ts'
 import {
   type BasePrepareContext,
-  type Emit,
   type Handler,
   type HandlerDefinition,
   toHandler,
+  type TransactionContext,
 } from './handler.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 
@@ -32,12 +32,8 @@ export interface EventPrepareContext<E>
   extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext {}
 
 /** The context of a subscription's transaction phase. */
-export interface EventContext<C extends Contract, E, Tx> extends ReceivedEvent<E> {
-  /** The transaction in which the event is handled. */
-  readonly tx: Tx
-  /** Emits this service's events. They are delivered only if the transaction commits. */
-  readonly emit: Emit<C>
-}
+export interface EventContext<C extends Contract, E, Tx>
+  extends ReceivedEvent<E>, TransactionContext<C, Tx> {}
 
 /** A declared subscription: an event and the handler that this service runs for it. */
 export interface Subscription<C extends Contract = Contract, Tx = unknown> {

@@ -3,7 +3,12 @@
  * the relay.
  */
 export { adjustBacklog, BacklogGauge } from './backlog.ts'
-export { type PendingEvent, createEmitter, UnstorableEventError } from './emit-buffer.ts'
+export {
+  type Emitter,
+  type PendingEvent,
+  createEmitter,
+  UnstorableEventError,
+} from './emit-buffer.ts'
 export { LongTransactionMonitor } from './long-transaction-monitor.ts'
 export { LowWatermarks } from './low-watermark.ts'
 export { KEY_LENGTH_MAX, partitionOf, PARTITIONS } from './partition.ts'

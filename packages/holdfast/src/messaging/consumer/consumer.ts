@@ -18,7 +18,7 @@
  */
 import { Deadline, getHybridClock, formatHlc } from '../../time/index.ts'
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import { describeIssues, type SqlExecutor, type Subscription } from '../../model/index.ts'
+import { describeIssues, type Subscription } from '../../model/index.ts'
 import {
   childTrace,
   runInContext,
@@ -29,10 +29,11 @@ import {
 import {
   type Claim,
   executeEventHandler,
+  openHandlerScope,
   findStoredResponse,
   copyForAttempt,
 } from '../../execution/index.ts'
-import { findDatabaseError } from '../../db/index.ts'
+import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { type IncomingRequest, type WireResponse, withDeadline } from '../../world/index.ts'
 import {
   type CallFactory,
@@ -46,7 +47,7 @@ import {
 } from '../../rpc/index.ts'
 import { validate } from '../../serialization/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
-import { type PendingEvent, createEmitter } from '../../outbox/index.ts'
+import type { PendingEvent } from '../../outbox/index.ts'
 import {
   EVENT_MEDIA_TYPE,
   BATCH_MEDIA_TYPE,
@@ -236,7 +237,7 @@ async function consume(
 /** Calls the handler once: with the only event, or with all of them for a batch subscription. */
 async function runHandler(
   serviceContext: ServiceContext,
-  tx: SqlExecutor,
+  tx: Transaction,
   receivedEvents: readonly ReceivedEvent[],
   prepared: unknown,
 ): Promise<readonly PendingEvent[]> {
@@ -251,14 +252,10 @@ async function runHandler(
   const received =
     maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
   return runInContext(first.context, async () => {
-    const emitted = createEmitter(serviceContext.service.contract)
+    const scope = openHandlerScope(serviceContext, tx)
     // The cast is safe because the handler was declared for this payload, contract and database.
-    await handler.run({
-      tx: serviceContext.service.db.wrapExecutor(tx),
-      emit: emitted.emit,
-      ...received,
-    } as never)
-    return emitted.collect()
+    await handler.run({ ...scope.context, ...received } as never)
+    return scope.collect()
   })
 }
 

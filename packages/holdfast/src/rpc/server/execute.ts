@@ -10,7 +10,7 @@
  *   E3. An output or business error that violates the contract rolls the transaction back.
  */
 import { assert, HoldfastError, isHoldfastError } from '../../errors/index.ts'
-import type { Handler, SqlExecutor } from '../../model/index.ts'
+import type { Handler } from '../../model/index.ts'
 import {
   type Claim,
   type CommandResponse,
@@ -19,9 +19,10 @@ import {
   findStoredResponse,
   fingerprint,
   copyForAttempt,
+  openHandlerScope,
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
-import { createEmitter, UnstorableEventError } from '../../outbox/index.ts'
+import { UnstorableEventError } from '../../outbox/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
 import { runPreparePhase } from './prepare-phase.ts'
@@ -150,19 +151,18 @@ function buildClaim(incoming: RequestContext): Claim | undefined {
 
 /** Runs a command handler once, inside its transaction. */
 async function runCommandHandler(
-  { service }: ServiceContext,
+  serviceContext: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
-  { tx, prepared }: { readonly tx: SqlExecutor; readonly prepared: unknown },
+  { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
 ): Promise<HandlerResult> {
   const { input, key } = incoming
-  const emitted = createEmitter(service.contract)
+  const scope = openHandlerScope(serviceContext, tx)
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: service.db.wrapExecutor(tx),
+    ...scope.context,
     input: copyForAttempt(input),
-    emit: emitted.emit,
     refuse,
     idempotencyKey: key,
     prepared: copyForAttempt(prepared),
@@ -170,7 +170,7 @@ async function runCommandHandler(
   try {
     // The handler was declared for this operation, this contract and this database.
     const result = await handler.run(context as never)
-    const events = await emitted.collect()
+    const events = await scope.collect()
     return { ...(await encoder.encode(result)), events }
   } catch (cause) {
     throw toRollbackError(cause)

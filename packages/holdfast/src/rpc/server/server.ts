@@ -3,7 +3,7 @@
  */
 import type { WireHandler } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
-import { createServiceCallFactory, type Permits } from '../client/client.ts'
+import { type CallFactory, createServiceCallFactory, type Permits } from '../client/client.ts'
 import { DrainState } from './drain.ts'
 import { createRequestContext, type EventReceiver } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
@@ -29,6 +29,8 @@ export interface Server {
   inFlight(): number
   /** Returns the permits that the service's outgoing calls currently hold, by callee. */
   permits(): readonly Permits[]
+  /** Makes the service's outgoing calls. Background work shares its breakers and budgets. */
+  readonly calls: CallFactory
 }
 
 /** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
@@ -57,6 +59,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
       await drainState.drain()
       loadMonitor.close()
     },
+    calls: dependencies,
     inFlight: () => drainState.inFlight,
     permits: () => dependencies.permits(),
   }

@@ -1,0 +1,21 @@
+/**
+ * Lists the background workers of a service.
+ */
+import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
+import type { CallFactory } from '../rpc/index.ts'
+
+/** Creates a worker, or returns `undefined` if the service declares no work of this kind. */
+type WorkerFactory = (
+  serviceContext: ServiceContext,
+  calls: CallFactory,
+) => BackgroundWorker | undefined
+
+const FACTORIES: readonly WorkerFactory[] = []
+
+/** Creates the workers that the service's declaration needs. */
+export function createWorkers(
+  serviceContext: ServiceContext,
+  calls: CallFactory,
+): readonly BackgroundWorker[] {
+  return FACTORIES.flatMap((create) => create(serviceContext, calls) ?? [])
+}
