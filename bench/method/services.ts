@@ -27,6 +27,8 @@ const noopTransaction: Transaction = {
   queryAll: async () => [],
   script: async () => {},
   beforeCommit: () => {},
+  afterCommit: () => {},
+  frameworkQuery: noRows,
   savepoint: async (work) => (await work()).value,
 }
 

@@ -123,6 +123,8 @@ function withCommitPause(database: Database, options: WriterOptions): Database {
           query: (text, params) => tx.query(text, params),
           queryAll: (all) => tx.queryAll(all),
           script: (text) => tx.script(text),
+          afterCommit: (callback) => tx.afterCommit(callback),
+          frameworkQuery: (text, params) => tx.frameworkQuery(text, params),
           savepoint: (inside) => tx.savepoint(inside),
           beforeCommit: (statement) => {
             if (isEarly) early.push(statement)

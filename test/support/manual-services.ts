@@ -112,6 +112,8 @@ const transaction: Transaction = {
   queryAll: unsupported,
   script: unsupported,
   beforeCommit: unsupported,
+  afterCommit: unsupported,
+  frameworkQuery: unsupported,
   savepoint: unsupported,
 }
 

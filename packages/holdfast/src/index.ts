@@ -69,3 +69,21 @@ export {
   type System,
   type TransactionIsolation,
 } from './model/index.ts'
+export {
+  type CancelSagaResult,
+  type Saga,
+  saga,
+  type SagaAbort,
+  type SagaConcurrency,
+  type SagaFailure,
+  type SagaOptions,
+  type SagaReader,
+  type SagaRetry,
+  type SagaSnapshot,
+  type SagaStatus,
+  type SagaWaiter,
+  type SagaWriter,
+  type StartedSaga,
+  type Steps,
+  type StepsWithPivot,
+} from './model/index.ts'

@@ -8,6 +8,7 @@ import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
+import type { SagaAccess } from './saga-access.ts'
 
 /** Holds the declarations and runtime dependencies of one running service. */
 export interface ServiceContext {
@@ -32,6 +33,8 @@ export interface ServiceContext {
   readonly credentials?: Credentials | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** The service's sagas. @defaultValue none, so that starting a saga fails */
+  readonly sagas?: SagaAccess
   readonly onTelemetry: TelemetryListener
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The

@@ -25,6 +25,13 @@ export interface Transaction extends SqlExecutor {
    * fails.
    */
   beforeCommit(statement: Statement): void
+  /** Calls `callback` if the commit is confirmed. It must not throw. */
+  afterCommit(callback: () => void): void
+  /**
+   * Runs a statement on Holdfast's own tables while a handler is running. It uses the connection's
+   * role even if the handler has switched to another one.
+   */
+  frameworkQuery<Row>(text: string, params?: readonly unknown[]): Promise<Rows<Row>>
   /**
    * Runs `work` in a savepoint, which is rolled back if `work` throws or returns `keep: false`. The
    * transaction stays open.

@@ -42,6 +42,7 @@ export async function attemptTransaction<T>(
     tx.end()
     await tx.commit(deadline)
     pooled.release()
+    for (const callback of tx.commitCallbacks) callback()
     return { outcome: 'committed', value }
   } catch (error) {
     tx.end()
@@ -165,6 +166,7 @@ function withConnectionRole(statements: readonly Statement[]): readonly Statemen
 const NO_ROWS = { rows: [], rowCount: 0 }
 
 class OpenTransaction implements Transaction {
+  readonly commitCallbacks: (() => void)[] = []
   readonly #pooled: PooledConnection
   readonly #buildBeginScript: () => string
   readonly #beforeCommit: Statement[] = []
@@ -242,19 +244,33 @@ class OpenTransaction implements Transaction {
     this.#beforeCommit.push(statement)
   }
 
+  afterCommit(callback: () => void): void {
+    this.commitCallbacks.push(callback)
+  }
+
+  async frameworkQuery<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
+    this.#assertUsable(text)
+    const statements = [{ text, params }]
+    const isWrapped = this.#mayHaveSetRole
+    const results = await this.#send<Row>(isWrapped ? withConnectionRole(statements) : statements)
+    return results[isWrapped ? 1 : 0] ?? NO_ROWS
+  }
+
   async savepoint<T>(
     work: () => Promise<{ readonly keep: boolean; readonly value: T }>,
   ): Promise<T> {
     this.#savepoints += 1
     const name = `hf_${this.#savepoints}`
-    const [failure, clientError, beforeCommitCount] = [
+    const [failure, clientError, beforeCommitCount, callbackCount] = [
       this.#failure,
       this.#clientError,
       this.#beforeCommit.length,
+      this.commitCallbacks.length,
     ]
     this.#pendingCommands.push(`savepoint ${name}`)
     const rollback = async (): Promise<void> => {
       this.#beforeCommit.length = beforeCommitCount
+      this.commitCallbacks.length = callbackCount
       if (this.#cancelUnusedSavepoint(name)) return
       this.#pendingCommands = []
       await this.script(`rollback to savepoint ${name}; release savepoint ${name}`)

@@ -332,6 +332,30 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: "the sender's clock is too far ahead",
     fix: 'Correct the clock on the machine that is ahead. Its events are retried.',
   },
+  HF_SAGA_INVALID: {
+    effect: 'none',
+    status: 500,
+    title: 'a value is not valid for its saga',
+    fix: "Correct the value or the function that the message names. If the schema of the state changed, increase the saga's `version` and add an `upcast` function.",
+  },
+  HF_SAGA_CONFLICT: {
+    effect: 'none',
+    status: 409,
+    title: 'the saga was already started with a different state',
+    fix: 'Use a new ID for each distinct saga, and start the same ID only with the same state.',
+  },
+  HF_SAGA_SIGNALS_FULL: {
+    effect: 'none',
+    status: 500,
+    title: 'the saga has too many unconsumed events',
+    fix: "Return `undefined` from the wait's `id` for events that the saga does not need. The event is retried and then dead-lettered.",
+  },
+  HF_SAGA_RELEASE_REFUSED: {
+    effect: 'none',
+    status: 500,
+    title: 'this release cannot continue sagas that are still running',
+    fix: 'Keep the step, saga or upcaster until those sagas have finished; `if: () => false` keeps new sagas out of a step. To deploy anyway, pause them with `holdfast sagas pause`.',
+  },
   HF_DECLARATION_INVALID: {
     effect: 'none',
     status: 500,

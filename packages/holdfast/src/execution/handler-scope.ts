@@ -1,23 +1,40 @@
 /**
- * Builds the part of a handler's context that every read-write transaction has: `tx` and `emit`.
+ * Builds the part of a handler's context that every read-write transaction has.
  */
-import type { ServiceContext } from '../context/index.ts'
+import { NO_SAGAS, type ServiceContext } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
+import type { SagaWriter } from '../model/index.ts'
+import { PendingOperations } from './pending-operations.ts'
 import { createEmitter, type Emitter, type PendingEvent } from '../outbox/index.ts'
 
 /** The state of one handler invocation in one transaction. */
 export interface HandlerScope {
   /** The run-time form of `TransactionContext`. Spread it into the context of the handler. */
-  readonly context: { readonly tx: unknown; readonly emit: Emitter['emit'] }
+  readonly context: {
+    readonly tx: unknown
+    readonly emit: Emitter['emit']
+    readonly sagas: SagaWriter
+  }
   /** Closes the scope after the handler has returned, and returns the events that it emitted. */
   collect(): Promise<readonly PendingEvent[]>
 }
 
 /** Opens the scope of one handler invocation. A retried transaction needs a new scope. */
-export function openHandlerScope({ service }: ServiceContext, tx: Transaction): HandlerScope {
+export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction): HandlerScope {
+  const { service } = serviceContext
+  const pending = new PendingOperations()
+  const writer = serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS
+  const sagas: SagaWriter = {
+    get: (saga, id) => pending.track(writer.get(saga, id)),
+    start: (saga, state) => pending.track(writer.start(saga, state)),
+    cancel: (saga, id) => pending.track(writer.cancel(saga, id)),
+  }
   const emitter = createEmitter(service.contract)
   return {
-    context: { tx: service.db.wrapExecutor(tx), emit: emitter.emit },
-    collect: () => emitter.collect(),
+    context: { tx: service.db.wrapExecutor(tx), emit: emitter.emit, sagas },
+    collect: async () => {
+      await pending.settle()
+      return emitter.collect()
+    },
   }
 }

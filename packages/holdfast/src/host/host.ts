@@ -15,6 +15,7 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
 import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { SagaRuntime } from '../sagas/index.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -104,6 +105,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     public: options.public,
+    sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
   }

@@ -354,7 +354,7 @@ export function event<P extends Schema>(options: {
 }): Event<P> {
   assertKnownOptions('event', options, ['payload', 'orderingKey', 'version', 'upcast', 'backlog'])
   const { payload, orderingKey, version = 1, upcast = {}, backlog = {} } = options
-  const problem = checkVersions(version, upcast)
+  const problem = checkVersions(version, upcast, 'an event')
   if (problem !== undefined) throw new HoldfastError('HF_DECLARATION_INVALID', { detail: problem })
   return { kind: 'event', payload, orderingKey, version, upcast, backlog: resolveBacklog(backlog) }
 }
@@ -379,12 +379,16 @@ function resolveBacklog(backlog: BacklogOptions): ResolvedBacklog {
 }
 
 /**
- * Describes what is wrong with an event's versions, if anything. Each version from the oldest
+ * Describes what is wrong with the versions of an event or a saga's state, if anything. Each version from the oldest
  * supported one needs an upcaster to the next.
  */
-function checkVersions(version: number, upcast: Upcasters): string | undefined {
+export function checkVersions(
+  version: number,
+  upcast: Upcasters,
+  subject: string,
+): string | undefined {
   if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
-    return `the version of an event must be an integer from 1 to ${VERSION_MAX}, but is ${version}`
+    return `the version of ${subject} must be an integer from 1 to ${VERSION_MAX}, but is ${version}`
   }
   const upcastVersions = Object.keys(upcast).map(Number)
   const oldest = Math.min(version, ...upcastVersions)
@@ -392,10 +396,10 @@ function checkVersions(version: number, upcast: Upcasters): string | undefined {
     (each) => !(each in upcast),
   )
   if (missing !== undefined)
-    return `an event of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
+    return `${subject} of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
   const tooNew = upcastVersions.find((each) => each >= version)
   if (tooNew === undefined) return undefined
-  return `an event of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
+  return `${subject} of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
 }
 
 /** The highest event version. No real schema should change this often. */

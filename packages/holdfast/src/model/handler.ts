@@ -21,6 +21,7 @@ import type {
 } from './contract.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { Outcome } from './outcome.ts'
+import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
@@ -108,6 +109,8 @@ export interface CallOptions {
 /** The context that every prepare phase receives. It has no transaction. */
 export interface BasePrepareContext {
   readonly call: Call
+  /** Reads and awaits this service's sagas. */
+  readonly sagas: SagaWaiter
   /** Aborts when the result is no longer needed. */
   readonly signal: AbortSignal
 }
@@ -125,6 +128,8 @@ export interface TransactionContext<C extends Contract, Tx> {
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
   readonly emit: Emit<C>
+  /** Starts, reads and cancels this service's sagas in the transaction. */
+  readonly sagas: SagaWriter
 }
 
 /** The context of a command's transaction phase. */
@@ -140,6 +145,8 @@ export interface CommandContext<C extends Contract, Op, Tx> extends TransactionC
 /** The context of a query's transaction phase. The transaction is read-only. */
 export interface QueryContext<Op, Tx> {
   readonly tx: Tx
+  /** Reads this service's sagas. */
+  readonly sagas: SagaReader
   readonly input: HandlerInput<Op>
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
 }

@@ -120,3 +120,37 @@ export {
   findSystem,
 } from './system.ts'
 export { unchecked } from './unchecked.ts'
+export {
+  type Saga,
+  saga,
+  type SagaConcurrency,
+  sagaOperations,
+  type SagaOptions,
+  sagaSignals,
+} from './saga.ts'
+export {
+  type CallStep,
+  childrenOf,
+  flattenSteps,
+  LOCAL_TIMEOUT_MS_DEFAULT,
+  type LocalStep,
+  type LoopStep,
+  type RetryPolicy,
+  type SagaStep,
+  type SleepStep,
+  type StepFunction,
+  type WaitStep,
+} from './saga-builder.ts'
+export type {
+  CancelSagaResult,
+  SagaFailure,
+  SagaReader,
+  SagaReference,
+  SagaSnapshot,
+  SagaStatus,
+  SagaWaiter,
+  SagaWriter,
+  StartedSaga,
+} from './saga-client.ts'
+export type { SagaAbort, SagaRetry, Steps, StepsWithPivot } from './saga-steps.ts'
+export type { Upcasters } from './contract.ts'

@@ -15,6 +15,8 @@ import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
+import type { Saga } from './saga.ts'
+import { assertSagasBelong, withSagaSubscriptions } from './service-sagas.ts'
 import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -44,6 +46,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
   readonly handlers: HandlersOf<C, Tx>
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
+  /** The sagas that this service runs. It subscribes to the events that they wait for. */
+  readonly sagas?: readonly Saga[]
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -77,6 +81,7 @@ export interface Service {
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
+  readonly sagas: readonly Saga[]
 }
 
 /**
@@ -98,6 +103,7 @@ export function service<C extends Contract, Tx>(
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
+    'sagas',
     'uses',
     'quota',
     'serverTiming',
@@ -108,6 +114,8 @@ export function service<C extends Contract, Tx>(
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
+  const { sagas = [] } = options
+  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
     contract,
@@ -121,7 +129,8 @@ export function service<C extends Contract, Tx>(
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
-    subscriptions: options.subscriptions ?? [],
+    subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
+    sagas,
   })
 }
 

@@ -46,6 +46,8 @@ export interface Subscription<C extends Contract = Contract, Tx = unknown> {
    * The most events that one handler invocation receives. Present only for a batch subscription.
    */
   readonly maxBatchSize?: number
+  /** True if the event is also passed to the sagas that wait for it, in the same transaction. */
+  readonly isAwaitedBySaga?: boolean
   /**
    * Links the handler's types to those of the enclosing service. It is never present at run time.
    */

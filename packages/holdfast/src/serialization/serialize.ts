@@ -52,7 +52,13 @@ export interface Serialized {
 export type Serialization = Serialized | Rejection
 
 /** What a value is sent as. */
-export type Destination = 'input' | 'external input' | 'output' | 'business error' | 'event'
+export type Destination =
+  | 'input'
+  | 'external input'
+  | 'output'
+  | 'business error'
+  | 'event'
+  | 'stored'
 
 const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
   input: { untypedDates: 'reject' },
@@ -60,6 +66,7 @@ const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
   output: { untypedDates: 'reject' },
   'business error': { untypedDates: 'reject', depth: 1 },
   event: { untypedDates: 'reject', isStored: true },
+  stored: { untypedDates: 'reject', isStored: true },
 }
 
 /**

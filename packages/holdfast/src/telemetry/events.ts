@@ -9,6 +9,22 @@ import type { Code } from '../errors/index.ts'
 /** Lists the four possible outcomes of a call or a delivery. */
 export type TelemetryOutcome = 'ok' | 'refused' | 'failed' | 'unknown'
 
+/** What happened to a saga. */
+export type SagaChange =
+  | 'started'
+  | 'step-started'
+  | 'step-completed'
+  | 'step-failed'
+  | 'signaled'
+  | 'signal-unmatched'
+  | 'compensating'
+  | 'compensation-started'
+  | 'step-compensated'
+  | 'stuck'
+  | 'claim-lost'
+  | 'completed'
+  | 'compensated'
+
 /** Describes something that happened in `service`. Durations are in ms. */
 export type TelemetryEvent =
   | {
@@ -95,6 +111,19 @@ export type TelemetryEvent =
       readonly attempts: number
       readonly retryInMs: number | undefined
       readonly error: string
+    }
+  | {
+      /** A saga changed. The change has been committed. */
+      readonly type: 'saga'
+      readonly service: string
+      readonly saga: string
+      readonly id: string
+      readonly change: SagaChange
+      /** The step's name and loop indexes, such as `reserve[2]`. */
+      readonly step: string | undefined
+      /** The error or reason. It can include the message of an error that a step threw. */
+      readonly detail: string | undefined
+      readonly traceId: string | undefined
     }
   | {
       readonly type: 'lease'

@@ -7,7 +7,7 @@ export {
   type PublicClient,
   type OperationContext,
 } from './context.ts'
-export type { TelemetryEvent, TelemetryListener } from './events.ts'
+export type { SagaChange, TelemetryEvent, TelemetryListener } from './events.ts'
 export { addFrameworkFolder, isFrameworkFrame, findUserLocation } from './source-location.ts'
 export {
   childTrace,

@@ -49,6 +49,8 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return describeDeliveryFailure(event)
     case 'error':
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
+    case 'saga':
+      return describeSaga(event)
     case 'lifecycle':
       return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
     case 'event.delivered':
@@ -57,6 +59,17 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     default:
       return unreachable(event)
   }
+}
+
+function describeSaga(
+  event: Extract<TelemetryEvent, { readonly type: 'saga' }>,
+): string | undefined {
+  const { saga, id, change, step, detail } = event
+  if (change === 'step-started' || change === 'compensation-started') return undefined
+  const isGood = ['started', 'signaled', 'step-completed', 'completed'].includes(change)
+  const color = change === 'stuck' ? 'red' : isGood ? 'green' : 'yellow'
+  const subject = step === undefined ? saga : `${saga}/${step}`
+  return `◆ ${subject.padEnd(30)} ${paint(color, change)} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`
 }
 
 function describeRequest(

@@ -255,8 +255,30 @@ async function runHandler(
     const scope = openHandlerScope(serviceContext, tx)
     // The cast is safe because the handler was declared for this payload, contract and database.
     await handler.run({ ...scope.context, ...received } as never)
+    if (first.subscription.isAwaitedBySaga === true)
+      await signalSagas(serviceContext, tx, receivedEvents)
     return scope.collect()
   })
+}
+
+/** Stores the events for the sagas that wait for them. */
+async function signalSagas(
+  { sagas }: ServiceContext,
+  tx: Transaction,
+  receivedEvents: readonly ReceivedEvent[],
+): Promise<void> {
+  assert(sagas !== undefined, 'a service with sagas runs in a host')
+  for (const { subscription, event, envelope } of receivedEvents) {
+    const { id: eventId, version = 1, payload = null } = envelope
+    // oxlint-disable-next-line no-await-in-loop -- Events with the same key are stored in order.
+    await sagas.signal(tx, {
+      declared: subscription.event,
+      parsed: event,
+      eventId,
+      version,
+      payload,
+    })
+  }
 }
 
 async function validatePayload(
@@ -313,7 +335,7 @@ async function runPrepare(
     // The cast below is safe because the handler was declared for this event's payload.
     const call = dependencies.bind(timed, undefined, claim)
     const preparing = prepare(
-      createPrepareContext({ event, id: envelope.id }, call, timed) as never,
+      createPrepareContext(serviceContext, { event, id: envelope.id }, call, timed) as never,
     )
     return await awaitUntilDeadline(
       delivery,

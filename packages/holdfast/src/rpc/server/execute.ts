@@ -23,7 +23,7 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
@@ -182,7 +182,8 @@ async function handleQuery(
   incoming: RequestContext,
   handler: AnyHandler,
 ): Promise<Reply> {
-  const { database, service } = server.serviceContext
+  const { serviceContext } = server
+  const { database, service } = serviceContext
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
   const { isolation = 'read committed' } = service.db
@@ -190,14 +191,14 @@ async function handleQuery(
   const bounds = { timeoutMs, readOnly: true, isolation }
   const encoded = await database.transaction(bounds, (tx) => {
     onBegin()
-    return runQueryHandler(service, incoming, handler, { tx, prepared })
+    return runQueryHandler(serviceContext, incoming, handler, { tx, prepared })
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
 }
 
 /** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
 async function runQueryHandler(
-  { db }: ServiceContext['service'],
+  { service, sagas }: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
@@ -205,7 +206,8 @@ async function runQueryHandler(
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: db.wrapExecutor(tx),
+    tx: service.db.wrapExecutor(tx),
+    sagas: sagas?.inTransaction(tx) ?? NO_SAGAS,
     input: copyForAttempt(incoming.input),
     refuse,
     prepared: copyForAttempt(prepared),

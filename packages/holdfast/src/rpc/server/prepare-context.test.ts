@@ -10,6 +10,7 @@ test('the signal aborts with the request, and a copy of the context has the same
   const timed = new TimedSignal({ reason }, undefined)
   const call = (() => {}) as unknown as Call // This function is never called.
   const context: PrepareContext<{ sku: string }> = createPrepareContext(
+    {},
     { input: { sku: 'a' } },
     call,
     timed,

@@ -1,6 +1,7 @@
 /**
  * The context passed to a handler's prepare phase.
  */
+import { NO_SAGAS, type ServiceContext } from '../../context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
 
@@ -9,6 +10,7 @@ import type { TimedSignal } from '../../world/index.ts'
  * reads it.
  */
 export function createPrepareContext<Subject extends object>(
+  { sagas }: Pick<ServiceContext, 'sagas'>,
   subject: Subject,
   call: Call,
   timed: TimedSignal,
@@ -16,6 +18,7 @@ export function createPrepareContext<Subject extends object>(
   return {
     ...subject,
     call,
+    sagas: sagas?.outsideTransaction(timed) ?? NO_SAGAS,
     get signal() {
       return timed.signal
     },

@@ -24,7 +24,7 @@ import { createPrepareContext } from './prepare-context.ts'
  * inbox claim that deduplicates the request.
  */
 export async function runPreparePhase(
-  { dependencies }: ServerContext,
+  { serviceContext, dependencies }: ServerContext,
   incoming: RequestContext,
   handler: Handler<never, never, unknown>,
   claim?: Claim,
@@ -43,7 +43,9 @@ export async function runPreparePhase(
   const call = dependencies.bind(timed, listener, claim)
   try {
     // The handler was declared for this operation, and the input has passed its schema.
-    return await handler.prepare(createPrepareContext({ input }, call, timed) as never)
+    return await handler.prepare(
+      createPrepareContext(serviceContext, { input }, call, timed) as never,
+    )
   } catch (error) {
     throw toPrepareError(error)
   }

@@ -1,0 +1,36 @@
+/**
+ * The interface through which handlers reach the sagas of their service. The `sagas` folder
+ * implements it.
+ */
+import type { Transaction } from '../db/index.ts'
+import { HoldfastError } from '../errors/index.ts'
+import type { Event, NamedOperation, SagaWaiter, SagaWriter } from '../model/index.ts'
+
+/** A delivered event that sagas may be waiting for. */
+export interface SagaEvent {
+  readonly declared: NamedOperation<Event>
+  /** The payload as parsed by the event's schema. */
+  readonly parsed: unknown
+  readonly eventId: string
+  /** The version and the JSON of the payload as it was delivered. */
+  readonly version: number
+  readonly payload: unknown
+}
+
+/** Creates the `sagas` object of handlers, and passes events to the sagas that wait for them. */
+export interface SagaAccess {
+  inTransaction(tx: Transaction): SagaWriter
+  outsideTransaction(abort: { readonly aborted: boolean }): SagaWaiter
+  signal(tx: Transaction, event: SagaEvent): Promise<void>
+}
+
+const reject = (): Promise<never> =>
+  Promise.reject(new HoldfastError('HF_SAGA_INVALID', { detail: 'this service runs no sagas' }))
+
+/** The `sagas` object of a service that runs without a host. */
+export const NO_SAGAS: SagaWriter & SagaWaiter = {
+  get: reject,
+  start: reject,
+  cancel: reject,
+  wait: reject,
+}

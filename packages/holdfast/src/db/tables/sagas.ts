@@ -1,0 +1,90 @@
+/**
+ * The tables in which sagas are stored.
+ */
+
+/** Creates the saga tables. */
+export const SAGA_TABLES = `
+create table hf.saga (
+  name          text not null,
+  id            text not null,
+  status        text not null check (status in ('unmatched', 'running', 'compensating', 'completed', 'compensated')),
+  key           text not null default '',
+  definition    text not null default '',
+  fingerprint   bytea,
+  context       jsonb not null default '{}',
+  progress      jsonb not null default '{}',
+  signals       jsonb not null default '[]',
+  cancel_reason text,
+  is_paused     boolean not null default false,
+  changes       int not null default 0,
+  token         int not null default 0,
+  owner         text,
+  is_ready      boolean not null default false,
+  wake_at       timestamptz,
+  stuck_reason  text,
+  started_at    timestamptz not null default clock_timestamp(),
+  updated_at    timestamptz not null default clock_timestamp(),
+  expires_at    timestamptz,
+  primary key (name, id),
+  constraint saga_wakes check (expires_at is not null or wake_at is not null or stuck_reason is not null or is_paused)
+) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
+-- Each row is in few of these indexes, so that sleeping and finished sagas do not slow down the others.
+create index saga_ready   on hf.saga (name, key, wake_at) where is_ready;
+create index saga_timer   on hf.saga (wake_at) where not is_ready and wake_at is not null;
+create index saga_claimed on hf.saga (name, key) where owner is not null;
+create index saga_stuck   on hf.saga (name) where stuck_reason is not null;
+create index saga_expiry  on hf.saga (expires_at) where expires_at is not null;
+comment on table  hf.saga               is 'One row per saga, with its state and the progress of its steps';
+comment on column hf.saga.status        is 'unmatched: events have arrived, but the saga has not started';
+comment on column hf.saga.key           is 'Concurrency key, or empty if the saga declares none';
+comment on column hf.saga.definition    is 'Hash of the definition that last ran the saga (hf.saga_definition)';
+comment on column hf.saga.fingerprint   is 'SHA-256 of the initial state. A start with a different state is rejected';
+comment on column hf.saga.context       is 'Trace context and principal of the transaction that started the saga';
+comment on column hf.saga.progress      is 'The state, and a record of each step that was reached';
+comment on column hf.saga.signals       is 'Events that no step has consumed';
+comment on column hf.saga.changes       is 'Counts events, cancellations and pauses, so that a worker cannot overlook one';
+comment on column hf.saga.token         is 'Fencing token. Increases with every claim';
+comment on column hf.saga.owner         is 'ID of the process that has claimed the saga';
+comment on column hf.saga.is_ready      is 'True if the saga is due and waits for a worker';
+comment on column hf.saga.wake_at       is 'When the saga is due, or when its claim expires';
+comment on column hf.saga.stuck_reason  is 'Why the saga keeps failing or needs an operator';
+comment on column hf.saga.expires_at    is 'When the row is deleted. Null until the saga has finished';
+
+create table hf.saga_definition (
+  name          text not null,
+  hash          text not null,
+  outline       jsonb not null,
+  first_seen_at timestamptz not null default clock_timestamp(),
+  last_seen_at  timestamptz not null default clock_timestamp(),
+  primary key (name, hash)
+);
+comment on table  hf.saga_definition              is 'The definitions of each saga that releases have declared';
+comment on column hf.saga_definition.name         is 'Name of the saga. The empty name records the set of sagas that a release declares';
+comment on column hf.saga_definition.last_seen_at is 'Last heartbeat of an instance that runs this definition';
+
+create table hf.saga_control (
+  name            text primary key,
+  is_paused       boolean not null default false,
+  max_concurrency int check (max_concurrency > 0)
+);
+comment on table hf.saga_control is 'Operator settings for all sagas with one name. The row is locked to enforce concurrency limits';
+
+create table hf.saga_audit (
+  at     timestamptz not null default clock_timestamp(),
+  name   text not null,
+  id     text,
+  action text not null,
+  actor  text not null,
+  detail text not null
+);
+create index saga_audit_saga on hf.saga_audit (name, id, at);
+comment on table  hf.saga_audit    is 'Every change that an operator has made to a saga';
+comment on column hf.saga_audit.id is 'Null if the action applied to all sagas with this name';
+
+create function hf.assert_saga_saved(is_saved boolean) returns void language plpgsql as $$
+begin
+  if not is_saved then
+    raise exception 'the saga was claimed or changed by another process' using errcode = 'HF0S1';
+  end if;
+end $$;
+`

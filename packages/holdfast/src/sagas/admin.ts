@@ -1,0 +1,289 @@
+/**
+ * Lets operators inspect and control sagas. Each change commits together with its audit entry.
+ */
+import type { Database, Executor } from '../db/index.ts'
+import { HoldfastError } from '../errors/index.ts'
+import type { CancelSagaResult, Saga, SagaStatus } from '../model/index.ts'
+import { cancelSaga } from './client.ts'
+import { stepOf } from './planner.ts'
+import { isActive, type Progress, type StepRecord, type StoredSignal } from './progress.ts'
+import { epochMs, WAKE_SQL } from './store.ts'
+import { toStoredText } from './values.ts'
+
+/** One line of a list of sagas. Times are milliseconds since the Unix epoch. */
+export interface SagaSummary {
+  readonly name: string
+  readonly id: string
+  /** `unmatched` means that events have arrived for a saga that has not started. */
+  readonly status: SagaStatus | 'unmatched'
+  readonly key: string
+  /** The steps in progress. */
+  readonly steps: readonly string[]
+  readonly stuckReason: string | null
+  /** True if the saga, or all sagas with its name, are paused. */
+  readonly isPaused: boolean
+  readonly unconsumedEvents: number
+  readonly startedAtMs: number
+  readonly updatedAtMs: number
+  /** When the saga is due, or `null` if it has finished, is running or waits for an operator. */
+  readonly wakeAtMs: number | null
+}
+
+/** One change by an operator. `id` is `null` if it applied to all sagas with the name. */
+export interface SagaAuditEntry {
+  readonly atMs: number
+  readonly id: string | null
+  readonly action: string
+  readonly actor: string
+  readonly detail: string
+}
+
+/** Everything that is stored about one saga. */
+export interface SagaDetails extends SagaSummary {
+  /** `null` if the status is `unmatched`. */
+  readonly progress: Progress | null
+  readonly signals: readonly StoredSignal[]
+  readonly cancelReason: string | null
+  /** The latest 100 entries, oldest first. */
+  readonly audit: readonly SagaAuditEntry[]
+}
+
+/** Selects sagas. The result is ordered by name and ID. */
+export interface SagaFilter {
+  readonly name?: string | undefined
+  readonly status?: SagaSummary['status'] | 'unfinished' | 'stuck' | 'paused' | undefined
+  readonly key?: string | undefined
+  /** The last saga of the previous page. */
+  readonly after?: { readonly name: string; readonly id: string } | undefined
+  readonly limit: number
+}
+
+/** Who makes a change, and why. */
+export interface Operator {
+  readonly actor: string
+  readonly reason?: string | undefined
+}
+
+/** Identifies one saga, or without an ID all sagas with a name. */
+interface Target {
+  readonly name: string
+  readonly id?: string | undefined
+}
+
+const TIMEOUT = { timeoutMs: 30_000 }
+
+const SOURCE = 'hf.saga as saga left join hf.saga_control as control using (name)'
+const IS_PAUSED = `(saga.expires_at is null and (saga.is_paused or coalesce(control.is_paused, false)))`
+const IS_OVERDUE = `(is_ready and wake_at < now() - interval '5 minutes' and not ${IS_PAUSED})`
+const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it waits for a concurrency limit.`
+
+const SUMMARY = `name, id, status, key, ${IS_PAUSED} as "isPaused",
+  coalesce(stuck_reason, case when ${IS_OVERDUE} then '${OVERDUE}' end) as "stuckReason",
+  jsonb_path_query_array(progress, '$.steps[*] ? (@.status == "running" || @.status == "compensating").path') as steps,
+  jsonb_array_length(signals) as "unconsumedEvents",
+  ${epochMs('started_at')} as "startedAtMs", ${epochMs('updated_at')} as "updatedAtMs",
+  case when owner is null then ${epochMs('wake_at')} end as "wakeAtMs"`
+
+/** Lists sagas. */
+export async function listSagas(database: Database, filter: SagaFilter): Promise<SagaSummary[]> {
+  const { name = null, status = null, key = null, after, limit } = filter
+  const { rows } = await database.query<SagaSummary>(
+    `select ${SUMMARY} from ${SOURCE}
+     where ($1::text is null or name = $1) and ($3::text is null or key = $3) and (name, id) > ($4, $5)
+       and case $2::text when 'unfinished' then expires_at is null when 'paused' then ${IS_PAUSED}
+             when 'stuck' then stuck_reason is not null or ${IS_OVERDUE}
+             else $2 is null or status = $2 end
+     order by name, id limit $6`,
+    [name, status, key, after?.name ?? '', after?.id ?? '', limit],
+    TIMEOUT,
+  )
+  return rows
+}
+
+/** Returns one saga. @throws HF_USAGE if it does not exist. */
+export async function showSaga(database: Database, name: string, id: string): Promise<SagaDetails> {
+  const { rows } = await database.query<Omit<SagaDetails, 'audit'>>(
+    `select ${SUMMARY}, nullif(progress, '{}') as progress, signals, cancel_reason as "cancelReason"
+     from ${SOURCE} where name = $1 and id = $2`,
+    [name, id],
+  )
+  const [row] = rows
+  if (row === undefined) throw notFound(name, id)
+  return { ...row, audit: await readSagaAudit(database, { name, id }) }
+}
+
+/** Returns the latest 100 changes to a saga and to all sagas with its name, oldest first. */
+export async function readSagaAudit(database: Database, target: Target): Promise<SagaAuditEntry[]> {
+  const { rows } = await database.query<SagaAuditEntry>(
+    `select ${epochMs('at')} as "atMs", id, action, actor, detail from hf.saga_audit
+     where name = $1 and (id is null or id = $2) order by at desc limit 100`,
+    [target.name, target.id ?? null],
+  )
+  return rows.toReversed()
+}
+
+/** Cancels a saga, and resumes it if it was paused. @throws HF_USAGE if that is too late. */
+export async function cancelSagaAsOperator(
+  database: Database,
+  target: { readonly name: string; readonly id: string },
+  operator: Operator,
+): Promise<CancelSagaResult> {
+  const { name, id } = target
+  return database.transaction(TIMEOUT, async (tx) => {
+    const reason = `Canceled by ${operator.actor}${operator.reason ? `: ${operator.reason}` : ''}`
+    const result = await cancelSaga(tx, target, reason)
+    if (result === 'not-found') throw notFound(name, id)
+    if (result === 'too-late')
+      throw refuse(name, id, 'has passed its pivot or completed', 'It can only continue forward.')
+    await tx.query(SET_PAUSED, [name, id, false])
+    await audit(tx, target, 'cancel', operator)
+    return result
+  })
+}
+
+const SET_PAUSED = `
+  update hf.saga as saga set is_paused = $3, ${WAKE_SQL}
+  where name = $1 and id = $2 and expires_at is null`
+
+/**
+ * Pauses or resumes one saga, or all sagas with a name. A step in progress finishes first, and
+ * timeouts keep running. When all are resumed, `maxConcurrency` limits how many execute at once.
+ *
+ * @throws HF_USAGE if the saga does not exist or has finished.
+ */
+export async function setSagaPaused(
+  database: Database,
+  target: Target,
+  change: { readonly isPaused: boolean; readonly maxConcurrency?: number | undefined },
+  operator: Operator,
+): Promise<void> {
+  const { name, id } = target
+  const { isPaused, maxConcurrency } = change
+  await database.transaction(TIMEOUT, async (tx) => {
+    if (id === undefined) {
+      await tx.query(
+        `insert into hf.saga_control values ($1, $2, $3) on conflict (name) do update
+         set is_paused = excluded.is_paused, max_concurrency = excluded.max_concurrency`,
+        [name, isPaused, maxConcurrency ?? null],
+      )
+    } else {
+      await lockUnfinished(tx, name, id)
+      await tx.query(SET_PAUSED, [name, id, isPaused])
+    }
+    const limit = maxConcurrency === undefined ? '' : ` with concurrency ${maxConcurrency}`
+    await audit(tx, target, isPaused ? 'pause' : `resume${limit}`, operator)
+  })
+}
+
+/** The outcome that an operator has established for a failing step, outside of Holdfast. */
+export type AssumedOutcome = 'succeeded' | 'failed'
+
+/**
+ * Retries the failing steps of a saga now, and returns their paths. With `assume`, the one failing
+ * step is not repeated but recorded with that outcome.
+ *
+ * @throws HF_USAGE if the saga does not exist, has finished or has no failing step.
+ */
+export async function retrySaga(
+  database: Database,
+  { saga, id, assume }: { saga: Saga; id: string; assume?: AssumedOutcome | undefined },
+  operator: Operator,
+): Promise<readonly string[]> {
+  const { name } = saga
+  return database.transaction(TIMEOUT, async (tx) => {
+    const { progress, isStuck } = await lockUnfinished(tx, name, id)
+    const failing = progress.steps.filter((each) => isActive(each) && each.failures !== undefined)
+    const [only] = failing
+    if (only === undefined && (!isStuck || assume !== undefined))
+      throw refuse(
+        name,
+        id,
+        'has no failing step',
+        'Run `holdfast sagas show` to see what it waits for.',
+      )
+    if (assume === undefined || only === undefined) failing.forEach(resetFailures)
+    else if (failing.length === 1) assumeOutcome(saga, id, progress, only, assume)
+    else throw refuse(name, id, 'has several failing steps', 'Retry it without `--assume`.')
+    // The new token fences a worker that is running the saga on the old progress.
+    await tx.query(
+      `update hf.saga set progress = $3::jsonb, token = token + 1, owner = null, stuck_reason = null,
+         is_ready = true, wake_at = clock_timestamp(), updated_at = clock_timestamp()
+       where name = $1 and id = $2`,
+      [name, id, JSON.stringify(progress)],
+    )
+    const paths = failing.map(({ path }) => path)
+    const action = assume === undefined ? 'retry' : `assume that '${only?.path}' ${assume}`
+    await audit(tx, { name, id }, action, operator)
+    return paths
+  })
+}
+
+function resetFailures(record: StepRecord): void {
+  // The old key would only replay the stored business error.
+  if (record.failures?.isRefused === true) record.generation = (record.generation ?? 0) + 1
+  delete record.failures
+}
+
+function assumeOutcome(
+  saga: Saga,
+  id: string,
+  progress: Progress,
+  record: StepRecord,
+  outcome: AssumedOutcome,
+): void {
+  if (record.isInFlight === true)
+    throw refuse(
+      saga.name,
+      id,
+      'has an attempt in flight',
+      'Pause it, wait for the attempt, and try again.',
+    )
+  record.note = `An operator recorded that it ${outcome}`
+  if (outcome === 'succeeded') {
+    if (record.status === 'running') record.mayHaveEffect = true
+    if (stepOf(saga, record)?.phase === 'pivot') progress.pivot = 'passed'
+    record.status = record.status === 'running' ? 'done' : 'compensated'
+    return
+  }
+  if (progress.pivot === 'passed' || progress.failure !== undefined) {
+    const fix = 'Do the work by hand, and use `--assume succeeded`.'
+    throw refuse(saga.name, id, 'has passed its pivot or is already being compensated', fix)
+  }
+  record.status = 'failed'
+  delete progress.pivot
+  progress.failure = { reason: 'failed', step: record.name, message: record.note }
+}
+
+async function lockUnfinished(
+  tx: Executor,
+  name: string,
+  id: string,
+): Promise<{ readonly progress: Progress; readonly isStuck: boolean }> {
+  const { rows } = await tx.query<{ status: string; progress: Progress; isStuck: boolean }>(
+    `select status, progress, stuck_reason is not null as "isStuck" from hf.saga
+     where name = $1 and id = $2 and status <> 'unmatched' for no key update`,
+    [name, id],
+  )
+  const [row] = rows
+  if (row === undefined) throw notFound(name, id)
+  if (row.status === 'running' || row.status === 'compensating') return row
+  throw refuse(name, id, `has already finished as ${row.status}`, 'Nothing was changed.')
+}
+
+async function audit(tx: Executor, target: Target, action: string, by: Operator): Promise<void> {
+  await tx.query(
+    'insert into hf.saga_audit (name, id, action, actor, detail) values ($1, $2, $3, $4, $5)',
+    [target.name, target.id ?? null, action, toStoredText(by.actor), toStoredText(by.reason ?? '')],
+  )
+}
+
+function notFound(name: string, id: string): HoldfastError {
+  return refuse(name, id, 'was not found', 'Run `holdfast sagas list` to see the stored sagas.')
+}
+
+function refuse(name: string, id: string, problem: string, fix: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', {
+    detail: `saga '${name}' with the ID '${toStoredText(id)}' ${problem}`,
+    fix,
+  })
+}

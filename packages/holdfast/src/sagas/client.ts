@@ -1,0 +1,171 @@
+/**
+ * Starts, reads, signals and cancels sagas in a transaction that somebody else has opened.
+ *
+ * Invariants:
+ *   C1. A saga exists if and only if the transaction that started it commits.
+ *   C2. An event for a saga that has not started creates the saga's row as `unmatched`. The event
+ *       and the start therefore lock the same row, and neither can miss the other.
+ */
+import { createHash } from 'node:crypto'
+import type { Executor } from '../db/index.ts'
+import { HoldfastError } from '../errors/index.ts'
+import type {
+  CancelSagaResult,
+  Saga,
+  SagaSnapshot,
+  SagaStatus,
+  StartedSaga,
+} from '../model/index.ts'
+import { canonicalJson, unstorable } from '../serialization/index.ts'
+import { currentContext, formatTraceparent } from '../telemetry/index.ts'
+import type { Progress, StoredSignal } from './progress.ts'
+import { definitionOf } from './releases.ts'
+import { inMs, type StoredContext, WAKE_SQL } from './store.ts'
+import { checkIdentifier, decodeState, encodeState, toStoredJson, toStoredText } from './values.ts'
+
+/** Bounds the unconsumed events of one saga. */
+const SIGNALS_MAX = 100
+const SIGNAL_BYTES_MAX = 4 * 1024 * 1024
+
+/**
+ * Starts a saga in the transaction of `executor`, for code that does not run in a Holdfast handler.
+ * The service's host must use the same database. It picks the saga up within a second of the commit.
+ *
+ * @throws HF_SAGA_INVALID if the state or the ID is invalid.
+ * @throws HF_SAGA_CONFLICT if the ID was already started with a different state.
+ */
+export async function startSaga<Input>(
+  executor: Executor,
+  saga: Saga<Input>,
+  state: NoInfer<Input>,
+): Promise<StartedSaga> {
+  const { json, value } = await encodeState(saga, state)
+  // Both functions were declared for this saga's state.
+  const id = checkIdentifier(saga.id(value as never), `the ID of '${saga.name}'`)
+  const { key: keyOf } = saga.concurrency
+  const key = keyOf && checkIdentifier(keyOf(value as never), `the key of '${saga.name}'`)
+  // Defaults can differ between two starts, so the fingerprint covers only what the caller passed.
+  const passed = await toStoredJson(saga.state, state, 'the state')
+  const fingerprint = createHash('sha256').update(canonicalJson(passed)).digest()
+  const progress: Progress = { state: json, version: saga.version, steps: [] }
+  const { hash } = definitionOf(saga)
+  const values = [
+    key ?? '',
+    hash,
+    fingerprint,
+    JSON.stringify(captureContext()),
+    JSON.stringify(progress),
+  ]
+  const { rowCount } = await executor.query(START_SQL, [saga.name, id, ...values])
+  if (rowCount === 1) return { id, isNew: true }
+  const same = await executor.query(
+    'select 1 from hf.saga where name = $1 and id = $2 and fingerprint = $3',
+    [saga.name, id, fingerprint],
+  )
+  if (same.rowCount === 1) return { id, isNew: false }
+  throw new HoldfastError('HF_SAGA_CONFLICT', {
+    detail: `'${saga.name}' was already started for the ID '${toStoredText(id)}' with a different state`,
+  })
+}
+
+function captureContext(): StoredContext {
+  const trace = currentContext()?.trace
+  return trace === undefined ? {} : { traceparent: formatTraceparent(trace) }
+}
+
+const START_SQL = `
+  insert into hf.saga as saga (name, id, key, definition, fingerprint, context, progress, status, is_ready, wake_at)
+  values ($1, $2, $3, $4, $5, $6::jsonb, $7::jsonb, 'running', true, clock_timestamp())
+  on conflict (name, id) do update set
+    key = excluded.key, definition = excluded.definition, fingerprint = excluded.fingerprint,
+    context = excluded.context, progress = excluded.progress, status = 'running', is_ready = true,
+    wake_at = excluded.wake_at, started_at = excluded.started_at, expires_at = null
+  where saga.status = 'unmatched'`
+
+/**
+ * Reads a saga with `executor`, for code that does not run in a Holdfast handler. Returns
+ * `undefined` if the saga has not started or is no longer retained.
+ *
+ * @throws HF_SAGA_INVALID if the stored state does not match the schema.
+ */
+export async function getSaga<State>(
+  executor: Executor,
+  saga: Saga<never, State>,
+  id: string,
+): Promise<SagaSnapshot<State> | undefined> {
+  if (unstorable(id) !== undefined) return undefined
+  // The JSON is read as text, because an application's driver can have its own type parsers.
+  const { rows } = await executor.query<{
+    status: SagaStatus
+    progress: string
+    stuck: string | null
+  }>(
+    `select status, (progress - 'steps')::text as progress, stuck_reason as stuck from hf.saga
+     where name = $1 and id = $2 and status <> 'unmatched'`,
+    [saga.name, id],
+  )
+  const [row] = rows
+  if (row === undefined) return undefined
+  const progress: Omit<Progress, 'steps'> = JSON.parse(row.progress)
+  // The value was parsed by this saga's schema.
+  const state = (await decodeState(saga, progress)).value as State
+  return {
+    id,
+    status: row.status,
+    state,
+    failure: progress.failure,
+    stuckReason: row.stuck ?? undefined,
+  }
+}
+
+/** Requests the compensation of a saga. `reason` becomes the message of its failure. */
+export async function cancelSaga(
+  executor: Executor,
+  { name, id }: { readonly name: string; readonly id: string },
+  reason: string,
+): Promise<CancelSagaResult> {
+  if (unstorable(id) !== undefined) return 'not-found'
+  const { rows } = await executor.query<{ status: SagaStatus; pivot: Progress['pivot'] | null }>(
+    `select status, progress->>'pivot' as pivot from hf.saga
+     where name = $1 and id = $2 and status <> 'unmatched' for no key update`,
+    [name, id],
+  )
+  const [row] = rows
+  if (row === undefined) return 'not-found'
+  if (row.status === 'completed' || row.pivot === 'passed') return 'too-late'
+  if (row.status !== 'running') return 'canceled'
+  await executor.query(
+    `update hf.saga as saga set cancel_reason = coalesce(cancel_reason, $3), ${WAKE_SQL}
+     where name = $1 and id = $2`,
+    [name, id, toStoredText(reason)],
+  )
+  return row.pivot === 'started' ? 'pending' : 'canceled'
+}
+
+/**
+ * Stores an event for a saga and returns the saga's status.
+ *
+ * @throws HF_SAGA_SIGNALS_FULL if the saga has too many unconsumed events.
+ */
+export async function signalSaga(
+  executor: Executor,
+  saga: Saga,
+  id: string,
+  signal: StoredSignal,
+): Promise<SagaStatus | 'unmatched'> {
+  const { rows } = await executor.query<{ status: SagaStatus | 'unmatched' }>(
+    `insert into hf.saga as saga (name, id, status, signals, expires_at)
+     values ($1, $2, 'unmatched', $3::jsonb, ${inMs('$4')})
+     on conflict (name, id) do update set signals = saga.signals || excluded.signals, ${WAKE_SQL},
+       expires_at = case when saga.status = 'unmatched' then excluded.expires_at else saga.expires_at end
+     where jsonb_array_length(saga.signals) < ${SIGNALS_MAX}
+       and octet_length(saga.signals::text) < ${SIGNAL_BYTES_MAX}
+     returning status`,
+    [saga.name, id, JSON.stringify([signal]), saga.retentionMs],
+  )
+  const [row] = rows
+  if (row !== undefined) return row.status
+  throw new HoldfastError('HF_SAGA_SIGNALS_FULL', {
+    detail: `'${saga.name}' with the ID '${toStoredText(id)}' already holds ${SIGNALS_MAX} events, or 4 MiB of events, that no step has consumed`,
+  })
+}

@@ -1,0 +1,24 @@
+/**
+ * Durable sagas.
+ *
+ * Start with `run.ts`, which runs one saga. `planner.ts` decides what it does next, `store.ts` has
+ * the SQL that claims and saves it, and `worker.ts` finds the sagas that are due.
+ */
+export { getSaga, startSaga } from './client.ts'
+export { SagaRuntime } from './runtime.ts'
+export { createSagaWorker } from './worker.ts'
+export {
+  type AssumedOutcome,
+  cancelSagaAsOperator,
+  listSagas,
+  type Operator,
+  readSagaAudit,
+  retrySaga,
+  type SagaAuditEntry,
+  type SagaDetails,
+  type SagaFilter,
+  type SagaSummary,
+  setSagaPaused,
+  showSaga,
+} from './admin.ts'
+export type { Progress, StepRecord } from './progress.ts'

@@ -1,0 +1,180 @@
+/**
+ * Records the outcome of a step's attempt in a saga's progress. It does no I/O.
+ */
+import { assert, type Code, type HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { type CallStep, type LocalStep, type SagaFailure, unchecked } from '../model/index.ts'
+import { type Draft, isAbort } from './draft.ts'
+import { type Action, stepOf } from './planner.ts'
+import type { StepRecord } from './progress.ts'
+import { describeError, toStoredJson } from './values.ts'
+
+/** The outcome of a call, without the types of its operation. */
+export type CallOutcome =
+  | { readonly kind: 'ok'; readonly value: unknown }
+  | {
+      readonly kind: 'refused'
+      readonly refusal: { readonly code: string; readonly data: unknown }
+    }
+  | { readonly kind: 'failed' | 'unknown'; readonly error: HoldfastError }
+
+/** Errors that usually mean that the saga and the callee disagree, and not that one is down. */
+const PERMANENT_CODES: ReadonlySet<Code> = new Set([
+  'HF_CALL_CLIENT_ERROR',
+  'HF_CALL_UNDECLARED',
+  'HF_IDEMPOTENCY_KEY_CANCELLED',
+  'HF_IDEMPOTENCY_KEY_INVALID',
+  'HF_IDEMPOTENCY_KEY_MISMATCH',
+  'HF_INPUT_INVALID',
+  'HF_OPERATION_UNKNOWN',
+  'HF_RESPONSE_INVALID',
+])
+
+/** Errors of a local transaction that do not indicate a bug in its handler. */
+const TRANSIENT_CODES: ReadonlySet<Code> = new Set([
+  'HF_DB_CONFLICT',
+  'HF_DB_FULL',
+  'HF_DB_LOCK_TIMEOUT',
+  'HF_DB_READ_ONLY',
+  'HF_DB_TIMEOUT',
+  'HF_DB_UNREACHABLE',
+  'HF_DEADLINE_EXPIRED',
+  'HF_OUTBOX_FULL',
+])
+
+const ANY_JSON = unchecked()
+
+/** Marks an action as no longer in flight, and returns its record. */
+export function settle(draft: Draft, { path }: Action): StepRecord {
+  const record = draft.find(path)
+  assert(record !== undefined, 'P2: an action is recorded before it runs')
+  delete record.isInFlight
+  return record
+}
+
+/**
+ * Records the attempts that an earlier worker left in flight. That worker may still be alive and
+ * send its call later, so the outcome of each call is unknown.
+ */
+export function recordInterruptions(draft: Draft): void {
+  for (const record of draft.progress.steps.filter(({ isInFlight }) => isInFlight)) {
+    delete record.isInFlight
+    const step = stepOf(draft.saga, record)
+    if (step?.kind === 'call') markPossibleEffect(step, record)
+    // A single crash is retried at once. Repeated ones may be caused by the step, and back off.
+    const error = 'the worker stopped before it recorded the outcome'
+    const nowMs = draft.now.earliestMs
+    if (record.failures === undefined)
+      record.failures = { count: 1, sinceMs: nowMs, error, retryAtMs: nowMs }
+    else draft.recordFailure(record, { error, retry: step?.retry ?? draft.saga.retry })
+  }
+}
+
+/** Records the outcome of a call or of a compensating call. */
+export async function recordCall(
+  draft: Draft,
+  action: Action<CallStep>,
+  outcome: CallOutcome,
+): Promise<void> {
+  const { step, isCompensation } = action
+  const record = settle(draft, action)
+  if (outcome.kind === 'ok' || outcome.kind === 'unknown') markPossibleEffect(step, record)
+  if (outcome.kind === 'refused' && !isCompensation) delete record.mayHaveEffect
+  if (step.phase === 'pivot' && record.mayHaveEffect !== true) delete draft.progress.pivot
+  const { state } = draft
+  try {
+    if (outcome.kind === 'ok') {
+      if (isCompensation) markCompensated(draft, record)
+      else await recordSuccess(draft, action, record, outcome.value)
+    } else if (outcome.kind === 'refused') {
+      await recordRefusal(draft, action, record, outcome.refusal)
+    } else {
+      const { error } = outcome
+      draft.recordFailure(record, {
+        error: describeError(error),
+        retry: step.retry,
+        operation: isCompensation ? undefined : step.operation,
+        retryAfterMs: error.retryAfterMs,
+        isPermanent: PERMANENT_CODES.has(error.code),
+      })
+    }
+  } catch (error) {
+    // The next attempt receives the same response again, because it has the same idempotency key.
+    draft.state = state
+    draft.recordBug(record, step.retry, error)
+  }
+}
+
+function markPossibleEffect(step: CallStep, record: StepRecord): void {
+  if (step.operation.operation.kind === 'command') record.mayHaveEffect = true
+}
+
+function markCompensated(draft: Draft, record: StepRecord): void {
+  record.status = 'compensated'
+  record.compensatedAtMs = draft.now.earliestMs
+  draft.notices.push({ change: 'step-compensated', step: record.path })
+}
+
+async function recordSuccess(
+  draft: Draft,
+  { step, item }: Action<CallStep>,
+  record: StepRecord,
+  output: unknown,
+): Promise<void> {
+  const { compensation, save } = step
+  if (step.phase === 'pivot') draft.progress.pivot = 'passed'
+  await draft.applyUpdate(record, save && draft.evaluate(save, item, { output }))
+  if (compensation?.input !== undefined) {
+    const input = draft.evaluate(compensation.input, item, { output })
+    const schema = compensation.operation.operation.input
+    record.compensationInput = {
+      json: await toStoredJson(schema, input, "the compensation's input"),
+    }
+  }
+  draft.end(record, 'done')
+}
+
+async function recordRefusal(
+  draft: Draft,
+  { step, item, isCompensation }: Action<CallStep>,
+  record: StepRecord,
+  refusal: { readonly code: string; readonly data: unknown },
+): Promise<void> {
+  const { target, operation } = (isCompensation && step.compensation?.operation) || step.operation
+  const { code } = refusal
+  const message = `${target}.${operation.name} refused: ${code}`
+  if (isCompensation) return draft.halt(record, message, true)
+  if (step.onRefused !== undefined && draft.progress.failure === undefined) {
+    await draft.applyUpdate(record, draft.evaluate(step.onRefused, item, { refusal }))
+    return draft.end(record, 'done', message)
+  }
+  const schema = operation.refuses[code] ?? ANY_JSON
+  // The data is informative. If it cannot be stored, the saga must still be compensated.
+  const data = await toStoredJson(schema, refusal.data, 'the data').catch(() => undefined)
+  const failure: SagaFailure = { reason: 'refused', code, data, message }
+  return draft.fail(record, failure)
+}
+
+/** Records the result of a local handler. @throws HF_SAGA_INVALID if the result is invalid. */
+export async function recordLocal(
+  draft: Draft,
+  action: Action<LocalStep>,
+  result: unknown,
+): Promise<void> {
+  const record = settle(draft, action)
+  if (action.isCompensation) return markCompensated(draft, record)
+  // The result of `onCompensated` has no meaning.
+  if (draft.progress.failure === undefined) await draft.applyUpdate(record, result)
+  if (isAbort(result)) return draft.end(record, 'failed', 'Aborted the saga')
+  record.mayHaveEffect = true
+  if (action.step.phase === 'pivot') draft.progress.pivot = 'passed'
+  return draft.end(record, 'done')
+}
+
+/** Records a local transaction that was rolled back. */
+export function recordRollback(draft: Draft, action: Action<LocalStep>, error: unknown): void {
+  const record = settle(draft, action)
+  const { retry } = action.step
+  if (isHoldfastError(error) && TRANSIENT_CODES.has(error.code))
+    draft.recordFailure(record, { error: describeError(error), retry })
+  else draft.recordBug(record, retry, error)
+}

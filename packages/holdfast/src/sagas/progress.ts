@@ -1,0 +1,103 @@
+/**
+ * The stored progress of a saga: its state and a record of each step that it has reached. All times
+ * are milliseconds since the Unix epoch, by the database's clock.
+ *
+ * Running sagas outlive releases of Holdfast, so fields can be added but never reinterpreted.
+ */
+import type { SagaFailure } from '../model/index.ts'
+
+/** The progress of one step, or of one iteration of a step in a loop. */
+export interface StepRecord {
+  /** The step's name, followed by the index of each enclosing loop, such as `reserve[2]`. */
+  readonly path: string
+  readonly name: string
+  status: 'running' | 'done' | 'skipped' | 'failed' | 'compensating' | 'compensated'
+  readonly startedAtMs: number
+  endedAtMs?: number
+  compensatedAtMs?: number
+  /** True once the step's condition has held and its timer or items have been set. */
+  isEntered?: true
+  /** The failed attempts since the step, or its compensation, began. */
+  failures?: Failures
+  /** True from before an attempt is sent until its outcome is recorded. */
+  isInFlight?: true
+  /** True if a call succeeded or had an unknown outcome, or if a local step committed. */
+  mayHaveEffect?: true
+  /** When the idempotency key of the call was first used. */
+  firstSentAtMs?: number
+  /** The input of the call, wrapped because it may be `undefined`. */
+  input?: { readonly json?: unknown }
+  /** The input of a `{ call, input }` compensation, which is built when the call succeeds. */
+  compensationInput?: { readonly json?: unknown }
+  /** Increases when an operator retries a business error, which needs a new idempotency key. */
+  generation?: number
+  /** When a sleep ends or a wait times out. */
+  dueAtMs?: number
+  /** The items of an `each` loop. */
+  items?: readonly unknown[]
+  /** The number of finished iterations of a loop. */
+  iterations?: number
+  /** How the step ended, if not simply with success. */
+  note?: string
+}
+
+/** The consecutive failed attempts of a step. */
+export interface Failures {
+  readonly count: number
+  readonly sinceMs: number
+  readonly error: string
+  /** The time of the next attempt. If it is absent, the step waits for an operator. */
+  readonly retryAtMs?: number
+  /** True if repeating the same attempt is unlikely to help. */
+  readonly isPermanent?: true
+  /** True if the callee has stored a business error for the idempotency key. */
+  readonly isRefused?: true
+}
+
+/** The value of `hf.saga.progress`. */
+export interface Progress {
+  /** The state as JSON. */
+  state: unknown
+  /** The version of the state's schema. */
+  version: number
+  /** In the order in which the steps were reached. */
+  steps: StepRecord[]
+  /** `'started'` while the pivot may have taken effect. */
+  pivot?: 'started' | 'passed'
+  /** Set once the saga has decided to compensate. */
+  failure?: SagaFailure
+}
+
+/** An event that was delivered for a saga and has not been consumed by a step. */
+export interface StoredSignal {
+  /** Such as `risk.cleared`. */
+  readonly event: string
+  readonly eventId: string
+  readonly version: number
+  readonly payload: unknown
+}
+
+/** The path and name under which `onCompensated` is recorded. No step can have this name. */
+export const ON_COMPENSATED = '(onCompensated)'
+
+/** Returns true if the step has not finished in its current direction. */
+export function isActive({ status }: StepRecord): boolean {
+  return status === 'running' || status === 'compensating'
+}
+
+/** The number of failed attempts, about 3 minutes' worth, after which a saga is listed as stuck. */
+const STUCK_AFTER_ATTEMPTS = 8
+
+/** Explains why a saga is stuck, or returns `undefined` if it is not. */
+export function findStuckReason({ steps }: Progress): string | undefined {
+  for (const record of steps) {
+    const { failures, path, status } = record
+    if (failures === undefined || !isActive(record)) continue
+    const { count, error, retryAtMs, isPermanent } = failures
+    if (retryAtMs !== undefined && count < STUCK_AFTER_ATTEMPTS && isPermanent !== true) continue
+    const subject = `${status === 'compensating' ? 'The compensation of step' : 'Step'} '${path}'`
+    const next = retryAtMs === undefined ? 'needs an operator' : 'is being retried'
+    return `${subject} has failed ${count === 1 ? 'once' : `${count} times`} and ${next}: ${error}`
+  }
+  return undefined
+}

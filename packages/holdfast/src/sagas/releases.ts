@@ -1,0 +1,288 @@
+/**
+ * Decides which release may run which saga, so that releases can run side by side.
+ *
+ * Each release registers an outline of its sagas: the version of the state and a signature of each
+ * step. A saga's row names the outline that last ran it.
+ *
+ * Invariants:
+ *   V1. A release never runs a saga that has started a step which the release lacks or has changed.
+ *   V2. A release refuses to start if V1 would strand a saga that is not paused. The exception is
+ *       an older release that restarts while the newer one is live.
+ *   V3. While a release is live, its sagas are taken over only by newer releases that have all of
+ *       its steps.
+ */
+import { createHash } from 'node:crypto'
+import type { Database } from '../db/index.ts'
+import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import { childrenOf, type EdgeOperation, type Saga, type SagaStep } from '../model/index.ts'
+import type { Progress } from './progress.ts'
+import { decodeState } from './values.ts'
+
+/** The parts of a saga's declaration that its stored progress depends on. */
+interface Outline {
+  readonly version: number
+  /** The signature of each step, by name. */
+  readonly steps: Readonly<Record<string, string>>
+}
+
+/** An outline and its hash. */
+export interface Definition {
+  readonly name: string
+  readonly hash: string
+  readonly outline: Outline
+}
+
+/** A definition that some release has registered. */
+interface Registered extends Definition {
+  readonly firstSeenMs: number
+  readonly isLive: boolean
+}
+
+/** How often a release confirms that it is live. */
+export const HEARTBEAT_MS = 10_000
+
+/** True for a row of `hf.saga_definition` whose release is live. */
+export const DEFINITION_LIVE_SQL = `last_seen_at > now() - interval '30 seconds'`
+
+/** The number of states per outdated definition that are validated at startup. */
+const SAMPLE_SIZE = 1_000
+
+/** The check reads every unfinished saga of an outdated definition. */
+const CHECK_TIMEOUT = { timeoutMs: 60_000 }
+
+const definitions = new WeakMap<Saga, Definition>()
+
+/** Returns the definition of a declared saga. */
+export function definitionOf(saga: Saga): Definition {
+  const known = definitions.get(saga)
+  if (known !== undefined) return known
+  const signatures = signaturesOf(saga.steps, undefined)
+  const outline = { version: saga.version, steps: Object.fromEntries(signatures) }
+  const definition = { name: saga.name, hash: hashOf([outline, describeSchema(saga)]), outline }
+  definitions.set(saga, definition)
+  return definition
+}
+
+function signaturesOf(steps: readonly SagaStep[], parent: string | undefined): [string, string][] {
+  const nameOf = ({ target, operation }: EdgeOperation): string => `${target}.${operation.name}`
+  return steps.flatMap((step) => {
+    const parts: string[] = [step.kind]
+    if (step.kind === 'call') parts.push(nameOf(step.operation))
+    if (step.kind === 'call' && step.compensation !== undefined)
+      parts.push(`compensated by ${nameOf(step.compensation.operation)}`)
+    if (parent !== undefined) parts.push(`in '${parent}'`)
+    parts.push(`(${step.phase})`)
+    return [[step.name, parts.join(' ')], ...signaturesOf(childrenOf(step), step.name)]
+  })
+}
+
+/**
+ * Returns the state's JSON Schema if its library provides one. With it in the hash, an older
+ * release does not take over a saga and drop the fields that it does not know (V3).
+ */
+function describeSchema({ state }: Saga): unknown {
+  const converter: unknown = Reflect.get(state['~standard'], 'jsonSchema')
+  const convert: unknown = Reflect.get(Object(converter), 'input')
+  if (typeof convert !== 'function') return undefined
+  try {
+    const libraryOptions = { unrepresentable: 'any' }
+    const schema: unknown = convert.call(converter, { target: 'draft-2020-12', libraryOptions })
+    // A default can be computed, and then differs between processes.
+    return JSON.stringify(schema, (key, value: unknown) => (key === 'default' ? true : value))
+  } catch {
+    return undefined
+  }
+}
+
+function hashOf(value: unknown): string {
+  return createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
+}
+
+/** Returns the steps of `stored` that `current` lacks or has changed. */
+function findChangedSteps(stored: Outline, current: Outline): readonly string[] {
+  return Object.keys(stored.steps).filter((name) => stored.steps[name] !== current.steps[name])
+}
+
+function describeChange(name: string, stored: Outline, current: Outline): string {
+  return Object.hasOwn(current.steps, name)
+    ? `step '${name}' was changed from "${stored.steps[name]}" to "${current.steps[name]}"`
+    : `step '${name}' was removed or renamed`
+}
+
+/** Tells a worker how to continue a saga that another definition ran last. */
+export interface Takeover {
+  /** Why this release cannot run the saga (V1). */
+  readonly problem: string | undefined
+  readonly addedSteps: ReadonlySet<string>
+}
+
+const NO_CHANGE: Takeover = { problem: undefined, addedSteps: new Set() }
+
+/** The definitions of this release, and their relation to those of other releases. */
+export class Release {
+  readonly #database: Database
+  readonly #sagas: readonly Saga[]
+  /** The definitions of the sagas, and one that stands for their set. */
+  readonly #own: readonly Definition[]
+  #registered: readonly Registered[] = []
+
+  constructor(database: Database, sagas: readonly Saga[]) {
+    this.#database = database
+    this.#sagas = sagas
+    const hash = hashOf(sagas.map(({ name }) => name).toSorted())
+    this.#own = [...sagas.map(definitionOf), { name: '', hash, outline: { version: 0, steps: {} } }]
+  }
+
+  /** Checks V2 and registers this release. @throws HF_SAGA_RELEASE_REFUSED */
+  async register(): Promise<void> {
+    await this.#load()
+    const problems: string[] = []
+    for (const other of this.#registered) {
+      if (other.name === '' || this.#own.some((own) => isSame(own, other))) continue
+      if (other.isLive && this.#firstSeenMs(other.name) < other.firstSeenMs) continue
+      // oxlint-disable-next-line no-await-in-loop -- Each check can be a long scan.
+      problems.push(...(await this.#findStranded(other)))
+    }
+    if (problems.length > 0)
+      throw new HoldfastError('HF_SAGA_RELEASE_REFUSED', { detail: problems.join('; ') })
+    await this.heartbeat()
+  }
+
+  /** Marks this release as live. */
+  async heartbeat(): Promise<void> {
+    await this.#database.query(
+      `with control as (
+         insert into hf.saga_control (name) select name from unnest($1::text[]) as own(name)
+         where name <> '' and name not in (select name from hf.saga_control)
+         order by name on conflict do nothing)
+       insert into hf.saga_definition (name, hash, outline)
+       select name, hash, outline::jsonb
+       from unnest($1::text[], $2::text[], $3::text[]) as own(name, hash, outline) order by name
+       on conflict (name, hash) do update set last_seen_at = clock_timestamp()`,
+      [
+        this.#own.map(({ name }) => name),
+        this.#own.map(({ hash }) => hash),
+        this.#own.map(({ outline }) => JSON.stringify(outline)),
+      ],
+    )
+  }
+
+  /**
+   * Lets this release's heartbeat expire early. Another instance of the release renews it in time,
+   * so its sagas move to other releases only if this was the last instance.
+   */
+  async retire(): Promise<void> {
+    await this.#database.query(
+      `update hf.saga_definition set last_seen_at = least(last_seen_at, now() - interval '15 seconds')
+       where (name, hash) in (select * from unnest($1::text[], $2::text[]))`,
+      [this.#own.map(({ name }) => name), this.#own.map(({ hash }) => hash)],
+    )
+  }
+
+  /** Returns the definitions whose sagas this release runs even while they are live (V3). */
+  supersedes(saga: Saga): readonly string[] {
+    const { hash, outline } = definitionOf(saga)
+    const older = this.#registered.filter(
+      (other) =>
+        other.name === saga.name &&
+        other.firstSeenMs < this.#firstSeenMs(saga.name) &&
+        findChangedSteps(other.outline, outline).length === 0,
+    )
+    return [hash, ...older.map((other) => other.hash)]
+  }
+
+  /** Compares this release with the definition that last ran a saga. */
+  async takeOver(saga: Saga, hash: string, { steps }: Progress): Promise<Takeover> {
+    const { outline, hash: ownHash } = definitionOf(saga)
+    if (hash === ownHash || steps.length === 0) return NO_CHANGE
+    const find = (): Definition | undefined =>
+      this.#registered.find((other) => isSame(other, { name: saga.name, hash }))
+    if (find() === undefined) await this.#load()
+    const stored = find()?.outline
+    if (stored === undefined)
+      return { ...NO_CHANGE, problem: `its definition ${hash} is not in hf.saga_definition` }
+    const started = findChangedSteps(stored, outline).find((name) =>
+      steps.some((record) => record.name === name && record.status !== 'skipped'),
+    )
+    const added = Object.keys(outline.steps).filter((name) => !Object.hasOwn(stored.steps, name))
+    return {
+      problem: started === undefined ? undefined : describeChange(started, stored, outline),
+      addedSteps: new Set(added),
+    }
+  }
+
+  /** When this release first ran, as far as the named saga is concerned. */
+  #firstSeenMs(name: string): number {
+    const own = this.#own.find((each) => each.name === name) ?? this.#own.at(-1)
+    return this.#registered.find((other) => own && isSame(own, other))?.firstSeenMs ?? Infinity
+  }
+
+  async #load(): Promise<void> {
+    const { rows } = await this.#database.query<Registered>(
+      `select name, hash, outline, ${DEFINITION_LIVE_SQL} as "isLive",
+         (extract(epoch from first_seen_at) * 1000)::float8 as "firstSeenMs"
+       from hf.saga_definition`,
+    )
+    this.#registered = rows
+  }
+
+  /** Describes the sagas of another definition that this release could not continue. */
+  async #findStranded(other: Definition): Promise<readonly string[]> {
+    const saga = this.#sagas.find(({ name }) => name === other.name)
+    const count = async (condition: string, values: readonly unknown[], problem: string) => {
+      const { rows } = await this.#database.query<{ count: number; example: string | null }>(
+        `select count(*)::int, min(id) as example from hf.saga where ${UNFINISHED} and ${condition}`,
+        [other.name, other.hash, ...values],
+        CHECK_TIMEOUT,
+      )
+      const [{ count: found, example } = { count: 0, example: null }] = rows
+      if (found === 0) return []
+      return [
+        `saga '${other.name}': ${problem} (unfinished sagas that need it: ${found}, such as '${example}')`,
+      ]
+    }
+    if (saga === undefined) return count('true', [], 'this release does not declare it')
+    const { version } = other.outline
+    if (version !== saga.version && saga.upcast[version] === undefined)
+      return count('true', [], `this release has no upcaster for state version ${version}`)
+    const { outline } = definitionOf(saga)
+    const problems: string[] = []
+    for (const name of findChangedSteps(other.outline, outline)) {
+      // oxlint-disable-next-line no-await-in-loop -- Each check can be a long scan.
+      problems.push(
+        ...(await count(HAS_STARTED, [name], describeChange(name, other.outline, outline))),
+      )
+    }
+    return problems.length > 0 ? problems : this.#findUnreadableState(saga, other)
+  }
+
+  async #findUnreadableState(saga: Saga, other: Definition): Promise<readonly string[]> {
+    const { rows } = await this.#database.query<{ id: string; state: unknown; version: number }>(
+      `select id, progress->'state' as state, (progress->>'version')::int as version from hf.saga
+       where ${UNFINISHED} and stuck_reason is null limit ${SAMPLE_SIZE}`,
+      [other.name, other.hash],
+      CHECK_TIMEOUT,
+    )
+    for (const row of rows) {
+      try {
+        // oxlint-disable-next-line no-await-in-loop -- The first invalid state ends the check.
+        await decodeState(saga, row)
+      } catch (error) {
+        if (!isHoldfastError(error)) throw error
+        return [`saga '${saga.name}', ID '${row.id}': ${error.detail}`]
+      }
+    }
+    return []
+  }
+}
+
+function isSame(one: Omit<Definition, 'outline'>, other: Omit<Definition, 'outline'>): boolean {
+  return one.name === other.name && one.hash === other.hash
+}
+
+const UNFINISHED = `name = $1 and definition = $2 and expires_at is null and not is_paused
+  and not exists (select 1 from hf.saga_control where name = $1 and is_paused)`
+
+const HAS_STARTED = `exists (
+  select 1 from jsonb_array_elements(progress->'steps') as step
+  where step->>'name' = $3 and step->>'status' <> 'skipped')`

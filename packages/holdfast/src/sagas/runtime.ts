@@ -1,0 +1,164 @@
+/**
+ * Gives the handlers of a running service access to its sagas, and connects them to its worker.
+ */
+import type { SagaAccess, SagaEvent, ServiceContext } from '../context/index.ts'
+import type { Executor, Transaction } from '../db/index.ts'
+import { assert } from '../errors/index.ts'
+import {
+  assertKnownOptions,
+  type Saga,
+  type SagaReference,
+  sagaSignals,
+  type SagaSnapshot,
+  type SagaStatus,
+  type SagaWaiter,
+  type SagaWriter,
+} from '../model/index.ts'
+import { currentContext, type SagaChange } from '../telemetry/index.ts'
+import { Deadline, type Duration, durationMs } from '../time/index.ts'
+import { Wakeup } from '../messaging/index.ts'
+import { cancelSaga, getSaga, signalSaga, startSaga } from './client.ts'
+import { checkIdentifier, invalidValue } from './values.ts'
+
+/** A saga that finishes in another process is noticed by polling, at intervals up to this. */
+const WAIT_POLL_MS_MAX = 500
+const WAIT_POLL_MS_FIRST = 50
+
+/** The part of a request's remaining time that a wait may use. The handler needs the rest. */
+const WAIT_DEADLINE_RATIO = 0.8
+
+/** Returns the runtime that the host has put into a service context. */
+export function sagaRuntimeOf({ sagas }: ServiceContext): SagaRuntime {
+  assert(sagas instanceof SagaRuntime, 'the host creates the saga runtime')
+  return sagas
+}
+
+/** Implements `SagaAccess` for one running service. */
+export class SagaRuntime implements SagaAccess {
+  /** Called after a commit that made a saga with this name ready. The worker sets it. */
+  onReady: (name: string) => void = () => {}
+  readonly #context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>
+  /** The waits in progress, by saga name and ID. Each belongs to a request in flight. */
+  readonly #waits = new Map<string, Set<Wakeup>>()
+
+  constructor(context: Pick<ServiceContext, 'service' | 'database' | 'world' | 'onTelemetry'>) {
+    this.#context = context
+  }
+
+  inTransaction(tx: Transaction): SagaWriter {
+    const executor = frameworkExecutor(tx)
+    return {
+      get: async (reference, id) => getSaga(executor, this.#declared(reference), id),
+      start: async (reference, state) => {
+        const saga = this.#declared(reference)
+        const started = await startSaga(executor, saga, state)
+        if (started.isNew) tx.afterCommit(this.#announce(saga, started.id, 'started'))
+        return started
+      },
+      cancel: async (reference, id) => {
+        const { name } = this.#declared(reference)
+        const reason = `Canceled by ${currentContext()?.operation ?? 'a handler'}`
+        tx.afterCommit(() => this.onReady(name))
+        return cancelSaga(executor, { name, id }, reason)
+      },
+    }
+  }
+
+  outsideTransaction(abort: { readonly aborted: boolean }): SagaWaiter {
+    return {
+      get: async (reference, id) => getSaga(this.#context.database, this.#declared(reference), id),
+      wait: async (reference, id, options = {}) => {
+        assertKnownOptions('sagas.wait', options, ['timeout'])
+        return this.#wait(this.#declared(reference), id, options.timeout ?? '60s', abort)
+      },
+    }
+  }
+
+  async signal(tx: Transaction, { declared, parsed, ...signal }: SagaEvent): Promise<void> {
+    const event = `${declared.contract}.${declared.name}`
+    for (const saga of this.#context.service.sagas) {
+      const ids = sagaSignals(saga)
+        .filter((each) => `${each.event.contract}.${each.event.name}` === event)
+        // The function was declared for this event's payload.
+        .map((each) => each.id(parsed as never))
+      for (const found of new Set(ids)) {
+        if (found === undefined) continue
+        const id = checkIdentifier(found, `the saga ID for ${event}`)
+        // oxlint-disable-next-line no-await-in-loop -- A transaction runs one statement at a time.
+        const status = await signalSaga(frameworkExecutor(tx), saga, id, { ...signal, event })
+        const problem = UNMATCHED[status]
+        const detail = problem && `${event} arrived, but the saga ${problem}. The event is kept`
+        const change = problem === undefined ? 'signaled' : 'signal-unmatched'
+        tx.afterCommit(this.#announce(saga, id, change, detail ?? event))
+      }
+    }
+  }
+
+  /** Ends the waits for a saga that this process has finished. */
+  notify({ name, id }: { readonly name: string; readonly id: string }, status: SagaStatus): void {
+    if (!isFinished(status)) return
+    for (const wakeup of this.#waits.get(`${name}/${id}`) ?? []) wakeup.signal()
+  }
+
+  async #wait<State>(
+    saga: Saga<never, State>,
+    id: string,
+    timeout: Duration,
+    abort: { readonly aborted: boolean },
+  ): Promise<SagaSnapshot<State> | undefined> {
+    const { database, world } = this.#context
+    const allowedMs = (currentContext()?.deadline?.remainingMs() ?? Infinity) * WAIT_DEADLINE_RATIO
+    const deadline = Deadline.in(world.clock, Math.min(durationMs(timeout), allowedMs))
+    const key = `${saga.name}/${id}`
+    const wakeup = new Wakeup()
+    const waits = this.#waits.get(key) ?? new Set()
+    this.#waits.set(key, waits.add(wakeup))
+    try {
+      /* oxlint-disable no-await-in-loop -- This polls. */
+      for (let delayMs = WAIT_POLL_MS_FIRST; ; delayMs = Math.min(2 * delayMs, WAIT_POLL_MS_MAX)) {
+        const found = await getSaga(database, saga, id)
+        if (found === undefined || isFinished(found.status)) return found
+        if (deadline.hasPassed() || abort.aborted) return found
+        await wakeup.wait(world.timers, Math.min(delayMs, deadline.remainingMs()))
+      }
+      /* oxlint-enable no-await-in-loop */
+    } finally {
+      waits.delete(wakeup)
+      if (waits.size === 0) this.#waits.delete(key)
+    }
+  }
+
+  #declared<Input, State>(reference: SagaReference<Input, State>): Saga<Input, State> {
+    const { service } = this.#context
+    // The reference is the declared saga itself, so it has the same type parameters.
+    if (service.sagas.some((each) => Object.is(each, reference)))
+      return reference as Saga<Input, State>
+    throw invalidValue(`'${reference.name}' is not in the \`sagas\` of service '${service.name}'`)
+  }
+
+  /** Returns the callback that reports a change and wakes the worker after the commit. */
+  #announce({ name }: Saga, id: string, change: SagaChange, detail?: string): () => void {
+    const { service, onTelemetry } = this.#context
+    const traceId = currentContext()?.trace.traceId
+    return () => {
+      const saga = { service: service.name, saga: name, id }
+      onTelemetry({ type: 'saga', ...saga, change, step: undefined, detail, traceId })
+      this.onReady(name)
+    }
+  }
+}
+
+const UNMATCHED: Readonly<Partial<Record<SagaStatus | 'unmatched', string>>> = {
+  unmatched: 'has not started',
+  compensating: 'is being compensated',
+  completed: 'has completed',
+  compensated: 'has been compensated',
+}
+
+function isFinished(status: SagaStatus): boolean {
+  return status === 'completed' || status === 'compensated'
+}
+
+function frameworkExecutor(tx: Transaction): Executor {
+  return { query: (text, params) => tx.frameworkQuery(text, params) }
+}

@@ -1,0 +1,233 @@
+/**
+ * The saga worker of one service instance. It claims sagas that are due and runs them.
+ *
+ * Polling guarantees progress. Wakeups from this process only reduce latency. A saga that waits has
+ * no state in the process.
+ *
+ * Invariants:
+ *   W1. An instance runs at most SLOTS sagas of each name, so a slow saga cannot delay other names.
+ *   W2. Keys take turns: each claim continues after the key that was served last.
+ */
+import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
+import { isHoldfastError } from '../errors/index.ts'
+import { Wakeup } from '../messaging/index.ts'
+import type { Call, Saga } from '../model/index.ts'
+import type { CallFactory } from '../rpc/index.ts'
+import { Deadline } from '../time/index.ts'
+import { uuid } from '../world/index.ts'
+import { HEARTBEAT_MS, Release } from './releases.ts'
+import { runSaga } from './run.ts'
+import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
+import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, purgeExpired } from './store.ts'
+
+const SLOTS = 32
+const POLL_MS = 1_000
+const PURGE_MS = 60_000
+
+/** Bounds the search for a key below its limit. The next search continues where this one ended. */
+const KEY_PAGES_MAX = 8
+
+/** How long shutdown waits for calls in flight. After that, their outcome is recorded as unknown. */
+const STOP_GRACE_MS = 5_000
+
+/** The sagas of one name, as this instance sees them. */
+interface Queue {
+  readonly saga: Saga
+  running: number
+  /** False if the last claim found nothing more to claim. */
+  mayHaveReady: boolean
+  isPaused: boolean
+  operatorLimit: number | undefined
+  lastKey: string | undefined
+}
+
+/** Creates the worker. Without sagas it only checks that the database holds no unfinished ones. */
+export function createSagaWorker(
+  serviceContext: ServiceContext,
+  calls: CallFactory,
+): BackgroundWorker {
+  return new SagaWorker(serviceContext, calls)
+}
+
+class SagaWorker implements BackgroundWorker {
+  readonly #serviceContext: ServiceContext
+  readonly #calls: CallFactory
+  readonly #runtime: SagaRuntime
+  readonly #release: Release
+  readonly #queues: ReadonlyMap<string, Queue>
+  readonly #wakeup = new Wakeup()
+  readonly #runs = new Map<Promise<void>, AbortController>()
+  #owner = ''
+  #loop: Promise<void> | undefined
+  #isStopping = false
+  #nextPoll: Deadline
+  #nextHeartbeat: Deadline
+  #nextPurge: Deadline
+
+  constructor(serviceContext: ServiceContext, calls: CallFactory) {
+    const { service, database, world } = serviceContext
+    this.#serviceContext = serviceContext
+    this.#calls = calls
+    this.#runtime = sagaRuntimeOf(serviceContext)
+    this.#release = new Release(database, service.sagas)
+    const idle = { mayHaveReady: false, isPaused: false, operatorLimit: undefined }
+    this.#queues = new Map(
+      service.sagas.map((saga) => [saga.name, { saga, running: 0, lastKey: undefined, ...idle }]),
+    )
+    this.#nextPoll = Deadline.in(world.clock, 0)
+    this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
+    this.#nextPurge = Deadline.in(world.clock, PURGE_MS)
+  }
+
+  async verify(): Promise<void> {
+    await this.#release.register()
+  }
+
+  start(): void {
+    if (this.#queues.size === 0 || this.#isStopping) return
+    const { random, clock } = this.#serviceContext.world
+    this.#owner = uuid(random, clock.wallMs())
+    this.#runtime.onReady = (name) => this.#wake(this.#queues.get(name))
+    this.#loop = this.#run()
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopping = true
+    if (this.#loop === undefined) return
+    this.#wakeup.signal()
+    await this.#loop
+    const cancel = this.#serviceContext.world.timers.after(STOP_GRACE_MS, () => {
+      for (const controller of this.#runs.values()) controller.abort()
+    })
+    await Promise.all(this.#runs.keys())
+    cancel()
+    await this.#release.retire().catch((error: unknown) => this.#reportError(error))
+  }
+
+  #wake(queue: Queue | undefined): void {
+    if (queue !== undefined) queue.mayHaveReady = true
+    this.#wakeup.signal()
+  }
+
+  async #run(): Promise<void> {
+    const { timers } = this.#serviceContext.world
+    /* oxlint-disable no-await-in-loop -- One loop makes all the claims of this instance. */
+    while (!this.#isStopping) {
+      try {
+        if (this.#nextPoll.hasPassed()) await this.#poll()
+        for (const queue of this.#queues.values()) await this.#fill(queue)
+      } catch (error) {
+        this.#reportError(error)
+      }
+      await this.#wakeup.wait(timers, Math.max(0, this.#nextPoll.remainingMs()))
+    }
+    /* oxlint-enable no-await-in-loop */
+  }
+
+  async #poll(): Promise<void> {
+    const { database, world } = this.#serviceContext
+    this.#nextPoll = Deadline.in(world.clock, POLL_MS)
+    if (this.#nextHeartbeat.hasPassed()) {
+      this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
+      await this.#release.heartbeat()
+    }
+    for (const state of await poll(database, [...this.#queues.keys()])) {
+      const queue = this.#queues.get(state.name)
+      if (queue === undefined) continue
+      queue.mayHaveReady ||= state.hasReady
+      queue.isPaused = state.isPaused
+      queue.operatorLimit = state.maxConcurrency ?? undefined
+      if (state.woken === BATCH_ROWS) this.#nextPoll = Deadline.in(world.clock, 0)
+    }
+    if (!this.#nextPurge.hasPassed()) return
+    this.#nextPurge = Deadline.in(world.clock, PURGE_MS)
+    if ((await purgeExpired(database)) < BATCH_ROWS) return
+    // More rows have expired. Claims alternate with the next batches.
+    this.#nextPurge = Deadline.in(world.clock, 0)
+    this.#nextPoll = Deadline.in(world.clock, POLL_MS / 10)
+  }
+
+  /** Claims sagas for the free slots of a queue. */
+  async #fill(queue: Queue): Promise<void> {
+    const canClaim = (): boolean => queue.running < SLOTS && !queue.isPaused && !this.#isStopping
+    if (!queue.mayHaveReady || !canClaim()) return
+    queue.mayHaveReady = false
+    let hasSeenAllKeys = false
+    let isFromStart = queue.lastKey === undefined
+    /* oxlint-disable no-await-in-loop -- Each page of keys starts after the previous one. */
+    for (let page = 0; page < KEY_PAGES_MAX && canClaim() && !hasSeenAllKeys; page += 1) {
+      const { database } = this.#serviceContext
+      const range = { after: queue.lastKey, limit: SLOTS }
+      const keys = await findReadyKeys(database, queue.saga.name, range)
+      if (keys.length > 0 && (await this.#claim(queue, keys))) return
+      const isLastPage = keys.length < SLOTS
+      queue.lastKey = isLastPage ? undefined : keys.at(-1)
+      hasSeenAllKeys = isLastPage && isFromStart
+      isFromStart ||= isLastPage
+    }
+    /* oxlint-enable no-await-in-loop */
+  }
+
+  /** Returns true if sagas were claimed, or if none can be until another one yields its slot. */
+  async #claim(queue: Queue, keys: readonly string[]): Promise<boolean> {
+    const { database, world } = this.#serviceContext
+    const { saga, operatorLimit = Infinity } = queue
+    const max = Math.min(operatorLimit, saga.concurrency.max ?? Infinity)
+    const sentMs = world.clock.monotonicMs()
+    const { claimed, isFull } = await claim(database, {
+      saga,
+      owner: this.#owner,
+      keys,
+      limit: SLOTS - queue.running,
+      max: max === Infinity ? undefined : max,
+      definitions: this.#release.supersedes(saga),
+    })
+    const between = [sentMs, world.clock.monotonicMs()] as const
+    for (const each of claimed) this.#launch(queue, each, between)
+    if (claimed.length === 0) return isFull
+    // The empty key is the only one of a saga that declares no key, so nothing comes after it.
+    const last = keys.findLast((key) => claimed.some((each) => each.key === key))
+    queue.lastKey = saga.concurrency.key === undefined && last === '' ? undefined : last
+    if (!isFull) this.#wake(queue)
+    return true
+  }
+
+  #launch(queue: Queue, claimed: ClaimedSaga, claimedBetweenMs: readonly [number, number]): void {
+    const controller = new AbortController()
+    const call: Call = this.#calls.bind(controller.signal)
+    queue.running += 1
+    const run = runSaga(claimed, {
+      serviceContext: this.#serviceContext,
+      saga: queue.saga,
+      release: this.#release,
+      call,
+      claimedBetweenMs,
+      shouldYield: () => this.#isStopping || queue.isPaused,
+    })
+      .then(({ status, wakeInMs }) => {
+        this.#runtime.notify(claimed, status)
+        if (wakeInMs > 0 && wakeInMs < this.#nextPoll.remainingMs())
+          this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, wakeInMs)
+      })
+      .catch((error: unknown) => this.#reportError(error))
+      .finally(() => {
+        this.#runs.delete(run)
+        queue.running -= 1
+        // The saga may be ready again, or its slot may be what another saga waits for.
+        this.#wake(queue)
+      })
+    this.#runs.set(run, controller)
+  }
+
+  #reportError(error: unknown): void {
+    const { service, onTelemetry } = this.#serviceContext
+    onTelemetry({
+      type: 'error',
+      service: service.name,
+      operation: 'saga worker',
+      code: isHoldfastError(error) ? error.code : undefined,
+      error,
+      traceId: undefined,
+    })
+  }
+}
