@@ -16,6 +16,7 @@ export {
 export type { Duration } from './time/index.ts'
 export {
   command,
+  compensation,
   contract,
   edge,
   event,
@@ -38,6 +39,9 @@ export {
   type CallOptions,
   type Command,
   type CommandContext,
+  type Compensation,
+  type CompensationContext,
+  type CompensationPrepareContext,
   type TransactionContext,
   type Contract,
   type ContractOf,

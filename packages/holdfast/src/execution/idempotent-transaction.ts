@@ -173,7 +173,7 @@ function buildTransactionOptions(
  * Reports a lock timeout during the claim as a duplicate in progress. Lock timeouts in the handler
  * are not converted.
  */
-async function runClaim<T>(insertClaim: () => Promise<T>, id: string): Promise<T> {
+export async function runClaim<T>(insertClaim: () => Promise<T>, id: string): Promise<T> {
   try {
     return await insertClaim()
   } catch (error) {
@@ -206,14 +206,15 @@ async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse
 }
 
 function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandResponse {
-  if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {
-    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
-      detail: `the key '${keyClaim.id}' was first used with a different input`,
-    })
-  }
+  // This check comes first, because a tombstone has no fingerprint.
   if (record.state !== 'done') {
     throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
       detail: `the key '${keyClaim.id}' is ${record.state}`,
+    })
+  }
+  if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
+      detail: `the key '${keyClaim.id}' was first used with a different input`,
     })
   }
   return { status: record.status ?? 200, body: record.body ?? '', isReplayed: true }

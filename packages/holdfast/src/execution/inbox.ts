@@ -29,13 +29,15 @@ export interface Claim {
   readonly id: string
   /** The input's fingerprint. Set it if a different input with the same ID must be rejected. */
   readonly fingerprint?: Uint8Array | undefined
+  /** True if the request does not make this claim, but undoes the call that made it. */
+  readonly isCompensation?: boolean
 }
 
 /** Describes the inbox row of an earlier claim. */
 export interface InboxRecord {
   /**
-   * `'cancelled'` means that the key was canceled before its request arrived. `'dead'` records an
-   * operator's decision about a dead letter.
+   * `'cancelled'` means that the key was canceled before its request arrived, or by a
+   * compensation. `'dead'` records an operator's decision about a dead letter.
    */
   readonly state: 'done' | 'cancelled' | 'dead'
   readonly fingerprint: Uint8Array | undefined

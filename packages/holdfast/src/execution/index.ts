@@ -2,6 +2,12 @@
  * Runs a command or event handler in one transaction, at most once per idempotency key or event ID.
  */
 export {
+  beginCompensationStatement,
+  type CompensatedCall,
+  finishCompensationStatement,
+  lockCompensated,
+} from './compensation.ts'
+export {
   cancelKey,
   type Emitted,
   runOnce,

@@ -13,6 +13,7 @@
  */
 import { type Duration, durationMs } from '../time/index.ts'
 import { HoldfastError } from '../errors/index.ts'
+import { type Compensation, type CompensationRules, findCompensated } from './compensation.ts'
 import { checkErrorStatus, type ErrorStatus } from './error-status.ts'
 import { deepFreeze } from './freeze.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
@@ -67,6 +68,7 @@ export interface Command<
   O extends Schema = Schema,
   R extends Refusals = Refusals,
   Keyed extends boolean = boolean,
+  Compensates extends string | undefined = string | undefined,
 > {
   readonly kind: 'command'
   readonly input: I
@@ -79,6 +81,8 @@ export interface Command<
    * key runs the command again.
    */
   readonly retentionMs: number
+  /** The name of the command that this one undoes, if it was declared with `compensation`. */
+  readonly compensates: Compensates
   readonly http: HttpRoute | undefined
 }
 
@@ -163,7 +167,9 @@ export type NamedOperation<Op, Name extends string = string> = Op & {
  * compiler would infer an omitted `refuses` or `output` from it, and a command inside `contract({ …
  * })` could return any business error.
  */
-export type Operations = Readonly<Record<string, Pick<Command | Query | Event, 'kind'>>>
+export type Operations = Readonly<
+  Record<string, Pick<Command | Query | Event | Compensation, 'kind'>>
+>
 
 /** Any command, query or event of a contract. */
 export type Operation = NamedOperation<Command | Query | Event>
@@ -181,8 +187,16 @@ export interface Contract {
 
 /** A contract with each of its operations as a typed property. */
 export type ContractOf<Ops extends Operations> = Contract & {
-  readonly [K in keyof Ops & string]: NamedOperation<Ops[K], K>
+  readonly [K in keyof Ops & string]: NamedOperation<Resolved<Ops, Ops[K]>, K>
 }
+
+/** Turns a compensation into its command, and leaves other operations unchanged. */
+type Resolved<Ops, Op> =
+  Op extends Compensation<infer Name>
+    ? Ops extends { readonly [N in Name]: { readonly input: infer I extends Schema } }
+      ? Command<I, Schema<void>, NoRefusals, true, Name>
+      : never
+    : Op
 
 interface CommandOptions<I extends Schema, O extends Schema, R extends Refusals> {
   /** The schema of the input, from Zod, Valibot, ArkType or any other Standard Schema library. */
@@ -240,12 +254,12 @@ export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R> & IdempotencyOptions<I>): Command<I, O, R, true>
+>(options: CommandOptions<I, O, R> & IdempotencyOptions<I>): Command<I, O, R, true, undefined>
 export function command<
   I extends Schema,
   O extends Schema = Schema<void>,
   R extends Refusals = NoRefusals,
->(options: CommandOptions<I, O, R>): Command<I, O, R, false>
+>(options: CommandOptions<I, O, R>): Command<I, O, R, false, undefined>
 export function command(
   options: CommandOptions<Schema, Schema, Refusals> & {
     readonly idempotencyKey?: IdempotencyKeySource<never>
@@ -270,6 +284,7 @@ export function command(
     keyed: options.idempotencyKey !== undefined,
     idempotencyKey: options.idempotencyKey,
     retentionMs: retention === undefined ? RETENTION_MS_DEFAULT : durationMs(retention),
+    compensates: undefined,
     http: options.http,
   }
 }
@@ -407,19 +422,21 @@ const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
  * Declares a contract: the named set of commands, queries and events that a service provides.
  *
  * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
- *   `http.errorStatus` is invalid.
+ *   `http.errorStatus` or a `compensation` is invalid.
  * @example
  * const payments = contract('payments', {
  *   authorize: command({ input: Charge, output: Receipt, idempotencyKey: (c) => c.orderId }),
  * })
  */
-export function contract<Ops extends Operations>(name: string, operations: Ops): ContractOf<Ops> {
+export function contract<Ops extends Operations>(
+  name: string,
+  operations: Ops & NoInfer<CompensationRules<Ops>>,
+): ContractOf<Ops> {
   for (const each of [name, ...Object.keys(operations)]) {
     if (!NAME_PATTERN.test(each))
       throwInvalidContract(name, `the name '${each}' must match ${NAME_PATTERN.source}`)
   }
-  // Only `command`, `query` and `event` create values with these kinds.
-  const entries = Object.entries(operations) as [string, Command | Query | Event][]
+  const entries = resolveCompensations(name, operations)
   for (const [key, op] of entries) {
     const problem =
       op.kind === 'event' ? undefined : checkErrorStatus(op.http?.errorStatus ?? {}, op.refuses)
@@ -430,13 +447,34 @@ export function contract<Ops extends Operations>(name: string, operations: Ops):
   if (duplicate !== undefined)
     throwInvalidContract(name, `the route '${duplicate}' is declared twice`)
   const named = Object.fromEntries(
-    Object.entries(operations).map(([key, op]) => [key, { ...op, contract: name, name: key }]),
+    entries.map(([key, op]) => [key, { ...op, contract: name, name: key }]),
   )
   // Object.fromEntries loses the type of each key, but the mapping above preserves each operation.
   return deepFreeze({
     ...named,
     '~contract': { name, operations: named },
   }) as unknown as ContractOf<Ops>
+}
+
+/** Lists the operations, with each compensation replaced by its command. */
+function resolveCompensations(
+  name: string,
+  operations: Operations,
+): readonly (readonly [string, Command | Query | Event])[] {
+  // Only `command`, `query`, `event` and `compensation` create values with these kinds.
+  const declared = new Map(
+    Object.entries(operations) as [string, Command | Query | Event | Compensation][],
+  )
+  return [...declared].map(([key, op]) => {
+    if (op.kind !== 'compensation') return [key, op]
+    // `findCompensated` has checked the kind.
+    const { input, idempotencyKey, retentionMs } = findCompensated(name, declared, [
+      key,
+      op,
+    ]) as Command
+    const { compensates } = op
+    return [key, { ...command({ input }), keyed: true, idempotencyKey, retentionMs, compensates }]
+  })
 }
 
 function throwInvalidContract(name: string, detail: string): never {

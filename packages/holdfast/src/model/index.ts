@@ -33,6 +33,7 @@ export {
   type Refusals,
   RETENTION_MS_DEFAULT,
 } from './contract.ts'
+export { compensation, type Compensation } from './compensation.ts'
 export type { Criticality } from './criticality.ts'
 export {
   type Attempts,
@@ -59,6 +60,8 @@ export {
   type Call,
   type CallOptions,
   type CommandContext,
+  type CompensationContext,
+  type CompensationPrepareContext,
   type TransactionContext,
   type Emit,
   type EmitOptions,

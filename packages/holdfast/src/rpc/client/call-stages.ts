@@ -235,12 +235,23 @@ export function idempotencyKeyStage(runtime: EdgeRuntime): Interceptor {
   }
 }
 
+function isCompensation(operation: EdgeRuntime['reference']['operation']): boolean {
+  return operation.kind === 'command' && operation.compensates !== undefined
+}
+
 function resolveIdempotencyKey(
   { caller, reference }: EdgeRuntime,
   { validated, options }: CallContext,
 ): string | undefined {
   const rule = reference.operation.kind === 'query' ? undefined : reference.operation.idempotencyKey
   if (rule === 'from-caller') {
+    // With a new key, a compensation would succeed without undoing anything.
+    if (options.idempotencyKey === undefined && isCompensation(reference.operation)) {
+      throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISSING', {
+        detail: 'a compensation needs the idempotency key of the call that it undoes',
+        fix: 'Pass the same `idempotencyKey` option to both calls.',
+      })
+    }
     const { clock, random } = caller.world
     return options.idempotencyKey === undefined
       ? uuid(random, clock.wallMs())

@@ -8,7 +8,11 @@
  *
  * Invariants:
  *   K1. A repeated run produces the same keys for the same requests, in any order.
- *   K2. No two calls in one run have the same key, so two identical orders remain two orders.
+ *   K2. No two calls of a command in one run have the same key, so two identical orders remain two
+ *       orders.
+ *   K3. The nth call of a compensation gets the key of the nth call of its command with that input.
+ *       A compensation's handler runs under the original's claim, so this also holds between the
+ *       prepare phases of the two.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
@@ -40,11 +44,16 @@ export class IdempotencyKeyDeriver {
     const sent = capture(operation.input, input, 'external input')
     // An invalid input needs no key, because the `input` stage will reject the call.
     if (sent.issues !== undefined) return options
-    const request = `${target}.${operation.name} ${canonicalJson(sent.json)}`
+    const { name, compensates } = operation
+    const request = `${target}.${compensates ?? name} ${canonicalJson(sent.json)}`
+    const counter = compensates === undefined ? request : `undo ${request}`
     this.#counts ??= new Map()
-    const occurrence = (this.#counts.get(request) ?? 0) + 1
-    this.#counts.set(request, occurrence)
-    const { scope, id } = this.#claim
+    const occurrence = (this.#counts.get(counter) ?? 0) + 1
+    const { scope, id, isCompensation = false } = this.#claim
+    const isUnmatched = compensates !== undefined && occurrence > (this.#counts.get(request) ?? 0)
+    // No call can have had this key, so the `key` stage must reject the compensation.
+    if (isUnmatched && !isCompensation) return options
+    this.#counts.set(counter, occurrence)
     const hashInput = JSON.stringify([scope, id, request, occurrence])
     return { ...options, idempotencyKey: createHash('sha256').update(hashInput).digest('hex') }
   }

@@ -25,6 +25,7 @@ import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
+import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
 import { operationOf, type ServerContext, type RequestContext, type Interceptor } from './types.ts'
 import type { LoadMonitor } from './load-monitor.ts'
@@ -39,6 +40,8 @@ export function execution(server: ServerContext): Interceptor {
       const operation = operationOf(incoming)
       const handler = handlers[operation.name]
       assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
+      if (operation.kind === 'command' && operation.compensates !== undefined)
+        return handleCompensation(server, incoming, handler, operation.compensates)
       const perform = operation.kind === 'query' ? handleQuery : handleCommand
       return perform(server, incoming, handler)
     },
@@ -111,6 +114,28 @@ async function handleCommand(
   return toReply(incoming, response)
 }
 
+async function handleCompensation(
+  server: ServerContext,
+  incoming: RequestContext,
+  handler: AnyHandler,
+  compensates: string,
+): Promise<Reply> {
+  const { serviceContext } = server
+  const claim = buildClaim(incoming, compensates)
+  assert(claim !== undefined, 'C3: a compensation has an idempotency key')
+  const response = await compensate(serviceContext, {
+    compensates,
+    claim,
+    handler,
+    remainingMs: () => incoming.deadline.remainingMs(),
+    prepare: (each) => runTimedPrepare(server, incoming, each, { ...claim, isCompensation: true }),
+    awaitConnection: () => trackConnectionWait(server, incoming),
+    run: (each, tx, prepared) =>
+      runCommandHandler(serviceContext, incoming, each, { tx, prepared }),
+  })
+  return toReply(incoming, response)
+}
+
 /**
  * Runs the prepare phase and records its duration, which is subtracted from the estimate of the
  * remaining work.
@@ -134,9 +159,10 @@ async function runTimedPrepare(
  *
  * A key that the caller chose is scoped to that caller. Otherwise a caller could read another
  * caller's response by guessing the key. A key that the contract derives from the input identifies
- * an entity, so it is shared by all callers.
+ * an entity, so it is shared by all callers. A compensation uses the claim of the command that it
+ * `compensates`.
  */
-function buildClaim(incoming: RequestContext): Claim | undefined {
+function buildClaim(incoming: RequestContext, compensates?: string): Claim | undefined {
   const { key, caller, rawInput, input } = incoming
   if (key === undefined) return undefined
   const operation = operationOf(incoming)
@@ -145,7 +171,7 @@ function buildClaim(incoming: RequestContext): Claim | undefined {
   const name = incoming.publicAddress === undefined ? caller : `public:${caller}`
   const owner =
     operation.kind === 'command' && operation.idempotencyKey === 'from-caller' ? `:${name}` : ''
-  const scope = `call:${operation.contract}.${operation.name}${owner}`
+  const scope = `call:${operation.contract}.${compensates ?? operation.name}${owner}`
   return { scope, id: key, fingerprint: fingerprint(rawInput, input) }
 }
 

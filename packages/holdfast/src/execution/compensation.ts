@@ -1,0 +1,88 @@
+/**
+ * Records the progress of a compensation in the inbox row of the call that it undoes.
+ *
+ * A compensation has no inbox row of its own. Such a row would expire separately, and could then
+ * report a later call with the same key as undone. With a derived key, a compensation with another
+ * input could also occupy it.
+ *
+ * | state     | status | response | Meaning                                               |
+ * | --------- | ------ | -------- | ----------------------------------------------------- |
+ * | done      | any    | set      | The call committed                                    |
+ * | cancelled | any    | set      | The call committed, and its compensation has begun    |
+ * | cancelled | null   | null     | The call never committed, and its compensation has begun |
+ * | cancelled | 410    | null     | The compensation has finished                         |
+ *
+ * Invariants:
+ *   U1. `lockCompensated` is the first statement of a compensation's transaction. It waits for an
+ *       original or a compensation in progress, so each sees the result of the one before.
+ *   U2. It always writes the row, so the commit waits for replication even if the compensation has
+ *       nothing to do (I4 in `inbox.ts`). With a snapshot from before another writer's commit,
+ *       PostgreSQL raises a serialization failure and the transaction is retried.
+ *   U3. A canceled key stays canceled, and its retention starts again at each step.
+ *   U4. A call with a different input is never changed.
+ */
+import { assert } from '../errors/index.ts'
+import type { Statement, Transaction } from '../db/index.ts'
+import { isSameInput } from './fingerprint.ts'
+import { runClaim } from './idempotent-transaction.ts'
+import type { Claim } from './inbox.ts'
+
+/** What a compensation finds under the original call's key. */
+export type CompensatedCall =
+  /** The call committed this response, which may be a business error. */
+  | { readonly kind: 'committed'; readonly status: number; readonly body: string }
+  /** No call has committed, and none can from now on. */
+  | { readonly kind: 'absent' }
+  /** A call with a different input holds the key (U4). */
+  | { readonly kind: 'other' }
+  /** A compensation has finished. `isSameInput` is false if it had a different input. */
+  | { readonly kind: 'compensated'; readonly isSameInput: boolean }
+
+/** 410 Gone. Only a row without a response uses it as a marker. */
+const COMPENSATED_STATUS = 410
+
+interface Row {
+  readonly fingerprint: Uint8Array | null
+  readonly status: number | null
+  readonly response: string | null
+}
+
+const LOCK_SQL = `
+  insert into hf.inbox as inbox (scope, id, state) values ($1, $2, 'cancelled')
+  on conflict (scope, id) do update set state = inbox.state
+  returning fingerprint, status, response`
+
+/**
+ * Locks the original call's row, or inserts a tombstone if there is none (U1, U2).
+ *
+ * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if the original does not finish within the lock timeout.
+ */
+export async function lockCompensated(tx: Transaction, claim: Claim): Promise<CompensatedCall> {
+  const { rows } = await runClaim(() => tx.query<Row>(LOCK_SQL, [claim.scope, claim.id]), claim.id)
+  const [row] = rows
+  assert(row !== undefined, 'an upsert returns its row')
+  const { fingerprint, status, response } = row
+  if (status === null) return { kind: 'absent' }
+  const isSame = isSameInput(fingerprint ?? undefined, claim.fingerprint)
+  if (response === null) return { kind: 'compensated', isSameInput: isSame }
+  return isSame ? { kind: 'committed', status, body: response } : { kind: 'other' }
+}
+
+/** Builds the statement that cancels a locked key and keeps the response for a later undo. */
+export function beginCompensationStatement({ scope, id }: Claim): Statement {
+  return {
+    text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp()
+           where scope = $1 and id = $2`,
+    params: [scope, id],
+  }
+}
+
+/** Builds the statement that cancels a locked key and records that nothing is left to undo. */
+export function finishCompensationStatement({ scope, id, fingerprint }: Claim): Statement {
+  return {
+    text: `update hf.inbox set state = 'cancelled', created_at = clock_timestamp(),
+             status = ${COMPENSATED_STATUS}, response = null, fingerprint = $3
+           where scope = $1 and id = $2`,
+    params: [scope, id, fingerprint ?? null],
+  }
+}

@@ -1,0 +1,130 @@
+/**
+ * Executes a compensation: decides from the original call's inbox row which phases of the handler
+ * run. The row and its invariants are in `execution/compensation.ts`.
+ *
+ * Invariants:
+ *   X1. The transaction phase runs only if the original call succeeded with the same input, and it
+ *       commits at most once.
+ *   X2. The prepare phase runs only after the key's cancellation has committed. It runs even if the
+ *       original never committed, because the original's prepare phase may have had effects.
+ *   X3. The compensation is recorded as finished only after its prepare phase has succeeded.
+ *   X4. Neither phase runs while a call with a different input holds the key. The prepare phases of
+ *       both calls may share downstream keys, so it could undo the effects of that call.
+ *   X5. The response is marked as replayed unless this request finished the compensation.
+ */
+import { assert, HoldfastError } from '../../errors/index.ts'
+import { describeIssues, type Handler } from '../../model/index.ts'
+import {
+  beginCompensationStatement,
+  type Claim,
+  type CommandResponse,
+  type CompensatedCall,
+  copyForAttempt,
+  executeCommand,
+  executeTransaction,
+  finishCompensationStatement,
+  type HandlerResult,
+  lockCompensated,
+} from '../../execution/index.ts'
+import type { Transaction } from '../../db/index.ts'
+import type { ServiceContext } from '../../context/index.ts'
+import { validate } from '../../serialization/index.ts'
+import { REFUSED_STATUS } from '../protocol/problem-details.ts'
+import { bodyFor } from './serialize-response.ts'
+
+type AnyHandler = Handler<never, never, unknown>
+
+/** One request for a compensation, with the steps that it shares with other commands. */
+export interface CompensationRequest {
+  /** The name of the original command. */
+  readonly compensates: string
+  /** The claim of the original call. */
+  readonly claim: Claim
+  readonly handler: AnyHandler
+  readonly remainingMs: () => number
+  readonly prepare: (handler: AnyHandler) => Promise<unknown>
+  /** Starts the wait for the connection of the handler's transaction. */
+  readonly awaitConnection: () => { readonly timeoutMs: number; readonly onBegin: () => void }
+  readonly run: (handler: AnyHandler, tx: Transaction, prepared: unknown) => Promise<HandlerResult>
+}
+
+const NOTHING_TO_UNDO: HandlerResult = { status: 200, body: 'null', events: [], isRefused: false }
+
+/** Undoes the original call if it succeeded, and cancels its key. */
+export async function compensate(
+  serviceContext: ServiceContext,
+  request: CompensationRequest,
+): Promise<CommandResponse> {
+  const { claim, handler } = request
+  let prepared: unknown
+  if (handler.prepare !== undefined) {
+    const original = await cancelOriginal(serviceContext, request)
+    if (original.kind === 'other' || (original.kind === 'compensated' && original.isSameInput))
+      return { status: 200, body: 'null', isReplayed: true }
+    const output = hasSucceeded(original)
+      ? await parseOutput(serviceContext, request, original.body)
+      : undefined
+    prepared = await request.prepare(withOutput(handler, output))
+  }
+  const { timeoutMs, onBegin } = request.awaitConnection()
+  let isReplayed = false
+  const response = await executeCommand(
+    serviceContext,
+    { claim: undefined, timeoutMs },
+    async (tx) => {
+      onBegin()
+      const original = await lockCompensated(tx, claim)
+      isReplayed = original.kind === 'other' || original.kind === 'compensated'
+      if (!isReplayed) tx.beforeCommit(finishCompensationStatement(claim))
+      if (!hasSucceeded(original)) return NOTHING_TO_UNDO
+      const output = await parseOutput(serviceContext, request, original.body)
+      return request.run(withOutput(handler, output), tx, prepared)
+    },
+  )
+  return { ...response, isReplayed }
+}
+
+/** Commits the cancellation of the key, so that the original can no longer commit (X2). */
+async function cancelOriginal(
+  serviceContext: ServiceContext,
+  { claim, remainingMs }: CompensationRequest,
+): Promise<CompensatedCall> {
+  return executeTransaction(serviceContext, remainingMs(), async (tx) => {
+    const original = await lockCompensated(tx, claim)
+    if (original.kind === 'committed' || original.kind === 'absent')
+      tx.beforeCommit(beginCompensationStatement(claim))
+    return original
+  })
+}
+
+function hasSucceeded(call: CompensatedCall): call is CompensatedCall & { kind: 'committed' } {
+  return call.kind === 'committed' && call.status !== REFUSED_STATUS
+}
+
+/** Parses the stored response as a caller of the original command would. */
+async function parseOutput(
+  { service }: ServiceContext,
+  { compensates }: CompensationRequest,
+  body: string,
+): Promise<unknown> {
+  const original = service.contract['~contract'].operations[compensates]
+  assert(original?.kind === 'command', 'C3: a compensation names a command')
+  const result = await validate(original.output, JSON.parse(bodyFor(body, false)))
+  if (result.issues === undefined) return result.value
+  throw new HoldfastError('HF_HANDLER_FAILED', {
+    detail: `the stored output of ${service.name}.${compensates} no longer matches its schema: ${describeIssues(result.issues)}`,
+    fix: 'Deploy an output schema that accepts the outputs of earlier releases, and call the compensation again.',
+    cause: result.cause,
+  })
+}
+
+/** Adds `output` to the context of both phases. Spreading would evaluate the lazy `signal`. */
+function withOutput({ prepare, run }: AnyHandler, output: unknown): AnyHandler {
+  // The handler was declared for this compensation, whose contexts include `output`.
+  const extend = (context: object): never =>
+    Object.assign(context, { output: copyForAttempt(output) }) as never
+  return {
+    prepare: prepare === undefined ? undefined : (context) => prepare(extend(context)),
+    run: (context) => run(extend(context)),
+  }
+}
