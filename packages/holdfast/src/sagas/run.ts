@@ -17,6 +17,7 @@ import { findDatabaseError } from '../db/index.ts'
 import { assert, HoldfastError, isHoldfastError } from '../errors/index.ts'
 import { executeTransaction } from '../execution/index.ts'
 import type { Call, CallStep, EdgeOperation, LocalStep, Saga, SagaStatus } from '../model/index.ts'
+import { toSchemaInput } from '../serialization/index.ts'
 import { childTrace, parseTraceparent, runInContext, type Trace } from '../telemetry/index.ts'
 import { Draft, isAbort, type Notice } from './draft.ts'
 import {
@@ -285,7 +286,8 @@ class SagaRun {
     const reference = (isCompensation && compensation?.operation) || operation
     // A declared compensation repeats the input and the key of the call that it undoes.
     const isSeparate = isCompensation && compensation?.input !== undefined
-    const input = structuredClone((isSeparate ? record?.compensationInput : record?.input)?.json)
+    const stored = isSeparate ? record?.compensationInput : record?.input
+    const input = toSchemaInput(reference.operation.input, structuredClone(stored?.json))
     const { name, id, startedAtMs } = this.#claimed
     const { service } = this.#options.serviceContext
     // The start time distinguishes a saga from an earlier one whose ID is no longer retained.

@@ -13,4 +13,10 @@ export {
   type Serialized,
 } from './serialize.ts'
 export { isPlainObject } from './shape.ts'
-export { andThen, type ValidationResult, publicIssues, validate } from './validate.ts'
+export {
+  andThen,
+  type ValidationResult,
+  publicIssues,
+  toSchemaInput,
+  validate,
+} from './validate.ts'

@@ -53,14 +53,18 @@ export function andThen<T, U>(
   return result instanceof Promise ? result.then(step) : step(result)
 }
 
+/** Converts JSON back to the input of a schema, without parsing it. It can modify `json`. */
+export function toSchemaInput(schema: Schema, json: unknown): unknown {
+  const shape = shapeOf(schema)
+  return shape === undefined ? json : restoreDates(shape, json)
+}
+
 function parse<Output>(
   schema: Schema<unknown, Output>,
   value: unknown,
 ): ValidationResult<Output> | Promise<ValidationResult<Output>> {
   try {
-    const shape = shapeOf(schema)
-    const restored = shape === undefined ? value : restoreDates(shape, value)
-    const verdict = schema['~standard'].validate(restored)
+    const verdict = schema['~standard'].validate(toSchemaInput(schema, value))
     return verdict instanceof Promise ? verdict.catch(resultOfError) : verdict
   } catch (cause) {
     return resultOfError(cause)
