@@ -2,6 +2,7 @@
  * The types with which a saga's steps are written. They reject illegal sagas at compile time: the
  * type named in the compiler error is the rule that was broken.
  */
+/* oxlint-disable typescript/no-generated-empty-object-type -- Real contracts have events. */
 import type { Duration } from '../time/index.ts'
 import type {
   CallerInput,

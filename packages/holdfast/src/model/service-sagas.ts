@@ -34,8 +34,6 @@ export function withSagaSubscriptions(
   subscriptions: readonly Subscription[],
   sagas: readonly Saga[],
 ): readonly Subscription[] {
-  const nameOf = ({ event }: Pick<Subscription, 'event'>): string =>
-    `${event.contract}.${event.name}`
   const awaited = new Map(sagas.flatMap(sagaSignals).map((each) => [nameOf(each), each.event]))
   const missing = [...awaited]
     .filter(([name]) => !subscriptions.some((each) => nameOf(each) === name))
@@ -43,4 +41,8 @@ export function withSagaSubscriptions(
   return [...subscriptions, ...missing].map((each) =>
     awaited.has(nameOf(each)) ? Object.assign({ isAwaitedBySaga: true }, each) : each,
   )
+}
+
+function nameOf({ event }: Pick<Subscription, 'event'>): string {
+  return `${event.contract}.${event.name}`
 }

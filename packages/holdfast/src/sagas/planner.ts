@@ -9,6 +9,7 @@
  *   P5. A plan that does not finish the saga has an action, a wake time or a step that waits for an
  *       operator.
  */
+import { types } from 'node:util'
 import { assert } from '../errors/index.ts'
 import {
   type CallStep,
@@ -232,7 +233,7 @@ class Planner {
     if (typeof until === 'number') return nowMs + until
     const end = this.#draft.evaluate(until, item)
     // `durationMs` rejects any other value.
-    if (!(end instanceof Date)) return nowMs + durationMs(end as Duration)
+    if (!types.isDate(end)) return nowMs + durationMs(end as Duration)
     if (end.getTime() <= nowMs + SLEEP_MS_MAX) return Math.max(end.getTime(), 0)
     throw invalidValue('a sleep must end at a valid date, at most 366 days ahead')
   }

@@ -64,7 +64,6 @@ export function definitionOf(saga: Saga): Definition {
 }
 
 function signaturesOf(steps: readonly SagaStep[], parent: string | undefined): [string, string][] {
-  const nameOf = ({ target, operation }: EdgeOperation): string => `${target}.${operation.name}`
   return steps.flatMap((step) => {
     const parts: string[] = [step.kind]
     if (step.kind === 'call') parts.push(nameOf(step.operation))
@@ -286,3 +285,7 @@ const UNFINISHED = `name = $1 and definition = $2 and expires_at is null and not
 const HAS_STARTED = `exists (
   select 1 from jsonb_array_elements(progress->'steps') as step
   where step->>'name' = $3 and step->>'status' <> 'skipped')`
+
+function nameOf({ target, operation }: EdgeOperation): string {
+  return `${target}.${operation.name}`
+}

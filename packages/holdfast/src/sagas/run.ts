@@ -294,8 +294,7 @@ class SagaRun {
     const identity = [service.name, id, startedAtMs, path, isSeparate, record?.generation ?? 0]
     const hash = createHash('sha256').update(JSON.stringify(identity)).digest('hex').slice(0, 32)
     const key = takesKey(reference) ? { idempotencyKey: `${name}/${step.name}/${hash}` } : {}
-    // The stored input was validated against this operation's schema.
-    return this.#options.call.outcome(reference, input as never, key)
+    return this.#options.call.outcome(reference, input, key)
   }
 
   async #runLocal(action: Action<LocalStep>): Promise<readonly Action[]> {

@@ -125,13 +125,11 @@ export async function findReadyKeys(
   name: string,
   { after, limit }: { readonly after: string | undefined; readonly limit: number },
 ): Promise<readonly string[]> {
-  const next = (condition: string): string =>
-    `(select saga.key from hf.saga where name = $1 and is_ready and ${condition} order by 1 limit 1)`
   const { rows } = await database.query<{ key: string }>(
     `with recursive keys(key, position) as (
-       select ${next(after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
+       select ${firstReadyKey(after === undefined ? 'saga.key >= $2' : 'saga.key > $2')}, 1
        union all
-       select ${next('saga.key > keys.key')}, position + 1 from keys
+       select ${firstReadyKey('saga.key > keys.key')}, position + 1 from keys
        where key is not null and position < $3)
      select key from keys where key is not null order by position`,
     [name, after ?? '', limit],
@@ -284,4 +282,8 @@ export async function purgeExpired(database: Database): Promise<number> {
      where saga.name = expired.name and saga.id = expired.id`,
   )
   return rowCount
+}
+
+function firstReadyKey(condition: string): string {
+  return `(select saga.key from hf.saga where name = $1 and is_ready and ${condition} order by 1 limit 1)`
 }

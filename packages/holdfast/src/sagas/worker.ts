@@ -16,7 +16,7 @@ import type { CallFactory } from '../rpc/index.ts'
 import { Deadline } from '../time/index.ts'
 import { uuid } from '../world/index.ts'
 import { HEARTBEAT_MS, Release } from './releases.ts'
-import { runSaga } from './run.ts'
+import { type RunResult, runSaga } from './run.ts'
 import { type SagaRuntime, sagaRuntimeOf } from './runtime.ts'
 import { BATCH_ROWS, claim, type ClaimedSaga, findReadyKeys, poll, purgeExpired } from './store.ts'
 
@@ -204,11 +204,7 @@ class SagaWorker implements BackgroundWorker {
       claimedBetweenMs,
       shouldYield: () => this.#isStopping || queue.isPaused,
     })
-      .then(({ status, wakeInMs }) => {
-        this.#runtime.notify(claimed, status)
-        if (wakeInMs > 0 && wakeInMs < this.#nextPoll.remainingMs())
-          this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, wakeInMs)
-      })
+      .then((result) => this.#afterRun(claimed, result))
       .catch((error: unknown) => this.#reportError(error))
       .finally(() => {
         this.#runs.delete(run)
@@ -217,6 +213,12 @@ class SagaWorker implements BackgroundWorker {
         this.#wake(queue)
       })
     this.#runs.set(run, controller)
+  }
+
+  #afterRun(claimed: ClaimedSaga, { status, wakeInMs }: RunResult): void {
+    this.#runtime.notify(claimed, status)
+    if (wakeInMs > 0 && wakeInMs < this.#nextPoll.remainingMs())
+      this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, wakeInMs)
   }
 
   #reportError(error: unknown): void {
