@@ -105,6 +105,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rejects: [
       runtime('rpc/a.ts', "import { Pool } from 'undici'"),
       runtime('telemetry/a.ts', "const api = await import('@opentelemetry/api')"),
+      runtime('model/a.ts', "import { Cron } from 'croner'"),
     ],
     accepts: [
       runtime('adapters/a.ts', "import { Pool } from 'undici'"),

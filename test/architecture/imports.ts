@@ -111,10 +111,15 @@ export const thirdPartyImportsStayInAdapters: Rule = {
     !isTest(source) &&
     isInFolder(source, [RUNTIME]) &&
     !isInFolder(source, [`${RUNTIME}/adapters`, `${RUNTIME}/cli`]),
-  check: eachImport((_, specifier) =>
-    /^(\.|node:)/.test(specifier) ? undefined : 'only adapters and cli may import other packages',
+  check: eachImport(({ path }, specifier) =>
+    /^(\.|node:)/.test(specifier) || PURE_LIBRARIES.get(specifier) === path
+      ? undefined
+      : 'only adapters and cli may import other packages',
   ),
 }
+
+/** The exceptions that ARCHITECTURE.md names, each with the one file that may import it. */
+const PURE_LIBRARIES: ReadonlyMap<string, string> = new Map([['croner', `${RUNTIME}/time/cron.ts`]])
 
 /** No file imports itself, directly or indirectly. Type-only and dynamic imports count. */
 export const importsHaveNoCycles: Rule = {

@@ -298,7 +298,9 @@ export async function emitSteps(
 
 /** Empties all tables between tests. */
 export async function clear(database: Database): Promise<void> {
-  await database.query('truncate hf.outbox, hf.inbox, hf.lease, hf.subscription, seen')
+  await database.query(
+    'truncate hf.outbox, hf.cancelable_event, hf.inbox, hf.lease, hf.subscription, seen',
+  )
 }
 
 /** Counts the rows in the outbox. */

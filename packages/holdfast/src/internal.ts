@@ -121,6 +121,7 @@ export {
   type System,
   findSystem,
   subscribe,
+  scheduleOperation,
 } from './model/index.ts'
 export { declaredRoutes, type Partition, subtractRoutes } from './outbox/index.ts'
 export {

@@ -46,9 +46,28 @@ function addOperationalCommands(cli: Command): void {
     .option('--dry-run', 'only print what would be applied')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
+  addScheduleCommands(cli.command('schedules').description('inspect and run cron schedules'))
   addDeadLetterCommands(
     cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),
   )
+}
+
+const schedules = () => import('./schedules.ts')
+
+function addScheduleCommands(parent: Command): void {
+  parent
+    .command('list')
+    .description('list schedules and their progress; exit with 1 if one is failing or overdue')
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await schedules()).runList(folder, options))
+  parent
+    .command('run')
+    .description('make a schedule run once now, on a running instance')
+    .argument('<name>', "the schedule, such as 'expire' or 'orders@expire'")
+    .argument(...FOLDER_ARGUMENT)
+    .option(...JSON_OPTION)
+    .action(async (name, folder, options) => (await schedules()).runTrigger(name, folder, options))
 }
 
 const deadLetters = () => import('./dead-letters.ts')

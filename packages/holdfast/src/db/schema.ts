@@ -7,6 +7,8 @@
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
 import type { Migration } from './migration.ts'
+import { CANCELABLE_EVENT_TABLE } from './tables/cancelable-event.ts'
+import { SCHEDULE_TABLE } from './tables/schedule.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -141,4 +143,6 @@ create trigger publish after insert or delete or truncate or update of edge, eve
   for each statement execute function hf.publish_subscriptions();
 `,
   },
+  { number: 2, name: 'schedule', sql: SCHEDULE_TABLE },
+  { number: 3, name: 'cancelable_event', sql: CANCELABLE_EVENT_TABLE },
 ]

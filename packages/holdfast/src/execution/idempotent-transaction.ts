@@ -30,7 +30,7 @@ import {
 } from './inbox.ts'
 import type { Transaction, TransactionOptions } from '../db/index.ts'
 import { isSameInput } from './fingerprint.ts'
-import { type PendingEvent, prepareOutboxWrite } from '../outbox/index.ts'
+import { type OutboxChange, prepareOutboxWrite } from '../outbox/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 
 /** Holds the result of a handler invocation, ready to be committed. */
@@ -40,7 +40,7 @@ export interface HandlerResult {
    * The response body exactly as it will be sent, or `undefined` if it does not need to be stored.
    */
   readonly body: string | undefined
-  readonly events: readonly PendingEvent[]
+  readonly events: readonly OutboxChange[]
   /**
    * True if the handler returned a business error. Its writes and events are discarded, and only
    * the response is stored.
@@ -115,7 +115,7 @@ export interface EventClaims {
 export async function executeEventHandler(
   serviceContext: ServiceContext,
   { scope, ids, timeoutMs }: EventClaims,
-  handler: (tx: Transaction, newIds: ReadonlySet<string>) => Promise<readonly PendingEvent[]>,
+  handler: (tx: Transaction, newIds: ReadonlySet<string>) => Promise<readonly OutboxChange[]>,
 ): Promise<ReadonlySet<string>> {
   const { newIds, outgoing } = await serviceContext.database.transaction(
     buildTransactionOptions(serviceContext, timeoutMs),

@@ -3,6 +3,7 @@
  */
 import type { BackgroundWorker, ServiceContext } from '../context/index.ts'
 import type { CallFactory } from '../rpc/index.ts'
+import { createScheduler } from '../schedules/index.ts'
 
 /** Creates a worker, or returns `undefined` if the service declares no work of this kind. */
 type WorkerFactory = (
@@ -10,7 +11,7 @@ type WorkerFactory = (
   calls: CallFactory,
 ) => BackgroundWorker | undefined
 
-const FACTORIES: readonly WorkerFactory[] = []
+const FACTORIES: readonly WorkerFactory[] = [createScheduler]
 
 /** Creates the workers that the service's declaration needs. */
 export function createWorkers(

@@ -29,3 +29,4 @@ export {
 } from './dead-letters/orphaned.ts'
 export type { RelayHealth } from './relay/health.ts'
 export { createRelay } from './relay/relay.ts'
+export { Wakeup } from './relay/wakeup.ts'

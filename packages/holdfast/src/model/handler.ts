@@ -43,10 +43,17 @@ export type Refuse<R extends Refusals> = {
 
 /** One function for each event that the contract declares, as in `emit.placed(order)`. */
 export type Emit<C extends Contract> = {
-  readonly [K in keyof OfKind<C, 'event'>]: (
-    payload: EmitPayload<OfKind<C, 'event'>[K]>,
-    options?: EmitOptions,
-  ) => void
+  readonly [K in keyof OfKind<C, 'event'>]: {
+    (payload: EmitPayload<OfKind<C, 'event'>[K]>, options?: EmitOptions): void
+    /**
+     * Cancels the delayed events of this type that were emitted with `cancelId`, and returns how
+     * many there were. If the transaction commits, no subscriber ever receives those. The result is
+     * 0 if delivery has begun, or if there is no such event.
+     *
+     * @throws HF_EVENT_INVALID (effect none) unless `cancelId` has 1 to 255 characters.
+     */
+    cancel(cancelId: string): Promise<number>
+  }
 }
 
 /**
@@ -58,6 +65,8 @@ export type EmitOptions =
   | {
       /** The delay before delivery, measured from the commit by the database's clock. */
       readonly delay: Duration
+      /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
+      readonly cancelId?: string
     }
   | {
       /**
@@ -65,6 +74,8 @@ export type EmitOptions =
        * means immediately.
        */
       readonly at: Date
+      /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
+      readonly cancelId?: string
     }
 
 /**

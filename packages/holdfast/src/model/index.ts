@@ -95,6 +95,15 @@ export type {
 } from './policy.ts'
 export { matchRoute, routeShape } from './route.ts'
 export {
+  schedule,
+  type Schedule,
+  type ScheduleContext,
+  scheduleOperation,
+  type ScheduleOptions,
+  type SchedulePrepareContext,
+  slotsOf,
+} from './schedule.ts'
+export {
   describeIssues,
   type InputOf,
   type Issue,

@@ -15,6 +15,7 @@ import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
+import { assertDistinctSchedules, type Schedule } from './schedule.ts'
 import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -35,6 +36,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
    * @defaultValue false, because timing can reveal information to untrusted clients
    */
   readonly serverTiming?: boolean
+  /** The handlers that run at fixed times, declared with `schedule`. */
+  readonly schedules?: readonly Schedule<C, Tx>[]
   /**
    * The team that owns the service. The map groups services by team when there are too many to
    * show.
@@ -74,6 +77,7 @@ export interface Service {
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
   readonly serverTiming: boolean
+  readonly schedules: readonly Schedule[]
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
@@ -99,12 +103,14 @@ export function service<C extends Contract, Tx>(
     'handlers',
     'subscriptions',
     'uses',
+    'schedules',
     'quota',
     'serverTiming',
     'team',
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
@@ -117,6 +123,7 @@ export function service<C extends Contract, Tx>(
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
     serverTiming: options.serverTiming ?? false,
+    schedules: options.schedules ?? [],
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),

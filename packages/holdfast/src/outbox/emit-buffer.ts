@@ -10,9 +10,11 @@ import {
   type EmitOptions,
   type Event,
   type NamedOperation,
+  type SqlExecutor,
 } from '../model/index.ts'
 import { currentContext, type Trace } from '../telemetry/index.ts'
 import { unstorable, jsonOf, type Serialization, serialize } from '../serialization/index.ts'
+import { cancelStored } from './cancellation.ts'
 
 /** A validated event that has not been written to the outbox yet. */
 export interface PendingEvent {
@@ -35,7 +37,31 @@ export interface PendingEvent {
  * The time of a delayed delivery: milliseconds after the row is written, or milliseconds since the
  * Unix epoch.
  */
-export type DeliveryTime = { readonly afterMs: number } | { readonly atMs: number }
+export type DeliveryTime = ({ readonly afterMs: number } | { readonly atMs: number }) & {
+  /** The ID by which the event can be canceled until it is delivered. */
+  readonly cancelId?: string
+}
+
+/** The outbox rows that a cancellation has deleted, as the edge of each row. */
+export interface RemovedRows {
+  readonly removedFrom: readonly string[]
+}
+
+/** Something that a handler did to the outbox, which counts once its transaction commits. */
+export type OutboxChange = PendingEvent | RemovedRows
+
+/** The run-time form of one member of `Emit`. */
+interface EmitFunction {
+  (payload: unknown, options?: EmitOptions): void
+  cancel(cancelId: string): Promise<number>
+}
+
+/** An event that was emitted in this transaction. Its validation may still be in progress. */
+interface BufferedEvent {
+  readonly name: string
+  readonly cancelId: string | undefined
+  readonly resolve: () => PendingEvent | Promise<PendingEvent>
+}
 
 /** The `emit` object of one handler invocation, together with its buffer. */
 export interface Emitter {
@@ -46,14 +72,14 @@ export interface Emitter {
    * @throws HF_EVENT_INVALID (effect none) if the payload cannot be serialized or fails a
    *   synchronous schema.
    */
-  readonly emit: Readonly<Record<string, (payload: unknown, options?: EmitOptions) => void>>
+  readonly emit: Readonly<Record<string, EmitFunction>>
   /**
    * Closes the emitter and returns the validated events with their ordering keys, in the order of
-   * emission.
+   * emission, followed by the rows that cancellations removed.
    *
    * @throws HF_EVENT_INVALID (effect none) if a payload fails an asynchronous schema.
    */
-  collect(): Promise<readonly PendingEvent[]>
+  collect(): Promise<readonly OutboxChange[]>
 }
 
 /**
@@ -62,54 +88,100 @@ export interface Emitter {
  */
 const EVENTS_PER_TRANSACTION_MAX = 1_000
 
+/** The maximum length of a `cancelId`, which keeps it within the size of an index entry. */
+const CANCEL_ID_LENGTH_MAX = 255
+
 /**
- * Creates the emitter for one handler invocation. Calling `emit` after `collect` is a bug and
- * throws.
+ * Creates the emitter for one handler invocation. Only `cancel` uses the transaction `tx`. Calling
+ * `emit` after `collect` is a bug and throws.
  */
-export function createEmitter(contract: Contract): Emitter {
+export function createEmitter(contract: Contract, tx?: SqlExecutor): Emitter {
   const { name: service, operations } = contract['~contract']
-  const emitted: (() => PendingEvent | Promise<PendingEvent>)[] = []
+  let emitted: BufferedEvent[] = []
+  const removals: Promise<RemovedRows>[] = []
   let isOpen = true
-  const events = Object.values(operations).filter((each) => each.kind === 'event')
-  const emit = Object.fromEntries(
-    events.map((event) => [
-      event.name,
-      (payload: unknown, options?: EmitOptions): void => {
-        assert(isOpen, `${service}.${event.name} must be emitted before its handler returns`)
-        if (emitted.length >= EVENTS_PER_TRANSACTION_MAX) {
-          throw new HoldfastError('HF_EVENT_INVALID', {
-            detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
-          })
-        }
-        const due = options && parseDeliveryTime(options)
-        const result = serialize(event.payload, payload, 'event')
-        if (result instanceof Promise) {
-          // The result is checked in `collect`, so that no rejection is left unhandled if the
-          // handler throws first.
-          emitted.push(async () => createPendingEvent(event, await result, due))
-        } else {
-          const pendingEvent = createPendingEvent(event, result, due)
-          emitted.push(() => pendingEvent)
-        }
-      },
-    ]),
-  )
-  const collect = async (): Promise<readonly PendingEvent[]> => {
+  const append = (event: NamedOperation<Event>, payload: unknown, options?: EmitOptions): void => {
+    assert(isOpen, `${service}.${event.name} must be emitted before its handler returns`)
+    if (emitted.length >= EVENTS_PER_TRANSACTION_MAX) {
+      throw new HoldfastError('HF_EVENT_INVALID', {
+        detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
+      })
+    }
+    emitted.push(bufferEvent(event, payload, options && parseDeliveryTime(options)))
+  }
+  const cancel = (name: string, cancelId: string): Promise<number> => {
+    assert(isOpen && tx !== undefined, `${service}.${name} must be canceled in a transaction`)
+    assertCancelId(cancelId)
+    const kept = emitted.filter((each) => each.name !== name || each.cancelId !== cancelId)
+    const unwritten = emitted.length - kept.length
+    emitted = kept
+    const stored = cancelStored(tx, name, cancelId)
+    // The transaction reports a failed statement, also if the handler does not await it.
+    const total = stored.then(({ count }) => count + unwritten)
+    total.catch(() => {})
+    removals.push(stored.then(({ edges }) => ({ removedFrom: edges })).catch(() => NO_ROWS))
+    return total
+  }
+  const emit: Record<string, EmitFunction> = {}
+  for (const event of Object.values(operations)) {
+    if (event.kind !== 'event') continue
+    const emitEvent = (payload: unknown, options?: EmitOptions): void =>
+      append(event, payload, options)
+    emitEvent.cancel = (cancelId: string): Promise<number> => cancel(event.name, cancelId)
+    emit[event.name] = emitEvent
+  }
+  const collect = async (): Promise<readonly OutboxChange[]> => {
     isOpen = false
     const trace = currentContext()?.trace
-    return Promise.all(emitted.map(async (pendingEvent) => ({ ...(await pendingEvent()), trace })))
+    const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), trace }))
+    return Promise.all([...events, ...removals])
   }
   return { emit, collect }
 }
 
+const NO_ROWS: RemovedRows = { removedFrom: [] }
+
+function bufferEvent(
+  event: NamedOperation<Event>,
+  payload: unknown,
+  due: DeliveryTime | undefined,
+): BufferedEvent {
+  const { name } = event
+  const cancelId = due?.cancelId
+  const result = serialize(event.payload, payload, 'event')
+  // The result is checked in `collect`, so that no rejection is left unhandled if the handler
+  // throws first.
+  if (result instanceof Promise)
+    return { name, cancelId, resolve: async () => createPendingEvent(event, await result, due) }
+  const pendingEvent = createPendingEvent(event, result, due)
+  return { name, cancelId, resolve: () => pendingEvent }
+}
+
 function parseDeliveryTime(options: EmitOptions): DeliveryTime {
-  const problem = describeUnknownOption(options, ['delay', 'at'])
+  const hasOneTime = 'delay' in options !== 'at' in options
+  const problem =
+    describeUnknownOption(options, ['delay', 'at', 'cancelId']) ??
+    (hasOneTime ? undefined : 'the options must have either `delay` or `at`')
   if (problem !== undefined)
     throw new HoldfastError('HF_EVENT_INVALID', { detail: `emit: ${problem}` })
-  if ('delay' in options) return { afterMs: durationMs(options.delay) }
+  const cancelable = 'cancelId' in options ? { cancelId: assertCancelId(options.cancelId) } : {}
+  if ('delay' in options) return { afterMs: durationMs(options.delay), ...cancelable }
   const atMs = options.at.getTime()
-  if (Number.isFinite(atMs)) return { atMs }
+  if (Number.isFinite(atMs)) return { atMs, ...cancelable }
   throw new HoldfastError('HF_EVENT_INVALID', { detail: '`at` is not a valid date' })
+}
+
+function assertCancelId(cancelId: unknown): string {
+  if (typeof cancelId !== 'string') {
+    const detail = `\`cancelId\` has the type ${typeof cancelId}, but it must be a string`
+    throw new HoldfastError('HF_EVENT_INVALID', { detail })
+  }
+  const problem =
+    cancelId.length === 0 || cancelId.length > CANCEL_ID_LENGTH_MAX
+      ? `has ${cancelId.length} characters, but it must have 1 to ${CANCEL_ID_LENGTH_MAX}`
+      : unstorable(cancelId)
+  if (problem === undefined) return cancelId
+  throw new UnstorableEventError('HF_EVENT_INVALID', { detail: `\`cancelId\` ${problem}` })
 }
 
 /**

@@ -3,8 +3,10 @@
  * the relay.
  */
 export { adjustBacklog, BacklogGauge } from './backlog.ts'
+export { purgeCancelable } from './cancellation.ts'
 export {
   type Emitter,
+  type OutboxChange,
   type PendingEvent,
   createEmitter,
   UnstorableEventError,

@@ -30,6 +30,7 @@
  * the whole backlog on every poll, and an array would be searched linearly for every row.
  */
 import type { Database, Statement } from '../db/index.ts'
+import { claimForDelivery } from './cancellation.ts'
 import { queryWithRelaySettings } from './planner-settings.ts'
 
 /** One of an edge's queues. Messages with the same key stay in order within it. */
@@ -46,6 +47,8 @@ export interface PartitionGroup {
 
 /** The metadata that is stored with a payload, in the `headers` column. */
 export interface OutboxHeaders {
+  /** Set if the event must be claimed before it is sent (`cancellation.ts`). */
+  readonly cancelable?: true
   /** The event type, such as `orders.placed`. */
   readonly event: string
   readonly traceparent: string
@@ -186,7 +189,7 @@ export async function deleteAndFetch(
     await database.query(AWAIT_STANDBY, [edge, partitions, messages.map(({ seq }) => seq)])
   const isComplete =
     !needsFullQuery && messages.length < limit && totalBytes(messages) < FETCH_BYTES_MAX
-  return { messages, isComplete }
+  return { messages: await claimForDelivery(database, messages), isComplete }
 }
 
 /** The columns that `FETCH_READY` returns on every row, even if no message is pending. */

@@ -27,7 +27,8 @@ import type { Statement, Transaction } from '../db/index.ts'
 import { formatTimestamp } from '../world/index.ts'
 import type { ServiceContext } from '../context/index.ts'
 import { backlogOf, adjustBacklog, undeclaredEdgesOf } from './backlog.ts'
-import type { PendingEvent } from './emit-buffer.ts'
+import { type CancelableEvent, withCancelable } from './cancellation.ts'
+import type { OutboxChange, PendingEvent } from './emit-buffer.ts'
 import { KEY_LENGTH_MAX, partitionOf, type LockSlot, lockSlotOf } from './partition.ts'
 import { undeclaredFix } from './subscriptions.ts'
 import type { OutboxHeaders } from './reader.ts'
@@ -84,9 +85,9 @@ interface OutgoingMessage {
 export async function writeEvents(
   serviceContext: WriterContext,
   tx: Pick<Transaction, 'query'>,
-  pendingEvents: readonly PendingEvent[],
+  changes: readonly OutboxChange[],
 ): Promise<OutboxWrite> {
-  const write = prepareOutboxWrite(serviceContext, pendingEvents)
+  const write = prepareOutboxWrite(serviceContext, changes)
   const { statement } = write
   if (statement !== undefined) await tx.query(statement.text, statement.params)
   return write
@@ -99,11 +100,18 @@ export async function writeEvents(
  */
 export function prepareOutboxWrite(
   serviceContext: WriterContext,
-  pendingEvents: readonly PendingEvent[],
+  changes: readonly OutboxChange[],
 ): OutboxWrite {
   const trace = currentContext()?.trace ?? newTrace(serviceContext.world.random)
   const dropped: HoldfastError[] = []
   const acceptedByEdge = new Map<string, number>()
+  const pendingEvents: PendingEvent[] = []
+  for (const change of changes) {
+    if (!('removedFrom' in change)) pendingEvents.push(change)
+    else
+      for (const edge of change.removedFrom)
+        acceptedByEdge.set(edge, (acceptedByEdge.get(edge) ?? 0) - 1)
+  }
   const outgoing = pendingEvents.map((pendingEvent) =>
     routeMessage(serviceContext, pendingEvent, { trace, dropped, acceptedByEdge }),
   )
@@ -125,7 +133,7 @@ export function prepareOutboxWrite(
 interface WriteState {
   readonly trace: Trace
   readonly dropped: HoldfastError[]
-  /** The number of accepted events per edge. */
+  /** The number of accepted events per edge, minus the canceled ones. */
   readonly acceptedByEdge: Map<string, number>
 }
 
@@ -263,6 +271,7 @@ function createHeaderBuilder({
       hlc,
       ...(event.version === 1 ? {} : { version: event.version }),
       ...buildSizeHeader(payloadJson),
+      ...(pendingEvent.due?.cancelId === undefined ? {} : { cancelable: true }),
     }
   }
 }
@@ -320,7 +329,20 @@ function buildInsert(
       : buildBatchInsert(rows, slots)
   // The plan can be cached: the insert reads only `hf.active_subscription`, a view of constants, so
   // it does not depend on the size of any table.
-  return { ...statement, isPlannedOnce: true }
+  const cancelable = listCancelable(serviceContext, outgoing)
+  return { ...withCancelable(statement, cancelable), isPlannedOnce: true }
+}
+
+function listCancelable(
+  { world }: WriterContext,
+  outgoing: readonly OutgoingMessage[],
+): readonly CancelableEvent[] {
+  return outgoing.flatMap(({ id, pendingEvent }) => {
+    const cancelId = pendingEvent.due?.cancelId
+    if (cancelId === undefined) return []
+    const dueAt = formatTimestamp(computeDueTimeMs(pendingEvent, world.clock.wallMs()))
+    return { id, event: pendingEvent.event, cancelId, dueAt }
+  })
 }
 
 function buildRow(

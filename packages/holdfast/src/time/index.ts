@@ -4,3 +4,4 @@
 export { Deadline } from './deadline.ts'
 export { type Duration, durationMs } from './duration.ts'
 export { getHybridClock, parseHlc, createHlcUuid, formatHlc } from './hlc.ts'
+export { CronSlots } from './cron.ts'

@@ -1,8 +1,8 @@
 /**
  * Formats a telemetry event as one log line with the time, service, symbol, operation and outcome.
  *
- * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed
- * and `✗` failure. Color is never the only indication of an outcome.
+ * The symbols are `→` outgoing call, `←` incoming request, `⇢` event emitted, `⇠` event consumed,
+ * `@` schedule and `✗` failure. Color is never the only indication of an outcome.
  */
 import {
   escapeText,
@@ -47,6 +47,10 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return `⇠ ${event.event.padEnd(30)} ${event.duplicate ? paint('yellow', 'duplicate') : paint('green', 'ok')} ${formatMs(event.durationMs)} ${paint('dim', shortenId(event.id))}`
     case 'event.delivery_failed':
       return describeDeliveryFailure(event)
+    case 'schedule.completed':
+      return `@ ${event.schedule.padEnd(30)} ${formatOutcome(event.code === undefined ? 'ok' : 'failed')} ${formatMs(event.durationMs)}${formatAttempts(event.attempts)}  ${paint('dim', `slot ${event.slot}`)}`
+    case 'schedule.skipped':
+      return `@ ${event.schedule.padEnd(30)} ${paint('yellow', 'skipped')}  missed slots from ${event.from}, resumes at ${event.resumesAt}`
     case 'error':
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
     case 'lifecycle':

@@ -8,6 +8,7 @@
 import {
   matchRoute,
   type Operation,
+  scheduleOperation,
   type System,
   type OutgoingRequest,
   EVENTS_PATH,
@@ -24,6 +25,14 @@ export function listOperations(system: System): readonly string[] {
     subscriptions.map(({ event }) => `${name}<${event.contract}.${event.name}`),
   )
   return [...calls, ...subscribed]
+}
+
+/** Lists everything that has a handler: the operations, and schedules such as `orders@expire`. */
+export function listHandlers(system: System): readonly string[] {
+  const scheduled = system.services.flatMap(({ name, schedules }) =>
+    schedules.map((each) => scheduleOperation(name, each.name)),
+  )
+  return [...listOperations(system), ...scheduled]
 }
 
 /**

@@ -3,7 +3,7 @@
  */
 import { HoldfastError, type System } from 'holdfast/internal'
 import type { Allow, SimulateOptions } from '../options.ts'
-import { listOperations } from '../shrink/operations.ts'
+import { listHandlers } from '../shrink/operations.ts'
 
 const KEYS: readonly string[] = ['errors', 'noResult', 'emptyWorkload'] satisfies (keyof Allow)[]
 
@@ -24,8 +24,8 @@ export function validateAllow(system: System, options: SimulateOptions): void {
   if (!errors.every(({ error }) => error instanceof RegExp))
     throw invalid('has an entry in `errors` without a pattern', 'Set `error` to a RegExp.')
   const operations = [
-    ...listOperations(system),
-    ...(previousVersion ? listOperations(previousVersion) : []),
+    ...listHandlers(system),
+    ...(previousVersion ? listHandlers(previousVersion) : []),
   ]
   const hosts = [...system.services, ...system.external].map(({ name }) => name)
   const prefixes = [...hosts, ...Object.keys(programs)].map((name) => `${name} `)

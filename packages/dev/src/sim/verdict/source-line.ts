@@ -8,6 +8,7 @@
 import {
   type Rows,
   type RowMode,
+  scheduleOperation,
   type Service,
   type SqlExecutor,
   type System,
@@ -78,7 +79,8 @@ export function findSourceLine(
 
 function indexHandlers({ services }: System): ReadonlyMap<string, object> {
   return new Map<string, object>(
-    services.flatMap(({ name, handlers, subscriptions }) => [
+    services.flatMap(({ name, handlers, subscriptions, schedules }) => [
+      ...schedules.map((each) => [scheduleOperation(name, each.name), each.handler.run] as const),
       ...Object.entries(handlers).map(([key, { run }]) => [`${name}.${key}`, run] as const),
       ...subscriptions.map(
         ({ event, handler }) => [`${name}<${event.contract}.${event.name}`, handler.run] as const,

@@ -11,7 +11,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 
 /**
  * Runs `work` with the database of each service in `HOLDFAST_SERVICES`, one at a time, and closes
- * each database afterward.
+ * each database afterward. `only` limits it to one of those services.
  *
  * @throws HF_DB_IN_USE (effect none) if an embedded database is open in another process.
  * @throws HF_CONFIG_INVALID if a service has never run, unless `creates` allows its database to be
@@ -20,11 +20,12 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../world/index.ts'
 export async function withEachDatabase<T>(
   system: System,
   work: (service: Service, database: Database) => Promise<T>,
-  { creates = false }: { readonly creates?: boolean } = {},
+  { creates = false, only }: { readonly creates?: boolean; readonly only?: Service } = {},
 ): Promise<T[]> {
   const config: Config = readConfig(process.env, system)
   const results: T[] = []
   for (const service of system.services.filter(({ name }) => config.services.includes(name))) {
+    if (only !== undefined && service !== only) continue
     // oxlint-disable no-await-in-loop -- a command must not open a database before it needs it.
     const connections = await connect(config, service, creates)
     const database = openDatabase(connections, {

@@ -47,7 +47,7 @@ import {
 } from '../../rpc/index.ts'
 import { validate } from '../../serialization/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
-import type { PendingEvent } from '../../outbox/index.ts'
+import type { OutboxChange } from '../../outbox/index.ts'
 import {
   EVENT_MEDIA_TYPE,
   BATCH_MEDIA_TYPE,
@@ -240,7 +240,7 @@ async function runHandler(
   tx: Transaction,
   receivedEvents: readonly ReceivedEvent[],
   prepared: unknown,
-): Promise<readonly PendingEvent[]> {
+): Promise<readonly OutboxChange[]> {
   const [first] = receivedEvents
   assert(first !== undefined, 'a handler must receive at least one event')
   const { handler, maxBatchSize } = first.subscription

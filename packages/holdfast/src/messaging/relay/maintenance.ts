@@ -11,6 +11,7 @@
 import { HoldfastError } from '../../errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
 import { purgeQuotas } from '../../db/index.ts'
+import { purgeCancelable } from '../../outbox/index.ts'
 import { randomInteger, sleep } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
@@ -103,6 +104,10 @@ export class Maintenance {
   async #purgeExpiredRows(): Promise<void> {
     const { database, service, world } = this.#serviceContext
     if (service.quota?.scope === 'global') await purgeQuotas(database)
+    for (let count = 0; count < RANGES_PER_ROUND_MAX; count += 1) {
+      // oxlint-disable-next-line no-await-in-loop -- One statement runs at a time (P2).
+      if (this.#shutdown.signal.aborted || !(await purgeCancelable(database))) break
+    }
     const rangeCount = await countInboxRanges(database)
     for (let count = 0; count < Math.min(rangeCount, RANGES_PER_ROUND_MAX); count += 1) {
       if (this.#shutdown.signal.aborted) return

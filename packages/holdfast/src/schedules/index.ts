@@ -1,0 +1,5 @@
+/**
+ * Runs a service's cron schedules. `transitions.ts` has the rules, and `scheduler.ts` applies them.
+ */
+export { listSchedules, type ScheduleStatus, type Trigger, triggerSchedule } from './operations.ts'
+export { createScheduler } from './scheduler.ts'

@@ -1,0 +1,112 @@
+/**
+ * Cron expressions in a time zone. `croner` parses them and finds the next match, and its timers
+ * are not used. Nothing here reads a clock.
+ *
+ * An expression that matches every hour follows the clock through daylight saving time, so its
+ * interval stays the same. For any other, each local time runs once: a repeated time at its first
+ * occurrence, and a skipped time at the end of the gap. `croner` does that only for expressions
+ * with a single time of day, and would skip or repeat the 02:00 of `0 2,14 * * *`.
+ *
+ * Invariants:
+ *   N1. The slots of an expression are one fixed set of instants: `nextAfter` returns the first one
+ *       after its argument, wherever the search starts.
+ *   N2. The work to find the most recent slots grows with the logarithm of the period searched.
+ */
+import { Cron, CronPattern } from 'croner'
+import { assert, HoldfastError } from '../errors/index.ts'
+import { toDate } from '../world/index.ts'
+import { TimeZone } from './time-zone.ts'
+
+/** The slots of a cron expression. All times are in milliseconds since the Unix epoch. */
+export class CronSlots {
+  readonly #cron: Cron
+  /** If set, `#cron` matches local times, which this zone converts to instants. */
+  readonly #zone: TimeZone | undefined
+
+  /**
+   * Parses an expression. `where` names the declaration in errors.
+   *
+   * @throws HF_DECLARATION_INVALID if the expression or zone is invalid, or no date ever matches.
+   */
+  constructor(where: string, expression: string, timeZone: string) {
+    const zone = timeZone === 'UTC' ? undefined : loadZone(where, timeZone)
+    const isEveryHour = parse(where, expression).hour.every(Boolean)
+    this.#zone = isEveryHour ? undefined : zone
+    const options = isEveryHour && zone !== undefined ? { timezone: timeZone } : { utcOffset: 0 }
+    this.#cron = new Cron(expression, options)
+    // An expression has no year, so it matches either repeatedly or never.
+    if (this.#cron.nextRun(toDate(0)) !== null) return
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `${where}: the cron expression '${expression}' never matches a date. Check the day of the month and the month`,
+    })
+  }
+
+  /** Returns the first slot after `timeMs`. */
+  nextAfter(timeMs: number): number {
+    const zone = this.#zone
+    if (zone === undefined) return this.#nextMatch(timeMs)
+    let localMs = this.#nextMatch(zone.toLocal(timeMs))
+    // During a repeated hour, its matches have already had their slots.
+    while (zone.toInstant(localMs) <= timeMs) localMs = this.#nextMatch(localMs)
+    return zone.toInstant(localMs)
+  }
+
+  /**
+   * Considers `firstMs` and the later slots up to `untilMs`, and returns the oldest of the `count`
+   * most recent ones.
+   */
+  oldestOfLast(count: number, firstMs: number, untilMs: number): number {
+    if (!this.#hasSlots(count, firstMs, untilMs)) return firstMs
+    // There are at least `count` slots after `lowMs` and fewer after `highMs`. Slots are at least
+    // a second apart.
+    let [lowMs, highMs] = [firstMs, untilMs]
+    while (highMs - lowMs > 1_000) {
+      const middleMs = Math.floor((lowMs + highMs) / 2)
+      if (this.#hasSlots(count, middleMs, untilMs)) lowMs = middleMs
+      else highMs = middleMs
+    }
+    return this.nextAfter(lowMs)
+  }
+
+  #nextMatch(timeMs: number): number {
+    const nextMs = this.#cron.nextRun(toDate(timeMs))?.getTime()
+    assert(nextMs !== undefined && nextMs > timeMs, 'a cron expression must have a later match')
+    return nextMs
+  }
+
+  #hasSlots(count: number, afterMs: number, untilMs: number): boolean {
+    let slotMs = afterMs
+    for (let found = 0; found < count && slotMs <= untilMs; found += 1)
+      slotMs = this.nextAfter(slotMs)
+    return slotMs <= untilMs
+  }
+}
+
+function parse(where: string, expression: string): CronPattern {
+  const invalid = (problem: string): HoldfastError =>
+    new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `${where}: invalid cron expression '${expression}': ${problem}`,
+      fix: "Write five fields (minute, hour, day of the month, month, day of the week), such as '30 2 * * *'. An optional sixth field in front is the second.",
+    })
+  // `croner` would read text with a colon as a single date.
+  if (typeof expression !== 'string' || expression.includes(':'))
+    throw invalid('it is not a list of fields')
+  const fields = expression.match(/\S+/g)?.length ?? 0
+  if (!expression.startsWith('@') && fields !== 5 && fields !== 6)
+    throw invalid(`expected 5 or 6 fields, but found ${fields}`)
+  try {
+    return new CronPattern(expression)
+  } catch (error) {
+    throw invalid(error instanceof Error ? error.message.replace('CronPattern: ', '') : 'unknown')
+  }
+}
+
+function loadZone(where: string, timeZone: string): TimeZone {
+  try {
+    return new TimeZone(timeZone)
+  } catch {
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `${where}: unknown time zone '${timeZone}'. Use an IANA name, such as 'Europe/Berlin' or 'UTC'`,
+    })
+  }
+}

@@ -1,0 +1,1 @@
+create table run (place serial, slot timestamptz not null, release text not null);

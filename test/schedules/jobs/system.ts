@@ -1,0 +1,20 @@
+/**
+ * A system with one schedule, for the tests of the scheduler and its commands.
+ */
+import { contract, schedule, service, sql, system, type System } from 'holdfast'
+
+/** The database, whose table `run` has a row for each committed run. */
+export const db = sql({ migrations: new URL('./migrations/', import.meta.url) })
+
+/** Records a run, given its slot and the name of the release. */
+export const INSERT_RUN = 'insert into run (slot, release) values ($1, $2)'
+
+/** A service with a yearly schedule. */
+export const yearly: System = system('yearly', {
+  services: [
+    service(contract('jobs', {}), db, {
+      handlers: {},
+      schedules: [schedule('tick', { cron: '@yearly', timeZone: 'Europe/Berlin' }, () => {})],
+    }),
+  ],
+})
