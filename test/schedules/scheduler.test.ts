@@ -79,10 +79,13 @@ for (const engine of engines) {
   }
 
   /** Lets every instance poll until the condition holds. No attempt reaches its timeout. */
-  const until = async (isDone: () => Promise<boolean> | boolean): Promise<void> => {
+  const until = async (
+    isDone: () => Promise<boolean> | boolean,
+    polling = instances,
+  ): Promise<void> => {
     for (let polls = 0; polls < 3_000; polls += 1) {
       if (await isDone()) return
-      for (const { world } of instances) world.advance(1_000)
+      for (const { world } of polling) world.advance(1_000)
       if (engine === postgres) await database.query('select pg_sleep(0.01)')
       await turn()
     }
@@ -147,6 +150,7 @@ for (const engine of engines) {
       await until(async () => (await status()).status === 'failing')
       const { lastError } = await status()
       isBroken = false
+      await database.query('update hf.schedule set next_at = now() where claim is null')
       await until(isCaughtUp)
 
       assert.match(
@@ -230,6 +234,11 @@ for (const engine of engines) {
       start({ name: 'new', cron: '0 0 1 7 *' })
       await miss(1)
       await until(isCaughtUp)
+      await until(() => age(4))
+      await until(async () => {
+        const { rows } = await database.query('select from hf.schedule where challenged_at is null')
+        return rows.length === 1
+      }, [old])
       assert.equal((await status()).cron, '@yearly')
 
       await old.worker.stop()

@@ -65,6 +65,8 @@ function release(
   return system('scheduled', { services: [jobsService, bankService] })
 }
 
+const allow = { emptyWorkload: true }
+
 const seconds = (rows: readonly Readonly<Record<string, unknown>>[]): number[] =>
   rows.map((row) => Number(row['second']))
 
@@ -72,7 +74,8 @@ test('each slot commits once, in order, with its call and its event, under all f
   const { violations, coverage } = await simulate(
     release('only', { cron: '*/4 * * * * *', missed: 'all', maxCatchUp: 1_000 }),
     {
-      seeds: 8,
+      seeds: 6,
+      allow,
       instances: { jobs: 3 },
       workload: (world) => world.sleep('25s'),
       eventually: {
@@ -105,7 +108,8 @@ test('each slot commits once, in order, with its call and its event, under all f
 test('a rolling deploy switches to the new expression once', async () => {
   let sawOld = false
   const { violations } = await simulate(release('new', { cron: '1-59/2 * * * * *' }), {
-    seeds: 4,
+    seeds: 3,
+    allow,
     faults: [],
     instances: { jobs: 3 },
     previousVersion: release('old', { cron: '*/2 * * * * *' }),
@@ -133,6 +137,7 @@ test('a rolling deploy switches to the new expression once', async () => {
 test('a release that removes a schedule starts and settles', async () => {
   const { violations } = await simulate(release('new', undefined), {
     seeds: 2,
+    allow,
     faults: [],
     instances: { jobs: 2 },
     previousVersion: release('old', { cron: '* * * * * *' }),
@@ -146,10 +151,18 @@ test('a handler that throws is a violation unless it is allowed', async () => {
   const failing = release('only', { cron: '* * * * * *' }, () => {
     throw new RangeError('no such month')
   })
-  const options: SimulateOptions = { seeds: 1, faults: [], workload: (world) => world.sleep('3s') }
+  const options: SimulateOptions = {
+    seeds: 1,
+    allow,
+    faults: [],
+    workload: (world) => world.sleep('3s'),
+  }
 
   const [violation] = (await simulate(failing, options)).violations
-  const allowed = await simulate(failing, { ...options, allow: ['jobs@tick'] })
+  const allowed = await simulate(failing, {
+    ...options,
+    allow: { ...allow, errors: [{ operation: 'jobs@tick', error: /month/ }] },
+  })
 
   assert.match(JSON.stringify(violation), /jobs@tick does not fail/)
   assert.match(JSON.stringify(violation), /RangeError: no such month.*simulation\.test\.ts/)

@@ -16,7 +16,7 @@ import {
   sleep,
   uuid,
 } from '../../packages/holdfast/src/world/index.ts'
-import { type PendingEvent, createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
+import { type OutboxChange, createEmitter } from '../../packages/holdfast/src/outbox/emit-buffer.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/context/service-context.ts'
 import { type Payload, writers } from './system.ts'
 
@@ -84,7 +84,7 @@ async function writeEvents(
   tx: SqlExecutor,
   payloads: readonly Payload[],
   options: WriterOptions,
-): Promise<readonly PendingEvent[]> {
+): Promise<readonly OutboxChange[]> {
   const emitter = createEmitter(writers)
   if (options.savepoints) {
     await tx.query('insert into effort values (1)')

@@ -19,8 +19,8 @@ import type { TraceStep } from './trace.ts'
 export interface AllowedError {
   /**
    * The operation, as the violation names it: `orders.place` for a command or query,
-   * `inventory<orders.placed` for a subscription, `shop POST /orders/:id` for an unmodified
-   * program.
+   * `inventory<orders.placed` for a subscription, `orders@expire` for a schedule,
+   * `shop POST /orders/:id` for an unmodified program.
    */
   readonly operation: string
   /** Tested against the violation's `detail`, for example `/^RangeError: over the limit/`. */

@@ -122,4 +122,5 @@ test('a requested run adds one slot, even if it is requested twice or starts lat
   const requested = requestRun(requestRun(initialState(declared, 0), 3 * MINUTE), 4 * MINUTE)
 
   assert.deepEqual(run(declared, [8, 10], requested), [3, 10])
+  assert.deepEqual(run(declared, [55], requestRun(initialState(declared, 0), 55 * MINUTE)), [50])
 })

@@ -127,10 +127,10 @@ function selectSlot(
 ): number {
   const isStarted = state.attempts > 0
   // The prepare phase of a started slot may have had effects, which only that slot can complete.
-  if (isStarted ? missed === 'all' : state.isManual) return state.slotMs
+  if (isStarted && missed === 'all') return state.slotMs
   const slotMs = slots.oldestOfLast(maxCatchUp, state.slotMs, nowMs)
-  const isRetry = isStarted && slotMs === state.slotMs
-  const isTooLate = missed === 'skip' && !isRetry && nowMs - slotMs > LATENESS_MS_MAX
+  const mayBeLate = isStarted ? slotMs === state.slotMs : state.isManual
+  const isTooLate = missed === 'skip' && !mayBeLate && nowMs - slotMs > LATENESS_MS_MAX
   return isTooLate ? slots.nextAfter(slotMs) : slotMs
 }
 

@@ -1,0 +1,56 @@
+/**
+ * Kills one process and pauses another in the middle of a scheduled run, on PostgreSQL.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { migrate, openDatabase } from '../../packages/holdfast/src/db/index.ts'
+import { readMigrations } from '../../packages/holdfast/src/host/index.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
+import { yearly } from '../schedules/jobs/system.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+
+test(
+  'each slot commits once although processes are killed and paused during runs',
+  { timeout: 180_000 },
+  async (t) => {
+    const url = await freshPostgresUrl()
+    const time = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+    const database = openDatabase(connectPostgres({ url }), time)
+    t.after(() => database.close())
+    for (const each of yearly.services) await migrate(database, await readMigrations(each))
+    const start = (name: string) => {
+      const args = ['--conditions=holdfast-src', 'test/chaos/schedule-process.ts', url, name]
+      const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+      t.after(() => child.kill('SIGKILL'))
+      return child
+    }
+    const waitForRuns = async (name: string, count: number): Promise<void> => {
+      const text = 'select from run where release = $1'
+      while ((await database.query(text, [name])).rows.length < count) await sleep(100)
+    }
+
+    const killed = start('killed')
+    await once(killed.stdout, 'data')
+    killed.kill('SIGKILL')
+    const paused = start('paused')
+    await once(paused.stdout, 'data')
+    paused.kill('SIGSTOP')
+    const other = start('other')
+    await waitForRuns('other', 3)
+    paused.kill('SIGCONT')
+    other.kill('SIGKILL')
+    await waitForRuns('paused', 2)
+
+    const { rows } = await database.query<{ second: number }>(
+      'select extract(epoch from slot - min(slot) over ())::int as second from run order by place',
+    )
+    assert.deepEqual(
+      rows.map(({ second }) => second),
+      rows.map((_, index) => index),
+    )
+  },
+)
