@@ -14,6 +14,7 @@ import {
   migrationStatus,
   openDatabase,
 } from '../../packages/holdfast/src/db/index.ts'
+import { FRAMEWORK_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/world/index.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
@@ -22,7 +23,10 @@ import { paymentsService, paymentsSystem } from '../support/payments.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const first: Migration = { number: 1, name: 'orders', sql: 'create table orders (id text);\n' }
 const second: Migration = { number: 2, name: 'cents', sql: 'alter table orders add cents int' }
-const HF = [{ scope: 'hf', fileName: '0001_initial.sql' }]
+const HF = FRAMEWORK_MIGRATIONS.map(({ number, name }) => ({
+  scope: 'hf',
+  fileName: `${String(number).padStart(4, '0')}_${name}.sql`,
+}))
 
 const failsWith = (code: string, pattern: RegExp) => (error: unknown) => {
   assert.ok(isHoldfastError(error), String(error))
@@ -58,11 +62,13 @@ testOnEachEngine(
     assert.deepEqual(again, [{ scope: 'service', fileName: '0002_cents.sql' }])
     assert.deepEqual(await listTables(database), [
       'hf.active_subscription',
+      'hf.cancelable_event',
       'hf.inbox',
       'hf.lease',
       'hf.migration',
       'hf.outbox',
       'hf.quota',
+      'hf.schedule',
       'hf.subscription',
       'public.orders',
     ])

@@ -109,6 +109,14 @@ for (const engine of engines) {
     await database.query(`update hf.schedule set slot_at = ${slot}, next_at = ${slot}`)
   }
 
+  /** Makes a challenge older. Returns false if there is none. */
+  const age = async (seconds: number): Promise<boolean> => {
+    const { rowCount } = await database.query(
+      `update hf.schedule set challenged_at = challenged_at - interval '${seconds} seconds' where challenged_at is not null`,
+    )
+    return rowCount === 1
+  }
+
   /** Returns each committed run as its release and the age of its slot in years. */
   const runs = async (): Promise<string[]> => {
     const { rows } = await database.query<{ line: string }>(
@@ -223,12 +231,6 @@ for (const engine of engines) {
     if (url === undefined) return
 
     test('R4: the old expression stays in effect until its last instance stops', async () => {
-      const age = async (seconds: number): Promise<boolean> => {
-        const { rowCount } = await database.query(
-          `update hf.schedule set challenged_at = challenged_at - interval '${seconds} seconds' where challenged_at is not null`,
-        )
-        return rowCount === 1
-      }
       const old = start({ name: 'old' })
       await until(isStored)
       start({ name: 'new', cron: '0 0 1 7 *' })
@@ -249,9 +251,10 @@ for (const engine of engines) {
       assert.match((await status()).slot ?? '', /-07-01T00:00/)
     })
 
+    const holdfast = (...args: readonly string[]) =>
+      runCli(['schedules', ...args, 'test/schedules/jobs'], { DATABASE_URL_JOBS: url })
+
     test('the CLI lists a schedule, requests a run and rejects an unknown name', async () => {
-      const holdfast = (...args: readonly string[]) =>
-        runCli(['schedules', ...args, 'test/schedules/jobs'], { DATABASE_URL_JOBS: url })
       const { worker } = start()
       await until(isStored)
       await worker.stop()

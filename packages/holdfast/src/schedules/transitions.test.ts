@@ -80,13 +80,13 @@ test('a failing slot is retried until the next one is due, or with `all` until i
   assert.deepEqual(run(all, [55], fail(all, initialState(all, 0), 10)), [10, 40, 50])
 })
 
-test('the backoff doubles up to five minutes, and does not delay a replacing slot', () => {
-  const delays = (declared: DeclaredSchedule, minute: number): number[] =>
-    [0, 1, 2, 5_000].map((attempts) => {
-      const state = { ...initialState(declared, 0), attempts }
-      return (fail(declared, state, minute).nextMs - minute * MINUTE) / 1_000
-    })
+const delays = (declared: DeclaredSchedule, minute: number): number[] =>
+  [0, 1, 2, 5_000].map((attempts) => {
+    const state = { ...initialState(declared, 0), attempts }
+    return (fail(declared, state, minute).nextMs - minute * MINUTE) / 1_000
+  })
 
+test('the backoff doubles up to five minutes, and does not delay a replacing slot', () => {
   assert.deepEqual(delays(declare({ missed: 'all' }), 19), [1, 2, 4, 300])
   assert.deepEqual(delays(declare(), 19), [1, 2, 4, 60])
 })
