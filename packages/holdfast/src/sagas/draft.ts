@@ -58,6 +58,7 @@ export function isAbort(value: unknown): value is SagaAbort {
 /** A mutable copy of a saga's progress. */
 export class Draft {
   readonly saga: Saga
+  readonly id: string
   readonly progress: Progress
   readonly now: DraftSource['now']
   readonly notices: Notice[] = []
@@ -71,6 +72,7 @@ export class Draft {
   constructor(source: DraftSource) {
     this.#source = source
     this.saga = source.saga
+    this.id = source.id
     this.now = source.now
     this.signals = source.signals
     this.state = source.state
@@ -97,7 +99,7 @@ export class Draft {
   /** Builds the context of a step's function. */
   contextFor(item: unknown): object {
     const state = copyForAttempt(this.state.value)
-    return { id: this.#source.id, state, item: copyForAttempt(item), abort }
+    return { id: this.id, state, item: copyForAttempt(item), abort }
   }
 
   /** Calls a function of a step that must not be asynchronous. */

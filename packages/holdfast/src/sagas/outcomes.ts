@@ -60,6 +60,7 @@ export function recordInterruptions(draft: Draft): void {
     delete record.isInFlight
     const step = stepOf(draft.saga, record)
     if (step?.kind === 'call') markPossibleEffect(step, record)
+    if (record.compensationSentAtMs !== undefined) record.mayBeCompensated = true
     // A single crash is retried at once. Repeated ones may be caused by the step, and back off.
     const error = 'the worker stopped before it recorded the outcome'
     const nowMs = draft.now.earliestMs
@@ -79,6 +80,8 @@ export async function recordCall(
   const record = settle(draft, action)
   if (outcome.kind === 'ok' || outcome.kind === 'unknown') markPossibleEffect(step, record)
   if (outcome.kind === 'refused' && !isCompensation) delete record.mayHaveEffect
+  if (outcome.kind === 'unknown' && isCompensation) record.mayBeCompensated = true
+  if (outcome.kind === 'refused') delete record.mayBeCompensated
   if (step.phase === 'pivot' && record.mayHaveEffect !== true) delete draft.progress.pivot
   const { state } = draft
   try {
@@ -142,7 +145,8 @@ async function recordRefusal(
   const { target, operation } = (isCompensation && step.compensation?.operation) || step.operation
   const { code } = refusal
   const message = `${target}.${operation.name} refused: ${code}`
-  if (isCompensation) return draft.halt(record, message, true)
+  // A declared compensation finds its call by the idempotency key, so a retry must not change it.
+  if (isCompensation) return draft.halt(record, message, step.compensation?.input !== undefined)
   if (step.onRefused !== undefined && draft.progress.failure === undefined) {
     await draft.applyUpdate(record, draft.evaluate(step.onRefused, item, { refusal }))
     return draft.end(record, 'done', message)

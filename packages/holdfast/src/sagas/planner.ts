@@ -14,6 +14,7 @@ import { assert } from '../errors/index.ts'
 import {
   type CallStep,
   childrenOf,
+  type EdgeOperation,
   flattenSteps,
   LOCAL_TIMEOUT_MS_DEFAULT,
   type LocalStep,
@@ -63,6 +64,7 @@ interface Scope {
 }
 
 const ANY_JSON = unchecked()
+const KEY_EXPIRED = 'the callee may no longer retain the idempotency key'
 const SLEEP_MS_MAX = 366 * 86_400_000
 
 /** Advances the draft as far as possible without I/O, and returns what to do next. */
@@ -128,7 +130,11 @@ class Planner {
     for (const { step, path, isCompensation } of actions) {
       const record = this.#draft.reach(step.name, path)
       record.isInFlight = true
-      if (step.kind !== 'call' || isCompensation) continue
+      if (step.kind !== 'call') continue
+      if (isCompensation) {
+        if (record.mayBeCompensated !== true) record.compensationSentAtMs = this.#draft.now.earliestMs
+        continue
+      }
       if (record.mayHaveEffect !== true) record.firstSentAtMs = this.#draft.now.earliestMs
       if (step.phase === 'pivot') this.#draft.progress.pivot ??= 'started'
     }
@@ -156,6 +162,9 @@ class Planner {
         this.#circumstances.addedSteps.has(step.name) &&
         draft.find(path) === undefined &&
         steps.slice(index + 1).some((later) => draft.find(later.name + scope.suffix))
+      // A release can move a step ahead of a pivot whose outcome is unknown. P4 makes it wait.
+      const isBehindPivot = draft.progress.pivot === 'started' && step.phase === 'before-pivot'
+      if (isBehindPivot && !isAlreadyPassed) continue
       const record = draft.reach(step.name, path)
       if (isAlreadyPassed) draft.end(record, 'skipped', 'Added after the saga had passed it')
       // oxlint-disable-next-line no-await-in-loop -- A step starts after the one before it.
@@ -225,7 +234,7 @@ class Planner {
   #repeatCall(action: Action<CallStep>, record: StepRecord): void {
     if (!isPastRetention(record, action.step.operation, this.#draft.now.latestMs))
       this.#ready.push(action)
-    else this.#draft.halt(record, 'the callee may no longer retain the idempotency key', false)
+    else this.#draft.halt(record, KEY_EXPIRED, false)
   }
 
   #sleepEndMs({ until }: SleepStep, { item }: Scope): number {
@@ -255,6 +264,8 @@ class Planner {
         stored.version,
         what,
       )
+      // Several waits can expect the same event, and each selects its own with `id`.
+      if (signal.id(event as never) !== draft.id) continue
       // oxlint-disable-next-line no-await-in-loop -- The loop ends after the first match.
       await draft.applyUpdate(record, save && draft.evaluate(save, item, { event }))
       draft.signals = draft.signals.filter((each) => each !== stored)
@@ -345,9 +356,18 @@ class Planner {
     } else if (record.compensationInput === undefined) {
       // This compensation cannot cancel a late call, so the call's outcome must be known first.
       this.#repeatCall({ ...action, step, isCompensation: false }, record)
-    } else {
+    } else if (this.#mayRepeatCompensation(record, step.compensation.operation)) {
       this.#ready.push({ ...action, step, isCompensation: true })
+    } else {
+      this.#draft.halt(record, KEY_EXPIRED, false)
     }
+  }
+
+  /** False if the callee may have forgotten an attempt, and could for example refund twice. */
+  #mayRepeatCompensation(record: StepRecord, { operation }: EdgeOperation): boolean {
+    const { mayBeCompensated, compensationSentAtMs = Infinity } = record
+    if (mayBeCompensated !== true || operation.kind !== 'command') return true
+    return this.#draft.now.latestMs - compensationSentAtMs < operation.retentionMs
   }
 
   /** Finds the item of the innermost `each` loop around a step, from the indexes in its path. */

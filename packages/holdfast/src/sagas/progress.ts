@@ -29,6 +29,10 @@ export interface StepRecord {
   input?: { readonly json?: unknown }
   /** The input of a `{ call, input }` compensation, which is built when the call succeeds. */
   compensationInput?: { readonly json?: unknown }
+  /** True if an attempt of the compensation had an unknown outcome. */
+  mayBeCompensated?: true
+  /** When the idempotency key of the compensation was first used. */
+  compensationSentAtMs?: number
   /** Increases when an operator retries a business error, which needs a new idempotency key. */
   generation?: number
   /** When a sleep ends or a wait times out. */

@@ -69,10 +69,16 @@ function signaturesOf(steps: readonly SagaStep[], parent: string | undefined): [
     if (step.kind === 'call') parts.push(nameOf(step.operation))
     if (step.kind === 'call' && step.compensation !== undefined)
       parts.push(`compensated by ${nameOf(step.compensation.operation)}`)
+    if (step.kind === 'local' && step.compensation !== undefined) parts.push('with a compensation')
     if (parent !== undefined) parts.push(`in '${parent}'`)
     parts.push(`(${step.phase})`)
     return [[step.name, parts.join(' ')], ...signaturesOf(childrenOf(step), step.name)]
   })
+}
+
+/** Returns true if a step with this signature is the pivot. */
+export function isPivotSignature(signature: string | undefined): boolean {
+  return signature?.endsWith('(pivot)') === true
 }
 
 /**

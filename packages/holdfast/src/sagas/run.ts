@@ -300,8 +300,9 @@ class SagaRun {
   async #runLocal(action: Action<LocalStep>): Promise<readonly Action[]> {
     const { step, item, isCompensation } = action
     const handler = (isCompensation && step.compensation) || step.run
+    let prepared: Prepared
     try {
-      const prepared = await executeTransaction(
+      prepared = await executeTransaction(
         this.#options.serviceContext,
         step.timeoutMs,
         async (tx, context) => {
@@ -318,10 +319,10 @@ class SagaRun {
           return next
         },
       )
-      return this.#accept(prepared)
     } catch (error) {
       return this.#handleRollback(action, findDatabaseError(error) ?? error)
     }
+    return this.#accept(prepared)
   }
 
   async #handleRollback(action: Action<LocalStep>, error: unknown): Promise<readonly Action[]> {

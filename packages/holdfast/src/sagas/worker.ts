@@ -70,7 +70,8 @@ class SagaWorker implements BackgroundWorker {
     this.#calls = calls
     this.#runtime = sagaRuntimeOf(serviceContext)
     this.#release = new Release(database, service.sagas)
-    const idle = { mayHaveReady: false, isPaused: false, operatorLimit: undefined }
+    // Nothing is claimed until a poll has read the operator's settings.
+    const idle = { mayHaveReady: false, isPaused: true, operatorLimit: undefined }
     this.#queues = new Map(
       service.sagas.map((saga) => [saga.name, { saga, running: 0, lastKey: undefined, ...idle }]),
     )
@@ -217,8 +218,8 @@ class SagaWorker implements BackgroundWorker {
 
   #afterRun(claimed: ClaimedSaga, { status, wakeInMs }: RunResult): void {
     this.#runtime.notify(claimed, status)
-    if (wakeInMs > 0 && wakeInMs < this.#nextPoll.remainingMs())
-      this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, wakeInMs)
+    if (wakeInMs < this.#nextPoll.remainingMs())
+      this.#nextPoll = Deadline.in(this.#serviceContext.world.clock, Math.max(0, wakeInMs))
   }
 
   #reportError(error: unknown): void {
