@@ -13,17 +13,14 @@
 import { readFileSync } from 'node:fs'
 import { Command, CommanderError } from 'commander'
 import { print, reportFailure } from './output.ts'
-import { FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
+import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from './arguments.ts'
 import { addDevCommands } from './dev-commands.ts'
+import { addSagaCommands } from './saga-commands.ts'
 
 const EDGE_OPTION = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const
 const CODE_OPTION = [
   '--code <code>',
   'only events that failed with this code, such as HF_HANDLER_FAILED',
-] as const
-const BY_OPTION = [
-  '--by <name>',
-  'name to record in the history (default: your user name)',
 ] as const
 
 async function createProgram(): Promise<Command> {
@@ -46,6 +43,7 @@ function addOperationalCommands(cli: Command): void {
     .option('--dry-run', 'only print what would be applied')
     .option(...JSON_OPTION)
     .action(async (folder, options) => (await import('./migrate.ts')).migrateAll(folder, options))
+  addSagaCommands(cli.command('sagas').description('inspect, retry, cancel and pause sagas'))
   addScheduleCommands(cli.command('schedules').description('inspect and run cron schedules'))
   addDeadLetterCommands(
     cli.command('dead-letters').description('inspect, redrive and skip dead-lettered events'),

@@ -3,10 +3,10 @@
  */
 import type { Database, Executor } from '../db/index.ts'
 import { HoldfastError } from '../errors/index.ts'
-import type { CancelSagaResult, Saga, SagaStatus } from '../model/index.ts'
+import type { CancelSagaResult, SagaStatus } from '../model/index.ts'
 import { cancelSaga } from './client.ts'
-import { stepOf } from './planner.ts'
 import { isActive, type Progress, type StepRecord, type StoredSignal } from './progress.ts'
+import { isPivotSignature } from './releases.ts'
 import { epochMs, WAKE_SQL } from './store.ts'
 import { toStoredText } from './values.ts'
 
@@ -51,6 +51,7 @@ export interface SagaDetails extends SagaSummary {
 /** Selects sagas. The result is ordered by name and ID. */
 export interface SagaFilter {
   readonly name?: string | undefined
+  /** `unmatched` includes finished sagas that hold events which no step has consumed. */
   readonly status?: SagaSummary['status'] | 'unfinished' | 'stuck' | 'paused' | undefined
   readonly key?: string | undefined
   /** The last saga of the previous page. */
@@ -91,11 +92,28 @@ export async function listSagas(database: Database, filter: SagaFilter): Promise
     `select ${SUMMARY} from ${SOURCE}
      where ($1::text is null or name = $1) and ($3::text is null or key = $3) and (name, id) > ($4, $5)
        and case $2::text when 'unfinished' then expires_at is null when 'paused' then ${IS_PAUSED}
+             when 'unmatched' then expires_at is not null and signals <> '[]'
              when 'stuck' then stuck_reason is not null or ${IS_OVERDUE}
              else $2 is null or status = $2 end
      order by name, id limit $6`,
     [name, status, key, after?.name ?? '', after?.id ?? '', limit],
     TIMEOUT,
+  )
+  return rows
+}
+
+/** The operator's settings for all sagas with one name. */
+export interface SagaControl {
+  readonly name: string
+  readonly isPaused: boolean
+  readonly maxConcurrency: number | null
+}
+
+/** Returns the settings of every saga name that a release has declared. */
+export async function listSagaControls(database: Database): Promise<SagaControl[]> {
+  const { rows } = await database.query<SagaControl>(
+    `select name, is_paused as "isPaused", max_concurrency as "maxConcurrency"
+     from hf.saga_control order by name`,
   )
   return rows
 }
@@ -186,12 +204,12 @@ export type AssumedOutcome = 'succeeded' | 'failed'
  */
 export async function retrySaga(
   database: Database,
-  { saga, id, assume }: { saga: Saga; id: string; assume?: AssumedOutcome | undefined },
+  { name, id, assume }: { name: string; id: string; assume?: AssumedOutcome | undefined },
   operator: Operator,
 ): Promise<readonly string[]> {
-  const { name } = saga
   return database.transaction(TIMEOUT, async (tx) => {
-    const { progress, isStuck } = await lockUnfinished(tx, name, id)
+    const stored = await lockUnfinished(tx, name, id)
+    const { progress, isStuck } = stored
     const failing = progress.steps.filter((each) => isActive(each) && each.failures !== undefined)
     const [only] = failing
     if (only === undefined && (!isStuck || assume !== undefined))
@@ -202,7 +220,7 @@ export async function retrySaga(
         'Run `holdfast sagas show` to see what it waits for.',
       )
     if (assume === undefined || only === undefined) failing.forEach(resetFailures)
-    else if (failing.length === 1) assumeOutcome(saga, id, progress, only, assume)
+    else if (failing.length === 1) assumeOutcome(stored, only, assume)
     else throw refuse(name, id, 'has several failing steps', 'Retry it without `--assume`.')
     // The new token fences a worker that is running the saga on the old progress.
     await tx.query(
@@ -225,15 +243,13 @@ function resetFailures(record: StepRecord): void {
 }
 
 function assumeOutcome(
-  saga: Saga,
-  id: string,
-  progress: Progress,
+  { name, id, progress, signatures }: UnfinishedSaga,
   record: StepRecord,
   outcome: AssumedOutcome,
 ): void {
   if (record.isInFlight === true)
     throw refuse(
-      saga.name,
+      name,
       id,
       'has an attempt in flight',
       'Pause it, wait for the attempt, and try again.',
@@ -241,26 +257,34 @@ function assumeOutcome(
   record.note = `An operator recorded that it ${outcome}`
   if (outcome === 'succeeded') {
     if (record.status === 'running') record.mayHaveEffect = true
-    if (stepOf(saga, record)?.phase === 'pivot') progress.pivot = 'passed'
+    if (isPivotSignature(signatures?.[record.name])) progress.pivot = 'passed'
     record.status = record.status === 'running' ? 'done' : 'compensated'
     return
   }
   if (progress.pivot === 'passed' || progress.failure !== undefined) {
     const fix = 'Do the work by hand, and use `--assume succeeded`.'
-    throw refuse(saga.name, id, 'has passed its pivot or is already being compensated', fix)
+    throw refuse(name, id, 'has passed its pivot or is already being compensated', fix)
   }
   record.status = 'failed'
   delete progress.pivot
   progress.failure = { reason: 'failed', step: record.name, message: record.note }
 }
 
-async function lockUnfinished(
-  tx: Executor,
-  name: string,
-  id: string,
-): Promise<{ readonly progress: Progress; readonly isStuck: boolean }> {
-  const { rows } = await tx.query<{ status: string; progress: Progress; isStuck: boolean }>(
-    `select status, progress, stuck_reason is not null as "isStuck" from hf.saga
+interface UnfinishedSaga {
+  readonly name: string
+  readonly id: string
+  readonly progress: Progress
+  readonly isStuck: boolean
+  /** The steps of the release that last ran the saga. The operator's copy of the code can differ. */
+  readonly signatures: Readonly<Record<string, string>> | null
+}
+
+async function lockUnfinished(tx: Executor, name: string, id: string): Promise<UnfinishedSaga> {
+  const { rows } = await tx.query<UnfinishedSaga & { status: string }>(
+    `select name, id, status, progress, stuck_reason is not null as "isStuck",
+       (select outline->'steps' from hf.saga_definition
+        where name = $1 and hash = saga.definition) as signatures
+     from hf.saga
      where name = $1 and id = $2 and status <> 'unmatched' for no key update`,
     [name, id],
   )

@@ -10,11 +10,13 @@ export { createSagaWorker } from './worker.ts'
 export {
   type AssumedOutcome,
   cancelSagaAsOperator,
+  listSagaControls,
   listSagas,
   type Operator,
   readSagaAudit,
   retrySaga,
   type SagaAuditEntry,
+  type SagaControl,
   type SagaDetails,
   type SagaFilter,
   type SagaSummary,
