@@ -8,6 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
 import { createServiceHost, type ServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
+  type Connection,
   type ConnectionPool,
   type Database,
   openDatabase,
@@ -16,22 +17,27 @@ import {
   command,
   compensation,
   contract,
+  type DatabaseDeclaration,
   edge,
   event,
   query,
   type Saga,
   type SagaSnapshot,
+  type SagaWaiter,
+  type SagaWriter,
   type Service,
   service,
   sql,
   type SqlExecutor,
   system,
+  withPrepare,
 } from '../../packages/holdfast/src/model/index.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from '../../packages/holdfast/src/messaging/envelope/envelope.ts'
 import { EVENTS_PATH } from '../../packages/holdfast/src/rpc/index.ts'
+import { header } from '../../packages/holdfast/src/rpc/protocol/headers.ts'
 import { getSaga, startSaga } from '../../packages/holdfast/src/sagas/index.ts'
 import {
   formatTraceparent,
@@ -45,7 +51,7 @@ import {
   type WireResponse,
   type World,
 } from '../../packages/holdfast/src/world/index.ts'
-import type { DatabaseEngine } from '../support/databases.ts'
+import type { DatabaseEngine, FreshDatabase } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 
 const Item = z.object({ item: z.string(), at: z.date().optional() })
@@ -64,7 +70,10 @@ export const hotel = contract('hotel', {
   rejected: event({ payload: Decision }),
 })
 
-export const trips = contract('trips', {})
+/** `run` executes a function that the test has registered with the rig. */
+export const trips = contract('trips', {
+  run: command({ input: z.object({ work: z.int() }), refuses: { no: z.object({}) } }),
+})
 
 export const database = sql({ migrations: new URL('./', import.meta.url) })
 
@@ -113,6 +122,12 @@ const hotelService = service(hotel, database, {
   },
 })
 
+/** The caller of `trips.run`. It is declared, but never started. */
+const desk = service(contract('desk', {}), database, {
+  uses: [edge(trips, { preset: 'no-retry', deadline: '20s' })],
+  handlers: {},
+})
+
 function isFull({ item }: { readonly item: string }): boolean {
   return item.startsWith('full')
 }
@@ -125,20 +140,36 @@ export type Interceptor = (
   send: () => Promise<WireResponse>,
 ) => Promise<WireResponse>
 
+/** A handler of `trips`. If `run` returns `'refuse'`, the command ends with a business error. */
+export interface Work {
+  readonly prepare?: (sagas: SagaWaiter) => Promise<unknown>
+  readonly run?: (context: { readonly tx: unknown; readonly sagas: SagaWriter }) => unknown
+}
+
+/** How an instance of `trips` differs from the default. */
+export interface InstanceOptions {
+  readonly world?: Partial<World>
+  readonly db?: DatabaseDeclaration<unknown>
+  readonly wrap?: (connection: Connection) => Connection
+}
+
 /** The running services. Disposing of it stops them. */
 export class SagaRig implements AsyncDisposable {
   readonly telemetry: TelemetryEvent[] = []
   readonly trips: Database
   readonly hotel: Database
+  /** The address of the database of `trips`, unless it is embedded. */
+  readonly url: string | undefined
   intercept: Interceptor = (_operation, send) => send()
   readonly #network = new ManualNetwork()
   readonly #world: World
-  readonly #pools: readonly [ConnectionPool & AsyncDisposable, ConnectionPool & AsyncDisposable]
+  readonly #pools: readonly [FreshDatabase, FreshDatabase]
   readonly #hosts: ServiceHost[] = []
+  readonly #works: Work[] = []
   #deliveries = 0
 
   private constructor(
-    pools: readonly [ConnectionPool & AsyncDisposable, ConnectionPool & AsyncDisposable],
+    pools: readonly [FreshDatabase, FreshDatabase],
   ) {
     this.#world = {
       clock: nodeClock,
@@ -147,6 +178,7 @@ export class SagaRig implements AsyncDisposable {
       network: this.#network,
     }
     this.#pools = pools
+    this.url = pools[0].url
     this.trips = openDatabase(pools[0], this.#world)
     this.hotel = openDatabase(pools[1], this.#world)
   }
@@ -169,23 +201,36 @@ export class SagaRig implements AsyncDisposable {
   }
 
   /** Starts another instance of `trips`, which can be another release or have another clock. */
-  async addInstance(sagas: readonly Saga[], world: Partial<World> = {}): Promise<ServiceHost> {
-    const declared = service(trips, database, { uses: [rooms], sagas, handlers: {} })
-    return this.#start(declared, [declared, hotelService], this.#pools[0], world)
+  async addInstance(sagas: readonly Saga[], options: InstanceOptions = {}): Promise<ServiceHost> {
+    const declared = service(trips, options.db ?? database, {
+      uses: [rooms],
+      sagas,
+      handlers: {
+        run: withPrepare(
+          async (context) => void (await this.#works[context.input.work]?.prepare?.(context.sagas)),
+          async (context) => {
+            const result = await this.#works[context.input.work]?.run?.(context)
+            return result === 'refuse' ? context.refuse.no({}) : undefined
+          },
+        ),
+      },
+    })
+    return this.#start(declared, [declared, hotelService, desk], this.#pools[0], options)
   }
 
   async #start(
     declared: Service,
     services: readonly Service[],
     pool: ConnectionPool,
-    world: Partial<World> = {},
+    { world, wrap = (connection) => connection }: InstanceOptions = {},
   ): Promise<ServiceHost> {
+    const acquire = async (ms: number): Promise<Connection> => wrap(await pool.acquire(ms))
     const host = createServiceHost({
       service: declared,
       system: system('travel', { services }),
       world: { ...this.#world, ...world },
       // Several instances share the pool, so none of them owns it.
-      connections: { exclusive: false, acquire: (ms) => pool.acquire(ms), close: async () => {} },
+      connections: { exclusive: false, acquire, close: async () => {} },
       migrations: MIGRATIONS,
       resolve: (target) => `http://${target}:1`,
       onTelemetry: (each) => this.telemetry.push(each),
@@ -195,9 +240,66 @@ export class SagaRig implements AsyncDisposable {
     return host
   }
 
-  /** Starts a saga. An instance finds it at its next poll. */
-  async start<Input>(saga: Saga<Input>, state: NoInfer<Input>): Promise<void> {
-    await this.trips.transaction({ timeoutMs: 20_000 }, (tx) => startSaga(tx, saga, state))
+  /** Runs a handler in an instance of `trips`, and returns the response's status. */
+  async handle(work: Work, to = this.firstInstance): Promise<number> {
+    const body = Buffer.from(JSON.stringify({ work: this.#works.push(work) - 1 }))
+    const { status } = await to.handle({
+      method: 'POST',
+      path: '/trips/run',
+      headers: { 'content-type': 'application/json', [header.deadline]: '50000' },
+      caller: 'desk',
+      signal: new AbortController().signal,
+      readBody: () => body,
+    })
+    return status
+  }
+
+  /** Starts a saga from a handler, which wakes the instance's worker at once. */
+  async start<Input>(saga: Saga<Input>, state: NoInfer<Input>, to?: ServiceHost): Promise<void> {
+    const status = await this.handle({ run: ({ sagas }) => sagas.start(saga, state) }, to)
+    assert.ok(status < 300, `starting the saga returned status ${status}`)
+  }
+
+  /** Starts sagas outside of any instance. An instance finds them at its next poll. */
+  async insert<Input>(saga: Saga<Input>, ...states: readonly NoInfer<Input>[]): Promise<void> {
+    await this.trips.transaction({ timeoutMs: 50_000 }, async (tx) => {
+      for (const state of states) await startSaga(tx, saga, state)
+    })
+  }
+
+  /** Cancels a saga from a handler. */
+  async cancel(saga: Saga, id: string, to?: ServiceHost): Promise<string | undefined> {
+    let result: string | undefined
+    await this.handle({ run: async ({ sagas }) => (result = await sagas.cancel(saga, id)) }, to)
+    return result
+  }
+
+  /** Lets every claim expire, as if its worker had been paused for longer than the claim lasts. */
+  async expireClaims(): Promise<void> {
+    await this.trips.query('update hf.saga set wake_at = now() where owner is not null')
+  }
+
+  /** Holds the next request for an operation, before it is delivered, until the gate is opened. */
+  hold(operation: string): Gate {
+    const gate = new Gate()
+    const next = this.intercept
+    this.intercept = async (each, send) => {
+      if (each === operation) await gate.pass()
+      return next(each, send)
+    }
+    return gate
+  }
+
+  /** Waits until a saga has been released at a step. */
+  async untilWaiting(id: string, step: string): Promise<void> {
+    const text = `select from hf.saga where id = $1 and owner is null and progress->'steps' @> $2::text::jsonb`
+    const record = JSON.stringify([{ path: step, status: 'running' }])
+    await eventually(async () => (await this.trips.query(text, [id, record])).rowCount === 1)
+  }
+
+  /** Counts the saga telemetry events of one kind. */
+  count(change: string): number {
+    return this.telemetry.filter((each) => each.type === 'saga' && each.change === change).length
   }
 
   /** Delivers an event of `hotel` to an instance of `trips`, and returns the response's status. */
@@ -256,14 +358,41 @@ export class SagaRig implements AsyncDisposable {
   }
 }
 
-/** Polls until `find` returns something other than `undefined` or false, for at most a minute. */
+/** Stops the first caller of `pass` until the test opens it. Disposing of it opens it. */
+export class Gate implements Disposable {
+  readonly #reached = Promise.withResolvers<void>()
+  readonly #opened = Promise.withResolvers<void>()
+  #isUsed = false
+
+  /** Resolves when a caller has been stopped. */
+  get reached(): Promise<void> {
+    return this.#reached.promise
+  }
+
+  async pass(): Promise<void> {
+    if (this.#isUsed) return
+    this.#isUsed = true
+    this.#reached.resolve()
+    await this.#opened.promise
+  }
+
+  open(): void {
+    this.#opened.resolve()
+  }
+
+  [Symbol.dispose](): void {
+    this.open()
+  }
+}
+
+/** Polls until `find` returns something other than `undefined` or false, for at least 30 seconds. */
 export async function eventually<T>(
   find: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  for (let polls = 0; polls < 3_000; polls += 1) {
+  for (let polls = 0; polls < 1_500; polls += 1) {
     const found = await find()
     if (found !== undefined && found !== false) return found
     await delay(20)
   }
-  return assert.fail('the condition did not hold within a minute')
+  return assert.fail('the condition did not hold within 30 seconds')
 }

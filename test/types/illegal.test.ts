@@ -11,42 +11,46 @@ import { test } from 'node:test'
 import { findCompileErrors } from '../support/compile.ts'
 
 const directive = /^\s*\/\/ @ts-expect-error ([^:]+): (.+)$/
-const source = readFileSync('test/types/illegal.ts', 'utf8').split('\n')
-const cases = source.flatMap((line, index) => {
-  const [, rule, expectedText] = directive.exec(line) ?? []
-  // Line numbers start at 1, and the invalid code is on the line after its directive.
-  return rule === undefined || expectedText === undefined
-    ? []
-    : [{ line: index + 2, rule, words: expectedText }]
-})
-const copy = source.map((line) => line.replace('@ts-expect-error', 'must fail:')).join('\n')
+const sources = ['illegal.ts', 'illegal-sagas.ts'].map((file) => ({
+  file,
+  text: readFileSync(`test/types/${file}`, 'utf8'),
+}))
+const cases = sources.flatMap(({ file, text }) =>
+  text.split('\n').flatMap((line, index) => {
+    const [, rule, expectedText] = directive.exec(line) ?? []
+    // Line numbers start at 1, and the invalid code is on the line after its directive.
+    return rule === undefined || expectedText === undefined
+      ? []
+      : [{ file, line: index + 2, rule, words: expectedText }]
+  }),
+)
 const diagnostics = findCompileErrors('types', {
-  'illegal.ts': copy,
+  ...Object.fromEntries(
+    sources.map(({ file, text }) => [file, text.replaceAll('@ts-expect-error', 'must fail:')]),
+  ),
   'contracts.ts': readFileSync('test/types/contracts.ts', 'utf8'),
 })
 
 /** Returns the compiler's messages for a line, or an empty string if there are none. */
-function messagesAt(line: number): string {
+function messagesAt(file: string, line: number): string {
   return diagnostics
-    .filter((each) => each.file === 'illegal.ts' && each.line === line)
+    .filter((each) => each.file === file && each.line === line)
     .map((each) => each.message)
     .join('\n')
 }
 
-for (const { line, rule, words: expectedText } of cases) {
+for (const { file, line, rule, words: expectedText } of cases) {
   test(`the compiler enforces that ${rule} (line ${line})`, () => {
     assert.ok(
-      messagesAt(line).includes(expectedText),
-      `expected '${expectedText}' in: ${messagesAt(line) || '(no error)'}`,
+      messagesAt(file, line).includes(expectedText),
+      `expected '${expectedText}' in: ${messagesAt(file, line) || '(no error)'}`,
     )
   })
 }
 
 test('only the marked lines fail to compile', () => {
-  const markedLines = new Set(cases.map(({ line }) => line))
-
   const others = diagnostics.filter(
-    (each) => each.file !== 'illegal.ts' || !markedLines.has(each.line),
+    (each) => !cases.some(({ file, line }) => each.file === file && each.line === line),
   )
 
   assert.deepEqual(others, [])

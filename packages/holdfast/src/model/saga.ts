@@ -186,6 +186,7 @@ export function saga<C extends Contract, Tx, S extends Schema<unknown, object>>(
     location: findCallerLocation(),
   }
   const problems = [
+    ...findTypeProblems(declared),
     ...findNameProblems(declared),
     ...findLimitProblems(declared),
     checkVersions(version, upcast, 'a state') ?? [],
@@ -220,6 +221,16 @@ function resolveConcurrency(
   if (maxPerKey !== undefined && key === undefined)
     throw invalidDeclaration(where, 'concurrency.maxPerKey needs concurrency.key')
   return { max, key, maxPerKey }
+}
+
+function findTypeProblems({ state, id, onCompensated, concurrency }: Saga): readonly string[] {
+  const optional = Object.entries({ onCompensated, 'concurrency.key': concurrency.key })
+  return [
+    ...('~standard' in Object(state) ? [] : ['state must be a schema']),
+    ...[['id', id] as const, ...optional.filter(([, value]) => value !== undefined)]
+      .filter(([, value]) => typeof value !== 'function')
+      .map(([name]) => `${name} must be a function`),
+  ]
 }
 
 function findNameProblems({ name, steps }: Saga): readonly string[] {

@@ -238,7 +238,10 @@ export async function retrySaga(
 
 function resetFailures(record: StepRecord): void {
   // The old key would only replay the stored business error.
-  if (record.failures?.isRefused === true) record.generation = (record.generation ?? 0) + 1
+  if (record.failures?.isRefused === true) {
+    record.generation = (record.generation ?? 0) + 1
+    delete record.wasRefused
+  }
   delete record.failures
 }
 

@@ -79,7 +79,10 @@ export async function recordCall(
   const { step, isCompensation } = action
   const record = settle(draft, action)
   if (outcome.kind === 'ok' || outcome.kind === 'unknown') markPossibleEffect(step, record)
-  if (outcome.kind === 'refused' && !isCompensation) delete record.mayHaveEffect
+  if (outcome.kind === 'refused' && !isCompensation) {
+    delete record.mayHaveEffect
+    record.wasRefused = true
+  }
   if (outcome.kind === 'unknown' && isCompensation) record.mayBeCompensated = true
   if (outcome.kind === 'refused') delete record.mayBeCompensated
   if (step.phase === 'pivot' && record.mayHaveEffect !== true) delete draft.progress.pivot

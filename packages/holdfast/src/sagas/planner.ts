@@ -221,8 +221,8 @@ class Planner {
   }
 
   async #call(step: CallStep, record: StepRecord, { item }: Scope): Promise<void> {
-    // Until an attempt may have had an effect, corrected code can still change the input.
-    if (record.mayHaveEffect !== true) {
+    // Until the callee may have stored the key, corrected code can still change the input.
+    if (record.mayHaveEffect !== true && record.wasRefused !== true) {
       const input = this.#draft.evaluate(step.input, item)
       record.input = {
         json: await toStoredJson(step.operation.operation.input, input, 'the input'),

@@ -23,6 +23,8 @@ export interface StepRecord {
   isInFlight?: true
   /** True if a call succeeded or had an unknown outcome, or if a local step committed. */
   mayHaveEffect?: true
+  /** True if the callee has stored a business error for the call's key and input. */
+  wasRefused?: true
   /** When the idempotency key of the call was first used. */
   firstSentAtMs?: number
   /** The input of the call, wrapped because it may be `undefined`. */

@@ -1,0 +1,1 @@
+create table log (n serial, line text);
