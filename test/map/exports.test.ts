@@ -14,6 +14,7 @@ import {
 import type { JsonObject } from '../../packages/dev/src/map/index.ts'
 import {
   command,
+  compensation,
   contract,
   event,
   query,
@@ -332,4 +333,11 @@ test('AsyncAPI: an event without an ordering key guarantees no order', () => {
   )
 
   assert.deepEqual(sender['x-holdfast-order'], { scope: 'none' })
+})
+
+test('a compensation names the command that it undoes', () => {
+  const book = command({ input: z.object({}), idempotencyKey: 'from-caller' })
+  const document = generateOpenApi(singleServiceSystem({ book, undo: compensation('book') }))
+
+  assert.equal(at(document, 'paths', '/lone/undo', 'post')['x-holdfast-compensates'], 'book')
 })

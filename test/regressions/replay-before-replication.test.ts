@@ -19,6 +19,7 @@ import { isHoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import {
   withPrepare,
   command,
+  compensation,
   contract,
   event,
   service,
@@ -44,7 +45,7 @@ const feed = contract('feed', {
   prepared: event({ payload: Item }),
   batched: event({ payload: Item }),
 })
-const store = contract('store', { plain: keyed, prepared: keyed })
+const store = contract('store', { plain: keyed, prepared: keyed, undo: compensation('plain') })
 const db = sql({ migrations: new URL('file:///nowhere/') })
 const save = async (tx: SqlExecutor, id: string): Promise<void> => {
   await tx.query('insert into item values ($1)', [id])
@@ -53,6 +54,7 @@ const nothing = async (): Promise<void> => {}
 const storeService = service(store, db, {
   handlers: {
     plain: ({ tx, input }) => save(tx, input.id),
+    undo: nothing,
     prepared: withPrepare(nothing, ({ tx, input }) => save(tx, input.id)),
   },
   subscriptions: [
@@ -119,6 +121,7 @@ async function deliver(name: string, ids: readonly string[], timeoutMs: number):
 const paths: Record<string, (timeoutMs: number) => Promise<boolean>> = {
   command: (ms) => call('plain', 'a', ms),
   'command with a prepare phase': (ms) => call('prepared', 'b', ms),
+  compensation: (ms) => call('undo', 'h', ms),
   event: (ms) => deliver('plain', ['c'], ms),
   'event with a prepare phase': (ms) => deliver('prepared', ['d'], ms),
   batch: (ms) => deliver('batched', ['e', 'f'], ms),

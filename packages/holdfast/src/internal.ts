@@ -57,6 +57,7 @@ export {
 export {
   type Config,
   type HostStats,
+  checkOverrides,
   createServiceHost,
   readConfig,
   readMigrations,

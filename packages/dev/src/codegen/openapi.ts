@@ -280,6 +280,9 @@ function buildExtensions(operation: CallableOperation, callers: readonly CallEdg
     'x-holdfast-key': describeKeySource(operation),
     'x-holdfast-idempotent': operation.kind === 'query' || operation.keyed,
     ...(operation.kind === 'query' ? { 'x-holdfast-freshness': operation.freshness } : {}),
+    ...(operation.kind === 'command' && operation.compensates !== undefined
+      ? { 'x-holdfast-compensates': operation.compensates }
+      : {}),
     'x-holdfast-deadline': { defaultMs: DEADLINE_MS_DEFAULT, maxMs: DEADLINE_MS_MAX },
     'x-holdfast-refusals': Object.keys(operation.refuses),
     'x-holdfast-callers': callers.map(({ source, policy }) => ({
@@ -293,6 +296,8 @@ function buildExtensions(operation: CallableOperation, callers: readonly CallEdg
 
 function describeEffect(operation: CallableOperation): string {
   if (operation.kind === 'query') return 'none (read-only)'
+  if (operation.compensates !== undefined)
+    return `undoes the call to ${operation.compensates} with the same input and idempotency key if it succeeded, and cancels the key`
   return operation.keyed
     ? 'one transaction; once per idempotency key, while the key is retained'
     : 'one transaction per request; unsafe to retry'

@@ -52,6 +52,8 @@ export interface ClusterOptions {
   readonly system: System
   readonly prepared: readonly PreparedDatabase[]
   readonly stubs?: SimulateOptions['stubs']
+  readonly environment?: SimulateOptions['environment']
+  readonly overrides?: SimulateOptions['overrides']
   readonly instances?: SimulateOptions['instances']
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
@@ -247,7 +249,10 @@ interface ServiceEnvironment {
 /** Creates the main function of a service's processes. */
 function createMain(
   tenant: DatabaseUser,
-  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules'>,
+  clusterOptions: Pick<
+    ClusterOptions,
+    'rollout' | 'system' | 'broker' | 'modules' | 'environment' | 'overrides'
+  >,
   environment: ServiceEnvironment,
 ): ProcessMain {
   const { rollout, system, broker, modules } = clusterOptions
@@ -258,7 +263,8 @@ function createMain(
       const isIsolated = version === current && modules instanceof URL
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
-    return createServiceMain({ versionOf, broker, ...environment })
+    const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
+    return createServiceMain({ versionOf, broker, ...sources, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -271,7 +277,9 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker'> & { readonly versionOf: (process: string) => Promise<Version> },
+    Pick<ClusterOptions, 'broker' | 'environment' | 'overrides'> & {
+      readonly versionOf: (process: string) => Promise<Version>
+    },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
     options
@@ -292,6 +300,11 @@ function createServiceMain(
       onUnreachable: (target) => topology.reportUnreachable(target),
       onTelemetry: createTelemetryListener(name),
       broker: options.broker?.connect(incarnation),
+      environment: { ...options.environment },
+      // The previous version of a rolling deploy may not have every dependency yet.
+      overrides: options.overrides?.filter((each) =>
+        service.dependencies.some((listed) => listed.name === each['~override'].name),
+      ),
     })
     const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)
     await host.start()

@@ -1,6 +1,7 @@
 /**
  * The options and result types of a simulation.
  */
+import type { Environment, Override } from 'holdfast'
 import type { Duration, System, TelemetryListener } from 'holdfast/internal'
 import type { BrokerMode } from './network/broker.ts'
 import type { Checks } from './invariants/invariants.ts'
@@ -90,6 +91,19 @@ export interface SimulateOptions {
   readonly recoveryTimeout?: Duration
   /** Stubs for the system's external services, by name. */
   readonly stubs?: Readonly<Record<string, Stub>>
+  /**
+   * The variables that the services' `dependencies` read, in place of the real environment.
+   *
+   * @defaultValue none
+   */
+  readonly environment?: Environment
+  /**
+   * Replacements for the services' `dependencies`, created by `override`. Each process creates its
+   * own instances, and creates them again when it restarts.
+   *
+   * @defaultValue none
+   */
+  readonly overrides?: readonly Override[]
   /** Programs that do not use Holdfast, by name. Each runs as a separate simulated process. */
   readonly programs?: Readonly<Record<string, Program>>
   /**

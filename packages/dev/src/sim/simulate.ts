@@ -6,7 +6,7 @@
  *       shared.
  *   Z2. All globals are restored when a simulation ends.
  */
-import { HoldfastError, isHoldfastError, type System } from 'holdfast/internal'
+import { checkOverrides, HoldfastError, isHoldfastError, type System } from 'holdfast/internal'
 import { installRealIoDetector } from './patch/real-io-detector.ts'
 import { InstancePool } from './database/instance-pool.ts'
 import type { SeedResult, SimulateOptionsWithEngine, SimulationResult } from './options.ts'
@@ -70,6 +70,7 @@ async function runSeeds(
 ): Promise<readonly SeedResult[]> {
   const seeds = parseSeeds(options.seeds ?? SEEDS_DEFAULT)
   validateAllow(system, options)
+  checkOverrides(system, options.overrides)
   validateModules(options.modules)
   const isolatesModules = options.programs !== undefined || options.modules instanceof URL
   if (!isolatesModules && (options.isolatedPackages ?? []).length > 0) {

@@ -21,6 +21,8 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   faultDuration: true,
   recoveryTimeout: true,
   stubs: true,
+  environment: true,
+  overrides: true,
   programs: true,
   modules: true,
   instances: true,

@@ -5,7 +5,7 @@
 import type { BrokerFactory } from '../messaging/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
-import type { System } from '../model/index.ts'
+import type { Override, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
@@ -15,11 +15,14 @@ import { connectService, nodeWorld } from './node.ts'
 /** Options for `serve`. */
 export interface ServeOptions {
   /**
-   * The environment variables, as listed in `docs/reference/configuration.md`.
+   * The environment variables, as listed in `docs/reference/configuration.md`. The services'
+   * `dependencies` read them too.
    *
    * @defaultValue `process.env`
    */
   readonly environment?: Readonly<Record<string, string | undefined>>
+  /** Replacements for the services' `dependencies`, created by `override`. @defaultValue none */
+  readonly overrides?: readonly Override[]
   /**
    * Receives every telemetry event as it occurs.
    *
@@ -47,7 +50,8 @@ export interface ServeOptions {
 /**
  * Runs all services of a system until `drain` is called. It does not install signal handlers.
  *
- * @throws HF_CONFIG_INVALID, HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none).
+ * @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED, HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*,
+ *   HF_BROKER_* (effect none).
  * @example
  * const shop = await serve(system('shop', { services: [orders] }))
  * process.once('SIGTERM', () => shop.drain())
@@ -64,6 +68,8 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
       system,
       world,
       config,
+      environment,
+      overrides: options.overrides,
       connect: async (service) => connectService(config, service),
       onTelemetry,
       broker: options.broker ?? (await loadBroker(config)),

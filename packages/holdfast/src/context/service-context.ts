@@ -4,7 +4,7 @@
  * The host builds one context per service, in production and in the simulator. The RPC and
  * messaging code accesses the process only through it.
  */
-import type { Service, System } from '../model/index.ts'
+import type { Service, System, Use } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { Database } from '../db/index.ts'
 import type { World } from '../world/index.ts'
@@ -15,6 +15,8 @@ export interface ServiceContext {
   readonly system: System
   readonly world: World
   readonly database: Database
+  /** Returns an application dependency. Read it with `useOf`. @defaultValue no dependencies */
+  readonly use?: Use
   /**
    * Returns the origin (`http://host:port`) of a service in the system, or the origins of its
    * instances.

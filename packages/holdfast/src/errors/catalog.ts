@@ -338,6 +338,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'invalid declaration',
     fix: 'Correct the contract, edge, service or system that the message names.',
   },
+  HF_DEPENDENCY_FAILED: {
+    effect: 'none',
+    status: 500,
+    title: 'a dependency could not be created',
+    fix: 'Correct the error that is given as the cause, and start the service again.',
+  },
   HF_CONFIG_INVALID: {
     effect: 'none',
     status: 500,

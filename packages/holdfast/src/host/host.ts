@@ -15,6 +15,7 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
 import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -31,7 +32,7 @@ import type { IncomingRequest, WireHandler, World } from '../world/index.ts'
 import { type Health, createHealth, type Phase } from './health.ts'
 
 /** The dependencies of a service host. */
-export interface HostOptions {
+export interface HostOptions extends DependencySources {
   readonly service: Service
   readonly system: System
   readonly world: World
@@ -64,7 +65,11 @@ export interface ServiceHost {
    */
   readonly handlePublic: WireHandler
   readonly health: Health
-  /** Migrates the database and starts the relay. @throws HF_DB_*, HF_MIGRATION_*, HF_BROKER_* */
+  /**
+   * Creates the dependencies, migrates the database and starts the relay. If it fails, call `drain`.
+   *
+   * @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED, HF_DB_*, HF_MIGRATION_*, HF_BROKER_*
+   */
   start(): Promise<void>
   /**
    * Rejects new work, waits for in-flight work up to the longest accepted deadline, and then shuts
@@ -90,6 +95,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     options
   const { broker: createBroker = httpPush } = options
   const database = openDatabase(connections, world)
+  const dependencies = new ServiceDependencies(service, world.timers, options)
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
     phase = next
@@ -100,6 +106,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     system,
     world,
     database,
+    use: dependencies.use,
     resolve,
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
@@ -125,8 +132,9 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     await Promise.all([rpcServer.drain(), ...workers.map((worker) => worker.stop())])
     await eventRelay.stop()
     await broker.receiver?.close()
+    const unclosed = await dependencies.close()
     await database.close()
-    enterPhase('stopped', 'nothing in flight')
+    enterPhase('stopped', describeStop(unclosed))
   }
   let drainPromise: Promise<void> | undefined
   return {
@@ -140,6 +148,9 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
+      checkOverrides(system, options.overrides)
+      // This comes first, so that a release with an invalid configuration migrates nothing.
+      await dependencies.open()
       const migrated = await migrate(database, migrations)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
@@ -155,6 +166,11 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     },
     drain: () => (drainPromise ??= drain()),
   }
+}
+
+function describeStop(unclosed: readonly string[]): string {
+  const suffix = unclosed.length === 0 ? '' : `; failed to close: ${unclosed.join(', ')}`
+  return `nothing in flight${suffix}`
 }
 
 function describeMigrations({ applied, newer }: MigrateResult): string {

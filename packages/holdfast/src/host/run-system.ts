@@ -20,13 +20,14 @@ import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
 import type { Listener, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
+import type { DependencySources } from './dependencies.ts'
 import { createGateway } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
 import { readMigrations } from './migrations.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
-export interface SystemOptions {
+export interface SystemOptions extends DependencySources {
   readonly system: System
   readonly world: World
   readonly config: Config
@@ -172,7 +173,7 @@ interface StartupState {
 }
 
 async function startAll(
-  { system, world, config, connect, onTelemetry, broker }: SystemOptions,
+  { system, world, config, connect, onTelemetry, broker, environment, overrides }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
@@ -191,6 +192,8 @@ async function startAll(
       public: config.public,
       onTelemetry,
       broker,
+      environment,
+      overrides,
     })
     hosts.set(service.name, host)
     await host.start()

@@ -6,7 +6,7 @@
  *
  * Invariants:
  *   S1. `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction does
- *       not compile.
+ *       not compile. Inside the `read` of a prepare phase, `call` fails at run time.
  */
 import type { Duration } from '../time/index.ts'
 import type {
@@ -19,6 +19,7 @@ import type {
   EmitPayload,
   Refusals,
 } from './contract.ts'
+import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { Outcome } from './outcome.ts'
 import type { InputOf } from './schema.ts'
@@ -107,8 +108,21 @@ export interface CallOptions {
 }
 
 /** The context that every prepare phase receives. It has no transaction. */
-export interface BasePrepareContext {
+export interface BasePrepareContext<Tx = unknown> {
   readonly call: Call
+  /** Returns one of the service's `dependencies`. */
+  readonly use: Use
+  /**
+   * Runs `work` in a read-only transaction on the service's database, within the handler's
+   * deadline. The data can change before the transaction phase begins, so check there whatever must
+   * still be true. `work` runs again after a serialization failure.
+   *
+   * @throws HF_HANDLER_FAILED if `work` writes, locks rows or uses `call`; HF_DB_* if the database
+   *   fails (effect none).
+   * @example
+   * const { rows } = await read((tx) => tx.query('select id from charge where order_id = $1', [id]))
+   */
+  readonly read: <T>(work: (tx: Tx) => T | PromiseLike<T>) => Promise<T>
   /** Aborts when the result is no longer needed. */
   readonly signal: AbortSignal
 }
@@ -116,7 +130,7 @@ export interface BasePrepareContext {
 /**
  * The context of a command's or query's prepare phase: the input and `call`, but no transaction.
  */
-export interface PrepareContext<Input> extends BasePrepareContext {
+export interface PrepareContext<Input, Tx = unknown> extends BasePrepareContext<Tx> {
   readonly input: Input
 }
 
@@ -126,6 +140,8 @@ export interface TransactionContext<C extends Contract, Tx> {
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
   readonly emit: Emit<C>
+  /** Returns one of the service's `dependencies`. */
+  readonly use: Use
 }
 
 /** The context of a command's transaction phase. */
@@ -142,8 +158,9 @@ export interface CommandContext<C extends Contract, Op, Tx> extends TransactionC
  * The context of a compensation's prepare phase. `Original` is the command that it undoes. The
  * phase runs even if the original call failed or never arrived.
  */
-export interface CompensationPrepareContext<Original> extends PrepareContext<
-  HandlerInput<Original>
+export interface CompensationPrepareContext<Original, Tx = unknown> extends PrepareContext<
+  HandlerInput<Original>,
+  Tx
 > {
   /** The output of the original call, or `undefined` if that call did not succeed. */
   readonly output: CallerOutput<Original> | undefined
@@ -161,6 +178,8 @@ export interface CompensationContext<C extends Contract, Original, Tx> extends O
 /** The context of a query's transaction phase. The transaction is read-only. */
 export interface QueryContext<Op, Tx> {
   readonly tx: Tx
+  /** Returns one of the service's `dependencies`. */
+  readonly use: Use
   readonly input: HandlerInput<Op>
   readonly refuse: Op extends { readonly refuses: infer R extends Refusals } ? Refuse<R> : never
 }
@@ -186,13 +205,17 @@ export type HandlerFor<C extends Contract, Op, Tx> = Op extends {
   readonly compensates: infer Name extends keyof C
 }
   ? HandlerDefinition<
-      CompensationPrepareContext<C[Name]>,
+      CompensationPrepareContext<C[Name], Tx>,
       CompensationContext<C, C[Name], Tx>,
       void
     >
   : Op extends { readonly kind: 'command' }
-    ? HandlerDefinition<PrepareContext<HandlerInput<Op>>, CommandContext<C, Op, Tx>, ResultOf<Op>>
-    : HandlerDefinition<PrepareContext<HandlerInput<Op>>, QueryContext<Op, Tx>, ResultOf<Op>>
+    ? HandlerDefinition<
+        PrepareContext<HandlerInput<Op>, Tx>,
+        CommandContext<C, Op, Tx>,
+        ResultOf<Op>
+      >
+    : HandlerDefinition<PrepareContext<HandlerInput<Op>, Tx>, QueryContext<Op, Tx>, ResultOf<Op>>
 
 /** One handler for each command and query of the contract. */
 export type HandlersOf<C extends Contract, Tx> = {

@@ -34,7 +34,18 @@ export {
   RETENTION_MS_DEFAULT,
 } from './contract.ts'
 export { compensation, type Compensation } from './compensation.ts'
+export { configuration } from './configuration.ts'
 export type { Criticality } from './criticality.ts'
+export {
+  dependency,
+  type Dependency,
+  type DependencyContext,
+  type DependencyOptions,
+  type Environment,
+  override,
+  type Override,
+  type Use,
+} from './dependency.ts'
 export {
   type Attempts,
   type Callable,

@@ -9,6 +9,7 @@
  */
 import { HoldfastError } from '../errors/index.ts'
 import type { Contract } from './contract.ts'
+import { checkDependencies, type Dependency } from './dependency.ts'
 import type { Edge } from './edge.ts'
 import type { DatabaseDeclaration } from './executor.ts'
 import { deepFreeze } from './freeze.ts'
@@ -22,6 +23,11 @@ import type { Subscription } from './subscription.ts'
 export interface ServiceOptions<C extends Contract, Tx> {
   /** The edges that this service uses to call other services. A call on any other edge fails. */
   readonly uses?: readonly Edge[]
+  /**
+   * The `dependency` and `configuration` values that handlers obtain with `use`. They are created
+   * in this order when the service starts.
+   */
+  readonly dependencies?: readonly Dependency[]
   /**
    * The rate limit for each internal caller and each public client address.
    *
@@ -68,6 +74,7 @@ export interface Service {
   readonly contract: Contract
   readonly db: DatabaseDeclaration
   readonly uses: readonly Edge[]
+  readonly dependencies: readonly Dependency[]
   readonly quota?: Required<Quota>
   /** The paths of the values that were declared explicitly, such as `'quota.burst'`. */
   readonly declared: readonly string[]
@@ -99,6 +106,7 @@ export function service<C extends Contract, Tx>(
     'handlers',
     'subscriptions',
     'uses',
+    'dependencies',
     'quota',
     'serverTiming',
     'team',
@@ -113,6 +121,7 @@ export function service<C extends Contract, Tx>(
     contract,
     db,
     uses: options.uses ?? [],
+    dependencies: checkDependencies(where, options.dependencies),
     ...(options.quota === undefined ? {} : { quota: resolveQuota(where, options.quota) }),
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),

@@ -28,8 +28,8 @@ export interface ReceivedEvent<E> {
 }
 
 /** The context of a subscription's prepare phase: the event and `call`, but no transaction. */
-export interface EventPrepareContext<E>
-  extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext {}
+export interface EventPrepareContext<E, Tx = unknown>
+  extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext<Tx> {}
 
 /** The context of a subscription's transaction phase. */
 export interface EventContext<C extends Contract, E, Tx>
@@ -93,7 +93,7 @@ export interface SubscriptionOptions {
  */
 export function subscribe<E extends NamedOperation<Event>, C extends Contract, Tx>(
   event: E,
-  definition: HandlerDefinition<EventPrepareContext<E>, EventContext<C, E, Tx>, void>,
+  definition: HandlerDefinition<EventPrepareContext<E, Tx>, EventContext<C, E, Tx>, void>,
   options: SubscriptionOptions = {},
 ): Subscription<C, Tx> {
   const where = `subscription to '${event.contract}.${event.name}'`

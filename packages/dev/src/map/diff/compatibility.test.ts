@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import {
   command,
+  compensation,
   contract,
   edge,
   event,
@@ -369,4 +370,17 @@ test('a union variant is compared with the variant that has the same discriminat
       { at: 'zip', kind: 'missing', detail: '' },
     ],
   )
+})
+
+test('adding a compensation is compatible, but changing what a command undoes is not', () => {
+  const keyed = command({ input: z.object({}), idempotencyKey: 'from-caller' })
+  const before = { book: keyed, hold: keyed, undo: compensation('book') }
+
+  assert.deepEqual(changes({ book: keyed }, before), [])
+  assert.deepEqual(changes(before, { ...before, undo: compensation('hold') }), [
+    'compensation-changed: the command was the compensation of `book` and is now the compensation of `hold`',
+  ])
+  assert.deepEqual(changes(before, { ...before, undo: keyed }), [
+    'compensation-changed: the command was the compensation of `book` and is now an ordinary command',
+  ])
 })

@@ -35,6 +35,7 @@ export type BreakingChangeKind =
   | 'payload-widened'
   | 'payload-narrowed'
   | 'key-changed'
+  | 'compensation-changed'
   | 'route-changed'
   | 'unclear'
 
@@ -138,7 +139,10 @@ function compareOperations(previous: Operation, current: Operation | undefined):
     ...outputChanges(previous.output, current.output),
     ...refusalChanges(previous, current),
     ...(previous.kind === 'command' && current.kind === 'command'
-      ? keyChanges(previous.idempotencyKey, current.idempotencyKey)
+      ? [
+          ...keyChanges(previous.idempotencyKey, current.idempotencyKey),
+          ...compensationChanges(previous.compensates, current.compensates),
+        ]
       : []),
     ...routeChanges(previous, current),
   ]
@@ -147,6 +151,22 @@ function compareOperations(previous: Operation, current: Operation | undefined):
 type CallOperation = Extract<Operation, { readonly kind: 'command' | 'query' }>
 type EventOperation = Extract<Operation, { readonly kind: 'event' }>
 type KeyRule = Extract<Operation, { readonly kind: 'command' }>['idempotencyKey']
+
+/** Callers rely on what a compensation undoes, and on an ordinary command always running. */
+function compensationChanges(
+  previous: string | undefined,
+  current: string | undefined,
+): readonly Change[] {
+  if (previous === current) return []
+  const message = `the command was ${describeRole(previous)} and is now ${describeRole(current)}`
+  return [{ kind: 'compensation-changed', message }]
+}
+
+function describeRole(compensates: string | undefined): string {
+  return compensates === undefined
+    ? 'an ordinary command'
+    : `the compensation of \`${compensates}\``
+}
 
 function inputChanges(previous: Schema, current: Schema): readonly Change[] {
   return schemaChanges([previous, 'input'], [current, 'input'], 'input-narrowed', (mismatch) => {

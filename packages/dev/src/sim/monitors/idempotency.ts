@@ -13,6 +13,7 @@
  *   E3. A refusal does not count as an effect.
  *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
  *       even if a paused process responds to it afterward.
+ *   E5. Once a compensation has finished, no later request for its command succeeds with that key.
  */
 import {
   header,
@@ -24,6 +25,7 @@ import {
 import { findOperationByRoute } from '../shrink/operations.ts'
 import {
   type MonitorViolation,
+  describeRequest,
   edgeOf,
   type Monitor,
   setBounded,
@@ -31,6 +33,7 @@ import {
 } from './observed-message.ts'
 
 const CHECK_NAME = 'each idempotency key has at most one effect'
+const COMPENSATION_CHECK_NAME = 'a compensated call does not succeed'
 
 /** Monitors executions by idempotency key and event ID. */
 export class IdempotencyMonitor implements Monitor {
@@ -38,6 +41,8 @@ export class IdempotencyMonitor implements Monitor {
   readonly #nowMs: () => number
   /** For each service, maps each execution to the edge on which it first occurred. */
   readonly #executions = new Map<string, Map<string, string>>()
+  /** For each service, the time at which each execution was compensated. */
+  readonly #compensatedAtMs = new Map<string, Map<string, number>>()
 
   /** The time at which each request was first served. */
   readonly #startedAtMs = new WeakMap<ObservedMessage, number>()
@@ -58,13 +63,17 @@ export class IdempotencyMonitor implements Monitor {
     { status, headers }: WireResponse,
   ): MonitorViolation | undefined {
     const key = message.request.headers[header.key]
-    if (key === undefined || status >= 300 || headers[header.replayed] === 'true') return undefined
+    if (key === undefined || status >= 300) return undefined
     const operation = this.#findIdempotentCommand(message)
     if (operation === undefined) return undefined
     const { name } = operation
     if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
     const owner =
       operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
+    const violation = this.#checkNotCompensated(message, `${name} ${owner} ${key}`)
+    if (violation !== undefined || headers[header.replayed] === 'true') return violation
+    if (operation.compensates !== undefined)
+      this.#recordCompensation(message.target.service, `${operation.compensates} ${owner} ${key}`)
     return this.#recordExecution(message.target.service, `${name} ${owner} ${key}`, {
       edge: edgeOf(message),
       description: `${message.target.service}.${name} was executed twice for the key ${key}`,
@@ -85,7 +94,26 @@ export class IdempotencyMonitor implements Monitor {
    */
   onFailover(service: string): void {
     this.#executions.delete(service)
+    this.#compensatedAtMs.delete(service)
     this.#failoverAtMs.set(service, this.#nowMs())
+  }
+
+  #recordCompensation(service: string, executionKey: string): void {
+    const times = this.#compensatedAtMs.get(service) ?? new Map<string, number>()
+    this.#compensatedAtMs.set(service, times)
+    setBounded(times, executionKey, this.#nowMs())
+  }
+
+  /** A request that began earlier may have committed before the compensation, and is allowed. */
+  #checkNotCompensated(
+    message: ObservedMessage,
+    executionKey: string,
+  ): MonitorViolation | undefined {
+    const compensatedAtMs = this.#compensatedAtMs.get(message.target.service)?.get(executionKey)
+    if ((this.#startedAtMs.get(message) ?? -Infinity) <= (compensatedAtMs ?? Infinity))
+      return undefined
+    const detail = `${describeRequest(message)} succeeded for the key ${message.request.headers[header.key]} after its compensation`
+    return { edge: edgeOf(message), check: COMPENSATION_CHECK_NAME, detail }
   }
 
   #isLost(service: string, startedAtMs = Infinity): boolean {

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
   command,
+  compensation,
   contract,
   edge,
   query,
@@ -25,6 +26,7 @@ import type { MonitorViolation, ObservedMessage } from './observed-message.ts'
 const In = z.object({ id: z.string() })
 const payments = contract('payments', {
   charge: command({ input: In, idempotencyKey: ({ id }) => id }),
+  refund: compensation('charge'),
   book: command({ input: In, idempotencyKey: 'from-caller' }),
   rate: query({ input: In, output: In }),
 })
@@ -37,7 +39,7 @@ const shop = system('shop', {
       handlers: { look: ({ input }) => input },
     }),
     service(payments, database, {
-      handlers: { charge: () => {}, book: () => {}, rate: ({ input }) => input },
+      handlers: { charge: () => {}, refund: () => {}, book: () => {}, rate: ({ input }) => input },
     }),
   ],
 })
@@ -288,3 +290,21 @@ function createConsumedEvent(duplicate: boolean): TelemetryEvent {
     traceId: 't',
   }
 }
+
+test('E5: a success is a violation only if its request began after the compensation', async () => {
+  const { monitors, violations, createMessage, orders: server, advance } = createFixture()
+  const serve = (name: string): ObservedMessage => {
+    const message = createMessage({ 'idempotency-key': '"a"' }, `/payments/${name}`)
+    monitors.onServe(message, server)
+    return message
+  }
+  const earlier = serve('charge')
+  monitors.onResponse(serve('refund'), createResponse(200))
+  await advance(1)
+
+  monitors.onResponse(earlier, createResponse(200))
+  assert.equal(violations.length, 0)
+  monitors.onResponse(serve('charge'), createResponse(200, { 'idempotency-replayed': 'true' }))
+
+  assert.equal(violations[0]?.check, 'a compensated call does not succeed')
+})

@@ -313,7 +313,7 @@ async function runPrepare(
     // The cast below is safe because the handler was declared for this event's payload.
     const call = dependencies.bind(timed, undefined, claim)
     const preparing = prepare(
-      createPrepareContext({ event, id: envelope.id }, call, timed) as never,
+      createPrepareContext({ event, id: envelope.id }, call, timed, delivery) as never,
     )
     return await awaitUntilDeadline(
       delivery,

@@ -23,7 +23,7 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
-import type { ServiceContext } from '../../context/index.ts'
+import { type ServiceContext, useOf } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
 import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
@@ -216,14 +216,14 @@ async function handleQuery(
   const bounds = { timeoutMs, readOnly: true, isolation }
   const encoded = await database.transaction(bounds, (tx) => {
     onBegin()
-    return runQueryHandler(service, incoming, handler, { tx, prepared })
+    return runQueryHandler(server.serviceContext, incoming, handler, { tx, prepared })
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
 }
 
 /** Runs a query handler once, inside its transaction. A synchronous result is not awaited. */
 async function runQueryHandler(
-  { db }: ServiceContext['service'],
+  serviceContext: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
   { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
@@ -231,7 +231,8 @@ async function runQueryHandler(
   const encoder = new ResultEncoder(operationOf(incoming), isPublic(incoming))
   const { refuse } = encoder
   const context = {
-    tx: db.wrapExecutor(tx),
+    tx: serviceContext.service.db.wrapExecutor(tx),
+    use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,
     prepared: copyForAttempt(prepared),

@@ -13,6 +13,7 @@ test('the signal aborts with the request, and a copy of the context has the same
     { input: { sku: 'a' } },
     call,
     timed,
+    { serviceContext: {} } as never, // The test uses neither `read` nor `use`.
   )
   const copy = { ...context, more: 1 }
 

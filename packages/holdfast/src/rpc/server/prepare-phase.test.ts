@@ -38,7 +38,7 @@ test('a request that times out aborts the calls that its prepare phase made', as
   }
   // The prepare phase reads no other fields of these two contexts.
   const work = runPreparePhase(
-    { dependencies } as never,
+    { dependencies, serviceContext: {} } as never,
     { input: charge, timed } as never,
     handler,
   )

@@ -18,19 +18,20 @@ import type { Claim } from '../../execution/index.ts'
 import { type Degradation, worseDegradation } from '../protocol/degraded.ts'
 import type { ServerContext, RequestContext } from './types.ts'
 import { createPrepareContext } from './prepare-context.ts'
+import { isReadError } from './prepare-read.ts'
 
 /**
  * Returns the result of the prepare phase, or `undefined` if the handler has none. `claim` is the
  * inbox claim that deduplicates the request.
  */
 export async function runPreparePhase(
-  { dependencies }: ServerContext,
+  { dependencies, serviceContext }: ServerContext,
   incoming: RequestContext,
   handler: Handler<never, never, unknown>,
   claim?: Claim,
 ): Promise<unknown> {
   if (handler.prepare === undefined) return undefined
-  const { input, timed } = incoming
+  const { input, timed, deadline } = incoming
   assert(timed !== undefined, 'a handler runs after the `timeout` stage')
   const listener = {
     onCommand: () => {
@@ -43,7 +44,9 @@ export async function runPreparePhase(
   const call = dependencies.bind(timed, listener, claim)
   try {
     // The handler was declared for this operation, and the input has passed its schema.
-    return await handler.prepare(createPrepareContext({ input }, call, timed) as never)
+    return await handler.prepare(
+      createPrepareContext({ input }, call, timed, { serviceContext, deadline }) as never,
+    )
   } catch (error) {
     throw toPrepareError(error)
   }
@@ -51,6 +54,7 @@ export async function runPreparePhase(
 
 function toPrepareError(error: unknown): HoldfastError {
   const known = isHoldfastError(error) ? error : undefined
+  if (known !== undefined && isReadError(known)) return known
   const code = known === undefined ? 'HF_HANDLER_FAILED' : mapDependencyCode(known.code)
   return new HoldfastError(code, {
     detail: known?.message ?? 'the handler threw in its prepare phase',

@@ -1,0 +1,127 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { inspect } from 'node:util'
+import { z } from 'zod'
+import {
+  configuration,
+  contract,
+  type Dependency,
+  dependency,
+  override,
+  type Service,
+  service,
+  sql,
+  system,
+} from '../model/index.ts'
+import { ManualWorld } from '../../../../test/support/manual-world.ts'
+import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
+
+const db = sql({ migrations: new URL('file:///nowhere/') })
+
+function declare(dependencies: readonly Dependency[], name = 'shop'): Service {
+  return service(contract(name, {}), db, { dependencies, handlers: {} })
+}
+
+function create(dependencies: readonly Dependency[], sources: DependencySources = {}) {
+  const world = new ManualWorld()
+  return { world, running: new ServiceDependencies(declare(dependencies), world.timers, sources) }
+}
+
+const never = (): Promise<never> => new Promise(() => {})
+
+test('D2: instances close in reverse order, even if one throws and one hangs', async () => {
+  const closed: string[] = []
+  const close = (name: string): unknown => {
+    closed.push(name)
+    if (name === 'c') throw new Error('cannot close')
+    return name === 'b' ? never() : undefined
+  }
+  const { world, running } = create(
+    ['a', 'b', 'c'].map((name) => dependency(name, () => name, { close })),
+  )
+  await running.open()
+
+  const closing = running.close()
+  await world.advance(10_000)
+
+  assert.deepEqual(await closing, ['c', 'b'])
+  assert.deepEqual(closed, ['c', 'b', 'a'])
+  assert.equal(world.timersPending, 0)
+})
+
+test('D3: a factory that takes too long fails the start, and its late instance is closed', async () => {
+  const closed: string[] = []
+  const options = { close: (name: string) => closed.push(name) }
+  const late = Promise.withResolvers<string>()
+  const { world, running } = create([
+    dependency('a', () => 'a', options),
+    dependency('b', () => late.promise, options),
+  ])
+
+  const failed = assert.rejects(running.open(), { code: 'HF_DEPENDENCY_FAILED', message: /'b'/ })
+  const closing = running.close()
+  await world.advance(30_000)
+  await Promise.all([failed, closing])
+  late.resolve('b')
+  await world.advance(0)
+
+  assert.deepEqual(closed, ['a', 'b'])
+})
+
+test('a dependency can use only those that are listed before it', async () => {
+  const first = dependency('first', () => 1)
+  const second = dependency('second', ({ use }) => use(first) + 1)
+  const { running } = create([first, second])
+
+  await running.open()
+
+  assert.equal(running.use(second), 2)
+  assert.throws(() => running.use(dependency('first', () => 'other')), /does not list it/)
+  await assert.rejects(create([second, first]).running.open(), /before it is created/)
+  assert.throws(() => declare([first, first]), /two dependencies have the name 'first'/)
+})
+
+test('an override replaces both the factory and `close`', async () => {
+  const real = dependency<string>('mailer', () => assert.fail(), { close: () => assert.fail() })
+  const { running } = create([real], { overrides: [override(real, () => 'fake')] })
+
+  await running.open()
+
+  assert.equal(running.use(real), 'fake')
+  assert.deepEqual(await running.close(), [])
+})
+
+test('an override must match exactly one declaration', () => {
+  const mailer = dependency('mailer', () => 1)
+  const fake = override(mailer, () => 2)
+  const listing = (...lists: (readonly Dependency[])[]) =>
+    system('s', { services: lists.map((each, index) => declare(each, `s${index}`)) })
+
+  checkOverrides(listing([mailer], [mailer]), [fake])
+  assert.throws(() => checkOverrides(listing([]), [fake]), /no service lists/)
+  assert.throws(() => checkOverrides(listing([mailer]), [fake, fake]), /replaced twice/)
+  assert.throws(
+    () => checkOverrides(listing([mailer], [dependency('mailer', () => '')]), [fake]),
+    /2 different/,
+  )
+})
+
+test('a configuration error names every variable and shows no value', async () => {
+  const quoting = z.string().refine(() => false, { error: ({ input }) => `got ${String(input)}` })
+  const throwing = z.string().transform((value) => assert.fail(value))
+  const environment = { TOKEN: 'hunter2', FEE: '' }
+  const describeFailure = (schema: z.ZodType): Promise<string> =>
+    create([configuration('shop', schema)], { environment })
+      .running.open()
+      .then(
+        () => '',
+        (error: unknown) => inspect(error, { depth: 9 }),
+      )
+
+  const invalid = await describeFailure(z.object({ TOKEN: quoting, FEE: z.coerce.number() }))
+  const thrown = await describeFailure(z.object({ TOKEN: throwing }))
+
+  assert.match(invalid, /TOKEN is invalid; FEE is not set/)
+  assert.match(thrown, /HF_CONFIG_INVALID/)
+  assert.doesNotMatch(invalid + thrown, /hunter2/)
+})

@@ -1,0 +1,150 @@
+/**
+ * Creates and closes the application dependencies of one running service.
+ *
+ * Invariants:
+ *   D1. Dependencies are created once, in the order of their declaration, and closed in reverse.
+ *   D2. Every instance that was created is closed once, even if startup fails, if the service drains
+ *       while it starts, or if another `close` fails.
+ *   D3. Each `create` and `close` has a timeout.
+ */
+import { throwUnlisted } from '../context/index.ts'
+import { HoldfastError, isHoldfastError } from '../errors/index.ts'
+import type { Dependency, Environment, Override, Service, System, Use } from '../model/index.ts'
+import type { Timers } from '../world/index.ts'
+
+const CREATE_MS_MAX = 30_000
+const CLOSE_MS_MAX = 10_000
+
+/** Supplies the application's configuration and replaces its dependencies. */
+export interface DependencySources {
+  /** The variables that `configuration` and `dependency` read. @defaultValue none */
+  readonly environment?: Environment | undefined
+  /** Replacements for dependencies, created by `override`. @defaultValue none */
+  readonly overrides?: readonly Override[] | undefined
+}
+
+interface Instance {
+  readonly value: unknown
+  /** The declaration or override that created the value. */
+  readonly source: Dependency
+}
+
+/** The instances of one service's dependencies. */
+export class ServiceDependencies {
+  readonly #service: Service
+  readonly #timers: Timers
+  readonly #sources: DependencySources
+  readonly #instances = new Map<Dependency, Instance>()
+  #opening: Promise<void> | undefined
+
+  constructor(service: Service, timers: Timers, sources: DependencySources) {
+    this.#service = service
+    this.#timers = timers
+    this.#sources = sources
+  }
+
+  /** Returns the instance of a dependency. */
+  readonly use: Use = <T>(dependency: Dependency<T>): T => {
+    const instance = this.#instances.get(dependency)
+    // The value comes from this declaration, or from an override of the same type.
+    if (instance !== undefined) return instance.value as T
+    if (!this.#service.dependencies.includes(dependency)) throwUnlisted(dependency)
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `the dependency '${dependency.name}' is used before it is created or after it is closed`,
+      fix: 'In the `dependencies` of the service, list it before the dependencies that use it.',
+    })
+  }
+
+  /** Creates the instances. @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED (effect none) */
+  open(): Promise<void> {
+    return (this.#opening ??= this.#createAll())
+  }
+
+  /** Closes the instances, and returns the names of those that failed to close. Never rejects. */
+  async close(): Promise<readonly string[]> {
+    await this.#opening?.catch(() => {})
+    const failed: string[] = []
+    for (const [dependency, instance] of [...this.#instances].toReversed()) {
+      // oxlint-disable-next-line no-await-in-loop -- an instance may need earlier ones to close.
+      await this.#closeInstance(instance).catch(() => failed.push(dependency.name))
+      this.#instances.delete(dependency)
+    }
+    return failed
+  }
+
+  async #createAll(): Promise<void> {
+    const replacements = (this.#sources.overrides ?? []).map((each) => each['~override'])
+    for (const dependency of this.#service.dependencies) {
+      // Overrides match by name, because each simulated process evaluates the declarations again.
+      const source = replacements.find(({ name }) => name === dependency.name) ?? dependency
+      // oxlint-disable-next-line no-await-in-loop -- a dependency may use earlier ones (D1).
+      this.#instances.set(dependency, await this.#createInstance(source))
+    }
+  }
+
+  async #createInstance(source: Dependency): Promise<Instance> {
+    const service = this.#service.name
+    const context = { env: this.#sources.environment ?? {}, use: this.use, service }
+    const creating = (async () => ({ value: await source.create(context), source }))()
+    try {
+      return await this.#withTimeout(creating, CREATE_MS_MAX)
+    } catch (cause) {
+      // An instance that arrives after the timeout is not used, but may hold resources (D2).
+      creating.then(async (late) => this.#closeInstance(late)).catch(() => {})
+      if (
+        isHoldfastError(cause, 'HF_CONFIG_INVALID') ||
+        isHoldfastError(cause, 'HF_DECLARATION_INVALID')
+      )
+        throw cause
+      throw new HoldfastError('HF_DEPENDENCY_FAILED', {
+        detail: `service '${service}' could not create '${source.name}'`,
+        cause,
+      })
+    }
+  }
+
+  async #closeInstance({ value, source: { close } }: Instance): Promise<void> {
+    // The same declaration created the value.
+    if (close !== undefined)
+      await this.#withTimeout(Promise.resolve(close(value as never)), CLOSE_MS_MAX)
+  }
+
+  async #withTimeout<T>(work: Promise<T>, timeoutMs: number): Promise<T> {
+    const { promise: timeout, reject } = Promise.withResolvers<never>()
+    const cancel = this.#timers.after(timeoutMs, () =>
+      reject(new Error(`timed out after ${timeoutMs} ms`)),
+    )
+    try {
+      return await Promise.race([work, timeout])
+    } finally {
+      cancel()
+    }
+  }
+}
+
+/**
+ * Checks that each override replaces exactly one declaration. Otherwise a test could use the real
+ * dependency without noticing.
+ *
+ * @throws HF_CONFIG_INVALID (effect none)
+ */
+export function checkOverrides({ services }: System, overrides: readonly Override[] = []): void {
+  const declared = [...new Set(services.flatMap(({ dependencies }) => dependencies))]
+  const seen = new Set<string>()
+  for (const each of overrides) {
+    if (!('~override' in each)) throw invalidOverride('each entry must be created by `override`')
+    const { name } = each['~override']
+    const { length } = declared.filter((dependency) => dependency.name === name)
+    if (length === 0) throw invalidOverride(`no service lists a dependency named '${name}'`)
+    if (length > 1) throw invalidOverride(`${length} different dependencies are named '${name}'`)
+    if (seen.has(name)) throw invalidOverride(`'${name}' is replaced twice`)
+    seen.add(name)
+  }
+}
+
+function invalidOverride(problem: string): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `overrides: ${problem}`,
+    fix: 'Pass one `override` for each dependency to replace, and give that dependency a name that is unique in the system.',
+  })
+}

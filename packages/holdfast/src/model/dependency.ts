@@ -1,0 +1,119 @@
+/**
+ * Application dependencies: objects that a service creates at startup and that its handlers obtain
+ * with `use` (docs/dependencies.md, ADR 0045).
+ *
+ * A declaration only describes how to create the object. Each running service creates its own, so
+ * tests and the simulator can replace it, and it does not survive a simulated crash.
+ */
+import { assertKnownOptions, invalidDeclaration } from './options.ts'
+
+/** Environment variables by name. */
+export type Environment = Readonly<Record<string, string | undefined>>
+
+/**
+ * Returns the running service's instance of a dependency or configuration.
+ *
+ * @throws HF_DECLARATION_INVALID if it is not listed in the service's `dependencies`.
+ */
+export type Use = <T>(dependency: Dependency<T>) => T
+
+/** The context in which a dependency is created. */
+export interface DependencyContext {
+  /** The environment that the service was started with. In a simulation, that of the scenario. */
+  readonly env: Environment
+  /** Returns a dependency that comes earlier in the service's `dependencies`. */
+  readonly use: Use
+  /** The name of the service that is starting. */
+  readonly service: string
+}
+
+/** A declared dependency whose instances have the type `T`. */
+export interface Dependency<T = unknown> {
+  readonly name: string
+  readonly create: (context: DependencyContext) => T | Promise<T>
+  readonly close: ((instance: never) => unknown) | undefined
+}
+
+/** The options of `dependency` and `override`. */
+export interface DependencyOptions<T> {
+  /**
+   * Releases the instance when the service drains, after its last handler has ended. The service
+   * waits up to 10 seconds for it.
+   *
+   * @defaultValue none
+   */
+  readonly close?: (instance: T) => unknown
+}
+
+/** A replacement for a dependency, created by `override`. */
+export interface Override {
+  readonly '~override': Dependency
+}
+
+const NAME_PATTERN = /^[A-Za-z][\w.-]{0,62}$/
+
+/**
+ * Declares a dependency, such as an SDK client. List it in a service's `dependencies`. Each running
+ * instance of that service calls `create` once, and does not start if `create` throws or takes more
+ * than 30 seconds (HF_DEPENDENCY_FAILED).
+ *
+ * @throws HF_DECLARATION_INVALID if the name or an option is invalid.
+ * @example
+ * const mailer = dependency('mailer', ({ env }) => new Mailer(env['SMTP_URL']), {
+ *   close: (instance) => instance.close(),
+ * })
+ */
+export function dependency<T>(
+  name: string,
+  create: (context: DependencyContext) => T | Promise<T>,
+  options: DependencyOptions<NoInfer<T>> = {},
+): Dependency<T> {
+  const where = `dependency '${name}'`
+  assertKnownOptions(where, options, ['close'])
+  if (!NAME_PATTERN.test(name))
+    throw invalidDeclaration(where, `the name must match ${NAME_PATTERN.source}`)
+  if (typeof create !== 'function')
+    throw invalidDeclaration(where, 'pass a function that creates the instance, not the instance')
+  return Object.freeze({ name, create, close: options.close })
+}
+
+/**
+ * Replaces a dependency or configuration in a test or simulation. Pass the result in the
+ * `overrides` of `serve`, `createServiceHost` or a scenario. Neither `create` nor `close` of the
+ * original is called.
+ *
+ * @throws HF_DECLARATION_INVALID if an option is invalid.
+ * @example
+ * const overrides = [override(mailer, () => new FakeMailer())]
+ */
+export function override<T>(
+  original: Dependency<T>,
+  create: (context: DependencyContext) => NoInfer<T> | Promise<NoInfer<T>>,
+  options: DependencyOptions<NoInfer<T>> = {},
+): Override {
+  return { '~override': dependency(original.name, create, options) }
+}
+
+/**
+ * Checks the `dependencies` of a service and returns them.
+ *
+ * @throws HF_DECLARATION_INVALID if an entry is not a dependency, or a name occurs twice.
+ */
+export function checkDependencies(
+  where: string,
+  dependencies: readonly Dependency[] = [],
+): readonly Dependency[] {
+  if (
+    !Array.isArray(dependencies) ||
+    dependencies.some((each) => typeof each?.create !== 'function')
+  )
+    throw invalidDeclaration(
+      where,
+      'dependencies must be a list of `dependency` and `configuration` values',
+    )
+  const names = dependencies.map(({ name }: Dependency) => name)
+  const duplicate = names.find((name, index) => names.indexOf(name) !== index)
+  if (duplicate !== undefined)
+    throw invalidDeclaration(where, `two dependencies have the name '${duplicate}'`)
+  return dependencies
+}

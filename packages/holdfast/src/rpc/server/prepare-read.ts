@@ -1,0 +1,71 @@
+/**
+ * Implements `read`, with which a prepare phase queries the service's own database.
+ *
+ * Invariants:
+ *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
+ *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
+ */
+import type { ServiceContext } from '../../context/index.ts'
+import { currentTransaction, findDatabaseError } from '../../db/index.ts'
+import { HoldfastError } from '../../errors/index.ts'
+import type { Call } from '../../model/index.ts'
+import type { Deadline } from '../../time/index.ts'
+
+/** Distinguishes errors of this service's database from those that a callee reports about its own. */
+const readErrors = new WeakSet<HoldfastError>()
+
+/** Returns true if the database failed during a `read`. */
+export function isReadError(error: HoldfastError): boolean {
+  return readErrors.has(error)
+}
+
+/** Runs `work` in a read-only transaction (P1). */
+export async function runRead<T>(
+  { database, service: { db } }: ServiceContext,
+  deadline: Deadline,
+  work: (tx: unknown) => T | PromiseLike<T>,
+): Promise<T> {
+  const timeoutMs = deadline.remainingMs()
+  if (timeoutMs <= 0)
+    throw new HoldfastError('HF_DEADLINE_EXPIRED', {
+      detail: 'the deadline passed before `read` could begin',
+    })
+  const options = { timeoutMs, readOnly: true, isolation: db.isolation ?? 'read committed' }
+  try {
+    return await database.transaction(options, async (tx) => work(db.wrapExecutor(tx)))
+  } catch (cause) {
+    const error = findDatabaseError(cause)
+    if (error === undefined) throw cause
+    // This is a bug in the handler. HF_DB_READ_ONLY would be retried as a failover.
+    if (error.code === 'HF_DB_READ_ONLY') {
+      throw new HoldfastError('HF_HANDLER_FAILED', {
+        detail: '`read` tried to write or to lock rows',
+        fix: 'Move the statement to the transaction phase of the handler.',
+        cause,
+      })
+    }
+    readErrors.add(error)
+    throw error
+  }
+}
+
+/** Returns a `call` function that fails inside a transaction (P2). */
+export function refuseInsideRead(call: Call): Call {
+  const outcome: Call['outcome'] = (operation, input, options) =>
+    currentTransaction() === undefined
+      ? call.outcome(operation, input, options)
+      : Promise.resolve({ kind: 'failed', error: callInsideReadError() })
+  const guarded: (...args: Parameters<Call>) => Promise<unknown> = (operation, input, options) =>
+    currentTransaction() === undefined
+      ? call(operation, input, options)
+      : Promise.reject(callInsideReadError())
+  // `guarded` returns the result of `call` unchanged.
+  return Object.assign(guarded, { outcome }) as Call
+}
+
+function callInsideReadError(): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: '`call` was used inside `read`, which holds a database connection',
+    fix: 'Return the data from `read`, and make the call afterward.',
+  })
+}
