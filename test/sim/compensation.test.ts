@@ -68,7 +68,7 @@ async function run(isConditional: boolean): Promise<SimulationResult> {
         const client = world.client(payments)
         const order = { id: `o${index}` }
         const authorizing = client.authorize.outcome(order)
-        await world.sleep(`${world.random.integer(30)}ms`)
+        await world.sleep(`${1 + world.random.integer(30)}ms`)
         await world.retryUntilResolved(() => client.cancel.outcome(order))
         await Promise.all([
           authorizing,

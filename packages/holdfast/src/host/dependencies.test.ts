@@ -27,6 +27,9 @@ function create(dependencies: readonly Dependency[], sources: DependencySources 
   return { world, running: new ServiceDependencies(declare(dependencies), world.timers, sources) }
 }
 
+  const listing = (...lists: (readonly Dependency[])[]) =>
+    system('s', { services: lists.map((each, index) => declare(each, `s${index}`)) })
+
 const never = (): Promise<never> => new Promise(() => {})
 
 test('D2: instances close in reverse order, even if one throws and one hangs', async () => {
@@ -94,8 +97,6 @@ test('an override replaces both the factory and `close`', async () => {
 test('an override must match exactly one declaration', () => {
   const mailer = dependency('mailer', () => 1)
   const fake = override(mailer, () => 2)
-  const listing = (...lists: (readonly Dependency[])[]) =>
-    system('s', { services: lists.map((each, index) => declare(each, `s${index}`)) })
 
   checkOverrides(listing([mailer], [mailer]), [fake])
   assert.throws(() => checkOverrides(listing([]), [fake]), /no service lists/)
