@@ -27,8 +27,8 @@ function create(dependencies: readonly Dependency[], sources: DependencySources 
   return { world, running: new ServiceDependencies(declare(dependencies), world.timers, sources) }
 }
 
-  const listing = (...lists: (readonly Dependency[])[]) =>
-    system('s', { services: lists.map((each, index) => declare(each, `s${index}`)) })
+const listing = (...lists: (readonly Dependency[])[]) =>
+  system('s', { services: lists.map((each, index) => declare(each, `s${index}`)) })
 
 const never = (): Promise<never> => new Promise(() => {})
 

@@ -15,6 +15,7 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
 import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import { SagaRuntime } from '../sagas/index.ts'
 import { checkOverrides, type DependencySources, ServiceDependencies } from './dependencies.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
@@ -111,6 +112,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     public: options.public,
+    sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
   }
@@ -140,12 +142,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    handle: async (request) =>
-      (await (isConsumerProbe(request)
-        ? serviceHealth.consumerReadiness()
-        : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
-    handlePublic: async (request) =>
-      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
+    ...createHandlers(serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       checkOverrides(system, options.overrides)
@@ -165,6 +162,20 @@ export function createServiceHost(options: HostOptions): ServiceHost {
       enterPhase('ready', describeMigrations(migrated))
     },
     drain: () => (drainPromise ??= drain()),
+  }
+}
+
+type RequestHandlers = Pick<ServiceHost, 'handle' | 'handlePublic'>
+
+/** Answers health checks, and passes all other requests to the RPC server. */
+function createHandlers(serviceHealth: Health, rpcServer: RequestHandlers): RequestHandlers {
+  return {
+    handle: async (request) =>
+      (await (isConsumerProbe(request)
+        ? serviceHealth.consumerReadiness()
+        : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
+    handlePublic: async (request) =>
+      (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),
   }
 }
 

@@ -22,6 +22,7 @@ import type {
 import type { Use } from './dependency.ts'
 import type { Callable, EdgeOperation } from './edge.ts'
 import type { Outcome } from './outcome.ts'
+import type { SagaReader, SagaWaiter, SagaWriter } from './saga-client.ts'
 import type { InputOf } from './schema.ts'
 import type { Sendable } from './sendable.ts'
 
@@ -44,10 +45,17 @@ export type Refuse<R extends Refusals> = {
 
 /** One function for each event that the contract declares, as in `emit.placed(order)`. */
 export type Emit<C extends Contract> = {
-  readonly [K in keyof OfKind<C, 'event'>]: (
-    payload: EmitPayload<OfKind<C, 'event'>[K]>,
-    options?: EmitOptions,
-  ) => void
+  readonly [K in keyof OfKind<C, 'event'>]: {
+    (payload: EmitPayload<OfKind<C, 'event'>[K]>, options?: EmitOptions): void
+    /**
+     * Cancels the delayed events of this type that were emitted with `cancelId`, and returns how
+     * many there were. If the transaction commits, no subscriber ever receives those. The result is
+     * 0 if delivery has begun, or if there is no such event.
+     *
+     * @throws HF_EVENT_INVALID (effect none) unless `cancelId` has 1 to 255 characters.
+     */
+    cancel(cancelId: string): Promise<number>
+  }
 }
 
 /**
@@ -59,6 +67,8 @@ export type EmitOptions =
   | {
       /** The delay before delivery, measured from the commit by the database's clock. */
       readonly delay: Duration
+      /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
+      readonly cancelId?: string
     }
   | {
       /**
@@ -66,6 +76,8 @@ export type EmitOptions =
        * means immediately.
        */
       readonly at: Date
+      /** Allows `emit.<event>.cancel(cancelId)`. Several events can have the same ID. */
+      readonly cancelId?: string
     }
 
 /**
@@ -110,6 +122,8 @@ export interface CallOptions {
 /** The context that every prepare phase receives. It has no transaction. */
 export interface BasePrepareContext<Tx = unknown> {
   readonly call: Call
+  /** Reads and awaits this service's sagas. */
+  readonly sagas: SagaWaiter
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
   /**
@@ -140,6 +154,8 @@ export interface TransactionContext<C extends Contract, Tx> {
   readonly tx: Tx
   /** Emits this service's events. They are delivered only if the transaction commits. */
   readonly emit: Emit<C>
+  /** Starts, reads and cancels this service's sagas in the transaction. */
+  readonly sagas: SagaWriter
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
 }
@@ -178,6 +194,8 @@ export interface CompensationContext<C extends Contract, Original, Tx> extends O
 /** The context of a query's transaction phase. The transaction is read-only. */
 export interface QueryContext<Op, Tx> {
   readonly tx: Tx
+  /** Reads this service's sagas. */
+  readonly sagas: SagaReader
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
   readonly input: HandlerInput<Op>

@@ -16,6 +16,9 @@ import { deepFreeze } from './freeze.ts'
 import { type Handler, type HandlerDefinition, type HandlersOf, toHandler } from './handler.ts'
 import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
+import type { Saga } from './saga.ts'
+import { assertSagasBelong, withSagaSubscriptions } from './service-sagas.ts'
+import { assertDistinctSchedules, type Schedule } from './schedule.ts'
 import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -41,6 +44,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
    * @defaultValue false, because timing can reveal information to untrusted clients
    */
   readonly serverTiming?: boolean
+  /** The handlers that run at fixed times, declared with `schedule`. */
+  readonly schedules?: readonly Schedule<C, Tx>[]
   /**
    * The team that owns the service. The map groups services by team when there are too many to
    * show.
@@ -50,6 +55,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
   readonly handlers: HandlersOf<C, Tx>
   /** The events that this service consumes, declared with `subscribe` or `subscribeBatch`. */
   readonly subscriptions?: readonly Subscription<C, Tx>[]
+  /** The sagas that this service runs. It subscribes to the events that they wait for. */
+  readonly sagas?: readonly Saga[]
 }
 
 /** A rate limit that applies to each caller of a service separately. */
@@ -81,9 +88,11 @@ export interface Service {
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
   readonly serverTiming: boolean
+  readonly schedules: readonly Schedule[]
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
+  readonly sagas: readonly Saga[]
 }
 
 /**
@@ -105,7 +114,9 @@ export function service<C extends Contract, Tx>(
   assertKnownOptions(where, options, [
     'handlers',
     'subscriptions',
+    'sagas',
     'uses',
+    'schedules',
     'dependencies',
     'quota',
     'serverTiming',
@@ -113,9 +124,12 @@ export function service<C extends Contract, Tx>(
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
+  const { sagas = [] } = options
+  assertSagasBelong(contract['~contract'].name, sagas, options.uses ?? [])
   return deepFreeze({
     name: contract['~contract'].name,
     contract,
@@ -126,11 +140,13 @@ export function service<C extends Contract, Tx>(
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
     serverTiming: options.serverTiming ?? false,
+    schedules: options.schedules ?? [],
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
     ),
-    subscriptions: options.subscriptions ?? [],
+    subscriptions: withSagaSubscriptions(options.subscriptions ?? [], sagas),
+    sagas,
   })
 }
 

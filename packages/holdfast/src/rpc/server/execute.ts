@@ -23,7 +23,7 @@ import {
 } from '../../execution/index.ts'
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { UnstorableEventError } from '../../outbox/index.ts'
-import { type ServiceContext, useOf } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import { type EncodedResult, bodyFor, ResultEncoder } from './serialize-response.ts'
 import { compensate } from './compensate.ts'
 import { runPreparePhase } from './prepare-phase.ts'
@@ -208,7 +208,8 @@ async function handleQuery(
   incoming: RequestContext,
   handler: AnyHandler,
 ): Promise<Reply> {
-  const { database, service } = server.serviceContext
+  const { serviceContext } = server
+  const { database, service } = serviceContext
   const prepared =
     handler.prepare === undefined ? undefined : await runTimedPrepare(server, incoming, handler)
   const { isolation = 'read committed' } = service.db
@@ -216,7 +217,7 @@ async function handleQuery(
   const bounds = { timeoutMs, readOnly: true, isolation }
   const encoded = await database.transaction(bounds, (tx) => {
     onBegin()
-    return runQueryHandler(server.serviceContext, incoming, handler, { tx, prepared })
+    return runQueryHandler(serviceContext, incoming, handler, { tx, prepared })
   })
   return toReply(incoming, { ...encoded, isReplayed: false })
 }
@@ -232,6 +233,7 @@ async function runQueryHandler(
   const { refuse } = encoder
   const context = {
     tx: serviceContext.service.db.wrapExecutor(tx),
+    sagas: serviceContext.sagas?.inTransaction(tx) ?? NO_SAGAS,
     use: useOf(serviceContext),
     input: copyForAttempt(incoming.input),
     refuse,

@@ -1,7 +1,7 @@
 /**
  * The context passed to a handler's prepare phase.
  */
-import { type ServiceContext, useOf } from '../../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../../context/index.ts'
 import type { BasePrepareContext, Call } from '../../model/index.ts'
 import type { Deadline } from '../../time/index.ts'
 import type { TimedSignal } from '../../world/index.ts'
@@ -26,6 +26,7 @@ export function createPrepareContext<Subject extends object>(
   return {
     ...subject,
     call: refuseInsideRead(call),
+    sagas: serviceContext.sagas?.outsideTransaction(timed) ?? NO_SAGAS,
     use: useOf(serviceContext),
     read: (work) => runRead(serviceContext, deadline, work),
     get signal() {

@@ -25,7 +25,7 @@ import { isReadError } from './prepare-read.ts'
  * inbox claim that deduplicates the request.
  */
 export async function runPreparePhase(
-  { dependencies, serviceContext }: ServerContext,
+  { serviceContext, dependencies }: ServerContext,
   incoming: RequestContext,
   handler: Handler<never, never, unknown>,
   claim?: Claim,
