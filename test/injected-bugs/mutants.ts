@@ -314,8 +314,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'packages/holdfast/src/rpc/server/execute.ts',
-        original: '${operation.name}${owner}`',
-        replacement: '${operation.name}`; void owner',
+        original: '${compensates ?? operation.name}${owner}`',
+        replacement: '${compensates ?? operation.name}`; void owner',
       },
     ],
     killedBy: {
