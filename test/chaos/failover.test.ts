@@ -10,6 +10,7 @@
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
+import { cp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -17,6 +18,7 @@ import { fileURLToPath } from 'node:url'
 import { type AcknowledgedOrder, load } from '../../examples/market/load.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { assertNoLeaksReported } from './leak-detector.ts'
 import { Market, marketFolder, start, instrumentFlag, waitUntilReady } from './market-process.ts'
 
@@ -88,6 +90,9 @@ async function startPayments(market: Market, instances: ChildProcess[]): Promise
     HOLDFAST_SERVICES: 'payments',
     LEAK_REPORT: leakReportPath(market),
   }
+  // All instances need the same development CA, although each has its own directory.
+  await ensureCertificates(market.directory, [])
+  await cp(join(market.directory, 'certs'), join(environment.HOLDFAST_DIR, 'certs'), { recursive: true })
   const child = start([instrumentFlag, cli, 'dev', marketFolder], environment)
   let output = ''
   const appendOutput = (chunk: Buffer): void => {

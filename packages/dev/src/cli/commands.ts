@@ -19,7 +19,7 @@ const DEV_SETTINGS = `
 Environment:
   PORT          public port (default: 4000); services use the ports that follow
   DATABASE_URL  PostgreSQL server, instead of embedded databases
-  HOLDFAST_DIR  directory for databases and logs (default: .holdfast)
+  HOLDFAST_DIR  directory for databases, certificates and logs (default: .holdfast)
 
 All settings: docs/reference/configuration.md`
 const HISTORY_FORMAT = `
@@ -44,6 +44,13 @@ export function addCommands(cli: Command): void {
     .option(...JSON_OPTION)
     .addHelpText('after', DEV_SETTINGS)
     .action(async (folder, options) => (await import('./dev/dev.ts')).dev(folder, options))
+  cli
+    .command('certs')
+    .description('issue development certificates for mutual TLS, and print the settings for them')
+    .argument(...FOLDER_ARGUMENT)
+    .option('--client <names...>', 'also issue certificates for programs that are not services')
+    .option(...JSON_OPTION)
+    .action(async (folder, options) => (await import('./certs/certs.ts')).certs(folder, options))
   addTestingCommands(cli)
   addAnalysisCommands(cli)
 }

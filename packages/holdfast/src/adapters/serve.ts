@@ -4,13 +4,14 @@
  */
 import type { BrokerFactory } from '../messaging/index.ts'
 import { HoldfastError } from '../errors/index.ts'
-import { type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
+import { assertPortsAreProtected, type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { httpNetwork } from './http/network.ts'
 import { createResolvers } from './discovery/resolvers.ts'
 import { guardPgPools } from './sql-clients/guard-pg-pools.ts'
 import { connectService, nodeWorld } from './node.ts'
+import { openServiceNetworks } from './service-networks.ts'
 
 /** Options for `serve`. */
 export interface ServeOptions {
@@ -47,7 +48,8 @@ export interface ServeOptions {
 /**
  * Runs all services of a system until `drain` is called. It does not install signal handlers.
  *
- * @throws HF_CONFIG_INVALID, HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*, HF_BROKER_* (effect none).
+ * @throws HF_CONFIG_INVALID, HF_CERTIFICATE_INVALID, HF_PORT_IN_USE, HF_DB_*, HF_MIGRATION_*,
+ *   HF_BROKER_* (effect none).
  * @example
  * const shop = await serve(system('shop', { services: [orders] }))
  * process.once('SIGTERM', () => shop.drain())
@@ -55,14 +57,18 @@ export interface ServeOptions {
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, onTelemetry = () => undefined } = options
   const config = readConfig(environment, system)
+  assertPortsAreProtected(config, environment['NODE_ENV'] ?? process.env['NODE_ENV'])
   if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
+  const networks = new AsyncDisposableStack()
+  networks.defer(async () => network.close())
   const world = nodeWorld(network)
   const resolvers = createResolvers(config, world)
   try {
     const running = await runSystem({
       system,
       world,
+      networks: await openServiceNetworks(config, networks, onTelemetry),
       config,
       connect: async (service) => connectService(config, service),
       onTelemetry,
@@ -72,14 +78,14 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
       await resolvers.close()
-      await network.close()
+      await networks.disposeAsync()
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
     return { ...running, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
     await resolvers.close()
-    await network.close()
+    await networks.disposeAsync()
     throw error
   }
 }

@@ -350,6 +350,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the port is already in use',
     fix: 'Stop the process that is using the port, or set PORT to a different one.',
   },
+  HF_CERTIFICATE_INVALID: {
+    effect: 'none',
+    status: 500,
+    title: 'a TLS file cannot be used',
+    fix: 'Correct or renew the file. A running service keeps its previous certificate and CAs until then.',
+  },
+  HF_PEER_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 403,
+    title: 'the peer has no identity of this system',
+    fix: 'Check that the peer has a current certificate from a trusted CA, and that its identity matches HOLDFAST_IDENTITY.',
+  },
   HF_SYSTEM_NOT_FOUND: {
     effect: 'none',
     status: 500,

@@ -12,6 +12,7 @@ import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/inde
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
 import { type EndpointConfig, parseEndpointConfig } from './endpoint-config.ts'
+import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 
 /** A validated configuration. */
 export interface Config {
@@ -19,6 +20,10 @@ export interface Config {
   readonly host: string
   /** The bind address of the services' internal ports. */
   readonly internalHost: string
+  /** How the internal ports are protected. */
+  readonly security: SecurityConfig
+  /** A port on `internalHost` that serves only health checks, if any. */
+  readonly healthPort: number | undefined
   readonly public: Required<PublicOptions>
   /** The public port. With 0, the operating system chooses all ports. */
   readonly port: number
@@ -54,9 +59,11 @@ type Environment = Readonly<Record<string, string | undefined>>
 export function readConfig(environment: Environment, system: System): Config {
   const problems: string[] = []
   const names = [...system.services, ...system.external].map((each) => each.name)
+  const services = readServices(environment, system, problems)
   const config: Config = {
     host: environment['HOST'] || '127.0.0.1',
     internalHost: readInternalHost(environment, problems),
+    ...readInternalPorts(environment, system, services, problems),
     public: {
       trustedProxies: readTrustedProxies(environment, problems),
       timeoutMs: readInteger(
@@ -90,7 +97,7 @@ export function readConfig(environment: Environment, system: System): Config {
       system.external.map((each) => each.name),
       (name) => readCredentials(environment, `HOLDFAST_CREDENTIALS_${toEnvName(name)}`, problems),
     ),
-    services: readServices(environment, system, problems),
+    services,
     registryUrl: readDatabaseUrl(environment, 'HOLDFAST_REGISTRY_URL', problems),
     advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),
@@ -129,6 +136,25 @@ function readInternalHost(environment: Environment, problems: string[]): string 
     )
   }
   return '127.0.0.1'
+}
+
+function readInternalPorts(
+  environment: Environment,
+  system: System,
+  services: readonly string[],
+  problems: string[],
+): Pick<Config, 'security' | 'healthPort'> {
+  const identities = Object.fromEntries(
+    readByName(
+      system.services.map(({ name }) => name),
+      (name) => environment[`HOLDFAST_IDENTITY_${toEnvName(name)}`] || undefined,
+    ),
+  )
+  const limits = { fallback: 0, min: 1, max: 65_535 }
+  return {
+    security: readSecurityConfig(environment, { services, identities }, problems),
+    healthPort: readInteger(environment, 'HOLDFAST_HEALTH_PORT', limits, problems) || undefined,
+  }
 }
 
 function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {

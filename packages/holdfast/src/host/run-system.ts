@@ -18,7 +18,7 @@ import { HoldfastError } from '../errors/index.ts'
 import type { Service, System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import type { ConnectionPool } from '../db/index.ts'
-import type { Listener, WireHandler, World } from '../world/index.ts'
+import type { Listener, Network, WireHandler, World } from '../world/index.ts'
 import { type Config, toEnvName } from './config.ts'
 import { createGateway } from './gateway.ts'
 import { createServiceHost, type ServiceHost } from './host.ts'
@@ -29,6 +29,8 @@ import type { EndpointConfig } from './endpoint-config.ts'
 export interface SystemOptions {
   readonly system: System
   readonly world: World
+  /** The network of each service that has an identity. @defaultValue `world.network` for all */
+  readonly networks?: ReadonlyMap<string, Network>
   readonly config: Config
   readonly connect: (service: Service) => Promise<ConnectionPool>
   readonly onTelemetry: TelemetryListener
@@ -70,11 +72,11 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
   const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
-  const listen = async (offset: number, handler: WireHandler): Promise<string> => {
+  const listen = async (offset: number, handler: WireHandler, network = world.network): Promise<string> => {
     const isPublic = offset === 0
     const host = isPublic ? config.host : config.internalHost
     const address = { host, port: port(offset), isPublic }
-    const listener = await world.network.listen(address, handler)
+    const listener = await network.listen(address, handler)
     listeners.push(listener)
     return listener.origin
   }
@@ -84,14 +86,16 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     await drainAll(hosts, listeners)
   }
   try {
-    const origin = await listen(
-      0,
-      createGateway({ name: system.name, services: localServices }, hosts),
-    )
+    const gateway = createGateway({ name: system.name, services: localServices }, hosts)
+    const origin = await listen(0, gateway)
+    if (config.healthPort !== undefined) {
+      const address = { host: config.internalHost, port: config.healthPort, isPublic: true }
+      listeners.push(await world.network.listen(address, onlyHealthChecks(gateway)))
+    }
     for (const [index, { name }] of system.services.entries()) {
       if (!config.services.includes(name)) continue
       // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
-      origins.set(name, await listen(index + 1, forwardToHost(hosts, name)))
+      origins.set(name, await listen(index + 1, forwardToHost(hosts, name), options.networks?.get(name)))
     }
     await topology.start()
     await startAll(options, {
@@ -172,17 +176,18 @@ interface StartupState {
 }
 
 async function startAll(
-  { system, world, config, connect, onTelemetry, broker }: SystemOptions,
+  { system, world, networks, config, connect, onTelemetry, broker }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
   const onUnreachable = (target: string): void => topology.reportUnreachable(target)
   const starts = localServices.map(async (service) => {
     const migrations = await readMigrations(service)
     const connections = await connect(service)
+    const network = networks?.get(service.name)
     const host = createServiceHost({
       service,
       system,
-      world,
+      world: network === undefined ? world : { ...world, network },
       connections,
       migrations,
       resolve,
@@ -197,6 +202,14 @@ async function startAll(
   })
   const failed = (await Promise.allSettled(starts)).find((result) => result.status === 'rejected')
   if (failed !== undefined) throw failed.reason
+}
+
+/** The health port has no authentication, so it must not reach any operation. */
+function onlyHealthChecks(gateway: WireHandler): WireHandler {
+  return async (request) =>
+    request.method === 'GET' && (request.path === '/livez' || request.path === '/readyz')
+      ? gateway(request)
+      : { status: 404, headers: {}, body: new Uint8Array() }
 }
 
 function forwardToHost(hosts: ReadonlyMap<string, ServiceHost>, name: string): WireHandler {

@@ -20,7 +20,14 @@ export { LoadBalancer, Endpoint } from './balancer.ts'
 export { Bulkhead } from './bulkhead.ts'
 export { ResponseCache, InFlightRequest } from './cache.ts'
 export { CircuitBreaker, BREAKER_CONSTANTS, type BreakerPermit } from './circuit-breaker.ts'
-export { type AddressRange, clientKey, parseAddressRange } from './client-address.ts'
+export { type AddressRange, clientKey, isInRanges, parseAddressRange } from './client-address.ts'
+export {
+  describeInvalidIdentities,
+  expandServiceName,
+  hasServicePlaceholder,
+  type IdentityOptions,
+  ServiceIdentities,
+} from './service-identity.ts'
 export { type Waiter, DropHeadQueue } from './drop-head-queue.ts'
 export { EndpointCache } from './endpoint-cache.ts'
 export { FairSlots } from './fair-slots.ts'

@@ -44,6 +44,13 @@ export interface OutgoingRequest {
    * @defaultValue 'http'
    */
   readonly transport?: Transport | undefined
+  /**
+   * The service of this system that must receive the request. A network with mutual TLS verifies
+   * that the server has this identity.
+   *
+   * @defaultValue none: the server is external, and is not sent a client certificate
+   */
+  readonly callee?: string | undefined
 }
 
 /** The subset of `AbortSignal` that a network needs. */
@@ -89,7 +96,7 @@ export interface IncomingRequest {
    * The caller's identity if the transport authenticated it, for example from a client certificate.
    * It takes precedence over the headers.
    */
-  readonly caller?: string
+  readonly caller?: string | undefined
   /**
    * The IP address of the connection's peer.
    *

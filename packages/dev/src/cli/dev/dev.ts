@@ -24,6 +24,7 @@ import {
   toLogRecord,
 } from 'holdfast/internal'
 import type { UndeclaredEdge } from '../../map/index.ts'
+import { keepCertificatesCurrent } from '../certs/dev-certificates.ts'
 import { formatEvent } from './format-event.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 import { openLogFiles } from './log-files.ts'
@@ -50,9 +51,10 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
   const isFirstRun = !existsSync(join(config.directory, 'db')) && config.databaseUrl === undefined
   if (isFirstRun && options.json !== true)
     print(paint('dim', 'creating embedded databases; this takes a few seconds the first time'))
+  const certificates = await keepCertificatesCurrent(system, config, onTelemetry)
   const stubs = await startStubs(system, config, onTelemetry)
   try {
-    const environment = { ...process.env, ...stubs.variables }
+    const environment = { ...process.env, ...certificates.variables, ...stubs.variables }
     const running = await serve(system, { environment, onTelemetry, guardPgPools: true })
     printBanner(system, running, {
       durationMs: nodeClock.monotonicMs() - startedMs,
@@ -63,6 +65,7 @@ export async function dev(folder: string, options: { readonly json?: boolean }):
     await running.drain()
   } finally {
     stopWatching()
+    certificates.stop()
     stubs.stop()
     logs.close()
   }

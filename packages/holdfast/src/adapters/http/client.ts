@@ -21,7 +21,7 @@
  */
 // oxlint-disable-next-line import/no-unassigned-import -- undici fails to load on old Node.js versions.
 import './node-version-check.ts'
-import type { Dispatcher, Pool } from 'undici'
+import type { buildConnector, Dispatcher, Pool } from 'undici'
 import { type Code, HoldfastError } from '../../errors/index.ts'
 import {
   type Abort,
@@ -31,6 +31,7 @@ import {
   type OutgoingRequest,
   type WireResponse,
 } from '../../world/index.ts'
+import type { Connector } from './connector.ts'
 import { createSharedLookup } from './dns-lookup.ts'
 import { OriginPools } from './origin-pools.ts'
 
@@ -68,6 +69,12 @@ export class HttpClient {
    */
   #channels: OriginPools<Channel> | undefined
   #closeCount = 0
+  readonly #connect: Connector | undefined
+
+  /** `connect` replaces the way in which connections are opened. */
+  constructor(connect?: Connector) {
+    this.#connect = connect
+  }
 
   /** Loads undici ahead of time, so that the first request does not wait for it. */
   async prepare(): Promise<void> {
@@ -95,7 +102,7 @@ export class HttpClient {
 
   async #load(): Promise<OriginPools<Channel>> {
     const { Pool } = await import('undici')
-    this.#channels ??= new OriginPools((origin) => new Channel(origin, Pool))
+    this.#channels ??= new OriginPools((origin) => new Channel(origin, Pool, this.#connect))
     return this.#channels
   }
 }
@@ -106,12 +113,12 @@ class Channel {
   readonly #pool: Pool
   #requests = 0
 
-  constructor(origin: string, UndiciPool: typeof Pool) {
+  constructor(origin: string, UndiciPool: typeof Pool, connect: Connector | undefined) {
     this.#origin = origin
     try {
       this.#pool = new UndiciPool(origin, {
         connections: CONNECTIONS_MAX,
-        connect: { lookup, timeout: CONNECT_MS_MAX },
+        connect: connect === undefined ? { lookup, timeout: CONNECT_MS_MAX } : toUndiciConnector(origin, connect),
         clientTtl: AGE_MS_MAX * (0.8 + 0.2 * nodeRandom.float()),
         pipelining: 1,
         allowH2: false,
@@ -157,6 +164,14 @@ class Channel {
   async close(): Promise<void> {
     await this.#pool.destroy()
   }
+}
+
+function toUndiciConnector(origin: string, connect: Connector): buildConnector.connector {
+  return (_options, callback) =>
+    void connect(origin).then(
+      (socket) => callback(null, socket),
+      (error: Error) => callback(error, null),
+    )
 }
 
 const EMPTY = Buffer.alloc(0)

@@ -18,11 +18,12 @@ import {
   type WireHandler,
   type WireResponse,
 } from '../../world/index.ts'
+import { verifiedPeers } from './verified-peer.ts'
 
 /**
  * Adapts a service to `node:http` and the frameworks built on it. A service's `handle` exposes
  * every operation and is meant for other services. Pass `handlePublic` if untrusted clients can
- * connect.
+ * connect. The caller is authenticated only on a server from `MutualTlsNetwork.createServer`.
  *
  * @example
  * createServer(nodeListener(orders.handlePublic)).listen(8080)
@@ -88,6 +89,7 @@ class NodeRequest implements IncomingRequest {
   readonly method: string
   readonly path: string
   readonly headers: IncomingRequest['headers']
+  readonly caller: string | undefined
   readonly #request: IncomingMessage
   readonly #response: ServerResponse
   readonly #chunks: Buffer[] = []
@@ -103,6 +105,7 @@ class NodeRequest implements IncomingRequest {
     this.method = request.method ?? ''
     this.path = request.url ?? '/'
     this.headers = flattenHeaders(request.headers)
+    this.caller = verifiedPeers.get(request.socket)?.name
     this.#request = request
     this.#response = response
   }
@@ -287,7 +290,8 @@ function mayHaveBody(status: number): boolean {
  * untrusted clients can connect.
  *
  * A `Request` does not carry the client's IP address, so pass it as `remoteAddress`. Without it,
- * all public clients share one rate limit.
+ * all public clients share one rate limit. Pass `caller` only if the connection proves it, as the
+ * result of `MutualTlsNetwork.callerOf` does.
  *
  * @example
  * const handler = fetchHandler(orders.handlePublic)
@@ -295,7 +299,7 @@ function mayHaveBody(status: number): boolean {
  */
 export function fetchHandler(
   handle: WireHandler,
-): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress'>) => Promise<Response> {
+): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress' | 'caller'>) => Promise<Response> {
   return async (request, connection) => {
     const { pathname, search } = new URL(request.url)
     const responded = new AbortController()
@@ -307,6 +311,7 @@ export function fetchHandler(
         readBody: async (bytesMax) => fetchBody(request, bytesMax, responded.signal),
         signal: request.signal,
         remoteAddress: connection?.remoteAddress,
+        caller: connection?.caller,
       })
       return new Response(mayHaveBody(status) ? Uint8Array.from(body) : null, { status, headers })
     } finally {

@@ -5,6 +5,7 @@
  * the server accepts the upgrade (`adapters/mux/channel.ts`). Otherwise it uses HTTP.
  */
 import type { Network, Transport } from '../../world/index.ts'
+import type { Connector } from './connector.ts'
 import { HttpClient, HTTP_CLIENT_CONSTANTS } from './client.ts'
 import { listen, SOCKET_CONSTANTS } from './server.ts'
 import { MUX_CONSTANTS } from '../mux/channel.ts'
@@ -20,14 +21,23 @@ export const NETWORK_CONSTANTS: Readonly<
  * closed separately.
  */
 export function httpNetwork(): Network & { close(): Promise<void> } {
-  const http = new HttpClient()
-  const mux = new MuxClient((origin, request) => http.send(origin, request))
+  return { ...createSender(), listen: async (address, handler) => listen(address, handler) }
+}
+
+/** The outgoing half of a network. */
+export interface Sender extends Required<Pick<Network, 'send' | 'prepare'>> {
+  close(): Promise<void>
+}
+
+/** Creates the clients of both transports. With `connect`, they open all connections through it. */
+export function createSender(connect?: Connector): Sender {
+  const http = new HttpClient(connect)
+  const mux = new MuxClient((origin, request) => http.send(origin, request), connect)
   return {
     send: (origin, request) => {
       const client = request.transport === 'mux' ? mux : http
       return client.send(origin, request)
     },
-    listen,
     prepare: async () => http.prepare(),
     async close() {
       mux.close()

@@ -9,7 +9,7 @@
  *   L3. The public port does not accept mux upgrades, so a proxy in front of it can inspect every
  *       request.
  */
-import type { Server } from 'node:http'
+import type { Server, ServerOptions } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { assert, catalog, type Code } from '../../errors/index.ts'
@@ -53,21 +53,28 @@ export const SOCKET_CONSTANTS: Readonly<Record<string, number>> = {
   checkIntervalMs: limits.connectionsCheckingInterval,
 }
 
+/** How an internal port differs from a plain one. */
+export interface ListenOptions {
+  /** Creates a server that uses TLS. @defaultValue plain HTTP */
+  readonly createTlsServer?: (options: ServerOptions) => Server
+  /** @defaultValue true, except on the public port */
+  readonly acceptsMux?: boolean
+}
+
 /** Starts an HTTP server on an address. @throws HF_PORT_IN_USE */
-export async function listen(address: Address, handle: WireHandler): Promise<Listener> {
+export async function listen(address: Address, handle: WireHandler, { createTlsServer, acceptsMux = address.isPublic !== true }: ListenOptions = {}): Promise<Listener> {
   const isPublic = address.isPublic === true
-  const options = { ...limits, shouldUpgradeCallback: isPublic ? () => false : isMuxUpgrade }
+  const options = { ...limits, shouldUpgradeCallback: acceptsMux ? isMuxUpgrade : () => false }
+  const server = createTlsServer?.(options) ?? http.createServer(options)
   // Once the server is closing, each response is the last one on its connection.
-  const server: Server = http.createServer(
-    options,
-    createListener(handle, () => !server.listening),
-  )
-  const muxServer = isPublic ? undefined : acceptMuxConnections(server, handle)
+  server.on('request', createListener(handle, () => !server.listening))
+  const muxServer = acceptsMux ? acceptMuxConnections(server, handle) : undefined
   const sockets = new Set<Socket>()
-  server.on('connection', (socket: Socket) => {
+  const track = (socket: Socket): void => {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
-  })
+  }
+  server.on('connection', track).on('secureConnection', track)
   if (isPublic) shareConnections(server, CONNECTIONS_MAX)
   else server.maxConnections = CONNECTIONS_MAX
   // A socket that is inactive for longer than any deadline belongs to a client that is not reading
@@ -77,7 +84,7 @@ export async function listen(address: Address, handle: WireHandler): Promise<Lis
   await startListening(server, address)
   const { port } = getBoundAddress(server)
   return {
-    origin: formatOrigin(address.host, port),
+    origin: formatOrigin(address.host, port, createTlsServer === undefined ? 'http' : 'https'),
     close: () => closeServer(server, muxServer, sockets),
   }
 }

@@ -43,6 +43,7 @@ class RequestWithHeaders implements OutgoingRequest {
   readonly body: OutgoingRequest['body']
   readonly responseBytesMax: number
   readonly transport: OutgoingRequest['transport']
+  readonly callee: OutgoingRequest['callee']
   readonly abort: OutgoingRequest['abort']
   readonly #request: OutgoingRequest
 
@@ -55,6 +56,7 @@ class RequestWithHeaders implements OutgoingRequest {
     this.body = request.body
     this.responseBytesMax = request.responseBytesMax
     this.transport = request.transport
+    this.callee = request.callee
     this.abort = request.abort
     this.#request = request
   }

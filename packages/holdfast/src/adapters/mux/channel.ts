@@ -19,6 +19,7 @@ import {
   type OutgoingRequest,
   type WireResponse,
 } from '../../world/index.ts'
+import type { Connector } from '../http/connector.ts'
 import { ClientConnection } from './client-connection.ts'
 import { dial, type DialResult, STEP_MS_MAX } from './dial.ts'
 import { attachSocket, nodeEnvironment, createSocketTransport } from './socket-transport.ts'
@@ -64,6 +65,8 @@ export interface ChannelOptions {
   readonly sendOverHttp: (request: OutgoingRequest) => Promise<WireResponse>
   /** Measures the age of a connection and the time since a rejected upgrade. */
   readonly clock: Clock
+  /** Opens the socket. @defaultValue TCP, or ordinary TLS for an `https` origin */
+  readonly connect?: Connector | undefined
 }
 
 /** Sends requests to one origin over a mux connection, or over HTTP as a fallback. */
@@ -71,6 +74,7 @@ export class Channel {
   readonly #origin: string
   readonly #sendOverHttp: ChannelOptions['sendOverHttp']
   readonly #clock: Clock
+  readonly #connector: Connector | undefined
   #client: ClientConnection | undefined
   #retireAtMs = 0
   #opening: Promise<ClientConnection | 'http'> | undefined
@@ -78,10 +82,11 @@ export class Channel {
   #waiting = 0
   #isClosed = false
 
-  constructor(origin: string, { sendOverHttp, clock }: ChannelOptions) {
+  constructor(origin: string, { sendOverHttp, clock, connect }: ChannelOptions) {
     this.#origin = origin
     this.#sendOverHttp = sendOverHttp
     this.#clock = clock
+    this.#connector = connect
   }
 
   get isIdle(): boolean {
@@ -144,7 +149,7 @@ export class Channel {
    */
   async #open(): Promise<ClientConnection | 'http'> {
     try {
-      const result = await dial(this.#origin)
+      const result = await dial(this.#origin, this.#connector)
       if (result.kind === 'unreachable') {
         throw notSentError(`${this.#origin}: ${result.reason}`, undefined)
       }

@@ -34,6 +34,9 @@ import {
 import { appendChunk } from './body-buffer.ts'
 import { StreamTable } from './stream-table.ts'
 
+/** Starts the error detail of a call that the server did not process because of a GOAWAY. */
+export const GOAWAY_DETAIL = 'received GOAWAY'
+
 /** The limits that the client advertises in its SETTINGS frame. */
 const LOCAL_SETTINGS: Settings = {
   streamsMax: 1,
@@ -131,7 +134,7 @@ export class ClientConnection implements ConnectionHandler {
     this.#startClosing()
     for (const call of this.#calls.all()) {
       if (call.stream > lastStream)
-        this.#fail(call, 'HF_CALL_NOT_SENT', `received GOAWAY: ${reason}`)
+        this.#fail(call, 'HF_CALL_NOT_SENT', `${GOAWAY_DETAIL}: ${reason}`)
     }
     this.#closeIfDone()
   }

@@ -3,6 +3,7 @@
  */
 import { HoldfastError } from '../../errors/index.ts'
 import { nodeClock, type OutgoingRequest, type WireResponse } from '../../world/index.ts'
+import type { Connector } from '../http/connector.ts'
 import { OriginPools } from '../http/origin-pools.ts'
 import { Channel } from './channel.ts'
 
@@ -13,12 +14,13 @@ type SendOverHttp = (origin: string, request: OutgoingRequest) => Promise<WireRe
 export class MuxClient {
   readonly #channels: OriginPools<Channel>
 
-  constructor(sendOverHttp: SendOverHttp) {
+  constructor(sendOverHttp: SendOverHttp, connect?: Connector) {
     this.#channels = new OriginPools(
       (origin) =>
         new Channel(origin, {
           sendOverHttp: (request) => sendOverHttp(origin, request),
           clock: nodeClock,
+          connect,
         }),
     )
   }

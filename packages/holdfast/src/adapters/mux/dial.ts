@@ -5,11 +5,13 @@
  *   D1. No call data is sent until the server accepts the upgrade, so a server that rejects it has
  *       seen no call.
  *   D2. For an `https` origin, the connection uses the same TLS as an HTTP request would.
- *   D3. Dialing finishes within twice `STEP_MS_MAX`, however the server behaves.
+ *   D3. Dialing finishes within twice `STEP_MS_MAX`, however the server behaves. A `Connector` has
+ *       its own bound on the first step.
  */
 import https from 'node:https'
 import { Socket } from 'node:net'
 import { afterIo, nodeTimers } from '../../world/index.ts'
+import type { Connector } from '../http/connector.ts'
 import { http } from '../http/node-http.ts'
 import { PROTOCOL, MUX_PATH } from './frame.ts'
 
@@ -24,8 +26,7 @@ export type DialResult =
 export const STEP_MS_MAX = 1_000
 
 /** Connects to the origin and requests the upgrade. The promise never rejects. */
-export function dial(origin: string): Promise<DialResult> {
-  const { promise, resolve } = Promise.withResolvers<DialResult>()
+export function dial(origin: string, connect?: Connector): Promise<DialResult> {
   const url = URL.parse(MUX_PATH, origin)
   if (url === null || !/^https?:$/.test(url.protocol)) {
     return Promise.resolve({
@@ -33,10 +34,21 @@ export function dial(origin: string): Promise<DialResult> {
       reason: 'invalid origin, expected http://host:port or https://host:port',
     })
   }
+  if (connect === undefined) return upgrade(url, undefined)
+  return connect(origin).then(
+    (socket) => upgrade(url, socket),
+    (error: Error) => ({ kind: 'unreachable', reason: error.message || error.name }),
+  )
+}
+
+/** Requests the upgrade on an open socket, or on a new connection if there is none. */
+function upgrade(url: URL, open: Socket | undefined): Promise<DialResult> {
+  const { promise, resolve } = Promise.withResolvers<DialResult>()
   const headers = { connection: 'upgrade', upgrade: PROTOCOL }
   const isSecure = url.protocol === 'https:'
-  const request = (isSecure ? https : http).request(url, { agent: false, headers })
-  let isConnected = false
+  const connection = open === undefined ? { agent: false } : { createConnection: () => open }
+  const request = (isSecure ? https : http).request(url, { ...connection, headers })
+  let isConnected = open !== undefined
   let cancel: (() => void) | undefined
   const finish = (result: DialResult): void => {
     cancel?.()

@@ -67,9 +67,18 @@ const ZERO_COPY_BODIES_MAX = 512
  */
 const QUEUED_RESPONSE_BYTES_MAX = 67_108_864
 
+/** The dependencies of a `ServerConnection`. */
+export interface ServerConnectionOptions {
+  readonly handle: WireHandler
+  readonly onClosed: () => void
+  /** The authenticated name of the client. @defaultValue none */
+  readonly caller?: string | undefined
+}
+
 /** Serves the requests of one client connection. */
 export class ServerConnection implements ConnectionHandler {
   readonly connection: Connection
+  readonly caller: string | undefined
   readonly #handle: WireHandler
   readonly #transport: Transport
   /** The streams for which the client still expects a response. */
@@ -82,10 +91,11 @@ export class ServerConnection implements ConnectionHandler {
   #isPaused = false
 
   constructor(
-    { handle, onClosed }: { readonly handle: WireHandler; readonly onClosed: () => void },
+    { handle, onClosed, caller }: ServerConnectionOptions,
     transport: Transport,
     environment: Environment,
   ) {
+    this.caller = caller
     this.#handle = handle
     this.#onClosed = onClosed
     this.#transport = transport

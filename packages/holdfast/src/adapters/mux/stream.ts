@@ -27,6 +27,8 @@ const EMPTY = Buffer.alloc(0)
 /** The server connection that owns a stream. */
 interface StreamOwner {
   readonly connection: Connection
+  /** The authenticated name of the client, if any. */
+  readonly caller?: string | undefined
   /** Records that the stream holds this many additional bytes. */
   addHeldBytes(bytes: number): void
 }
@@ -44,6 +46,7 @@ export class Stream implements IncomingRequest {
   readonly method: string
   readonly path: string
   readonly headers: IncomingRequest['headers']
+  readonly caller: string | undefined
   /** The bytes that count against the connection's memory limit. */
   heldBytes = 0
   /** The body bytes that were received but not yet consumed. */
@@ -66,6 +69,7 @@ export class Stream implements IncomingRequest {
     this.method = method
     this.path = path
     this.headers = headers
+    this.caller = owner.caller
     this.#owner = owner
   }
 

@@ -11,6 +11,7 @@ import type { IncomingMessage, Server } from 'node:http'
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { WireHandler } from '../../world/index.ts'
+import { verifiedPeers } from '../http/verified-peer.ts'
 import { ServerConnection } from './server-connection.ts'
 import { lingeringClose } from './lingering-close.ts'
 import { PROTOCOL, MUX_PATH } from './frame.ts'
@@ -55,8 +56,9 @@ export function acceptMuxConnections(server: Server, handle: WireHandler): MuxSe
     // Use a lingering close, because the client may send WINDOW_UPDATE while the last response is
     // still in transit. A closed socket would send a reset, which discards that response.
     const end = (): void => lingeringClose(socket, LINGER_MS_MAX)
+    const peer = verifiedPeers.get(socket)
     const muxConnection = new ServerConnection(
-      { handle, onClosed },
+      { handle, onClosed, caller: peer?.name },
       { ...createSocketTransport(socket), end },
       nodeEnvironment,
     )
@@ -68,6 +70,8 @@ export function acceptMuxConnections(server: Server, handle: WireHandler): MuxSe
       if (!muxConnection.isBusy()) muxConnection.shutdown()
     }
     attachSocket(socket, muxConnection.connection, { head, idleMs: IDLE_MS_MAX, onIdle })
+    if (peer !== undefined) peer.onRetire = () => muxConnection.shutdown()
+    if (peer?.isRetired === true) muxConnection.shutdown()
   })
   return {
     async close() {

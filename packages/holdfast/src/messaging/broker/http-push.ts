@@ -143,6 +143,7 @@ async function probeHealth(
     // The probe uses the delivery path so that a gateway routes it the same way, and GET so that it
     // has no side effects.
     const response = await network.send(pickOrigin(serviceContext.resolve(target), random), {
+      callee: target,
       method: 'GET',
       path: EVENTS_PATH,
       headers: { [header.caller]: serviceContext.service.name },
@@ -188,10 +189,11 @@ function pickOrigin(origins: string | readonly string[], random: Random): string
 
 function buildRequest(
   caller: string,
-  { message, headers, body, timeoutMs }: PushRequest,
+  { target, message, headers, body, timeoutMs }: PushRequest,
   signal: AbortSignal,
 ): OutgoingRequest {
   return {
+    callee: target,
     method: 'POST',
     path: EVENTS_PATH,
     headers: {

@@ -59,6 +59,7 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
   // HTTP.
   const isInternal = !isExternal(target)
   const edgeTransport = isInternal ? policy.edge.transport : 'http'
+  const callee = isInternal ? target : undefined
   const authHeaders = isInternal ? undefined : credentials?.get(target)
   return {
     onRequest: (call) => {
@@ -82,7 +83,7 @@ export function headersStage(runtime: EdgeRuntime): Interceptor {
         fields['holdfast-client'] = writePublicClient(call.client)
       if (call.key !== undefined) fields['idempotency-key'] = writeKey(call.key)
       const body = text === undefined ? undefined : utf8(text)
-      const request = { method, path, headers: fields, body, transport: edgeTransport }
+      const request = { method, path, headers: fields, body, transport: edgeTransport, callee }
       call.request = new OutboundRequest(
         call,
         isInternal ? request : { ...request, ...externalHeaders(fields, authHeaders) },
@@ -176,6 +177,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
   readonly body: Uint8Array | undefined
   readonly responseBytesMax: number = RESPONSE_BYTES_MAX
   readonly transport: Transport
+  readonly callee: string | undefined
   readonly #call: CallContext
   readonly #abort: TimedSignal
 
@@ -189,6 +191,7 @@ class OutboundRequest implements AbortableRequest, TimeoutReason {
     this.withheldHeaders = init.withheldHeaders
     this.body = init.body
     this.transport = init.transport ?? 'http'
+    this.callee = init.callee
     this.#call = call
     this.#abort = new TimedSignal(this, call.abort)
   }

@@ -1,0 +1,7 @@
+/**
+ * The interface through which both transports open authenticated connections.
+ */
+import type { Socket } from 'node:net'
+
+/** Opens a connection to an origin within a bounded time. It rejects if it cannot trust the peer. */
+export type Connector = (origin: string) => Promise<Socket>

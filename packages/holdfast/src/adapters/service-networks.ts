@@ -1,0 +1,48 @@
+/**
+ * Gives each service of a process a network with its own identity, as the configuration specifies.
+ */
+import { isHoldfastError } from '../errors/index.ts'
+import type { Config } from '../host/index.ts'
+import { expandServiceName } from '../policy/index.ts'
+import type { TelemetryListener } from '../telemetry/index.ts'
+import type { Network } from '../world/index.ts'
+import { meshNetwork } from './mesh/mesh-network.ts'
+import { mutualTlsNetwork } from './tls/tls-network.ts'
+
+/**
+ * Returns the networks by service name, and adds them to `resources`. With plain text, the map is
+ * empty and the services share the process's network.
+ *
+ * @throws HF_CERTIFICATE_INVALID (effect none)
+ */
+export async function openServiceNetworks(
+  { security, services }: Config,
+  resources: AsyncDisposableStack,
+  onTelemetry: TelemetryListener,
+): Promise<ReadonlyMap<string, Network>> {
+  const networks = new Map<string, Network>()
+  if (security.kind === 'plaintext') return networks
+  for (const name of services) {
+    const onError = (error: unknown): void => {
+      const code = isHoldfastError(error) ? error.code : undefined
+      const operation = security.kind
+      onTelemetry({ type: 'error', service: name, operation, code, error, traceId: undefined })
+    }
+    const network =
+      security.kind === 'mesh'
+        ? meshNetwork(name, security, onError)
+        : // oxlint-disable-next-line no-await-in-loop -- the first invalid file is reported.
+          await mutualTlsNetwork({
+            name,
+            identity: security.identity,
+            identities: security.identities,
+            certFile: expandServiceName(security.certFile, name),
+            keyFile: expandServiceName(security.keyFile, name),
+            caFile: expandServiceName(security.caFile, name),
+            onError,
+          })
+    resources.defer(async () => network.close())
+    networks.set(name, network)
+  }
+  return networks
+}
