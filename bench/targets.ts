@@ -12,6 +12,14 @@ export const targets: readonly Target[] = [
     bound: { atMost: 1.25 },
   },
   {
+    description: 'CPU per call with mutual TLS and authorization, relative to bare `node:https`',
+    benchmark: 'call',
+    metric: 'cpuUs',
+    subject: 'holdfast, mutual TLS',
+    reference: { subject: 'node:https + undici, mutual TLS' },
+    bound: { atMost: 1.25 },
+  },
+  {
     description: 'Multiplexed calls per second, relative to Moleculer with its policies',
     benchmark: 'call',
     metric: 'rate32',

@@ -3,6 +3,10 @@
  *
  * The primary metric is the CPU time of both processes, which depends less on other load than throughput does.
  */
+import { mkdtempDisposableSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import {
   type Benchmark,
   type Role,
@@ -45,6 +49,8 @@ export const call: Benchmark = {
     subject('node:http + undici', 'baseline'),
     subject('holdfast', 'other'),
     subject('holdfast, mux', 'other'),
+    subject('node:https + undici, mutual TLS', 'other'),
+    subject('holdfast, mutual TLS', 'other'),
     subject('moleculer (TCP, policies)', 'peer'),
     subject('moleculer (TCP)', 'peer'),
     subject('nestjs (TCP)', 'peer'),
@@ -67,11 +73,19 @@ export async function startPair(
   name: string,
   { databaseUrl = '', flags }: { databaseUrl?: string; flags?: readonly string[] },
 ): Promise<Pair> {
+  const tlsArguments = name.endsWith('mutual TLS') ? [await createCertificates(resources)] : []
   const start = (file: string, argument: string): Promise<Child> =>
-    startChild(resources, new URL(file, import.meta.url), [name, argument], flags)
+    startChild(resources, new URL(file, import.meta.url), [name, argument, ...tlsArguments], flags)
   const server = await start('./server.ts', databaseUrl)
   const client = await start('./client.ts', String(valueOf(await server.run('port'), 'port')))
   return { server, client }
+}
+
+/** Issues the certificates of `echo` and `bench`, and returns their folder. */
+async function createCertificates(resources: AsyncDisposableStack): Promise<string> {
+  const { path } = resources.use(mkdtempDisposableSync(join(tmpdir(), 'holdfast-bench-')))
+  await ensureCertificates(path, ['echo', 'bench'])
+  return join(path, 'certs')
 }
 
 function subject(name: string, role: Role, { usesDatabase = false } = {}): Subject {

@@ -1,5 +1,6 @@
 /**
- * The client process of the `call` and `growth` benchmarks. Arguments: the subject's name and the server's port.
+ * The client process of the `call` and `growth` benchmarks. Arguments: the subject's name, the server's port,
+ * and the folder of the certificates if the subject uses mutual TLS.
  *
  * The load is a closed loop: each caller sends its next request when the previous one completes.
  */
@@ -14,7 +15,7 @@ import { nextTransfer } from './transfer-workload.ts'
 
 type Call = () => Promise<unknown>
 
-const [, , name = '', port = ''] = process.argv
+const [, , name = '', port = '', certs] = process.argv
 const call = await createCall()
 
 // A subject that returns the wrong response must not be measured.
@@ -67,9 +68,11 @@ async function runCallers(callers: number, isDone: (started: number) => boolean)
 /** Imports only the code under test. */
 async function createCall(): Promise<Call> {
   if (name === 'holdfast') return (await import('./echo.ts')).echoClient(port, 'http')
+  if (name === 'holdfast, mutual TLS')
+    return (await import('./echo.ts')).echoClient(port, 'http', certs)
   if (name === 'holdfast, mux') return (await import('./echo.ts')).echoClient(port, 'mux')
   if (name === 'holdfast, transfer') return (await import('./transfer.ts')).transferClient(port)
-  type Factory = (port: number, input: unknown) => Promise<Call>
+  type Factory = (port: number, input: unknown, certs?: string) => Promise<Call>
   const create = await loadPeer<Factory>('call.js', 'clients', name)
-  return create(Number(port), name.endsWith('transfer') ? nextTransfer : request)
+  return create(Number(port), name.endsWith('transfer') ? nextTransfer : request, certs)
 }

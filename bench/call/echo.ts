@@ -3,11 +3,17 @@
  *
  * Its database does nothing, because the peers have no database.
  */
+import { join } from 'node:path'
 import { z } from 'zod'
-import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
+import {
+  httpNetwork,
+  mutualTlsNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { contract, edge, query, service, system } from '../../packages/holdfast/src/model/index.ts'
+import type { Network } from '../../packages/holdfast/src/world/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 
@@ -19,13 +25,13 @@ const echo = contract('echo', {
 })
 
 /** Starts the server and returns its port. */
-export async function startEchoServer(): Promise<number> {
+export async function startEchoServer(certs?: string): Promise<number> {
   const echoService = service(echo, noMigrations, {
     handlers: {
       call: ({ input }) => ({ ok: true, id: input.id, n: input.n + 1, count: input.items.length }),
     },
   })
-  const world = nodeWorld(httpNetwork())
+  const world = nodeWorld(await openNetwork('echo', certs))
   const { handle } = createServiceServer({
     service: echoService,
     system: system('bench', { services: [echoService] }),
@@ -40,7 +46,11 @@ export async function startEchoServer(): Promise<number> {
 }
 
 /** Returns a function that makes one call over the given transport. */
-export function echoClient(port: string, transport: 'http' | 'mux'): () => Promise<unknown> {
+export async function echoClient(
+  port: string,
+  transport: 'http' | 'mux',
+  certs?: string,
+): Promise<() => Promise<unknown>> {
   const toEcho = edge(echo, {
     deadline: '5s',
     concurrency: 256,
@@ -48,9 +58,23 @@ export function echoClient(port: string, transport: 'http' | 'mux'): () => Promi
     ops: { call: { maxAttempts: 2 } },
   })
   const call = createClient({
-    world: nodeWorld(httpNetwork()),
+    world: nodeWorld(await openNetwork('bench', certs)),
     resolve: () => `http://127.0.0.1:${port}`,
     name: 'bench',
   })
   return () => call(toEcho.call, request)
+}
+
+/** Uses mutual TLS if there is a folder of development certificates. */
+async function openNetwork(name: string, certs: string | undefined): Promise<Network> {
+  if (certs === undefined) return httpNetwork()
+  const file = join(certs, `${name}.pem`)
+  const identity = 'spiffe://holdfast.localhost/svc/{service}'
+  return mutualTlsNetwork({
+    name,
+    identity,
+    certFile: file,
+    keyFile: file,
+    caFile: join(certs, 'ca.crt'),
+  })
 }

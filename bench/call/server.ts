@@ -1,11 +1,14 @@
-/** The server process of the `call` and `growth` benchmarks. Arguments: the subject's name and a database URL. */
+/**
+ * The server process of the `call` and `growth` benchmarks. Arguments: the subject's name, a database URL, and the
+ * folder of the certificates if the subject uses mutual TLS.
+ */
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
 import { freePort } from '../method/port.ts'
 import { cpuUs, memoryUsage } from '../method/usage.ts'
 import { SCHEMA, transfer } from './transfer-workload.ts'
 
-const [, , name = '', url = ''] = process.argv
+const [, , name = '', url = '', certs] = process.argv
 const port = await startServer()
 
 serve({
@@ -17,8 +20,8 @@ serve({
 /** Imports only the code under test. Returns the port. */
 async function startServer(): Promise<number> {
   if (name === 'holdfast, transfer') return (await import('./transfer.ts')).startTransferServer(url)
-  if (name.startsWith('holdfast')) return (await import('./echo.ts')).startEchoServer()
-  type Factory = (port: number, database: unknown) => Promise<number>
+  if (name.startsWith('holdfast')) return (await import('./echo.ts')).startEchoServer(certs)
+  type Factory = (port: number, database: unknown, certs?: string) => Promise<number>
   const start = await loadPeer<Factory>('call.js', 'servers', name)
-  return start(await freePort(), { url, schema: SCHEMA, transfer })
+  return start(await freePort(), { url, schema: SCHEMA, transfer }, certs)
 }

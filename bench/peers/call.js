@@ -3,6 +3,7 @@
  *
  * The peers are JavaScript so that the project can be type-checked without installing them.
  */
+import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { rpcClients, rpcServers } from './rpc.js'
 import { inTransaction } from './transaction.js'
@@ -38,23 +39,41 @@ const responseSchema = {
   },
 }
 
+function handleEcho(request, response) {
+  const chunks = []
+  request.on('data', (chunk) => chunks.push(chunk))
+  request.on('end', () => {
+    const body = JSON.stringify(echo(JSON.parse(Buffer.concat(chunks).toString())))
+    const headers = {
+      'content-type': 'application/json',
+      'content-length': Buffer.byteLength(body),
+    }
+    response.writeHead(200, headers).end(body)
+  })
+}
+
+async function listen(server) {
+  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+  return server.address().port
+}
+
+function readTls(certs, name) {
+  const pem = readFileSync(`${certs}/${name}.pem`)
+  return { cert: pem, key: pem, ca: readFileSync(`${certs}/ca.crt`) }
+}
+
 /** Each function starts a server and returns its port. */
 export const servers = {
-  async 'node:http + undici'() {
-    const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, (request, response) => {
-      const chunks = []
-      request.on('data', (chunk) => chunks.push(chunk))
-      request.on('end', () => {
-        const body = JSON.stringify(echo(JSON.parse(Buffer.concat(chunks).toString())))
-        const headers = {
-          'content-type': 'application/json',
-          'content-length': Buffer.byteLength(body),
-        }
-        response.writeHead(200, headers).end(body)
-      })
-    })
-    await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
-    return server.address().port
+  'node:http + undici': () => listen(createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, handleEcho)),
+
+  async 'node:https + undici, mutual TLS'(_port, _database, certs) {
+    const https = await import('node:https')
+    const options = {
+      keepAliveTimeout: KEEP_ALIVE_MS,
+      requestCert: true,
+      ...readTls(certs, 'echo'),
+    }
+    return listen(https.createServer(options, handleEcho))
   },
 
   async 'fastify + undici'() {
@@ -140,6 +159,8 @@ async function moleculerServer(port, settings) {
 /** Each function connects to a port and returns a function that makes one call. */
 export const clients = {
   'node:http + undici': (port, input) => undiciClient(port, () => input),
+  'node:https + undici, mutual TLS': (port, input, certs) =>
+    undiciClient(port, () => input, readTls(certs, 'bench')),
   'fastify + undici': (port, input) => undiciClient(port, () => input),
   'hono + undici': (port, input) => undiciClient(port, () => input),
   'fastify + pg, transfer': undiciClient,
@@ -158,9 +179,12 @@ async function moleculerClient(port, input, settings) {
   return () => broker.call('echo.call', input)
 }
 
-async function undiciClient(port, nextInput) {
+async function undiciClient(port, nextInput, tls) {
   const { Pool } = await import('undici')
-  const pool = new Pool(`http://127.0.0.1:${port}`, { connections: CONNECTIONS_MAX })
+  const pool = new Pool(`${tls ? 'https' : 'http'}://127.0.0.1:${port}`, {
+    connections: CONNECTIONS_MAX,
+    connect: tls,
+  })
   const headers = { 'content-type': 'application/json' }
   return async () => {
     const body = JSON.stringify(nextInput())

@@ -92,7 +92,9 @@ async function startPayments(market: Market, instances: ChildProcess[]): Promise
   }
   // All instances need the same development CA, although each has its own directory.
   await ensureCertificates(market.directory, [])
-  await cp(join(market.directory, 'certs'), join(environment.HOLDFAST_DIR, 'certs'), { recursive: true })
+  await cp(join(market.directory, 'certs'), join(environment.HOLDFAST_DIR, 'certs'), {
+    recursive: true,
+  })
   const child = start([instrumentFlag, cli, 'dev', marketFolder], environment)
   let output = ''
   const appendOutput = (chunk: Buffer): void => {

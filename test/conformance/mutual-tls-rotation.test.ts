@@ -12,6 +12,11 @@ import { ask, askOn, TlsRig, type TlsService } from '../support/tls-rig.ts'
 const TRANSPORTS = ['http', 'mux'] as const
 const [oldCa, newCa] = [await createCa(), await createCa()]
 
+const issueBoth = async (ca: IssuedCertificate) =>
+      Promise.all([issueFor('orders', ca), issueFor('payments', ca)])
+
+const lifetimeOf = (isPeer: boolean) => ({ lifetimeMs: isPeer ? 600_000 : 36_000_000 })
+
 /** Starts one request per transport that the server never answers, and waits until both arrive. */
 async function startSlowRequests(client: TlsService, server: TlsService) {
   const outcomes = TRANSPORTS.map(async (transport) =>
@@ -31,7 +36,10 @@ function startLoad(client: TlsService, server: TlsService) {
   const callers = Array.from({ length: 8 }, async (_, index) => {
     const transport = TRANSPORTS[index % 2]
     while (state.isRunning) {
-      const response = await ask(client.network, server.origin, { callee: 'payments', transport }).catch(String)
+      const response = await ask(client.network, server.origin, {
+        callee: 'payments',
+        transport,
+      }).catch(String)
       if (!response.startsWith('orders over')) failures.push(response)
       state.responses += 1
     }
@@ -49,8 +57,6 @@ function startLoad(client: TlsService, server: TlsService) {
 describe('certificate rotation', { concurrency: true }, () => {
   test('rotating the leaves and then the CA under load fails no request', async () => {
     await using rig = new TlsRig()
-    const issueBoth = async (ca: IssuedCertificate) =>
-      Promise.all([issueFor('orders', ca), issueFor('payments', ca)])
     const [first, second, third, last] = [
       await issueBoth(oldCa),
       await issueBoth(oldCa),
@@ -61,7 +67,11 @@ describe('certificate rotation', { concurrency: true }, () => {
     const payments = await rig.start('payments', first[1], [oldCa])
     const load = startLoad(orders, payments)
     rig.resources.defer(async () => void (await load.stop()))
-    const install = async (service: TlsService, pair: IssuedCertificate, cas: IssuedCertificate[]) => {
+    const install = async (
+      service: TlsService,
+      pair: IssuedCertificate,
+      cas: IssuedCertificate[],
+    ) => {
       rig.volumes.write(service === orders ? 'orders' : 'payments', pair, cas)
       await eventually('it is in use', async () => rig.presents(service, pair, pair))
       const { responses } = load.state
@@ -71,8 +81,14 @@ describe('certificate rotation', { concurrency: true }, () => {
     // One side at a time, so that the server's GOAWAY meets a client that keeps sending.
     await install(payments, second[1], [oldCa])
     await install(orders, second[0], [oldCa])
-    await Promise.all([install(orders, third[0], [oldCa, newCa]), install(payments, third[1], [oldCa, newCa])])
-    await Promise.all([install(orders, last[0], [oldCa, newCa]), install(payments, last[1], [oldCa, newCa])])
+    await Promise.all([
+      install(orders, third[0], [oldCa, newCa]),
+      install(payments, third[1], [oldCa, newCa]),
+    ])
+    await Promise.all([
+      install(orders, last[0], [oldCa, newCa]),
+      install(payments, last[1], [oldCa, newCa]),
+    ])
     const final = await issueBoth(newCa)
     await Promise.all([install(orders, final[0], [newCa]), install(payments, final[1], [newCa])])
 
@@ -100,7 +116,10 @@ describe('certificate rotation', { concurrency: true }, () => {
     test(`the ${side} closes open connections when it stops trusting the peer's CA`, async () => {
       await using rig = new TlsRig()
       const [ordersCa, paymentsCa] = side === 'server' ? [oldCa, newCa] : [newCa, oldCa]
-      const pairs = { orders: await issueFor('orders', ordersCa), payments: await issueFor('payments', paymentsCa) }
+      const pairs = {
+        orders: await issueFor('orders', ordersCa),
+        payments: await issueFor('payments', paymentsCa),
+      }
       const orders = await rig.start('orders', pairs.orders, [oldCa, newCa])
       const payments = await rig.start('payments', pairs.payments, [oldCa, newCa])
       const { outcomes } = await startSlowRequests(orders, payments)
@@ -143,7 +162,6 @@ describe('certificate rotation', { concurrency: true }, () => {
 for (const side of ['server', 'client'] as const) {
   test(`the ${side} closes open connections when the peer's certificate expires`, async (t) => {
     await using rig = new TlsRig()
-    const lifetimeOf = (isPeer: boolean) => ({ lifetimeMs: isPeer ? 600_000 : 36_000_000 })
     const ordersPair = await issueFor('orders', oldCa, lifetimeOf(side === 'server'))
     const paymentsPair = await issueFor('payments', oldCa, lifetimeOf(side === 'client'))
     const orders = await rig.start('orders', ordersPair, [oldCa])
@@ -156,6 +174,11 @@ for (const side of ['server', 'client'] as const) {
     assert.deepEqual(await outcomes, ['HF_CONNECTION_LOST', 'HF_CONNECTION_LOST'])
     const [judge, expired] = side === 'server' ? [payments, orders] : [orders, payments]
     assert.match(judge.alerts.join('\n'), /closed a connection with/)
-    await eventually('the owner is alerted', () => /has not been renewed/.test(expired.alerts.join()))
+    await eventually('the owner is alerted', () =>
+      /has not been renewed/.test(expired.alerts.join()),
+    )
+    const later = ask(orders.network, payments.origin, { callee: 'payments' })
+    // OpenSSL does not see the mocked clock, so the error must come from Holdfast's own checks.
+    await assert.rejects(later, { code: 'HF_CALL_NOT_SENT' })
   })
 }

@@ -39,7 +39,10 @@ for (const transport of ['http', 'mux'] as const) {
     const network = withHeaders(orders.network, () => ({ 'x-card': 'card-4242' }))
     const headers = { 'holdfast-caller': 'ledger' }
 
-    assert.equal(await ask(network, proxy.origin, { ...request, headers }), `orders over ${transport}`)
+    assert.equal(
+      await ask(network, proxy.origin, { ...request, headers }),
+      `orders over ${transport}`,
+    )
     assert.doesNotMatch(proxy.captured(), /card-4242|HTTP\/1\.1|sa\/orders/)
   })
 
@@ -158,11 +161,18 @@ test('a service mounted in a server from createServer receives the verified call
   const orders = await rig.start('orders', ordersPair, [ca])
   const { network } = await rig.start('payments', paymentsPair, [ca])
   const server = network.createServer(
-    nodeListener(async ({ caller = '' }) => ({ status: 200, headers: {}, body: Buffer.from(caller) })),
+    nodeListener(async ({ caller = '' }) => ({
+      status: 200,
+      headers: {},
+      body: Buffer.from(caller),
+    })),
   )
   const origin = await listenOn(rig, server)
 
-  assert.match(await ask(orders.network, origin, { callee: 'payments', transport: 'mux' }), /^orders /)
+  assert.match(
+    await ask(orders.network, origin, { callee: 'payments', transport: 'mux' }),
+    /^orders /,
+  )
   assert.equal(await askOn(await rig.connect(origin, {})), '')
 })
 

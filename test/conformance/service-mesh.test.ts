@@ -20,13 +20,18 @@ const REJECTED = /HF_PEER_UNAUTHENTICATED/
 
 async function start(resources: AsyncDisposableStack, config: MeshConfig) {
   const network = meshNetwork('payments', config, () => {})
-  const listener = await network.listen({ host: '127.0.0.1', port: 0 }, async ({ caller = '' }) => ({
-    status: 200,
-    headers: {},
-    body: Buffer.from(caller),
-  }))
+  const listener = await network.listen(
+    { host: '127.0.0.1', port: 0 },
+    async ({ caller = '' }) => ({
+      status: 200,
+      headers: {},
+      body: Buffer.from(caller),
+    }),
+  )
   const client = httpNetwork()
-  resources.defer(async () => void (await Promise.all([client, network, listener].map((each) => each.close()))))
+  resources.defer(
+    async () => void (await Promise.all([client, network, listener].map((each) => each.close()))),
+  )
   const send = async (headers: Record<string, string>, transport: 'http' | 'mux' = 'http') =>
     ask(client, listener.origin, { headers, transport })
   return { network, origin: listener.origin, send }
@@ -35,7 +40,8 @@ async function start(resources: AsyncDisposableStack, config: MeshConfig) {
 test('the caller is the last element of x-forwarded-client-cert, which the sidecar wrote', async () => {
   await using resources = new AsyncDisposableStack()
   const { send } = await start(resources, ISTIO)
-  const withHeader = async (text: string) => send({ [ISTIO.header]: text, 'holdfast-caller': 'ledger' })
+  const withHeader = async (text: string) =>
+    send({ [ISTIO.header]: text, 'holdfast-caller': 'ledger' })
 
   assert.match(await withHeader(element('orders')), /^orders /)
   assert.match(await withHeader(`${element('ledger')},${element('orders')}`), /^orders /)

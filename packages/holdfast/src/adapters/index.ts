@@ -19,6 +19,10 @@ export { getArrayRowParser } from './sql-clients/array-row-parsers.ts'
 export { fromPg, fromPglite, fromPrisma } from './sql-clients/from-client.ts'
 export { guardClient } from './sql-clients/guard-client.ts'
 export { guardPgPools } from './sql-clients/guard-pg-pools.ts'
-export { type MutualTlsNetwork, mutualTlsNetwork, type MutualTlsOptions } from './tls/tls-network.ts'
+export {
+  type MutualTlsNetwork,
+  mutualTlsNetwork,
+  type MutualTlsOptions,
+} from './tls/tls-network.ts'
 export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
 export { wrap } from './wrap/wrap.ts'

@@ -4,7 +4,13 @@
  */
 import type { BrokerFactory } from '../messaging/index.ts'
 import { HoldfastError } from '../errors/index.ts'
-import { assertPortsAreProtected, type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
+import {
+  assertPortsAreProtected,
+  type Config,
+  readConfig,
+  runSystem,
+  type RunningSystem,
+} from '../host/index.ts'
 import type { System } from '../model/index.ts'
 import type { TelemetryListener } from '../telemetry/index.ts'
 import { httpNetwork } from './http/network.ts'

@@ -72,7 +72,11 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
   const registrations: Registration[] = []
   const topology = new ServiceDiscovery(world, createLookups(options))
   const port = (offset: number): number => (config.port === 0 ? 0 : config.port + offset)
-  const listen = async (offset: number, handler: WireHandler, network = world.network): Promise<string> => {
+  const listen = async (
+    offset: number,
+    handler: WireHandler,
+    network = world.network,
+  ): Promise<string> => {
     const isPublic = offset === 0
     const host = isPublic ? config.host : config.internalHost
     const address = { host, port: port(offset), isPublic }
@@ -95,7 +99,10 @@ export async function runSystem(options: SystemOptions): Promise<RunningSystem> 
     for (const [index, { name }] of system.services.entries()) {
       if (!config.services.includes(name)) continue
       // oxlint-disable-next-line no-await-in-loop -- ports are bound in order, so that the first conflict is reported.
-      origins.set(name, await listen(index + 1, forwardToHost(hosts, name), options.networks?.get(name)))
+      origins.set(
+        name,
+        await listen(index + 1, forwardToHost(hosts, name), options.networks?.get(name)),
+      )
     }
     await topology.start()
     await startAll(options, {

@@ -20,6 +20,15 @@ function read(environment: Record<string, string>, services = ['orders']) {
   return { security, problems: problems.join('; ') }
 }
 
+const starts = (internalHost: string, nodeEnv?: string, environment = {}): boolean => {
+    try {
+      assertPortsAreProtected({ security: read(environment).security, internalHost }, nodeEnv)
+      return true
+    } catch {
+      return false
+    }
+  }
+
 test('S1: incomplete or contradictory settings are errors', () => {
   assert.deepEqual([read(TLS).problems, read(MESH).problems], ['', ''])
   const cases = [
@@ -42,17 +51,9 @@ test('several services in one process cannot share an identity', () => {
 })
 
 test('plain text needs permission, development, or a loopback address outside production', () => {
-  const starts = (internalHost: string, nodeEnv?: string, environment = {}): boolean => {
-    try {
-      assertPortsAreProtected({ security: read(environment).security, internalHost }, nodeEnv)
-      return true
-    } catch {
-      return false
-    }
-  }
-
   for (const host of ['127.0.0.1', '::1', 'localhost']) assert.ok(starts(host), host)
-  for (const host of ['0.0.0.0', '::', '10.0.0.7', '127.example.com']) assert.ok(!starts(host), host)
+  for (const host of ['0.0.0.0', '::', '10.0.0.7', '127.example.com'])
+    assert.ok(!starts(host), host)
   assert.ok(!starts('127.0.0.1', 'production'))
   assert.ok(!starts('0.0.0.0', 'staging'))
   assert.ok(starts('0.0.0.0', 'development'))

@@ -25,7 +25,10 @@ test('I1: only the exact identity of a name maps to that name', () => {
 })
 
 test('a pattern needs a fixed trust domain, a placeholder and no wildcard', () => {
-  assert.equal(describeInvalidIdentities({ identity: 'spiffe://a.b/{service}' }, 'spiffe'), undefined)
+  assert.equal(
+    describeInvalidIdentities({ identity: 'spiffe://a.b/{service}' }, 'spiffe'),
+    undefined,
+  )
   for (const identity of [
     'spiffe://a.b/orders',
     'spiffe://{service}.b/x',
@@ -33,8 +36,15 @@ test('a pattern needs a fixed trust domain, a placeholder and no wildcard', () =
     'spiffe://a.b/{name}/{service}',
     'https://a.b/{service}',
   ])
-    assert.match(describeInvalidIdentities({ identity }, 'spiffe') ?? '', /must look like/, identity)
+    assert.match(
+      describeInvalidIdentities({ identity }, 'spiffe') ?? '',
+      /must look like/,
+      identity,
+    )
   const identities = { a: 'spiffe://a.b/x', b: 'spiffe://a.b/x' }
-  const shared = describeInvalidIdentities({ identity: 'spiffe://a.b/{service}', identities }, 'spiffe')
+  const shared = describeInvalidIdentities(
+    { identity: 'spiffe://a.b/{service}', identities },
+    'spiffe',
+  )
   assert.match(shared ?? '', /two services/)
 })

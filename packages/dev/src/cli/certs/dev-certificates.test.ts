@@ -4,6 +4,7 @@ import { mkdtempDisposableSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { nodeClock } from 'holdfast/internal'
 import { ensureCertificates } from './dev-certificates.ts'
 
 test('concurrent starts share one CA, and certificates are replaced only when necessary', async (t) => {
@@ -16,12 +17,13 @@ test('concurrent starts share one CA, and certificates are replaced only when ne
   }
 
   const [first] = await Promise.all([ensure('orders'), ensure('ledger')])
-  for (const file of ['orders.pem', 'ledger.pem']) assert.ok(read(file).verify(read('ca.crt').publicKey))
+  for (const file of ['orders.pem', 'ledger.pem'])
+    assert.ok(read(file).verify(read('ca.crt').publicKey))
   for (const file of ['orders.pem', 'ca.key']) assert.equal(statSync(path(file)).mode & 0o077, 0)
   assert.doesNotMatch(readFileSync(path('ca.crt'), 'utf8'), /PRIVATE/)
   assert.equal(await ensure('orders'), first)
 
-  t.mock.timers.enable({ apis: ['Date'], now: Date.now() + 16 * 86_400_000 })
+  t.mock.timers.enable({ apis: ['Date'], now: nodeClock.wallMs() + 16 * 86_400_000 })
   assert.notEqual(await ensure('orders'), first)
 
   rmSync(path('ca.key'))

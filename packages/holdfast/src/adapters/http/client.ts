@@ -118,7 +118,10 @@ class Channel {
     try {
       this.#pool = new UndiciPool(origin, {
         connections: CONNECTIONS_MAX,
-        connect: connect === undefined ? { lookup, timeout: CONNECT_MS_MAX } : toUndiciConnector(origin, connect),
+        connect:
+          connect === undefined
+            ? { lookup, timeout: CONNECT_MS_MAX }
+            : toUndiciConnector(origin, connect),
         clientTtl: AGE_MS_MAX * (0.8 + 0.2 * nodeRandom.float()),
         pipelining: 1,
         allowH2: false,
@@ -167,10 +170,10 @@ class Channel {
 }
 
 function toUndiciConnector(origin: string, connect: Connector): buildConnector.connector {
-  return (_options, callback) =>
+  return (_options, settle) =>
     void connect(origin).then(
-      (socket) => callback(null, socket),
-      (error: Error) => callback(error, null),
+      (socket) => settle(null, socket),
+      (error: Error) => settle(error, null),
     )
 }
 

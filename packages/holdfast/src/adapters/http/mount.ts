@@ -299,7 +299,10 @@ function mayHaveBody(status: number): boolean {
  */
 export function fetchHandler(
   handle: WireHandler,
-): (request: Request, connection?: Pick<IncomingRequest, 'remoteAddress' | 'caller'>) => Promise<Response> {
+): (
+  request: Request,
+  connection?: Pick<IncomingRequest, 'remoteAddress' | 'caller'>,
+) => Promise<Response> {
   return async (request, connection) => {
     const { pathname, search } = new URL(request.url)
     const responded = new AbortController()

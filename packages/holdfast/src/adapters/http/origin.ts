@@ -4,7 +4,11 @@
 import { HoldfastError } from '../../errors/index.ts'
 
 /** Returns `http://host:port`, with an IPv6 address in brackets. */
-export function formatOrigin(host: string, port: number, scheme: 'http' | 'https' = 'http'): string {
+export function formatOrigin(
+  host: string,
+  port: number,
+  scheme: 'http' | 'https' = 'http',
+): string {
   return new URL(`${scheme}://${host.includes(':') ? `[${host}]` : host}:${port}`).origin
 }
 

@@ -62,12 +62,19 @@ export interface ListenOptions {
 }
 
 /** Starts an HTTP server on an address. @throws HF_PORT_IN_USE */
-export async function listen(address: Address, handle: WireHandler, { createTlsServer, acceptsMux = address.isPublic !== true }: ListenOptions = {}): Promise<Listener> {
+export async function listen(
+  address: Address,
+  handle: WireHandler,
+  { createTlsServer, acceptsMux = address.isPublic !== true }: ListenOptions = {},
+): Promise<Listener> {
   const isPublic = address.isPublic === true
   const options = { ...limits, shouldUpgradeCallback: acceptsMux ? isMuxUpgrade : () => false }
   const server = createTlsServer?.(options) ?? http.createServer(options)
   // Once the server is closing, each response is the last one on its connection.
-  server.on('request', createListener(handle, () => !server.listening))
+  server.on(
+    'request',
+    createListener(handle, () => !server.listening),
+  )
   const muxServer = acceptsMux ? acceptMuxConnections(server, handle) : undefined
   const sockets = new Set<Socket>()
   const track = (socket: Socket): void => {

@@ -14,7 +14,12 @@ import { escapeText } from '../../errors/index.ts'
 import type { ServiceIdentities } from '../../policy/index.ts'
 import { nodeClock } from '../../world/index.ts'
 import type { VerifiedPeer } from '../http/verified-peer.ts'
-import { peerChainOf, spiffeIdOf, trustedUntilMs } from './certificate-chain.ts'
+import {
+  type PresentedCertificate,
+  spiffeIdOf,
+  toChain,
+  trustedUntilMs,
+} from './certificate-chain.ts'
 import type { CertificateFiles, KeyPair, TlsCredentials, TrustBundle } from './certificate-files.ts'
 
 interface OpenConnection {
@@ -53,21 +58,24 @@ export class Authenticator {
    * Returns the peer of a completed handshake and tracks the connection until it closes, or returns
    * the reason for rejecting it.
    */
-  admit(socket: TLSSocket, ownPair: KeyPair): VerifiedPeer | string {
-    if (!socket.authorized) {
-      return socket.getPeerX509Certificate() === undefined
-        ? 'it sent no certificate'
-        : `its certificate is invalid (${String(socket.authorizationError)})`
-    }
+  admit(
+    socket: TLSSocket,
+    presented: PresentedCertificate,
+    ownPair: KeyPair,
+  ): VerifiedPeer | string {
+    if (presented.raw === undefined) return 'it sent no certificate'
+    if (!socket.authorized)
+      return `its certificate is invalid (${String(socket.authorizationError)})`
     if (socket.isSessionReused()) return 'it resumed a session'
-    const chain = peerChainOf(socket)
+    const chain = toChain(presented)
     const { bundle } = this.credentials
     const untilMs = trustedUntilMs(chain, bundle.certificates, nodeClock.wallMs())
     if (chain[0] === undefined || untilMs === undefined) return 'it has no trusted certificate'
     const id = spiffeIdOf(chain[0])
     if (id === undefined) return 'its certificate is not a leaf with exactly one SPIFFE ID'
     const name = this.identities.nameOf(id)
-    if (name === undefined) return `${escapeText(id.slice(0, 200))} is not an identity of this system`
+    if (name === undefined)
+      return `${escapeText(id.slice(0, 200))} is not an identity of this system`
     const peer = { name, isRetired: false }
     this.#open.set(socket, { peer, chain, ownPair, bundle, untilMs })
     socket.once('close', () => this.#open.delete(socket))

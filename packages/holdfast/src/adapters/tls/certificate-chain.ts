@@ -5,7 +5,7 @@
  * whose result can change later: the validity periods, and whether the root is still trusted.
  */
 import { X509Certificate } from 'node:crypto'
-import type { DetailedPeerCertificate, TLSSocket } from 'node:tls'
+import type { DetailedPeerCertificate } from 'node:tls'
 
 /** The maximum number of certificates in a peer's chain that are considered. */
 const CHAIN_LENGTH_MAX = 8
@@ -35,13 +35,16 @@ export function spiffeIdOf(certificate: X509Certificate): string | undefined {
   return uris.length === 1 && !certificate.ca ? uris[0]?.slice('URI:'.length) : undefined
 }
 
-/** Returns the certificates of a socket's peer, starting with its own. */
-export function peerChainOf(socket: TLSSocket): readonly X509Certificate[] {
+/** The result of `getPeerCertificate(true)`. It is empty if the peer sent no certificate. */
+export type PresentedCertificate = Partial<DetailedPeerCertificate>
+
+/** Returns the certificates that a peer presented, starting with its own. */
+export function toChain(presented: PresentedCertificate): readonly X509Certificate[] {
   const chain: X509Certificate[] = []
-  // The object is empty if the peer sent no certificate, and a root is its own issuer.
-  let next: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
+  let next: PresentedCertificate | undefined = presented
   while (next?.raw !== undefined && chain.length < CHAIN_LENGTH_MAX) {
     chain.push(new X509Certificate(next.raw))
+    // A root is its own issuer.
     next = next.issuerCertificate === next ? undefined : next.issuerCertificate
   }
   return chain

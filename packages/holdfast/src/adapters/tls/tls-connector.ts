@@ -9,7 +9,7 @@
  */
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'
-import { afterIo, nodeTimers } from '../../world/index.ts'
+import { afterIo, nodeClock, nodeTimers } from '../../world/index.ts'
 import type { Connector } from '../http/connector.ts'
 import { createSharedLookup } from '../http/dns-lookup.ts'
 import type { Authenticator } from './authenticator.ts'
@@ -28,6 +28,9 @@ export function createTlsConnector(authenticator: Authenticator, callee: string)
     const url = new URL(origin)
     const host = url.hostname.replace(/^\[(.*)\]$/, '$1')
     const { context, pair } = authenticator.credentials
+    // In TLS 1.3, the server would reject it only after the request was sent.
+    if (nodeClock.wallMs() >= pair.chain[0].validToDate.getTime())
+      throw new Error('our own certificate has expired')
     const socket = connect({
       host,
       port: Number(url.port || (url.protocol === 'https:' ? 443 : 80)),
@@ -48,7 +51,7 @@ export function createTlsConnector(authenticator: Authenticator, callee: string)
     socket.once('secureConnect', resolve).on('error', reject)
     try {
       await promise
-      const peer = authenticator.admit(socket, pair)
+      const peer = authenticator.admit(socket, socket.getPeerCertificate(true), pair)
       if (typeof peer === 'string') throw new Error(`the server is not ${callee}: ${peer}`)
       if (peer.name !== callee) {
         const [actual, expected] = [peer.name, callee].map((n) => authenticator.identities.idOf(n))

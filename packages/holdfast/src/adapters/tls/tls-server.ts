@@ -16,6 +16,7 @@ import { clientKey, FairSlots } from '../../policy/index.ts'
 import { afterUnref } from '../../world/index.ts'
 import { verifiedPeers } from '../http/verified-peer.ts'
 import type { Authenticator } from './authenticator.ts'
+import type { PresentedCertificate } from './certificate-chain.ts'
 import type { KeyPair } from './certificate-files.ts'
 
 /** The limits on handshakes in progress. */
@@ -70,12 +71,15 @@ export function createTlsServer(
     socket.once('close', finish)
     slots.add(clientKey(socket.remoteAddress), socket)?.destroy()
   })
+  const presentedBy = recordPresentedCertificates(server)
   const httpListeners = server.listeners('secureConnection')
   server.removeAllListeners('secureConnection').on('secureConnection', (socket: TLSSocket) => {
     const handshake = handshakes.get(connectionKey(socket))
     handshake?.finish()
     const peer =
-      handshake === undefined ? 'it disconnected' : authenticator.admit(socket, handshake.ownPair)
+      handshake === undefined
+        ? 'it disconnected'
+        : authenticator.admit(socket, presentedBy(socket), handshake.ownPair)
     if (typeof peer === 'string') {
       report(`rejected a client at ${socket.remoteAddress}: ${peer}`)
       socket.destroy()
@@ -95,6 +99,27 @@ export function createTlsServer(
     if (verifiedPeers.get(socket)?.isRetired === true) response.shouldKeepAlive = false
   })
   return server
+}
+
+/**
+ * Returns a function that gives a client's certificate with its intermediates. Node.js 24 drops the
+ * intermediates before it emits 'secureConnection', so they are read first. 'keylog' is the only
+ * earlier event that always provides the TLS socket. Its key material is ignored.
+ */
+function recordPresentedCertificates(server: Server): (socket: TLSSocket) => PresentedCertificate {
+  const presented = new WeakMap<TLSSocket, PresentedCertificate>()
+  server.on('keylog', (_, socket) => {
+    if (presented.has(socket)) return
+    presented.set(socket, {})
+    socket.prependOnceListener('secure', () =>
+      presented.set(socket, socket.getPeerCertificate(true)),
+    )
+  })
+  return (socket) => {
+    const found = presented.get(socket) ?? {}
+    presented.delete(socket)
+    return found
+  }
 }
 
 /** Node.js does not expose the TCP socket of a TLS socket, so they are matched by address. */
