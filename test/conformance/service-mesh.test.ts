@@ -5,7 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpNetwork } from 'holdfast/node'
 import { meshNetwork } from '../../packages/holdfast/src/adapters/mesh/mesh-network.ts'
+import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { MeshConfig } from '../../packages/holdfast/src/host/index.ts'
+import { decideRetry } from '../../packages/holdfast/src/messaging/relay/retry-policy.ts'
+import { nodeRandom } from '../../packages/holdfast/src/world/index.ts'
 import { ask } from '../support/tls-rig.ts'
 
 const ISTIO: MeshConfig = {
@@ -84,4 +87,10 @@ test('a mux client falls back to HTTP, where the sidecar can see its headers', a
 
   // A mux stream has no remote address, so it would be rejected.
   assert.match(await send({ [ISTIO.header]: element('orders') }, 'mux'), /^orders /)
+})
+
+test('an event is not dead-lettered while the consumer rejects its producer', () => {
+  const rejected = new HoldfastError('HF_PEER_UNAUTHENTICATED', { detail: 'not the sidecar' })
+
+  assert.equal(decideRetry(rejected, 100, nodeRandom).kind, 'unreachable')
 })

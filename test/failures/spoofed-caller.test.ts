@@ -10,9 +10,9 @@ import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { curl, openssl, type RawRequest } from '../support/outside-clients.ts'
 import { createCa, issueFor, SecretVolumes } from '../support/test-pki.ts'
 import { database } from '../support/value-system.ts'
-import { curl, openssl, type RawRequest } from './support/outside-clients.ts'
 
 const Entry = z.object({ id: z.string() })
 const orders = contract('orders', { paid: event({ payload: Entry, orderingKey: ({ id }) => id }) })

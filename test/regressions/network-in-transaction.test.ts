@@ -13,6 +13,7 @@ import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { curl } from '../support/outside-clients.ts'
 import { markedLine } from './failing-handler-passes-sim/lines.ts'
 
 const IN_TRANSACTION = [
@@ -64,16 +65,17 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   })
   await Promise.race([ready.promise, closed])
 
+  // `holdfast dev` uses mutual TLS, with certificates that it has created.
+  const pem = join(directory.path, 'certs', 'reports.pem')
+  const request = { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ n: 1, port }) }
+  const post = async (path: string) =>
+    curl(`https://127.0.0.1:${first + 2}`, { ...request, path }, { certFile: pem, keyFile: pem })
+
   // `insert` sends SQL and an event, and `reactsToFailure` calls another service.
   const others = ['insert', 'reactsToFailure', 'fetchesInPrepare']
   for (const operation of [...others, ...IN_TRANSACTION, ...IN_TRANSACTION]) {
     // oxlint-disable-next-line no-await-in-loop -- the reports are compared in order.
-    const response = await fetch(`http://127.0.0.1:${first + 2}/reports/${operation}`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ n: 1, port }),
-    })
-    assert.equal(response.status, 200, operation)
+    assert.equal(await post(`/reports/${operation}`), 200, operation)
   }
   await Promise.race([consumed.promise, closed])
   dev.kill('SIGTERM')

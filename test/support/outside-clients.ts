@@ -2,7 +2,7 @@
  * Sends requests with `curl` and `openssl s_client`, which share no code with Holdfast.
  */
 import { execFile } from 'node:child_process'
-import type { TlsFiles } from '../../support/test-pki.ts'
+import type { TlsFiles } from './test-pki.ts'
 
 /** A POST request. `curl` sends a GET request if there is no body. */
 export interface RawRequest {
@@ -15,7 +15,7 @@ export interface RawRequest {
 export type OutsideClient = (
   origin: string,
   request: RawRequest,
-  files?: TlsFiles,
+  files?: Pick<TlsFiles, 'certFile' | 'keyFile'>,
 ) => Promise<number | undefined>
 
 /** Uses `curl`, which accepts any server. */
