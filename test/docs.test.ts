@@ -121,10 +121,15 @@ test('the configuration reference lists exactly the environment variables that a
   const described = rowsOf(page('docs/reference/configuration.md'))
     .flatMap(([cell = '']) => /^`([A-Z][A-Z_]+)(?:<[A-Z]+>)?`$/.exec(cell)?.[1] ?? [])
     .toSorted()
-  const text = read('packages/holdfast/src/host/*config.ts', 'packages/holdfast/src/adapters/serve.ts')
+  const text = read(
+    'packages/holdfast/src/host/*config.ts',
+    'packages/holdfast/src/adapters/serve.ts',
+  )
     .map((source) => source.text)
     .join('\n')
-  const names = text.matchAll(/['`]((?:HOST|PORT|NODE_ENV|DATABASE_URL|HOLDFAST_)[A-Z_]*)(?:['`]|\$)/g)
+  const names = text.matchAll(
+    /['`]((?:HOST|PORT|NODE_ENV|DATABASE_URL|HOLDFAST_)[A-Z_]*)(?:['`]|\$)/g,
+  )
 
   assert.deepEqual(described, [...new Set([...names].map(([, name = '']) => name))].toSorted())
 })

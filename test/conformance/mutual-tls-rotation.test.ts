@@ -13,7 +13,7 @@ const TRANSPORTS = ['http', 'mux'] as const
 const [oldCa, newCa] = [await createCa(), await createCa()]
 
 const issueBoth = async (ca: IssuedCertificate) =>
-      Promise.all([issueFor('orders', ca), issueFor('payments', ca)])
+  Promise.all([issueFor('orders', ca), issueFor('payments', ca)])
 
 const lifetimeOf = (isPeer: boolean) => ({ lifetimeMs: isPeer ? 600_000 : 36_000_000 })
 

@@ -67,7 +67,10 @@ test('holdfast dev reports each use of the network in a transaction once, with i
 
   // `holdfast dev` uses mutual TLS, with certificates that it has created.
   const pem = join(directory.path, 'certs', 'reports.pem')
-  const request = { headers: { 'content-type': 'application/json' }, body: JSON.stringify({ n: 1, port }) }
+  const request = {
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ n: 1, port }),
+  }
   const post = async (path: string) =>
     curl(`https://127.0.0.1:${first + 2}`, { ...request, path }, { certFile: pem, keyFile: pem })
 

@@ -21,13 +21,13 @@ function read(environment: Record<string, string>, services = ['orders']) {
 }
 
 const starts = (internalHost: string, nodeEnv?: string, environment = {}): boolean => {
-    try {
-      assertPortsAreProtected({ security: read(environment).security, internalHost }, nodeEnv)
-      return true
-    } catch {
-      return false
-    }
+  try {
+    assertPortsAreProtected({ security: read(environment).security, internalHost }, nodeEnv)
+    return true
+  } catch {
+    return false
   }
+}
 
 test('S1: incomplete or contradictory settings are errors', () => {
   assert.deepEqual([read(TLS).problems, read(MESH).problems], ['', ''])

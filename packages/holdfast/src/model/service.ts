@@ -17,6 +17,7 @@ import { assertKnownOptions, assertOneOf } from './options.ts'
 import { routeShape } from './route.ts'
 import type { Saga } from './saga.ts'
 import { assertSagasBelong, withSagaSubscriptions } from './service-sagas.ts'
+import { assertDistinctSchedules, type Schedule } from './schedule.ts'
 import { findCallerLocation } from './source-location.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -37,6 +38,8 @@ export interface ServiceOptions<C extends Contract, Tx> {
    * @defaultValue false, because timing can reveal information to untrusted clients
    */
   readonly serverTiming?: boolean
+  /** The handlers that run at fixed times, declared with `schedule`. */
+  readonly schedules?: readonly Schedule<C, Tx>[]
   /**
    * The team that owns the service. The map groups services by team when there are too many to
    * show.
@@ -78,6 +81,7 @@ export interface Service {
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
   readonly serverTiming: boolean
+  readonly schedules: readonly Schedule[]
   readonly team?: string
   readonly handlers: Readonly<Record<string, Handler<never, never, unknown>>>
   readonly subscriptions: readonly Subscription[]
@@ -105,12 +109,14 @@ export function service<C extends Contract, Tx>(
     'subscriptions',
     'sagas',
     'uses',
+    'schedules',
     'quota',
     'serverTiming',
     'team',
   ])
   // An invalid level would make BEGIN fail, and the statement pipelined after it would autocommit.
   assertOneOf(where, 'isolation', db.isolation ?? 'read committed', ISOLATION_LEVELS)
+  assertDistinctSchedules(where, options.schedules ?? [])
   const definitions: Readonly<Record<string, HandlerDefinition<never, never, unknown>>> =
     options.handlers
   assertImplementsContract(contract, Object.keys(definitions))
@@ -125,6 +131,7 @@ export function service<C extends Contract, Tx>(
     declared: Object.keys(options.quota ?? {}).map((name) => `quota.${name}`),
     location: findCallerLocation(),
     serverTiming: options.serverTiming ?? false,
+    schedules: options.schedules ?? [],
     ...(options.team === undefined ? {} : { team: options.team }),
     handlers: Object.fromEntries(
       Object.entries(definitions).map(([name, each]) => [name, toHandler(each)]),
