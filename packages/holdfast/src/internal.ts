@@ -154,6 +154,7 @@ export {
   fnv1aString,
   type IncomingRequest,
   formatTimestamp,
+  toDate,
   type Listener,
   type Network,
   nodeClock,

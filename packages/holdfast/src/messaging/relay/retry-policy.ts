@@ -109,6 +109,8 @@ export function isUnreachable(failure: unknown): boolean {
 }
 
 const UNREACHABLE_CODES: ReadonlySet<Code> = new Set([
+  // A service mesh that is misconfigured rejects every event, so none of them is at fault.
+  'HF_PEER_UNAUTHENTICATED',
   'HF_CALL_NOT_SENT',
   'HF_BROKER_UNAVAILABLE',
   'HF_BROKER_FULL',
