@@ -57,6 +57,7 @@ export {
 export {
   type Config,
   type HostStats,
+  checkOverrides,
   createServiceHost,
   readConfig,
   readMigrations,
@@ -153,6 +154,7 @@ export {
   fnv1aString,
   type IncomingRequest,
   formatTimestamp,
+  toDate,
   type Listener,
   type Network,
   nodeClock,

@@ -362,6 +362,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'invalid declaration',
     fix: 'Correct the contract, edge, service or system that the message names.',
   },
+  HF_DEPENDENCY_FAILED: {
+    effect: 'none',
+    status: 500,
+    title: 'a dependency could not be created',
+    fix: 'Correct the error that is given as the cause, and start the service again.',
+  },
   HF_CONFIG_INVALID: {
     effect: 'none',
     status: 500,
@@ -373,6 +379,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 500,
     title: 'the port is already in use',
     fix: 'Stop the process that is using the port, or set PORT to a different one.',
+  },
+  HF_CERTIFICATE_INVALID: {
+    effect: 'none',
+    status: 500,
+    title: 'a TLS file cannot be used',
+    fix: 'Correct or renew the file. A running service keeps its previous certificate and CAs until then.',
+  },
+  HF_PEER_UNAUTHENTICATED: {
+    effect: 'none',
+    status: 403,
+    title: 'the peer has no identity of this system',
+    fix: 'Check that the peer has a current certificate from a trusted CA, and that its identity matches HOLDFAST_IDENTITY.',
   },
   HF_SYSTEM_NOT_FOUND: {
     effect: 'none',

@@ -77,12 +77,10 @@ async function runPhases(
   if (prepare !== undefined) {
     const scope = `schedule:${scheduleOperation(serviceContext.service.name, declared.name)}`
     const call = calls.bind(timed, undefined, { scope, id: formatTimestamp(state.slotMs) })
-    const context = createPrepareContext(
+    const context = createPrepareContext({ slot: toDate(state.slotMs) }, call, timed, {
       serviceContext,
-      { slot: toDate(state.slotMs) },
-      call,
-      timed,
-    )
+      deadline,
+    })
     // The casts are safe because the handler was declared for this contract and database.
     prepared = await untilAborted(timed.signal, () => prepare(context as never))
   }
