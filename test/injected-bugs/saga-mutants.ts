@@ -17,7 +17,11 @@ export const sagaMutants: readonly Mutant[] = [
     number: 'M24',
     description: 'a saga is saved without checking the claim',
     patches: [
-      patch('store.ts', 'token = $3 and owner = $4', '$3::int is not null and $4::text is not null'),
+      patch(
+        'store.ts',
+        'token = $3 and owner = $4',
+        '$3::int is not null and $4::text is not null',
+      ),
     ],
     killedBy: {
       file: RACES,
@@ -59,7 +63,11 @@ export const sagaMutants: readonly Mutant[] = [
     number: 'M26',
     description: 'a call with an unknown outcome is not compensated',
     patches: [
-      patch('outcomes.ts', `outcome.kind === 'ok' || outcome.kind === 'unknown'`, `outcome.kind === 'ok'`),
+      patch(
+        'outcomes.ts',
+        `outcome.kind === 'ok' || outcome.kind === 'unknown'`,
+        `outcome.kind === 'ok'`,
+      ),
     ],
     killedBy: { file: PLANNER, test: 'P3: a call with an unknown outcome is compensated' },
   },

@@ -28,10 +28,16 @@ function declare(steps: (builder: StepBuilder) => unknown, options: object = {})
 const CASES: readonly (readonly [RegExp, (steps: StepBuilder) => unknown, object?])[] = [
   [/needs an idempotencyKey/, (s) => s.pivot('a', mail.send, { input })],
   [/make this step the pivot/, (s) => s.call('a', rooms.reserve, { input })],
-  [/is not declared as compensation/, (s) => s.call('a', rooms.charge, { input, compensate: rooms.release })],
+  [
+    /is not declared as compensation/,
+    (s) => s.call('a', rooms.charge, { input, compensate: rooms.release }),
+  ],
   [/never compensated/, (s) => afterPivot(s).local('a', nothing, { compensate: nothing })],
   [/at most one pivot/, (s) => afterPivot(s).localPivot('b', nothing)],
-  [/needs `onTimeout`/, (s) => afterPivot(s).waitFor('a', hotel.approved, { id: input, timeout: '1h' })],
+  [
+    /needs `onTimeout`/,
+    (s) => afterPivot(s).waitFor('a', hotel.approved, { id: input, timeout: '1h' }),
+  ],
   [/a wait needs a `timeout`/, (s) => s.waitFor('a', hotel.approved, { id: input })],
   [/must retain its idempotency keys for longer/, (s) => s.pivot('a', mail.queue, { input })],
   [/can outlast the saga's timeout/, (s) => s.sleep('a', '25h')],

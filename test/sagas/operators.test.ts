@@ -28,7 +28,7 @@ function declare(confirmed: () => string = () => 'trip') {
           id: (event) => event.tripId,
           timeout: '1h',
         })
-        .pivot('charge', rooms.charge, { input })
+        .pivot('charge', rooms.charge, { input: ({ state }) => ({ item: state.note ?? state.id }) })
         .call('confirm', rooms.confirm, { input: () => ({ item: confirmed() }) }),
   })
 }
@@ -53,15 +53,15 @@ function cli(rig: SagaRig, ...args: string[]) {
 describe('holdfast sagas', { concurrency: 3 }, () => {
   test('a compensation that always fails is listed, explained and retried', async () => {
     await using rig = await SagaRig.open(postgres, booking)
-    const id = 'full\u001B[2J\nforged'
+    const id = 't\u001B[2J\nforged'
     loseRequests(rig, 'release')
-    await rig.start(booking, { id, note: '\u009B\u202E' })
+    await rig.start(booking, { id, note: 'full\u009B\u202E' })
     await rig.start(booking, { id: 'waits', n: 1 })
     await untilStuck(rig, id)
 
     const list = await cli(rig, 'list', '--status', 'stuck')
     assert.equal(list.code, 1)
-    assert.match(list.out, /^trips:trip {2}full\\u001b\[2J\\nforged {2}compensating {2}at reserve/i)
+    assert.match(list.out, /^trips:trip {2}t\\u001b\[2J\\nforged {2}compensating {2}at reserve/i)
     assert.match(list.out, /stuck {2}The compensation of step 'reserve' .* needs an operator/)
     assert.doesNotMatch(list.out, /waits/)
 
@@ -69,9 +69,13 @@ describe('holdfast sagas', { concurrency: 3 }, () => {
     assert.equal((await cli(rig, 'retry', 'trips:trip', id, '--reason', 'hotel\nis back')).code, 0)
     await rig.until(booking, id)
     const { out } = await cli(rig, 'show', 'trip', id)
-    assert.match(out, /started +reserve\n.*skipped +review\n.*failed +charge .*\n.*compensated +reserve/)
+    assert.match(
+      out,
+      /started +reserve\n.*skipped +review\n.*failed +charge .*\n.*compensated +reserve/,
+    )
     assert.ok(out.includes(`${userInfo().username}  retry  hotel\\nis back`), out)
-    for (const unsafe of ['\u001B', '\u009B', '\u202E', '\nforged']) assert.ok(!out.includes(unsafe))
+    for (const unsafe of ['\u001B', '\u009B', '\u202E', '\nforged'])
+      assert.ok(!out.includes(unsafe))
   })
 
   test('list pages, and finds events that no saga has consumed', async () => {
@@ -181,7 +185,7 @@ describe('an operator', { concurrency: 4 }, () => {
   test('sees a saga that no instance runs as stuck', async () => {
     await using rig = await SagaRig.open(postgres)
     await rig.insert(booking, { id: 't1' })
-    await rig.trips.query(`update hf.saga set wake_at = now() - interval '6 minutes'`)
+    await rig.trips.query(`update hf.saga set is_ready = false, wake_at = now() - interval '6 minutes'`)
 
     assert.match((await showSaga(rig.trips, 'trip', 't1')).stuckReason ?? '', /No instance runs it/)
   })

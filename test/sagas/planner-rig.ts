@@ -93,7 +93,12 @@ export class PlannedSaga {
 
   /** Stores an event of `hotel`. */
   signal(name: string, by: string): void {
-    const signal = { event: `hotel.${name}`, eventId: by, version: 1, payload: { tripId: 't1', by } }
+    const signal = {
+      event: `hotel.${name}`,
+      eventId: by,
+      version: 1,
+      payload: { tripId: 't1', by },
+    }
     this.signals = [...this.signals, signal]
   }
 

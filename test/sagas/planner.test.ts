@@ -47,6 +47,20 @@ test('P3: steps are compensated in reverse order', async () => {
   assert.ok(run.plan.isFinished)
 })
 
+test('P3: the order of compensation follows the effects, not when each step was reached', async () => {
+  const run = await begin((steps) =>
+    steps.parallel('both', [
+      (branch) => branch.call('late', rooms.reserve, reserve),
+      (branch) => branch.call('early', rooms.reserve, reserve),
+    ]),
+  )
+  await run.answer('failed', 'ok')
+  run.cancelReason = 'canceled'
+  await run.answer('ok')
+
+  assert.deepEqual(await run.succeed(), ['undo late', 'undo early'])
+})
+
 test('P3: a crash during compensation repeats only the interrupted compensation', async () => {
   const run = await beginAtPivot()
   await run.answer('refused')
@@ -67,7 +81,10 @@ test('P3: a call with an unknown outcome is compensated', async () => {
 })
 
 test('a call that was refused or had no effect is not compensated', async () => {
-  for (const outcomes of [['unknown', 'refused'], ['failed', 'failed']] as const) {
+  for (const outcomes of [
+    ['unknown', 'refused'],
+    ['failed', 'failed'],
+  ] as const) {
     const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
     for (const outcome of ['ok', ...outcomes] as const) await run.answer(outcome)
 
@@ -76,7 +93,10 @@ test('a call that was refused or had no effect is not compensated', async () => 
 })
 
 test('a separate compensation waits until the outcome of its call is known', async () => {
-  for (const [outcome, expected] of [['ok', ['undo c']], ['refused', []]] as const) {
+  for (const [outcome, expected] of [
+    ['ok', ['undo c']],
+    ['refused', []],
+  ] as const) {
     const run = await begin((steps) => steps.call('c', rooms.charge, charge))
     run.cancelReason = 'canceled'
 
@@ -87,7 +107,10 @@ test('a separate compensation waits until the outcome of its call is known', asy
 })
 
 test('P4: an unknown pivot is repeated after a timeout and a cancellation', async () => {
-  for (const [outcome, expected] of [['ok', ['after']], ['refused', ['undo b', 'undo a']]] as const) {
+  for (const [outcome, expected] of [
+    ['ok', ['after']],
+    ['refused', ['undo b', 'undo a']],
+  ] as const) {
     const run = await beginAtPivot({ retry: { maxAttempts: 1 } })
     await run.answer('unknown')
     run.cancelReason = 'canceled'
@@ -263,7 +286,10 @@ test("a wait does not consume an event that only another wait's id selects", asy
 
 test('parallel calls are sent together, and one refusal compensates the others', async () => {
   const run = await begin((steps) =>
-    steps.parallel('all', ['a', 'b', 'c'].map((name) => (branch) => branch.call(name, rooms.reserve, reserve))),
+    steps.parallel(
+      'all',
+      ['a', 'b', 'c'].map((name) => (branch) => branch.call(name, rooms.reserve, reserve)),
+    ),
   )
   await run.answer('ok', 'refused', 'unknown')
 
@@ -273,8 +299,13 @@ test('parallel calls are sent together, and one refusal compensates the others',
 test('conditions skip steps and groups, and onRefused continues', async () => {
   const run = await begin((steps) =>
     steps
-      .call('a', rooms.reserve, { ...reserve, onRefused: ({ refusal }) => ({ note: refusal.code }) })
-      .group('no', { if: ({ state }) => state.note !== 'full' }, (group) => group.local('x', nothing))
+      .call('a', rooms.reserve, {
+        ...reserve,
+        onRefused: ({ refusal }) => ({ note: refusal.code }),
+      })
+      .group('no', { if: ({ state }) => state.note !== 'full' }, (group) =>
+        group.local('x', nothing),
+      )
       .group('yes', { if: () => true }, (group) => group.local('y', nothing)),
   )
   await run.answer('refused')
@@ -317,23 +348,28 @@ for (const [result, reason] of [
   [Promise.resolve({}), /only the handlers of local steps can be asynchronous/],
 ] as const) {
   test(`an invalid result is reported (${reason.source}), and corrected code continues`, async () => {
-    const saving = (value: unknown): Options['steps'] => (steps) =>
-      steps.call('a', rooms.reserve, { ...reserve, save: () => value as never })
+    const saving =
+      (value: unknown): Options['steps'] =>
+      (steps) =>
+        steps.call('a', rooms.reserve, { ...reserve, save: () => value as never })
     const run = await begin(saving(result))
     assert.deepEqual(await run.answer('ok'), ['a'])
     assert.match(run.stuckReason, reason)
 
     run.saga = declare(saving({ n: 1 }))
     await run.claim()
+    await run.claim(run.plan.wakeAtMs)
     await run.answer('ok')
     assert.deepEqual([run.plan.isFinished, run.progress.state], [true, { id: 't1', n: 1 }])
   })
 }
 
 test('P1: after steps are reordered, the remaining ones run in the new order', async () => {
-  const inOrder = (...names: string[]): Options['steps'] => (steps) => {
-    for (const name of names) steps.local(name, nothing)
-  }
+  const inOrder =
+    (...names: string[]): Options['steps'] =>
+    (steps) => {
+      for (const name of names) steps.local(name, nothing)
+    }
   const run = await begin(inOrder('a', 'b', 'c'))
   await run.answer('ok')
   run.saga = declare(inOrder('c', 'b', 'a'))
@@ -392,5 +428,11 @@ test('with random faults, either every step takes effect or none remains in effe
     endings.add(failure?.reason ?? 'completed')
   }
 
-  assert.deepEqual([...endings].toSorted(), ['canceled', 'completed', 'failed', 'refused', 'timeout'])
+  assert.deepEqual([...endings].toSorted(), [
+    'canceled',
+    'completed',
+    'failed',
+    'refused',
+    'timeout',
+  ])
 })

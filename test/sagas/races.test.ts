@@ -223,7 +223,8 @@ describe('an event', { concurrency: 4 }, () => {
 
   test('events for a saga that never starts are bounded', async () => {
     await using rig = await SagaRig.open(postgres, waiting('1h'))
-    for (let count = 0; count < 100; count += 1) assert.equal(await rig.deliver('approved', 'x'), 204)
+    for (let count = 0; count < 100; count += 1)
+      assert.equal(await rig.deliver('approved', 'x'), 204)
 
     assert.ok((await rig.deliver('approved', 'x')) >= 400)
     const { status, unconsumedEvents } = await showSaga(rig.trips, 'trip', 'x')
@@ -306,7 +307,10 @@ describe('a failing database or clock', { concurrency: 4 }, () => {
   test("R1: timers follow the database's clock, even if the worker's is a day off", async () => {
     const declared = waiting('1h')
     await using rig = await SagaRig.open(postgres)
-    for (const [id, skewMs] of [['behind', -86_400_000], ['ahead', 86_400_000]] as const) {
+    for (const [id, skewMs] of [
+      ['behind', -86_400_000],
+      ['ahead', 86_400_000],
+    ] as const) {
       const wallMs = (): number => nodeClock.wallMs() + skewMs
       const clock = { monotonicMs: () => nodeClock.monotonicMs(), wallMs }
       const instance = await rig.addInstance([declared], { world: { clock } })

@@ -168,9 +168,7 @@ export class SagaRig implements AsyncDisposable {
   readonly #works: Work[] = []
   #deliveries = 0
 
-  private constructor(
-    pools: readonly [FreshDatabase, FreshDatabase],
-  ) {
+  private constructor(pools: readonly [FreshDatabase, FreshDatabase]) {
     this.#world = {
       clock: nodeClock,
       timers: nodeTimers,

@@ -40,7 +40,10 @@ function watchClaims(rig: SagaRig, untilClaimed: number): { total: number; perKe
       'select count(*)::int from hf.saga where owner is not null group by key',
     )
     const counts = rows.map(({ count }) => count)
-    peak.total = Math.max(peak.total, counts.reduce((sum, count) => sum + count, 0))
+    peak.total = Math.max(
+      peak.total,
+      counts.reduce((sum, count) => sum + count, 0),
+    )
     peak.perKey = Math.max(peak.perKey, ...counts)
     return peak.total >= untilClaimed
   }
@@ -51,7 +54,10 @@ function watchClaims(rig: SagaRig, untilClaimed: number): { total: number; perKe
 describe('the saga worker', { concurrency: 3 }, () => {
   for (const [concurrency, expected] of [
     [{ max: 3 }, { total: 3, perKey: 3 }],
-    [{ key: tenantOf, maxPerKey: 2 }, { total: 4, perKey: 2 }],
+    [
+      { key: tenantOf, maxPerKey: 2 },
+      { total: 4, perKey: 2 },
+    ],
   ] as const) {
     test(`R4: the limit ${JSON.stringify(concurrency)} holds across three instances`, async () => {
       const declared = limited(concurrency)
@@ -107,7 +113,12 @@ describe('the saga worker', { concurrency: 3 }, () => {
     assert.deepEqual(await rig.lines('hotel'), [])
 
     const peak = watchClaims(rig, 2)
-    await setSagaPaused(rig.trips, { name: 'trip' }, { isPaused: false, maxConcurrency: 2 }, operator)
+    await setSagaPaused(
+      rig.trips,
+      { name: 'trip' },
+      { isPaused: false, maxConcurrency: 2 },
+      operator,
+    )
     await untilAllFinished(rig)
     assert.equal(peak.total, 2)
   })
@@ -115,7 +126,11 @@ describe('the saga worker', { concurrency: 3 }, () => {
   test('a timer that expires while no instance runs fires after the restart', async () => {
     const declared = saga(trips, database, {
       ...defaults,
-      steps: (steps) => steps.local('first', () => stop()).sleep('rest', '50ms').local('last', () => {}),
+      steps: (steps) =>
+        steps
+          .local('first', () => stop())
+          .sleep('rest', '50ms')
+          .local('last', () => {}),
     })
     await using rig: SagaRig = await SagaRig.open(postgres, declared)
     const drained = Promise.withResolvers<void>()
@@ -123,7 +138,9 @@ describe('the saga worker', { concurrency: 3 }, () => {
     await rig.insert(declared, { id: 't1' })
     await drained.promise
     assert.equal((await showSaga(rig.trips, 'trip', 't1')).status, 'running')
-    await eventually(async () => (await rig.trips.query('select from hf.saga where wake_at < now()')).rowCount > 0)
+    await eventually(
+      async () => (await rig.trips.query('select from hf.saga where wake_at < now()')).rowCount > 0,
+    )
     await rig.addInstance([declared])
 
     assert.equal((await rig.until(declared, 't1')).status, 'completed')
@@ -157,7 +174,10 @@ describe('the saga worker', { concurrency: 3 }, () => {
       const { progress, wakeAtMs } = await showSaga(rig.trips, 'trip', 't1')
       const [reserve] = progress?.steps ?? []
       assert.notEqual(wakeAtMs, null, 'the claim is released')
-      assert.deepEqual([reserve?.status, reserve?.mayHaveEffect], [isAnswered ? 'done' : 'running', true])
+      assert.deepEqual(
+        [reserve?.status, reserve?.mayHaveEffect],
+        [isAnswered ? 'done' : 'running', true],
+      )
       await rig.addInstance([twoCalls])
       await rig.until(twoCalls, 't1')
       assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'confirm t1'])

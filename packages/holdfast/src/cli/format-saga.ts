@@ -31,7 +31,8 @@ export function formatSummary(saga: InService<SagaSummary>): string {
   if (unconsumedEvents > 0) parts.push(plural(unconsumedEvents, 'unconsumed event'))
   parts.push(paint('dim', `since ${formatTime(saga.startedAtMs)}`))
   if (wakeAtMs !== null && !isPaused) parts.push(paint('dim', `due ${formatTime(wakeAtMs)}`))
-  const stuck = stuckReason === null ? '' : `\n    ${paint('red', 'stuck')}  ${escapeText(stuckReason)}`
+  const stuck =
+    stuckReason === null ? '' : `\n    ${paint('red', 'stuck')}  ${escapeText(stuckReason)}`
   return parts.join('  ') + stuck
 }
 
@@ -43,18 +44,31 @@ export function formatDetails(saga: InService<SagaDetails>): string {
     .flatMap(timelineOf)
     .toSorted((one, other) => one.atMs - other.atMs)
   const history = audit.map(({ atMs, id, action, actor, detail }) =>
-    [formatTime(atMs), actor, id === null ? `${action} (all)` : action, detail].join('  ').trimEnd(),
+    [formatTime(atMs), actor, id === null ? `${action} (all)` : action, detail]
+      .join('  ')
+      .trimEnd(),
   )
   return [
     formatSummary(saga),
     ...section('Concurrency key', key === '' ? [] : [key]),
     ...section('Failure', failure === undefined ? [] : [`${failure.reason}: ${failure.message}`]),
-    ...section('Cancellation', cancelReason === null || failure !== undefined ? [] : [cancelReason]),
-    ...section('Steps', timeline.map(({ atMs, text }) => `${formatTime(atMs)}  ${text}`)),
-    ...section('State', progress === null ? [] : JSON.stringify(progress.state, null, 2).split('\n')),
+    ...section(
+      'Cancellation',
+      cancelReason === null || failure !== undefined ? [] : [cancelReason],
+    ),
+    ...section(
+      'Steps',
+      timeline.map(({ atMs, text }) => `${formatTime(atMs)}  ${text}`),
+    ),
+    ...section(
+      'State',
+      progress === null ? [] : JSON.stringify(progress.state, null, 2).split('\n'),
+    ),
     ...section(
       'Unconsumed events',
-      signals.map(({ event, eventId, payload }) => `${event}  ${eventId}  ${JSON.stringify(payload)}`),
+      signals.map(
+        ({ event, eventId, payload }) => `${event}  ${eventId}  ${JSON.stringify(payload)}`,
+      ),
     ),
     ...section('History', history),
   ].join('\n')
@@ -80,7 +94,11 @@ function timelineOf(record: StepRecord): { readonly atMs: number; readonly text:
   const undoneAtMs = record.compensatedAtMs ?? failures?.sinceMs ?? record.compensationSentAtMs
   return [
     line(startedAtMs, 'started', note),
-    line(undoneAtMs ?? endedAtMs, status, status === 'compensating' ? describeProgress(record) : undefined),
+    line(
+      undoneAtMs ?? endedAtMs,
+      status,
+      status === 'compensating' ? describeProgress(record) : undefined,
+    ),
   ]
 }
 

@@ -56,10 +56,14 @@ export function addSagaCommands(parent: Command): void {
         'record this outcome for the failing step and do not repeat it; needs --reason',
       ).choices(['succeeded', 'failed']),
     )
-    .action(async (name, id, folder, options) => (await sagas()).runRetry(name, id, folder, options))
+    .action(async (name, id, folder, options) =>
+      (await sagas()).runRetry(name, id, folder, options),
+    )
   addChange(parent, 'cancel', '<id>')
     .description('compensate a saga that has not passed its pivot')
-    .action(async (name, id, folder, options) => (await sagas()).runCancel(name, id, folder, options))
+    .action(async (name, id, folder, options) =>
+      (await sagas()).runCancel(name, id, folder, options),
+    )
   addPauseCommands(parent)
 }
 

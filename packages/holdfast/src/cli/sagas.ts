@@ -168,7 +168,9 @@ async function withSaga<T>(
   const { service, name } = await findSaga(system, given)
   const [found] = await withEachDatabase(
     system,
-    async (_service, database) => ({ result: await work({ service: service.name, name }, database) }),
+    async (_service, database) => ({
+      result: await work({ service: service.name, name }, database),
+    }),
     { only: service },
   )
   assert(found !== undefined, 'the saga was found in the database of a local service')
@@ -190,13 +192,17 @@ async function findSaga(
   const known = await withEachDatabase(
     system,
     async (service, database) => {
-      const names = [...service.sagas, ...(await listSagaControls(database))].map(({ name }) => name)
+      const names = [...service.sagas, ...(await listSagaControls(database))].map(
+        ({ name }) => name,
+      )
       return [...new Set(names)].map((name) => ({ service, name }))
     },
     only === undefined || others.length > 0 ? {} : { only },
   )
   if (only !== undefined && known.length === 0)
-    throw usage(`'${escapeText(given)}' belongs to '${only.name}', which is not in HOLDFAST_SERVICES`)
+    throw usage(
+      `'${escapeText(given)}' belongs to '${only.name}', which is not in HOLDFAST_SERVICES`,
+    )
   const matches = known.flat().filter(({ service, name }) => isGiven(service, name))
   if (matches[0] !== undefined && matches.length === 1) return matches[0]
   const names = (matches.length === 0 ? known.flat() : matches)

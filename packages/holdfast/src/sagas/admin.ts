@@ -75,7 +75,7 @@ const TIMEOUT = { timeoutMs: 30_000 }
 
 const SOURCE = 'hf.saga as saga left join hf.saga_control as control using (name)'
 const IS_PAUSED = `(saga.expires_at is null and (saga.is_paused or coalesce(control.is_paused, false)))`
-const IS_OVERDUE = `(is_ready and wake_at < now() - interval '5 minutes' and not ${IS_PAUSED})`
+const IS_OVERDUE = `(wake_at < now() - interval '5 minutes' and not ${IS_PAUSED})`
 const OVERDUE = `It has been due for over 5 minutes. No instance runs it, or it waits for a concurrency limit.`
 
 const SUMMARY = `name, id, status, key, ${IS_PAUSED} as "isPaused",

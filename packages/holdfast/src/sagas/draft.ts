@@ -96,6 +96,12 @@ export class Draft {
     return record
   }
 
+  /** Makes a step the latest one, and so the first to be compensated. */
+  moveToEnd(record: StepRecord): void {
+    const { steps } = this.progress
+    steps.push(...steps.splice(steps.lastIndexOf(record), 1))
+  }
+
   /** Builds the context of a step's function. */
   contextFor(item: unknown): object {
     const state = copyForAttempt(this.state.value)

@@ -130,9 +130,11 @@ class Planner {
     for (const { step, path, isCompensation } of actions) {
       const record = this.#draft.reach(step.name, path)
       record.isInFlight = true
+      if (record.mayHaveEffect !== true) this.#draft.moveToEnd(record)
       if (step.kind !== 'call') continue
       if (isCompensation) {
-        if (record.mayBeCompensated !== true) record.compensationSentAtMs = this.#draft.now.earliestMs
+        if (record.mayBeCompensated !== true)
+          record.compensationSentAtMs = this.#draft.now.earliestMs
         continue
       }
       if (record.mayHaveEffect !== true) record.firstSentAtMs = this.#draft.now.earliestMs

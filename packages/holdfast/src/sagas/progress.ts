@@ -66,7 +66,7 @@ export interface Progress {
   state: unknown
   /** The version of the state's schema. */
   version: number
-  /** In the order in which the steps were reached. */
+  /** Steps that may have had an effect are in the order of their effects. */
   steps: StepRecord[]
   /** `'started'` while the pivot may have taken effect. */
   pivot?: 'started' | 'passed'
