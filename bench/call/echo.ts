@@ -7,7 +7,14 @@ import { z } from 'zod'
 import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { contract, edge, query, service, system } from '../../packages/holdfast/src/model/index.ts'
+import {
+  client,
+  contract,
+  edge,
+  query,
+  service,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 
@@ -28,7 +35,10 @@ export async function startEchoServer(): Promise<number> {
   const world = nodeWorld(httpNetwork())
   const { handle } = createServiceServer({
     service: echoService,
-    system: system('bench', { services: [echoService] }),
+    system: system('bench', {
+      services: [echoService],
+      clients: [client('bench', { uses: [edge(echo, { deadline: '5s' })] })],
+    }),
     world,
     database: noopDatabase,
     resolve: () => '',

@@ -9,6 +9,7 @@ import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
 import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
 import {
   command,
+  client,
   contract,
   edge,
   service,
@@ -35,7 +36,10 @@ export async function startTransferServer(url: string): Promise<number> {
   const world = nodeWorld(httpNetwork())
   const host = createServiceHost({
     service: bankService,
-    system: system('bench', { services: [bankService] }),
+    system: system('bench', {
+      services: [bankService],
+      clients: [client('bench', { uses: [edge(bank, { deadline: '5s' })] })],
+    }),
     world,
     connections: connectPostgres({ url, poolSize: 16 }),
     migrations: [{ number: 1, name: 'tables', sql: SCHEMA }],

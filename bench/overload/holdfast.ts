@@ -6,6 +6,7 @@ import { httpNetwork, nodeWorld } from '../../packages/holdfast/src/adapters/ind
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { createClient as createHoldfastClient } from '../../packages/holdfast/src/rpc/index.ts'
 import {
+  client,
   contract,
   edge,
   query,
@@ -72,7 +73,10 @@ export function createHandler(world: World, capacity: number, timers: Timers): W
   const connections = new SlowConnections(usesCpu ? POOL_SIZE : concurrencyFor(capacity), timers)
   const { handle } = createServiceServer({
     service: slowService,
-    system: system('bench', { services: [slowService] }),
+    system: system('bench', {
+      services: [slowService],
+      clients: [client('bench', { uses: [toSlow] })],
+    }),
     world,
     database: openDatabase(connections, world),
     resolve: () => '',

@@ -38,5 +38,5 @@ const host = createServiceHost({
   onTelemetry: () => {},
 })
 await host.start()
-const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handle)
+const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, host.handlePublic)
 process.send?.({ sample: { port: Number(new URL(origin).port) } })

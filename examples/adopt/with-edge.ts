@@ -12,6 +12,7 @@ import type { Shipping } from './shipping.ts'
 
 /** A quote falls back to an estimate after 400 ms. A shipment gets up to three attempts. */
 export const carrier = edge(parcels, {
+  only: ['quote', 'ship'],
   deadline: '2s',
   concurrency: { inFlight: 16, queue: 32 },
   ops: {

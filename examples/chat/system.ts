@@ -8,7 +8,7 @@
  *   tokyo  ~~written~~▶ berlin, lima
  * ```
  */
-import { system } from 'holdfast'
+import { client, edge, system } from 'holdfast'
 import { berlin, lima, tokyo } from './contract.ts'
 import { siteService } from './site.ts'
 
@@ -17,5 +17,11 @@ export const chat = system('chat', {
     siteService(berlin, [lima, tokyo]),
     siteService(lima, [berlin, tokyo]),
     siteService(tokyo, [berlin, lima]),
+  ],
+  // The public port leads to Berlin, so the README reads from another site's internal port.
+  clients: [
+    client('reader', {
+      uses: [lima, tokyo].map((site) => edge(site, { deadline: '1s', only: ['read'] })),
+    }),
   ],
 })

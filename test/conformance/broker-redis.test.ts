@@ -63,7 +63,7 @@ for (const ackMode of ['broker', 'end-to-end'] as const) {
 }
 
 test('M2, M3: a message goes to one consumer at a time and is redelivered before the next message', async () => {
-  const bounds = { prefix: 'hands', messagesMax: 10, bytesMax: 1_000 }
+  const bounds = { prefix: 'hands', service: 'inventory', messagesMax: 10, bytesMax: 1_000 }
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
   const [one, other] = [1, 2].map(() => new RedisQueues(world, new URL(server?.url ?? ''), bounds))
   assert.ok(one && other)

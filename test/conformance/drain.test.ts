@@ -39,7 +39,10 @@ test('a draining instance refuses new connections while it completes in-flight r
     handlers: { sell: blockingHandler },
   })
   const environment = { PORT: '0', HOLDFAST_DIR: folder }
-  const running = await serve(system('till', { services: [tillService] }), { environment })
+  const running = await serve(system('till', { services: [tillService] }), {
+    environment,
+    access: 'audit',
+  })
   const origin = running.services[0]?.origin ?? assert.fail('the service is not running')
   const headers = { 'content-type': 'application/json', 'idempotency-key': '"one"' }
   const sale = fetch(`${origin}/till/sell`, { method: 'POST', headers, body: '{}' })

@@ -37,7 +37,7 @@ let cluster: NatsCluster | undefined
 
 async function openQueues(prefix: string, messagesMax: number): Promise<NatsQueues> {
   const layout = { prefix, replicas: 3, messagesMax, bytesMax: 16_777_216 }
-  const address = { servers: cluster?.urls ?? [], name: prefix, connection: {} }
+  const address = { servers: cluster?.urls ?? [], service: 'inventory', connection: {} }
   const queues = new NatsQueues(world, layout, address)
   await queues.open(eventSystem().system.eventEdges.filter(({ name }) => name === EDGE))
   return queues

@@ -115,7 +115,7 @@ describe('NATS startup and recovery', () => {
     const [server] = servers
     assert.ok(server)
     const url = `nats://right@127.0.0.1:${server.port}`
-    const connection = await connectNats({ servers: [url], name: 'patient', connection: {} })
+    const connection = await connectNats({ servers: [url], service: 'patient', connection: {} })
     let authFailures = 0
     void (async () => {
       for await (const { type } of connection.status()) authFailures += type === 'error' ? 1 : 0
@@ -148,7 +148,7 @@ describe('NATS startup and recovery', () => {
     const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
     const layout = { prefix: 'own', replicas: 1, messagesMax: 10, bytesMax: 1_000 }
     const connection = { inboxPrefix: '_MINE' }
-    const queues = new NatsQueues(world, layout, { servers: urls, name: 'own', connection })
+    const queues = new NatsQueues(world, layout, { servers: urls, service: 'own', connection })
     try {
       await queues.open([])
 

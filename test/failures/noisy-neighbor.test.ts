@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { client, edge, type System } from 'holdfast'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { pageWithQuota } from './support/layers.ts'
 import { createStockStub } from './support/stock-stub.ts'
@@ -48,7 +49,7 @@ async function simulateCrawl(quota?: Parameters<typeof pageWithQuota>[0]): Promi
       await world.sleep('50ms')
     }
   }
-  const { violations } = await simulate(pageWithQuota(quota), {
+  const { violations } = await simulate(withClients(pageWithQuota(quota)), {
     seeds: 1,
     faults: [],
     stubs: { stock: oneWorker.stub },
@@ -58,9 +59,20 @@ async function simulateCrawl(quota?: Parameters<typeof pageWithQuota>[0]): Promi
   return { shopSuccessRate: shopServed / REQUESTS, crawler }
 }
 
+function withClients(declared: System): System {
+  const uses = declared.services.map((each) => edge(each.contract, { deadline: '1s', only: 'all' }))
+  return { ...declared, clients: ['shop', 'crawler'].map((name) => client(name, { uses })) }
+}
+
 async function send(world: WorkloadContext, caller: string, sku: string): Promise<RawResponse> {
-  const headers = { 'holdfast-caller': caller, 'holdfast-deadline-ms': '300' }
-  return world.request('page', { method: 'POST', path: '/page/count', body: { sku }, headers })
+  const headers = { 'holdfast-deadline-ms': '300' }
+  return world.request('page', {
+    method: 'POST',
+    path: '/page/count',
+    body: { sku },
+    headers,
+    caller,
+  })
 }
 const withStatus = (responses: readonly RawResponse[], status: number): readonly RawResponse[] =>
   responses.filter((response) => response.status === status)

@@ -276,7 +276,7 @@ export function incomingRequest(
   return {
     method: 'POST',
     path: '/holdfast/events',
-    headers,
+    headers: { 'holdfast-caller': 'orders', ...headers },
     readBody: async () => bytes,
     signal: new AbortController().signal,
   }

@@ -65,6 +65,8 @@ export async function startServices(
       world,
       database: options.database ?? database,
       public: options.public,
+      // Tests send requests under any name. Access control has its own tests.
+      access: 'audit',
       resolve: (target) => `http://${target}:1`,
       onTelemetry: (event) => telemetry.push(event),
       wake: () => {},

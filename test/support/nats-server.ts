@@ -72,6 +72,11 @@ class Server {
     this.#args = args
   }
 
+  /** The end of the server's log. */
+  get output(): string {
+    return this.#output
+  }
+
   /** Starts the process. `extraArgs` apply to this start only. */
   start(extraArgs: readonly string[] = []): void {
     const child = spawn(requireServer('nats-server'), [...this.#args, ...extraArgs], {

@@ -2,7 +2,7 @@
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
+import type { AccessMode, ServiceContext } from '../../packages/holdfast/src/context/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
@@ -54,11 +54,13 @@ export interface TestServer {
 /** Serves a service on a database that already has its tables. */
 export function createTestServer(
   database: Database,
-  options: { readonly service: Service; readonly system: System },
+  options: { readonly service: Service; readonly system: System; readonly access?: AccessMode },
 ): TestServer {
   const network = new ManualNetwork()
   const telemetry: TelemetryEvent[] = []
   const serviceContext: ServiceContext = {
+    // Tests send requests under any name. Access control has its own tests.
+    access: 'audit',
     ...options,
     world: realWorld(network),
     database,

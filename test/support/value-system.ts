@@ -34,6 +34,7 @@ export async function startServices(...services: readonly Service[]): Promise<Va
   const failures: string[] = []
   const running = await serve(system('values', { services }), {
     environment: { PORT: '0', DATABASE_URL: await freshPostgresUrl() },
+    access: 'audit',
     onTelemetry: (event) => {
       if (event.type === 'error') failures.push(messagesOf(event.error))
     },

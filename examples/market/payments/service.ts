@@ -23,7 +23,11 @@ interface Tables {
 
 const database = kysely<Tables>({ migrations: new URL('./migrations/', import.meta.url) })
 
-const providerEdge = edge(provider, { deadline: '2s', ops: { charge: { maxAttempts: 3 } } })
+const providerEdge = edge(provider, {
+  deadline: '2s',
+  only: ['charge'],
+  ops: { charge: { maxAttempts: 3 } },
+})
 
 export const paymentsService = service(payments, database, {
   uses: [providerEdge],

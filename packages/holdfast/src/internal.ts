@@ -94,6 +94,9 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  client,
+  listPermissions,
+  type Permission,
   type EdgePolicy,
   event,
   FIRST_ATTEMPT_RATIO,
@@ -168,3 +171,4 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'

@@ -42,7 +42,7 @@ export {
   type OnceResult,
   type Outbox,
 } from './execution/index.ts'
-export type { PublicOptions } from './context/index.ts'
+export type { AccessMode, PublicOptions } from './context/index.ts'
 export {
   createServiceHost,
   readMigrations,

@@ -54,6 +54,7 @@ export async function openHost(): Promise<TestHost> {
     connections,
     migrations: [{ number: 1, name: 'tables', sql: paymentsTables }],
     resolve: (target) => `http://${target}:1`,
+    access: 'audit',
     onTelemetry: () => undefined,
   })
   await host.start()

@@ -172,6 +172,19 @@ function addExportCommands(cli: Command): void {
     .argument('<service>', 'service name')
     .argument(...FOLDER_ARGUMENT)
     .action(async (service, folder) => (await import('./export.ts')).exportClient(service, folder))
+  for (const [broker, format] of [
+    ['nats', 'a NATS authorization block'],
+    ['redis', 'Redis ACL commands'],
+  ] as const) {
+    cli
+      .command(`${broker}-permissions`)
+      .description(`export the permissions of each service as ${format}`)
+      .argument(...FOLDER_ARGUMENT)
+      .option('--prefix <prefix>', "the broker's prefix option (default: holdfast-<system>)")
+      .action(async (folder, options) =>
+        (await import('./export.ts')).exportPermissions(broker, folder, options),
+      )
+  }
 }
 
 function addImportCommands(cli: Command): void {

@@ -1,14 +1,40 @@
 /**
- * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client.
+ * Implements `holdfast export`, which prints contracts as OpenAPI, AsyncAPI or a TypeScript client,
+ * and event edges as broker permissions.
  */
 import { generateAsyncApi, generateClient, generateOpenApi } from '../codegen/index.ts'
-import { HoldfastError, loadSystem, print } from 'holdfast/internal'
+import {
+  generateNatsPermissions,
+  generateRedisPermissions,
+  HoldfastError,
+  loadSystem,
+  print,
+} from 'holdfast/internal'
 
 /** Prints the operations of a system as OpenAPI 3.1, or its events as AsyncAPI 3. */
 export async function exportDocument(kind: 'openapi' | 'asyncapi', folder: string): Promise<void> {
   const system = await loadSystem(folder)
   const document = kind === 'openapi' ? generateOpenApi(system) : generateAsyncApi(system)
   print(JSON.stringify(document, undefined, 2))
+}
+
+/**
+ * Prints the broker permissions that let each service use only its own event edges.
+ *
+ * @throws HF_USAGE (effect none) if the prefix could act as a wildcard or a separator.
+ */
+export async function exportPermissions(
+  broker: 'nats' | 'redis',
+  folder: string,
+  { prefix }: { readonly prefix?: string },
+): Promise<void> {
+  if (prefix !== undefined && !/^[\w:-]+$/.test(prefix)) {
+    throw new HoldfastError('HF_USAGE', {
+      detail: "--prefix may contain only letters, digits, '_', '-' and ':'",
+    })
+  }
+  const generate = broker === 'nats' ? generateNatsPermissions : generateRedisPermissions
+  print(generate(await loadSystem(folder), prefix))
 }
 
 /**

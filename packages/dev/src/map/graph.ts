@@ -21,6 +21,9 @@ import {
   type Contract,
   type Edge,
   type EdgeOperation,
+  edgeOperations,
+  listPermissions,
+  type Permission,
   type ResolvedPolicy,
   type Service,
   type Subscription,
@@ -105,6 +108,12 @@ export interface Store {
   readonly owners: readonly string[]
 }
 
+/** A program that calls the system but is not a service. */
+export interface ClientNode {
+  readonly name: string
+  readonly calls: readonly { readonly target: string; readonly operation: string }[]
+}
+
 /** The nodes and edges of a declared system. */
 export interface Graph {
   readonly system: string
@@ -113,6 +122,9 @@ export interface Graph {
   readonly calls: readonly CallEdge[]
   readonly events: readonly EventEdge[]
   readonly handlers: readonly HandlerNode[]
+  readonly clients: readonly ClientNode[]
+  /** The calls and event deliveries that the services accept. */
+  readonly permissions: readonly Permission[]
 }
 
 /** The calls and events that one handler actually causes, as specified by the user. */
@@ -152,7 +164,21 @@ export function buildGraph(system: System, causes: Causes = {}): Graph {
     calls,
     events,
     handlers: applyCauses(handlers, calls, causes),
+    clients: system.clients.map((each) => buildClient(each, contracts)),
+    permissions: listPermissions(system),
   }
+}
+
+function buildClient(
+  { name, uses }: System['clients'][number],
+  contracts: ReadonlyMap<string, Contract>,
+): ClientNode {
+  const calls = uses.flatMap(edgeOperations).map(({ target, operation }) => {
+    const edgeName = `${name}>${target}.${operation.name}`
+    assertDeclared(edgeName, operation.kind, contracts.get(target), operation.name)
+    return [edgeName, { target, operation: operation.name }] as const
+  })
+  return { name, calls: [...new Map(calls).values()] }
 }
 
 /**

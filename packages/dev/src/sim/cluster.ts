@@ -18,6 +18,7 @@ import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
+import { withWorkloadClient } from './network/identity.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { SimulateOptions } from './options.ts'
 import { createProgramMain } from './programs/program.ts'
@@ -284,7 +285,7 @@ function createServiceMain(
     await topology.start()
     const host = createServiceHost({
       service: withStatementStacks(handlerUs === 0 ? service : withCpuCost(service, occupy)),
-      system,
+      system: withWorkloadClient(system),
       world,
       connections: createConnectionPool(server, incarnation, { isUserManaged: false }),
       migrations,

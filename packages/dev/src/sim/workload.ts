@@ -15,6 +15,7 @@ import {
   type CallOptions,
   type Contract,
   edge,
+  header,
   type EdgeOperation,
   type CallerInput,
   type Outcome,
@@ -26,6 +27,7 @@ import {
   withDeadline,
   type World,
 } from 'holdfast/internal'
+import { ACT_AS_HEADER } from './network/identity.ts'
 import { lowercaseHeaders } from './network/incoming-request.ts'
 import { describeError, describeErrorWithLocation } from './process/process.ts'
 import type { OperationLimiter } from './shrink/operation-limiter.ts'
@@ -49,6 +51,12 @@ export interface RawRequest {
   readonly method?: string
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
+  /**
+   * The verified identity with which the request is sent, such as that of a declared client.
+   *
+   * @defaultValue 'client', which may call every operation unless the system declares that name
+   */
+  readonly caller?: string
   /** Bytes and strings are sent unchanged. Any other value is sent as JSON. */
   readonly body?: unknown
   /** @defaultValue '10s' */
@@ -249,7 +257,7 @@ function createOperationCache(): (contract: Contract, deadline: Duration) => Ope
 
 function declareOperations(contract: Contract, deadline: Duration): Operations {
   return (
-    Object.entries<unknown>(edge(contract, { deadline }))
+    Object.entries<unknown>(edge(contract, { deadline, only: 'all' }))
       .filter(([name]) => name !== '~edge')
       // Apart from `~edge`, every property of an edge is a reference to a callable operation.
       .map(([name, reference]) => [name, reference as EdgeOperation])
@@ -289,6 +297,11 @@ async function sendRawRequest(
       method: request.method ?? 'GET',
       path: request.path,
       headers: { ...contentType, ...lowercaseHeaders(request.headers ?? {}) },
+      ...(request.caller === undefined
+        ? {}
+        : {
+            withheldHeaders: { [ACT_AS_HEADER]: request.caller, [header.caller]: request.caller },
+          }),
       body,
       signal: deadline.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,

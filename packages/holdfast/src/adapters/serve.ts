@@ -2,6 +2,7 @@
  * Runs a whole system on Node.js, with the configuration, network and databases that the
  * environment specifies.
  */
+import type { AccessMode } from '../context/index.ts'
 import type { BrokerFactory } from '../messaging/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { type Config, readConfig, runSystem, type RunningSystem } from '../host/index.ts'
@@ -34,6 +35,12 @@ export interface ServeOptions {
    */
   readonly broker?: BrokerFactory
   /**
+   * With `'audit'`, services report the internal requests that no edge allows, but accept them.
+   *
+   * @defaultValue `HOLDFAST_ACCESS`, or `'enforce'` if that is not set
+   */
+  readonly access?: AccessMode
+  /**
    * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
    * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
    * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
@@ -54,7 +61,8 @@ export interface ServeOptions {
  */
 export async function serve(system: System, options: ServeOptions = {}): Promise<RunningSystem> {
   const { environment = process.env, onTelemetry = () => undefined } = options
-  const config = readConfig(environment, system)
+  const access = options.access ?? environment['HOLDFAST_ACCESS']
+  const config = readConfig({ ...environment, HOLDFAST_ACCESS: access }, system)
   if (options.guardPgPools === true) guardPgPools()
   const network = httpNetwork()
   const world = nodeWorld(network)
@@ -91,15 +99,21 @@ export async function serve(system: System, options: ServeOptions = {}): Promise
 async function loadBroker({
   nats: natsConfig,
   redisUrl,
+  natsServersByService,
+  redisUrlsByService,
 }: Config): Promise<BrokerFactory | undefined> {
   if (redisUrl !== undefined) {
     const { redis } = await import('./redis/redis.ts').catch(notInstalled('@redis/client'))
-    return redis({ url: redisUrl })
+    return (context) =>
+      redis({ url: redisUrlsByService.get(context.service.name) ?? redisUrl })(context)
   }
   if (natsConfig === undefined) return undefined
   const packages = '@nats-io/transport-node @nats-io/jetstream'
   const { nats } = await import('./nats/nats.ts').catch(notInstalled(packages))
-  return nats(natsConfig)
+  return (context) => {
+    const servers = natsServersByService.get(context.service.name) ?? natsConfig.servers
+    return nats({ ...natsConfig, servers })(context)
+  }
 }
 
 function notInstalled(packages: string): (cause: unknown) => never {

@@ -3,3 +3,4 @@
  */
 export type { Credentials, PublicOptions, ServiceContext } from './service-context.ts'
 export type { BackgroundWorker } from './background-worker.ts'
+export type { AccessMode } from './service-context.ts'

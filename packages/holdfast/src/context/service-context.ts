@@ -32,6 +32,8 @@ export interface ServiceContext {
   readonly credentials?: Credentials | undefined
   /** How public requests are treated. @defaultValue the defaults of `PublicOptions` */
   readonly public?: PublicOptions | undefined
+  /** @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   readonly onTelemetry: TelemetryListener
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The
@@ -39,6 +41,12 @@ export interface ServiceContext {
    */
   readonly wake: (edges?: readonly string[]) => void
 }
+
+/**
+ * What a service does with an internal request that no declared edge allows. Both modes report it
+ * as an `access.denied` telemetry event. `'enforce'` denies it, and `'audit'` lets it proceed.
+ */
+export type AccessMode = 'enforce' | 'audit'
 
 /** Configures how a service handles public requests. See `docs/public-port.md`. */
 export interface PublicOptions {

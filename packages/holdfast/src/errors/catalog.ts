@@ -110,6 +110,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the body is too large',
     fix: 'Send a smaller body, or store the data elsewhere and send a reference to it.',
   },
+  HF_CALLER_DENIED: {
+    effect: 'none',
+    status: 403,
+    title: 'the caller may not make this request',
+    fix: "Declare the edge, and deploy the receiving service with it first. That service's log names the missing declaration.",
+  },
   HF_OPERATION_UNKNOWN: {
     effect: 'none',
     status: 404,

@@ -7,7 +7,7 @@
  * Invariants:
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
-import type { PublicOptions } from '../context/index.ts'
+import type { AccessMode, PublicOptions } from '../context/index.ts'
 import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX, type System } from '../model/index.ts'
 import { HoldfastError } from '../errors/index.ts'
 import { parseAddressRange } from '../policy/index.ts'
@@ -42,6 +42,11 @@ export interface Config {
   readonly nats: { readonly servers: readonly string[]; readonly replicas: number } | undefined
   /** The Redis URL, if Redis is the broker. */
   readonly redisUrl: string | undefined
+  /** The NATS servers of individual services, with their credentials, by service name. */
+  readonly natsServersByService: ReadonlyMap<string, readonly string[]>
+  /** The Redis URLs of individual services, with their credentials, by service name. */
+  readonly redisUrlsByService: ReadonlyMap<string, string>
+  readonly access: AccessMode
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -95,6 +100,8 @@ export function readConfig(environment: Environment, system: System): Config {
     advertise: readAdvertisedHost(environment, problems),
     nats: readNats(environment, problems),
     redisUrl: readRedisUrl(environment, problems),
+    ...readServiceBrokerUrls(environment, system, problems),
+    access: readAccessMode(environment, problems),
   }
   if (problems.length === 0) return config
   throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
@@ -206,13 +213,52 @@ function readNats(environment: Environment, problems: string[]): Config['nats'] 
 function readRedisUrl(environment: Environment, problems: string[]): string | undefined {
   const text = environment['HOLDFAST_REDIS_URL']
   if (text === undefined || text === '') return undefined
-  if (!URL.canParse(text) || !/^rediss?:$/.test(new URL(text).protocol))
+  if (!isRedisUrl(text))
     problems.push('HOLDFAST_REDIS_URL must look like redis://host:6379 (its value is not shown)')
   if (environment['HOLDFAST_NATS_URL'])
     problems.push(
       'HOLDFAST_NATS_URL and HOLDFAST_REDIS_URL are both set, but a system has only one broker. Unset one of them',
     )
   return text
+}
+
+function readServiceBrokerUrls(
+  environment: Environment,
+  { services }: System,
+  problems: string[],
+): Pick<Config, 'natsServersByService' | 'redisUrlsByService'> {
+  const names = services.map(({ name }) => name)
+  const read = (shared: string, service: string, isValid: (text: string) => boolean) => {
+    const name = `${shared}_${toEnvName(service)}`
+    const text = environment[name]
+    if (text === undefined || text === '') return undefined
+    if (!environment[shared]) problems.push(`${name} is set, but ${shared} is not`)
+    else if (!isValid(text))
+      problems.push(`${name} must have the same form as ${shared} (its value is not shown)`)
+    return text
+  }
+  return {
+    natsServersByService: readByName(names, (name) => {
+      const text = read('HOLDFAST_NATS_URL', name, (urls) => splitList(urls).every(isNatsUrl))
+      return text === undefined ? undefined : splitList(text)
+    }),
+    redisUrlsByService: readByName(names, (name) => read('HOLDFAST_REDIS_URL', name, isRedisUrl)),
+  }
+}
+
+function splitList(text: string): readonly string[] {
+  return text.split(',').map((each) => each.trim())
+}
+
+function readAccessMode(environment: Environment, problems: string[]): AccessMode {
+  const text = environment['HOLDFAST_ACCESS'] || 'enforce'
+  if (text === 'enforce' || text === 'audit') return text
+  problems.push(`HOLDFAST_ACCESS must be 'enforce' or 'audit', not '${text.slice(0, 20)}'`)
+  return 'enforce'
+}
+
+function isRedisUrl(text: string): boolean {
+  return URL.canParse(text) && /^rediss?:$/.test(new URL(text).protocol)
 }
 
 function isNatsUrl(text: string): boolean {

@@ -14,7 +14,7 @@
 import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
-import type { PublicOptions, ServiceContext } from '../context/index.ts'
+import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -46,6 +46,8 @@ export interface HostOptions {
   readonly credentials?: ServiceContext['credentials']
   /** How `handlePublic` treats requests. @defaultValue no trusted proxies and a 5 s deadline */
   readonly public?: PublicOptions | undefined
+  /** What happens to an internal request that no edge allows. @defaultValue 'enforce' */
+  readonly access?: AccessMode | undefined
   readonly onTelemetry: TelemetryListener
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
@@ -104,6 +106,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     ...(onUnreachable === undefined ? {} : { unreachable: onUnreachable }),
     credentials: options.credentials,
     public: options.public,
+    access: options.access,
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
   }
@@ -134,7 +137,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
     handle: async (request) =>
       (await (isConsumerProbe(request)
-        ? serviceHealth.consumerReadiness()
+        ? (rpcServer.accessControl.checkProbe(request) ?? serviceHealth.consumerReadiness())
         : serviceHealth.handle(request))) ?? (await rpcServer.handle(request)),
     handlePublic: async (request) =>
       (await serviceHealth.handle(request)) ?? (await rpcServer.handlePublic(request)),

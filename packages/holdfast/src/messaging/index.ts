@@ -29,3 +29,4 @@ export {
 } from './dead-letters/orphaned.ts'
 export type { RelayHealth } from './relay/health.ts'
 export { createRelay } from './relay/relay.ts'
+export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'

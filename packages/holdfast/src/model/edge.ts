@@ -9,6 +9,7 @@
  *   G1. Every edge has a deadline.
  *   G2. Only queries and commands with an idempotency key are attempted more than once.
  *   G3. Every accepted option is enforced. An option that this version cannot enforce is rejected.
+ *   G4. An edge has only the operations that `only` lists, in its type and in its value.
  */
 import type { Duration } from '../time/index.ts'
 import type { Transport } from '../world/index.ts'
@@ -134,13 +135,29 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
 export type Callable<C extends Contract> = OfKind<C, 'command' | 'query'>
 
 /** The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1). */
-export type EdgeOptions<C extends Contract> = BaseEdgeOptions<C> &
+export type EdgeOptions<
+  C extends Contract,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+> = BaseEdgeOptions<C, Only> &
   // `deadline` comes last because the compiler reports the last member of a union as the missing
   // one.
   ({ readonly preset: TimedPreset } | { readonly deadline: Duration })
 
 /** All the options of an edge, without the rule that requires a deadline. */
-export interface BaseEdgeOptions<C extends Contract> {
+export interface BaseEdgeOptions<
+  C extends Contract,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+> {
+  /**
+   * The operations that the caller may call. The provider denies its calls to any other operation,
+   * and the map draws only these. `'all'` includes operations that are added to the contract later.
+   *
+   * @example
+   * edge(payments, { deadline: '3s', only: ['authorize'] })
+   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
+   * //   outcome may be UNKNOWN; idempotency key: orderId
+   */
+  readonly only?: readonly Only[] | 'all'
   /**
    * The maximum duration of a call, including all attempts. If the request that makes the call has
    * less time remaining, the shorter time applies.
@@ -200,7 +217,7 @@ export interface BaseEdgeOptions<C extends Contract> {
    */
   readonly transport?: Transport
   /** Options for individual operations, by operation name. @defaultValue none */
-  readonly ops?: { readonly [K in keyof Callable<C>]?: OperationPolicy<Callable<C>[K]> }
+  readonly ops?: NoInfer<{ readonly [K in Only]?: OperationPolicy<Callable<C>[K]> }>
 }
 
 /** One operation of an edge, with its resolved policy. Pass it to `call`. */
@@ -211,11 +228,14 @@ export interface EdgeOperation<Op = Command | Query> {
 }
 
 /**
- * A declared edge. Each command and query is a property, and the metadata is stored under a key
- * that cannot conflict with them.
+ * A declared edge. Each operation that it may call is a property, and the metadata is stored under
+ * a key that cannot conflict with them.
  */
-export type Edge<C extends Contract = Contract> = {
-  readonly [K in keyof Callable<C>]: EdgeOperation<Callable<C>[K]>
+export type Edge<
+  C extends Contract = Contract,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+> = {
+  readonly [K in Only]: EdgeOperation<Callable<C>[K]>
 } & {
   readonly '~edge': {
     readonly target: string
@@ -235,6 +255,7 @@ function isOperation(value: unknown): value is EdgeOperation {
 
 /** The valid options. Any other option is rejected, so that none is silently ignored (G3). */
 const EDGE_OPTIONS: readonly string[] = [
+  'only',
   'deadline',
   'preset',
   'concurrency',
@@ -250,20 +271,27 @@ const QUERY_OPTIONS: readonly string[] = [...OPERATION_OPTIONS, 'hedge', 'cache'
  * `uses`, and pass its operations to `call`.
  *
  * @throws HF_DECLARATION_INVALID if a duration is malformed, a number is out of range, an operation
- *   is not in the contract, or an option is unknown or not allowed for its operation.
+ *   is not in the contract or not in `only`, or an option is unknown or not allowed for its
+ *   operation.
  * @example
- * const pay = edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 3 } } })
+ * const pay = edge(payments, { deadline: '3s', only: ['authorize', 'release'] })
  */
-export function edge<C extends Contract>(contract: C, options: EdgeOptions<C>): Edge<C> {
+export function edge<C extends Contract, Only extends keyof Callable<C> = keyof Callable<C>>(
+  contract: C,
+  options: EdgeOptions<C, Only>,
+): Edge<C, NoInfer<Only>> {
   const { name, operations } = contract['~contract']
   // The options that the compiler allows for each operation are a subset of OperationDeclaration.
   const declared = (options.ops ?? {}) as Readonly<Record<string, OperationDeclaration>>
   assertKnownOptions(`edge to '${name}'`, options, EDGE_OPTIONS)
+  const selected = selectOperations(contract, options.only)
   for (const each of Object.keys(declared)) {
     if (!(each in operations)) throwInvalidEdge(name, `the contract has no operation '${each}'`)
+    if (!selected.includes(each))
+      throwInvalidEdge(name, `\`ops\` has options for '${each}', which is not in \`only\``)
   }
   const shared = resolveEdgePolicy(name, options)
-  const callable = Object.keys(operations).flatMap((key) => {
+  const callable = selected.flatMap((key) => {
     const operation = operations[key]
     if (operation === undefined || operation.kind === 'event') return []
     const operationOptions = declared[key] ?? {}
@@ -287,5 +315,20 @@ export function edge<C extends Contract>(contract: C, options: EdgeOptions<C>): 
   return deepFreeze({
     ...Object.fromEntries(callable),
     '~edge': { target: name, contract, location: findCallerLocation() },
-  }) as Edge<C>
+  }) as Edge<C, Only>
+}
+
+/** Returns the names of the operations that `only` selects, in the order of the contract (G4). */
+function selectOperations(contract: Contract, only: unknown = 'all'): readonly string[] {
+  const { name, operations } = contract['~contract']
+  const callable = Object.keys(operations).filter((each) => operations[each]?.kind !== 'event')
+  if (only === 'all') return callable
+  const choices = `List some of ${callable.map((each) => `'${each}'`).join(', ')}, or use 'all'`
+  if (!Array.isArray(only) || only.length === 0)
+    throwInvalidEdge(name, `\`only\` must name the operations that the caller uses. ${choices}`)
+  for (const each of only) {
+    if (!callable.includes(each))
+      throwInvalidEdge(name, `\`only\` has '${each}', which is not a command or query. ${choices}`)
+  }
+  return callable.filter((each) => only.includes(each))
 }

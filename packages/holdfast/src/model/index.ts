@@ -120,3 +120,5 @@ export {
   findSystem,
 } from './system.ts'
 export { unchecked } from './unchecked.ts'
+export { client, type ClientDeclaration } from './client.ts'
+export { listPermissions, type Permission } from './permissions.ts'

@@ -7,6 +7,7 @@
  */
 import { HoldfastError } from '../errors/index.ts'
 import type { Acknowledgement, ContentMode } from './broker-guarantees.ts'
+import type { ClientDeclaration } from './client.ts'
 import type { Contract } from './contract.ts'
 import { deepFreeze } from './freeze.ts'
 import { assertKnownOptions } from './options.ts'
@@ -22,7 +23,8 @@ export interface ExternalService {
 
 /**
  * Declares an external service, such as a third-party API, from its contract. `options.stub` names
- * a program that replaces it in development.
+ * a program that replaces it in development. If services subscribe to the contract's events, the
+ * external service may deliver them, under the contract's name.
  */
 export function external(
   contract: Contract,
@@ -57,6 +59,7 @@ export interface System {
   readonly name: string
   readonly services: readonly Service[]
   readonly external: readonly ExternalService[]
+  readonly clients: readonly ClientDeclaration[]
   readonly eventEdges: readonly EventEdge[]
 }
 
@@ -70,24 +73,28 @@ function isSystem(value: unknown): value is System {
 }
 
 /**
- * Declares a system from its services and the external services that they call.
+ * Declares a system from its services, the external services that they call, and the clients that
+ * call them. Services deny internal requests from any other program.
  *
- * @throws HF_DECLARATION_INVALID if two services have the same name, an edge or subscription refers
- *   to a service that is not in the system, or a service subscribes to an event twice. The message
- *   lists every problem.
+ * @throws HF_DECLARATION_INVALID if two services or clients have the same name, an edge or
+ *   subscription refers to a service that is not in the system, or a service subscribes to an event
+ *   twice. The message lists every problem.
  */
 export function system(
   name: string,
   options: {
     readonly services: readonly Service[]
     readonly external?: readonly ExternalService[]
+    readonly clients?: readonly ClientDeclaration[]
   },
 ): System {
-  assertKnownOptions(`system '${name}'`, options, ['services', 'external'])
-  const { services, external: externalServices = [] } = options
+  assertKnownOptions(`system '${name}'`, options, ['services', 'external', 'clients'])
+  const { services, external: externalServices = [], clients = [] } = options
+  const reachable = new Set([...services, ...externalServices].map((one) => one.name))
   const problems = [
     ...findDuplicateNames([...services, ...externalServices]),
-    ...services.flatMap((each) => findProblems(each, services, externalServices)),
+    ...services.flatMap((each) => findProblems(each, reachable)),
+    ...findClientProblems(clients, reachable),
   ]
   if (problems.length > 0) {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
@@ -98,6 +105,7 @@ export function system(
     name,
     services,
     external: externalServices,
+    clients,
     eventEdges: services.flatMap(buildEventEdges),
   })
 }
@@ -109,18 +117,33 @@ function findDuplicateNames(all: readonly { readonly name: string }[]): string[]
     .map((each) => `two services are named '${each}'`)
 }
 
-function findProblems(
-  service: Service,
-  services: readonly Service[],
-  externalServices: readonly ExternalService[],
+function findClientProblems(
+  clients: readonly ClientDeclaration[],
+  reachable: ReadonlySet<string>,
 ): string[] {
-  const reachable = new Set([...services, ...externalServices].map((one) => one.name))
-  const missingTargets = service.uses
+  const names = clients.map(({ name }) => name)
+  return [
+    ...names
+      .filter((name, index) => reachable.has(name) || names.indexOf(name) !== index)
+      .map((name) => `the client '${name}' has the same name as a service or another client`),
+    ...clients.flatMap((each) => findMissingTargets(each, reachable)),
+  ]
+}
+
+function findMissingTargets(
+  { name, uses }: Service | ClientDeclaration,
+  reachable: ReadonlySet<string>,
+): string[] {
+  return uses
     .filter((used) => !reachable.has(used['~edge'].target))
-    .map((used) => `'${service.name}' calls '${used['~edge'].target}', which is not in the system`)
+    .map((used) => `'${name}' calls '${used['~edge'].target}', which is not in the system`)
+}
+
+function findProblems(service: Service, reachable: ReadonlySet<string>): string[] {
+  const missingTargets = findMissingTargets(service, reachable)
   const events = service.subscriptions.map((one) => `${one.event.contract}.${one.event.name}`)
   const missingSources = service.subscriptions
-    .filter((one) => !services.some((source) => source.name === one.event.contract))
+    .filter((one) => !reachable.has(one.event.contract))
     .map(
       (one) =>
         `'${service.name}' subscribes to '${one.event.contract}', which is not in the system`,

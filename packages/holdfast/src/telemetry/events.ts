@@ -47,6 +47,25 @@ export type TelemetryEvent =
       readonly traceId: string
     }
   | {
+      /**
+       * No declared edge allows a request. Each pair of caller and operation is reported at most
+       * once per minute.
+       */
+      readonly type: 'access.denied'
+      readonly service: string
+      /** The caller's name, or `(other)` after 32 names that the system does not declare. */
+      readonly caller: string
+      /** False if the name is only what the caller claimed in a header. */
+      readonly verified: boolean
+      readonly kind: 'call' | 'event'
+      /** An operation such as `payments.refund`, or `events`, or `unknown` for any other path. */
+      readonly operation: string
+      /** False in audit mode, where the request proceeds. */
+      readonly enforced: boolean
+      /** Names both sides and the missing declaration. */
+      readonly detail: string
+    }
+  | {
       /** An event was committed to the outbox, with one row per edge. */
       readonly type: 'event.emitted'
       readonly service: string

@@ -49,6 +49,8 @@ function describeEvent(event: TelemetryEvent): string | undefined {
       return describeDeliveryFailure(event)
     case 'error':
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}`
+    case 'access.denied':
+      return `✗ ${event.operation.padEnd(30)} ${event.enforced ? paint('red', 'denied') : paint('yellow', 'would be denied')}  ${event.detail}`
     case 'lifecycle':
       return `${paint('bold', event.phase)}  ${paint('dim', event.detail)}`
     case 'event.delivered':

@@ -95,10 +95,10 @@ function operationsOf(contract: Contract | undefined): Readonly<Record<string, O
 }
 
 /**
- * Returns the services with an edge or a subscription to an operation, plus external clients if it
- * has a public route.
+ * Returns the services and clients with an edge or a subscription to an operation, plus external
+ * clients if it has a public route.
  */
-function findConsumers({ services }: System, operation: Operation): readonly string[] {
+function findConsumers({ services, clients }: System, operation: Operation): readonly string[] {
   const { contract, name } = operation
   if (operation.kind === 'event') {
     return services
@@ -107,8 +107,8 @@ function findConsumers({ services }: System, operation: Operation): readonly str
       )
       .map((each) => each.name)
   }
-  const callers = services.filter(({ uses }) =>
-    uses.some((edge) => edge['~edge'].target === contract),
+  const callers = [...services, ...clients].filter(({ uses }) =>
+    uses.some((edge) => edge['~edge'].target === contract && Object.hasOwn(edge, name)),
   )
   return [
     ...callers.map((each) => each.name),

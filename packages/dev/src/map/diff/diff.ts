@@ -1,6 +1,6 @@
 /**
- * Compares two maps of the same system, and lists the services, databases, edges, paths and
- * findings that were added, removed or changed.
+ * Compares two maps of the same system, and lists the services, databases, permissions, edges,
+ * paths and findings that were added, removed or changed.
  *
  * Two maps that print the same text have no differences. Assumptions and observations are not
  * compared.
@@ -10,13 +10,13 @@ import { formatFinding } from '../render/text.ts'
 import type { HandlerNode } from '../graph.ts'
 import type { Path } from '../path.ts'
 import type { SystemMap } from '../system-map.ts'
-import { formatCount, formatDuration, formatPercent } from 'holdfast/internal'
+import { formatCount, formatDuration, formatPercent, type Permission } from 'holdfast/internal'
 import type { CallMetrics } from '../metrics.ts'
 
 /** An item on the map that was added, removed or changed. */
 export interface Difference {
   readonly change: 'added' | 'removed' | 'changed'
-  readonly kind: 'service' | 'store' | 'call' | 'event' | 'path' | 'finding'
+  readonly kind: 'service' | 'store' | 'permission' | 'call' | 'event' | 'path' | 'finding'
   readonly name: string
   /** The old values of the attributes that differ. It is empty for an added item. */
   readonly before: readonly string[]
@@ -43,6 +43,7 @@ export function diffMaps(before: SystemMap, after: SystemMap): readonly Differen
 const KINDS: readonly Difference['kind'][] = [
   'service',
   'store',
+  'permission',
   'call',
   'event',
   'path',
@@ -85,6 +86,7 @@ function collectItems({ graph, calls, paths, findings, broker }: SystemMap): Map
     ...graph.stores.map(({ name, owners }): MapItem => {
       return { kind: 'store', name, attributes: { 'owned by': owners.join(', ') } }
     }),
+    ...graph.permissions.map(toPermissionItem),
     ...calls.map((each) => {
       const { target, operation } = each.edge
       return toCallItem(each, handlers.get(`${target}.${operation}`))
@@ -114,6 +116,14 @@ function indexByName(items: readonly MapItem[]): MapItems {
     }),
   )
   return new Map(all)
+}
+
+function toPermissionItem({ kind, caller, service, operation }: Permission): MapItem {
+  const action =
+    kind === 'call'
+      ? `call ${service}.${operation}`
+      : `deliver ${caller}.${operation} to ${service}`
+  return { kind: 'permission', name: `${caller} may ${action}`, attributes: {} }
 }
 
 function toCallItem(metrics: CallMetrics, callee: HandlerNode | undefined): MapItem {

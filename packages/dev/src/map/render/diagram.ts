@@ -7,7 +7,7 @@
 import { HoldfastError, formatDuration, plural, formatPercent } from 'holdfast/internal'
 import { countCompleted, formatBrokerLabel } from './edge-label.ts'
 import { type UndeclaredEdge, findUndeclaredEdges } from '../observed/undeclared-edges.ts'
-import type { ServiceNode } from '../graph.ts'
+import type { ClientNode, ServiceNode } from '../graph.ts'
 import { wasUsed, type Observation } from '../observed/aggregate.ts'
 import type { SystemMap } from '../system-map.ts'
 import type { CallMetrics } from '../metrics.ts'
@@ -57,6 +57,7 @@ export function buildDiagram(map: SystemMap): Diagram {
   const edges = [
     ...buildCallEdges(map),
     ...buildEventEdges(map),
+    ...map.graph.clients.flatMap(buildClientEdges),
     ...undeclared.map(buildUndeclaredEdge),
   ]
   const unknownNodes = findUnknownNodes(map, edges)
@@ -65,6 +66,7 @@ export function buildDiagram(map: SystemMap): Diagram {
     ...map.graph.services.map((each) =>
       buildServiceNode(each, map, entryPoints.get(each.name) ?? []),
     ),
+    ...map.graph.clients.map(buildClientNode),
     ...unknownNodes,
   ]
   return { nodes, edges: edges.filter(({ source, target }) => source !== target) }
@@ -114,6 +116,17 @@ function buildServiceNode(
     kind: 'service',
     lines: [...truncateLines(entryPoints, declaredLine), declaredLine(databaseText)],
   }
+}
+
+function buildClientNode({ name: title }: ClientNode): DiagramNode {
+  return { name: title, kind: 'external', lines: [declaredLine('client')] }
+}
+
+function buildClientEdges({ name: source, calls }: ClientNode): DiagramEdge[] {
+  return groupWithFirst(calls, ({ target }) => target).map(([{ target }, all]) => {
+    const lines = truncateLines(all, ({ operation }) => name(operation))
+    return { kind: 'call', source, target, status: 'declared', lines }
+  })
 }
 
 function buildCallEdges({ calls, observation, findings }: SystemMap): DiagramEdge[] {
@@ -204,7 +217,7 @@ function buildUndeclaredEdge({ kind, source, target, operation }: UndeclaredEdge
 
 /** Returns a node for each caller or callee that is not part of the system. */
 function findUnknownNodes({ graph }: SystemMap, edges: readonly DiagramEdge[]): DiagramNode[] {
-  const known = new Set(graph.services.map((each) => each.name))
+  const known = new Set([...graph.services, ...graph.clients].map((each) => each.name))
   const named = new Set(edges.flatMap(({ source, target }) => [source, target]))
   return [...named]
     .filter((each) => !known.has(each))

@@ -133,6 +133,15 @@ function mergeEdges(
       const pair = `${source}>${target}`
       const members = callsByPair.get(pair) ?? []
       if (isExpanded(source) && isExpanded(target)) return first
+      // A client's calls have no metrics, so its label lists the operations.
+      if (graph.clients.some((each) => each.name === source))
+        return {
+          ...first,
+          lines: truncateLines(
+            all.flatMap(({ lines }) => lines),
+            (line) => line,
+          ),
+        }
       const longestMs = Math.max(0, ...members.map(({ enforcedMs }) => enforcedMs))
       const lines =
         kind === 'call'

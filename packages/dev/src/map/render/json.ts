@@ -35,6 +35,7 @@ export function toJson(map: SystemMap): Json {
       team: team ?? null,
       store: store ?? null,
     })),
+    clients: graph.clients.map(({ name, calls: all }) => ({ name, calls: all })),
     stores: graph.stores.map(({ name, owners }) => ({ name, owners })),
     calls: calls.map((each) => callJson(each, observation)),
     broker: { ...broker },

@@ -6,7 +6,7 @@
  * not parsed as a keyword.
  */
 import { formatCallPolicy } from './edge-label.ts'
-import type { ServiceNode, Store } from '../graph.ts'
+import type { ClientNode, ServiceNode, Store } from '../graph.ts'
 import type { SystemMap } from '../system-map.ts'
 
 /** Renders the map as a Mermaid flowchart. */
@@ -18,6 +18,7 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
   return [
     'flowchart LR',
     ...graph.services.map(nodeLine),
+    ...graph.clients.flatMap(clientLines),
     ...stores,
     ...calls.map((each) => {
       const { source, target, operation } = each.edge
@@ -36,6 +37,13 @@ export function renderMermaid({ graph, calls }: SystemMap): string {
 
 function nodeLine({ name, isExternal }: ServiceNode): string {
   return isExternal ? `  s_${name}(["${name}<br/>external"]):::external` : `  s_${name}["${name}"]`
+}
+
+function clientLines({ name, calls }: ClientNode): string[] {
+  return [
+    `  s_${name}(["${name}<br/>client"]):::external`,
+    ...calls.map(({ target, operation }) => `  s_${name} == "${operation}" ==> s_${target}`),
+  ]
 }
 
 function storeLines({ name, owners }: Store, index: number): string[] {

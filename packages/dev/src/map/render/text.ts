@@ -35,6 +35,7 @@ export function renderText(map: SystemMap, paint: Paint = plain): readonly strin
   return [
     headline(map, paint),
     ...section('entry points', table(entryPointRows(map, paint)), paint),
+    ...section('clients', table(clientRows(map, paint)), paint),
     ...section('calls', table(callRows(map, paint)), paint),
     ...section('events', table(eventRows(map, paint)), paint),
     ...section('paths', table(map.paths.map((path) => pathRow(path, map, paint))), paint),
@@ -94,6 +95,14 @@ function entryPointRows({ graph, paths }: SystemMap, paint: Paint): readonly Row
     const guarantees = `${entryPoint}; ${describeEntryPoint(handler)}; bounded by the caller's deadline`
     return [edgeRow('caller', `==${operationOf(handler)}==>`, handler.service, guarantees, paint)]
   })
+}
+
+function clientRows({ graph }: SystemMap, paint: Paint): readonly Row[] {
+  return graph.clients.flatMap(({ name, calls }) =>
+    calls.map(({ target, operation }) =>
+      edgeRow(name, `==${operation}==>`, target, 'not a service', paint),
+    ),
+  )
 }
 
 function operationOf({ name, service }: HandlerNode): string {

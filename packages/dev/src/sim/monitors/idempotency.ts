@@ -28,6 +28,7 @@ import {
   type Monitor,
   setBounded,
   type ObservedMessage,
+  callHeaders,
 } from './observed-message.ts'
 
 const CHECK_NAME = 'each idempotency key has at most one effect'
@@ -64,7 +65,7 @@ export class IdempotencyMonitor implements Monitor {
     const { name } = operation
     if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
     const owner =
-      operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
+      operation.idempotencyKey === 'from-caller' ? callHeaders(message.request)[header.caller] : '*'
     return this.#recordExecution(message.target.service, `${name} ${owner} ${key}`, {
       edge: edgeOf(message),
       description: `${message.target.service}.${name} was executed twice for the key ${key}`,

@@ -30,6 +30,7 @@ import {
   type WireResponse,
 } from 'holdfast/internal'
 import { randomFor } from '../prng.ts'
+import { verifiedCaller } from './identity.ts'
 import { SimulatedRequest, lowercaseHeaders } from './incoming-request.ts'
 import { corruptResponse } from './corruption.ts'
 import { maybePauseSender } from '../faults/pause-during-send.ts'
@@ -293,9 +294,14 @@ export class Exchange implements AbortListener {
   }
 
   #serve({ owner, handler }: OpenPort, isDuplicate: boolean): void {
+    const { from, request } = this.#routed
     const handlerRun = {
       owner,
-      request: new SimulatedRequest(this.#routed.request, this.#body),
+      request: new SimulatedRequest(
+        request,
+        this.#body,
+        verifiedCaller(from.process.service, request),
+      ),
       isDuplicate,
     }
     this.#handlerRuns.add(handlerRun)

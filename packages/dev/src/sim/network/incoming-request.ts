@@ -22,10 +22,12 @@ export class SimulatedRequest implements IncomingRequest {
   readonly method: string
   readonly path: string
   readonly headers: IncomingRequest['headers']
+  readonly caller: string
   readonly abort: TimedSignal = new TimedSignal(CALLER_DISCONNECTED, undefined)
   readonly #body: Uint8Array
 
-  constructor({ method, path, headers }: OutgoingRequest, body: Uint8Array) {
+  constructor({ method, path, headers }: OutgoingRequest, body: Uint8Array, caller: string) {
+    this.caller = caller
     this.method = method
     this.path = path
     this.headers = lowercaseHeaders(headers)

@@ -104,6 +104,10 @@ export class RollingDeploy {
  * are ignored.
  */
 export function describeContractMismatch(event: TelemetryEvent): string | undefined {
+  // A denied event is delivered after the deploy, but a denied call fails.
+  if (event.type === 'access.denied' && event.kind === 'call' && event.caller !== 'client') {
+    return `${event.caller}>${event.operation}: HF_CALLER_DENIED: the two services run different versions, and that of ${event.service} does not allow this call. Add an operation to \`only\` one release before the first call, and remove it one release after the last`
+  }
   if (event.type !== 'call.completed' && event.type !== 'event.delivery_failed') return undefined
   const errorText = event.type === 'call.completed' ? (event.code ?? '') : event.error
   const isBetweenServices = !event.edge.startsWith('client>')

@@ -18,8 +18,8 @@ import { HoldfastError } from '../../errors/index.ts'
 /** The servers to connect to and the identity to connect with. */
 export interface NatsAddress {
   readonly servers: readonly string[]
-  /** The client name that appears in the server's monitoring output. */
-  readonly name: string
+  /** The service that connects. Its name appears in the server's monitoring output. */
+  readonly service: string
   readonly connection: NodeConnectionOptions
 }
 
@@ -42,14 +42,14 @@ const PING_INTERVAL_MS = 2_000
  */
 export async function connectNats({
   servers,
-  name,
+  service,
   connection,
 }: NatsAddress): Promise<NatsConnection> {
   const urls = servers.map((each) => new URL(each))
   const [first] = urls
   const client = await connect({
     servers: urls.map(hostOf),
-    name,
+    name: `holdfast ${service}`,
     maxReconnectAttempts: -1,
     // By default the client stops reconnecting after two failed logins, which can happen when an
     // authentication service starts just after the server.

@@ -4,8 +4,13 @@
  * @see docs/nats.md for its guarantees and limitations.
  */
 import type { NodeConnectionOptions } from '@nats-io/transport-node'
-import { type BrokerFactory, createQueuedBroker } from '../../messaging/index.ts'
+import {
+  type BrokerFactory,
+  createQueuedBroker,
+  defaultBrokerPrefix,
+} from '../../messaging/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
+import { inboxPrefix } from './names.ts'
 import { NatsQueues } from './queues.ts'
 
 /** Connection settings and storage limits for the NATS broker. */
@@ -61,15 +66,18 @@ export function nats(options: NatsOptions): BrokerFactory {
   }
   return (context) => {
     const settings = {
-      prefix: options.prefix ?? `holdfast-${context.system.name.replaceAll(/[^\w-]/g, '_')}`,
+      prefix: options.prefix ?? defaultBrokerPrefix(context.system),
       replicas,
       messagesMax: options.messagesMax ?? MESSAGES_MAX_DEFAULT,
       bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
     }
-    const name = `holdfast ${context.service.name}`
-    return createQueuedBroker(
-      context,
-      new NatsQueues(context.world, settings, { servers, name, connection }),
-    )
+    const { name: service } = context.service
+    const address = {
+      servers,
+      service,
+      // With a shared prefix, every service could read the messages that the others fetch.
+      connection: { inboxPrefix: inboxPrefix(settings.prefix, service), ...connection },
+    }
+    return createQueuedBroker(context, new NatsQueues(context.world, settings, address))
   }
 }

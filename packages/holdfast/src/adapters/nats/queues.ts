@@ -51,6 +51,7 @@ import {
   type StreamSettings,
   partitionNames,
 } from './stream-config.ts'
+import { REPLIES_TOKEN } from './names.ts'
 import { natsGuarantees } from './guarantees.ts'
 import { StreamCapacity } from './stream-capacity.ts'
 import { REDELIVERY_DELAY_MS_MAX } from './stall-detector.ts'
@@ -65,6 +66,7 @@ const UNVERIFIED_REDELIVERY_MS = 500
 
 const CONTENT_TYPE_HEADER = 'Content-Type'
 const REPLY_TO_HEADER = 'Holdfast-Reply-To'
+const REPLY_ADDRESS = new RegExp(String.raw`^[^\s$]+\.${REPLIES_TOKEN}\.\w+\.[\w-]+$`)
 
 /** The clients that are available once the connection is open. */
 interface NatsClients {
@@ -162,7 +164,8 @@ export class NatsQueues implements Queues {
 
   listen(onReply: (correlationId: string, body: Uint8Array) => void): string {
     assert(this.#clients !== undefined, 'open() must be called before the queues are used')
-    const address = createInbox(this.#address.connection.inboxPrefix)
+    const { inboxPrefix = '_INBOX' } = this.#address.connection
+    const address = createInbox(`${inboxPrefix}.${REPLIES_TOKEN}`)
     this.#clients.connection.subscribe(`${address}.*`, {
       callback: (error, { subject, data }) => {
         if (error === null) onReply(subject.slice(address.length + 1), data)
@@ -172,7 +175,8 @@ export class NatsQueues implements Queues {
   }
 
   reply(replyTo: string, body: Uint8Array): void {
-    this.#clients?.connection.publish(replyTo, body)
+    // The sender chooses the address, and must not be able to use this service's permissions.
+    if (REPLY_ADDRESS.test(replyTo)) this.#clients?.connection.publish(replyTo, body)
   }
 
   async close(): Promise<void> {
@@ -280,7 +284,8 @@ export class NatsQueues implements Queues {
     const edge = this.#edges.get(queue.edge)
     try {
       const manager = await jetstreamManager(connection, { timeout: REQUEST_MS_MAX })
-      if (edge !== undefined) await ensureStream(manager, this.#settings, edge)
+      if (edge !== undefined)
+        await ensureStream(manager, this.#settings, edge, this.#address.service)
       this.#edgesToRestore.delete(queue.edge)
       // Sequence numbers restart at 1 in a recreated stream.
       this.#partitions.clear()
@@ -300,7 +305,7 @@ export class NatsQueues implements Queues {
         // oxlint-disable-next-line no-await-in-loop -- retries until it succeeds or fails permanently.
         const manager = await jetstreamManager(connection, { timeout: REQUEST_MS_MAX })
         // oxlint-disable-next-line no-await-in-loop -- as above.
-        return await ensureStream(manager, this.#settings, edge)
+        return await ensureStream(manager, this.#settings, edge, this.#address.service)
       } catch (error) {
         const isPermanent = isConfigurationError(error) || isJetStreamDisabled(error, connection)
         if (isHoldfastError(error)) throw error

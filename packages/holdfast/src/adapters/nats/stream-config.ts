@@ -26,6 +26,7 @@ import { nanos } from '@nats-io/transport-node'
 import { PARTITIONS } from '../../outbox/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import type { EventEdge } from '../../model/index.ts'
+import { streamName } from './names.ts'
 
 /**
  * How long a message may stay unacknowledged before it is redelivered. This is three times the
@@ -54,15 +55,22 @@ export function partitionNames(
   { prefix }: StreamSettings,
   { edge, partition }: { readonly edge: string; readonly partition: number },
 ): PartitionNames {
-  const stream = `${prefix}-${edge.replace('>', '-')}`
+  const stream = streamName(prefix, edge)
   return { stream, subject: `${stream}.${partition}`, consumer: `part-${partition}` }
 }
 
-/** Creates or verifies the stream and consumers of an edge. @throws HF_BROKER_MISCONFIGURED */
+/**
+ * Creates or verifies the stream of an edge, and its consumers if `service` is the edge's target. A
+ * producer must not be allowed to create consumers, because a push consumer would deliver its
+ * messages to a subject of its choice.
+ *
+ * @throws HF_BROKER_MISCONFIGURED
+ */
 export async function ensureStream(
   manager: JetStreamManager,
   settings: StreamSettings,
-  { name: edge }: EventEdge,
+  { name: edge, target }: EventEdge,
+  service: string,
 ): Promise<void> {
   const expected = buildStreamConfig(settings, edge)
   const { config: stream } = await manager.streams.add(expected).catch(async (error: unknown) => {
@@ -73,6 +81,7 @@ export async function ensureStream(
     return existing
   })
   verify(`stream ${expected.name}`, stream, expected, VERIFIED_STREAM_SETTINGS)
+  if (service !== target) return
   for (let partition = 0; partition < PARTITIONS; partition += 1) {
     const consumer = buildConsumerConfig(settings, { edge, partition })
     // oxlint-disable-next-line no-await-in-loop -- sequential, to limit the load on a server that is electing leaders.

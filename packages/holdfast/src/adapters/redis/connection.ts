@@ -56,17 +56,13 @@ export class RedisConnection {
     )
   }
 
-  /** Subscribes to a channel, or to a pattern if the name ends in `*`. */
+  /** Subscribes to a channel. */
   async subscribe(
     channel: string,
     onMessage: (channel: string, body: Uint8Array) => void,
   ): Promise<void> {
     const listener = (body: Buffer, from: Buffer): void => onMessage(String(from), body)
-    await this.#execute(() =>
-      channel.endsWith('*')
-        ? this.#client.pSubscribe(channel, listener, true)
-        : this.#client.subscribe(channel, listener, true),
-    )
+    await this.#execute(() => this.#client.subscribe(channel, listener, true))
   }
 
   /** Closes the connection permanently and rejects all pending commands. */

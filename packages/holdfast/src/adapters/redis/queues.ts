@@ -18,11 +18,13 @@ import type { BrokerGuarantees, EventEdge } from '../../model/index.ts'
 import { sleep, uuid, type World } from '../../world/index.ts'
 import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
 import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
+import { edgePrefix, replyPrefix } from './names.ts'
 import { ACK_SCRIPT, SET_IDLE_SCRIPT, PUBLISH_SCRIPT, CLAIM_SCRIPT } from './scripts.ts'
 
-/** The key prefix and the storage limits per edge. */
+/** The key prefix, the service that connects, and the storage limits per edge. */
 export interface RedisQueueSettings {
   readonly prefix: string
+  readonly service: string
   readonly messagesMax: number
   readonly bytesMax: number
 }
@@ -151,16 +153,21 @@ export class RedisQueues implements Queues {
   }
 
   listen(onReply: (correlationId: string, body: Uint8Array) => void): string {
-    const address = `${this.#settings.prefix}:replies:${this.#consumerId}`
-    void this.#subscribe(`${address}.*`, (channel, body) =>
-      onReply(channel.slice(address.length + 1), body),
-    )
+    const address = `${replyPrefix(this.#settings.prefix, this.#settings.service)}${this.#consumerId}`
+    // An ACL allows a pattern subscription only if it lists that exact pattern. Each process
+    // therefore has one channel, and the first line of a reply is its correlation ID.
+    void this.#subscribe(address, (_channel, reply) => {
+      const end = reply.indexOf(NEWLINE)
+      if (end >= 0) onReply(Buffer.from(reply.subarray(0, end)).toString(), reply.subarray(end + 1))
+    })
     return address
   }
 
   reply(replyTo: string, body: Uint8Array): void {
+    const end = replyTo.lastIndexOf('.')
+    const reply = Buffer.concat([Buffer.from(`${replyTo.slice(end + 1)}\n`), body])
     // If the response is lost, the sender delivers the message again.
-    this.#commands.command('PUBLISH', replyTo, body).catch(() => undefined)
+    this.#commands.command('PUBLISH', replyTo.slice(0, end), reply).catch(() => undefined)
   }
 
   async close(): Promise<void> {
@@ -257,15 +264,16 @@ export class RedisQueues implements Queues {
   }
 
   #streamKey({ edge, partition }: Partition): string {
-    return `${this.#settings.prefix}:${edge}:${partition}`
+    return `${edgePrefix(this.#settings.prefix, edge)}${partition}`
   }
 
   #byteCountKey({ edge }: Partition): string {
-    return `${this.#settings.prefix}:${edge}:bytes`
+    return `${edgePrefix(this.#settings.prefix, edge)}bytes`
   }
 }
 
 const EMPTY = new Uint8Array()
+const NEWLINE = 0x0a
 
 function replyToArray(reply: RedisReply | undefined): readonly RedisReply[] {
   return Array.isArray(reply) ? reply : []

@@ -3,7 +3,11 @@
  *
  * @see docs/redis.md for its guarantees and limitations.
  */
-import { type BrokerFactory, createQueuedBroker } from '../../messaging/index.ts'
+import {
+  type BrokerFactory,
+  createQueuedBroker,
+  defaultBrokerPrefix,
+} from '../../messaging/index.ts'
 import { HoldfastError } from '../../errors/index.ts'
 import { RedisQueues } from './queues.ts'
 
@@ -44,7 +48,8 @@ export function redis(options: RedisOptions): BrokerFactory {
     createQueuedBroker(
       context,
       new RedisQueues(context.world, url, {
-        prefix: options.prefix ?? `holdfast-${context.system.name.replaceAll(/[^\w-]/g, '_')}`,
+        prefix: options.prefix ?? defaultBrokerPrefix(context.system),
+        service: context.service.name,
         messagesMax: options.messagesMax ?? MESSAGES_MAX_DEFAULT,
         bytesMax: options.bytesMax ?? BYTES_MAX_DEFAULT,
       }),

@@ -20,6 +20,8 @@
  *       parked without another attempt, and the relay then records each attempt before making it
  *       (V5 in `messaging/relay/dispatcher.ts`).
  *   I5. No error ends the loop, and one queue cannot block another.
+ *   I6. The queue determines the producer. A message with an event of another edge or producer is
+ *       forged, and is neither delivered nor parked.
  */
 import { type Code, HoldfastError, isHoldfastError } from '../../errors/index.ts'
 import { sleep } from '../../world/index.ts'
@@ -163,7 +165,7 @@ export class ConsumerLoop {
   ): Promise<HoldfastError | undefined> {
     const shouldRequeue = (failure: HoldfastError): boolean =>
       received.redeliveries < REDELIVERIES_MAX && isUnrelatedToMessage(failure)
-    const envelopes = this.#decode(received)
+    const envelopes = this.#decode(queue, received)
     const blocked = new Set(await parking.findBlockedKeys(envelopes.map(({ key }) => key)))
     const unblocked = envelopes.filter(({ key }) => !blocked.has(key))
     let remaining = envelopes
@@ -211,9 +213,11 @@ export class ConsumerLoop {
   }
 
   /** Decodes the events in a message. An invalid message is reported and treated as empty. */
-  #decode({ type, body }: ReceivedMessage): readonly Envelope[] {
+  #decode({ edge }: Partition, { type, body }: ReceivedMessage): readonly Envelope[] {
     try {
-      return type === BATCH_MEDIA_TYPE ? readEnvelopes(body) : [readEnvelope(body)]
+      const envelopes = type === BATCH_MEDIA_TYPE ? readEnvelopes(body) : [readEnvelope(body)]
+      assertBelongTo(edge, envelopes)
+      return envelopes
     } catch (error) {
       this.#reportError(error)
       return []
@@ -264,6 +268,18 @@ const PRODUCER_INSTANCE_CODES: ReadonlySet<Code> = new Set([
 function createCrashError(times: number): HoldfastError {
   const detail = `the consumer stopped responding ${times} times while processing this message`
   return new HoldfastError('HF_CONNECTION_LOST', { detail })
+}
+
+/** @throws HF_CALLER_DENIED (effect none) if an event does not belong in the edge's queue (I6). */
+function assertBelongTo(edge: string, envelopes: readonly Envelope[]): void {
+  const eventPrefix = `${sourceOf(edge)}.`
+  const forged = envelopes.find((each) => each.edge !== edge || !each.event.startsWith(eventPrefix))
+  if (forged === undefined) return
+  throw new HoldfastError('HF_CALLER_DENIED', {
+    edge,
+    detail: `a message in the queue of ${edge} was discarded, because it claims to be ${forged.event} over ${forged.edge}`,
+    fix: "Find out who published it, and check the broker's permissions.",
+  })
 }
 
 function sourceOf(edge: string): string {

@@ -150,7 +150,8 @@ async function probeHealth(
       signal: timed.signal,
       responseBytesMax: RESPONSE_BYTES_MAX,
     })
-    return response.status < GATEWAY_STATUS_MIN
+    // An instance that denies the probe says nothing about its health.
+    return response.status < GATEWAY_STATUS_MIN && response.status !== 403
   } catch {
     return false
   } finally {

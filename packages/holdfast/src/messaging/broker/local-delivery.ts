@@ -37,6 +37,8 @@ export class LocalDelivery {
     return this.#handle({
       method: 'POST',
       path: EVENTS_PATH,
+      // The source is this service, or the only service that the broker lets write to the queue.
+      caller: source,
       headers: {
         [header.contentType]: type,
         [header.deadline]: String(timeoutMs),

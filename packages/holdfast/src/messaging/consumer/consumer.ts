@@ -15,6 +15,7 @@
  *       returned to `prepare` is never passed on as this service's own.
  *   C6. The consumer responds at the sender's deadline even if work is still pending. Otherwise,
  *       hung deliveries would eventually occupy all of the service's concurrency slots.
+ *   C7. No event of a delivery is processed unless the caller may deliver all of them.
  */
 import { Deadline, getHybridClock, formatHlc } from '../../time/index.ts'
 import { assert, catalog, HoldfastError, isHoldfastError } from '../../errors/index.ts'
@@ -36,6 +37,7 @@ import {
 import { findDatabaseError, type Transaction } from '../../db/index.ts'
 import { type IncomingRequest, type WireResponse, withDeadline } from '../../world/index.ts'
 import {
+  AccessControl,
   type CallFactory,
   createServiceCallFactory,
   problemReply,
@@ -89,6 +91,7 @@ export async function receive(
   serviceContext: ServiceContext,
   request: IncomingRequest,
   dependencies: CallFactory = createServiceCallFactory(serviceContext),
+  accessControl: AccessControl = new AccessControl(serviceContext),
 ): Promise<WireResponse> {
   const { clock, random } = serviceContext.world
   const trace = childTrace(random, parseTraceparent(request.headers[header.traceparent]))
@@ -96,7 +99,9 @@ export async function receive(
   try {
     const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
     const delivery = { serviceContext, deadline, signal: request.signal, dependencies }
-    const envelopes = deduplicate(await readRequest(delivery, request))
+    const sent = await readRequest(delivery, request)
+    accessControl.assertMayDeliver(request, sent)
+    const envelopes = deduplicate(sent)
     if (envelopes[0] !== undefined) operation = operationNameOf(serviceContext, envelopes[0])
     const traceOf = ({ traceparent }: Envelope): Trace =>
       envelopes.length === 1 ? trace : childTrace(random, parseTraceparent(traceparent))
@@ -333,6 +338,8 @@ async function runPrepare(
  */
 function isDependencyUnavailable(cause: unknown): cause is HoldfastError {
   if (!isHoldfastError(cause)) return false
+  // A denial ends when the dependency is deployed with the edge.
+  if (cause.code === 'HF_CALLER_DENIED') return true
   const { status } = catalog[cause.code]
   return status === 503 || status === 504 || cause.code === 'HF_CONNECTION_LOST'
 }

@@ -7,8 +7,8 @@
  * therefore distinguishes three cases:
  *
  *   1. The consumer or broker was not reached (HF_CALL_NOT_SENT, HF_BROKER_UNAVAILABLE,
- *      HF_BROKER_FULL). The row is unchanged, and the whole edge backs off for as long as the
- *      outage lasts.
+ *      HF_BROKER_FULL), or the consumer denies the producer (HF_CALLER_DENIED). The row is
+ *      unchanged, and the whole edge backs off for as long as that lasts.
  *   2. The consumer is temporarily unavailable (status 503), another transaction holds a lock that
  *      the handler needs, or all messages of the type are failing (`event-type-breaker.ts`). The
  *      message is retried, and its attempt count is capped below the dead-letter limit.
@@ -112,6 +112,7 @@ const UNREACHABLE_CODES: ReadonlySet<Code> = new Set([
   'HF_CALL_NOT_SENT',
   'HF_BROKER_UNAVAILABLE',
   'HF_BROKER_FULL',
+  'HF_CALLER_DENIED',
 ])
 
 /** Returns the delay in milliseconds after `failure`, given the number of earlier failures. */

@@ -36,10 +36,11 @@ export function createServiceClient(serviceContext: ServiceContext): Call {
 }
 
 /**
- * Creates a client for a program that is not a Holdfast service. It can call over any edge.
+ * Creates a client for a program that is not a Holdfast service. Services accept its calls only if
+ * the system declares it under `name`, with `client`.
  *
  * @example
- * const call = createClient({ world, resolve: () => 'http://payments:8080' })
+ * const call = createClient({ world, name: 'support', resolve: () => 'http://payments:8080' })
  * const receipt = await call(pay.authorize, { orderId: 'o1', cents: 500 })
  */
 export function createClient(options: {

@@ -50,7 +50,7 @@ export const NO_PARAMS: Params = {}
 const eventsRoute: Route = { kind: 'events' }
 
 /**
- * The clients that a router serves. Internal callers can call every operation and deliver events.
+ * The clients that a router serves. Every operation and event delivery has an internal route.
  */
 export type Audience = 'internal' | 'public'
 

@@ -23,6 +23,7 @@ import { admission, limit, inFlightSlot, UPLOADS_MAX } from './load-shedding.ts'
 import { composePipeline } from './run-pipeline.ts'
 import { quota, SHARED_QUOTA_WAIT_MS_MAX, sharedQuota } from './rate-limit.ts'
 import {
+  access,
   body,
   deadline,
   drain,
@@ -73,8 +74,13 @@ export const serverStages: readonly Stage[] = [
     create: errorMapping,
   },
   {
+    name: 'access',
+    why: 'is the first check, so a caller without an edge cannot learn which routes exist, use a quota or read a stored response',
+    create: access,
+  },
+  {
     name: 'route',
-    why: 'is the first check, because it is cheap and rejects most unwanted traffic',
+    why: 'runs before the other checks, because it is cheap and rejects most unwanted traffic',
     create: route,
   },
   {

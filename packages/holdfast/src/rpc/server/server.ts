@@ -4,6 +4,7 @@
 import type { WireHandler } from '../../world/index.ts'
 import type { ServiceContext } from '../../context/index.ts'
 import { type CallFactory, createServiceCallFactory, type Permits } from '../client/client.ts'
+import { AccessControl } from './access-control.ts'
 import { DrainState } from './drain.ts'
 import { createRequestContext, type EventReceiver } from './types.ts'
 import { createServerPipeline } from './server-pipeline.ts'
@@ -31,6 +32,8 @@ export interface Server {
   permits(): readonly Permits[]
   /** Makes the service's outgoing calls. Background work shares its breakers and budgets. */
   readonly calls: CallFactory
+  /** Decides which internal requests the service accepts. */
+  readonly accessControl: AccessControl
 }
 
 /** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
@@ -40,6 +43,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
   const dependencies = createServiceCallFactory(serviceContext)
   const server = {
     serviceContext,
+    accessControl: new AccessControl(serviceContext),
     drainState,
     loadMonitor,
     router: createRouter(serviceContext.service),
@@ -60,6 +64,7 @@ export function createRpcServer(serviceContext: ServiceContext, receive: EventRe
       loadMonitor.close()
     },
     calls: dependencies,
+    accessControl: server.accessControl,
     inFlight: () => drainState.inFlight,
     permits: () => dependencies.permits(),
   }

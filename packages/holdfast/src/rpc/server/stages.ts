@@ -8,6 +8,7 @@ import { describeIssues } from '../../model/index.ts'
 import { formatTraceparent, runInContext } from '../../telemetry/index.ts'
 import { FairSlots } from '../../policy/index.ts'
 import { TimedSignal, timerAt } from '../../world/index.ts'
+import { identifyCaller } from './access-control.ts'
 import { readInput } from './body.ts'
 import {
   accountOf,
@@ -27,7 +28,7 @@ import { prebuildRejection } from '../protocol/prebuilt-rejections.ts'
 import type { PublicPolicy } from './public-request.ts'
 import { NO_PARAMS } from './router.ts'
 import { type ValidationResult, publicIssues, validate } from '../../serialization/index.ts'
-import { header, readCaller, readDeadlineMs } from '../protocol/headers.ts'
+import { header, readDeadlineMs } from '../protocol/headers.ts'
 
 /**
  * A placeholder for the socket limits that the listener enforces before a request exists. It lets
@@ -44,10 +45,7 @@ export function sockets(): undefined {
 export function identity(): Interceptor {
   return {
     onRequest: (incoming) => {
-      const { caller, headers } = incoming.request
-      // The header is not authenticated. It only separates the idempotency keys of well-behaved
-      // callers.
-      incoming.caller = caller ?? readCaller(headers[header.caller])
+      incoming.caller = identifyCaller(incoming.request)
       return undefined
     },
   }
@@ -136,6 +134,14 @@ function unexpectedError(cause: unknown): HoldfastError {
   return new HoldfastError('HF_HANDLER_FAILED', { detail: 'an unexpected error was thrown', cause })
 }
 
+/** Rejects internal requests that no declared edge allows. Public routes have no edges. */
+export function access({ accessControl }: ServerContext): Interceptor {
+  return {
+    onRequest: ({ request, caller, route: found, publicAddress }) =>
+      publicAddress === undefined ? accessControl.checkRequest(request, caller, found) : undefined,
+  }
+}
+
 /** Rejects requests with an unknown path or method. */
 export function route({ serviceContext }: ServerContext): Interceptor {
   return {
@@ -174,6 +180,7 @@ export function events({
   serviceContext,
   drainState,
   dependencies,
+  accessControl,
   receive,
 }: ServerContext): Interceptor {
   const deliver = async ({
@@ -181,7 +188,7 @@ export function events({
     deadline: requestDeadline,
   }: RequestContext): Promise<Reply> => {
     drainState.recordDeadline(requestDeadline)
-    const response = await receive(serviceContext, request, dependencies)
+    const response = await receive(serviceContext, request, dependencies, accessControl)
     return { ...response, headers: { ...response.headers }, code: undefined, isReplayed: false }
   }
   return {

@@ -17,6 +17,7 @@ import type { ServiceContext } from '../../context/index.ts'
 import type { CallFactory } from '../client/client.ts'
 import { readCriticality, readUserPriority } from '../protocol/criticality.ts'
 import type { Degradation } from '../protocol/degraded.ts'
+import type { AccessControl } from './access-control.ts'
 import type { DrainState } from './drain.ts'
 import type { PendingRequest, LoadMonitor, AdmittedRequest } from './load-monitor.ts'
 import type { PublicPolicy } from './public-request.ts'
@@ -28,6 +29,7 @@ import { ANONYMOUS, header } from '../protocol/headers.ts'
 export interface ServerContext {
   readonly serviceContext: ServiceContext
   readonly router: Router
+  readonly accessControl: AccessControl
   readonly publicPolicy: PublicPolicy
   readonly drainState: DrainState
   readonly loadMonitor: LoadMonitor
@@ -41,6 +43,7 @@ export type EventReceiver = (
   serviceContext: ServiceContext,
   request: IncomingRequest,
   calls: CallFactory,
+  accessControl: AccessControl,
 ) => Promise<WireResponse>
 
 /** The state of one request. Each stage records what it has determined and what it must release. */

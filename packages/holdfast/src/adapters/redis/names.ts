@@ -1,0 +1,13 @@
+/**
+ * The Redis names that the adapter uses and that the generated permissions refer to.
+ */
+
+/** Returns the start of every key and notification channel of an edge. */
+export function edgePrefix(prefix: string, edge: string): string {
+  return `${prefix}:${edge}:`
+}
+
+/** Returns the start of the channels on which a producer's instances receive replies. */
+export function replyPrefix(prefix: string, service: string): string {
+  return `${prefix}:replies:${service}:`
+}

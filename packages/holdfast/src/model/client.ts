@@ -1,0 +1,39 @@
+/**
+ * A client is a program that calls services but is not a service itself, such as a script, an
+ * admin tool or a web server that uses `createClient`.
+ */
+import { HoldfastError } from '../errors/index.ts'
+import type { Edge } from './edge.ts'
+import { deepFreeze } from './freeze.ts'
+import { assertKnownOptions } from './options.ts'
+
+/** A declared client. */
+export interface ClientDeclaration {
+  readonly name: string
+  readonly uses: readonly Edge[]
+}
+
+/** The same rule as for services, because both kinds of name are identities of callers. */
+const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
+
+/**
+ * Declares a program that may call the operations of the edges in `uses`. List it in the system's
+ * `clients`. `name` is the identity in its certificate, and the `name` that it passes to
+ * `createClient`.
+ *
+ * @throws HF_DECLARATION_INVALID if the name is not 1 to 63 letters and digits that start with a
+ *   lowercase letter.
+ * @example
+ * const refunds = edge(payments, { deadline: '5s', only: ['refund'] })
+ * system('shop', { services, clients: [client('support', { uses: [refunds] })] })
+ */
+export function client(
+  name: string,
+  options: { readonly uses: readonly Edge[] },
+): ClientDeclaration {
+  assertKnownOptions(`client '${name}'`, options, ['uses'])
+  if (NAME_PATTERN.test(name)) return deepFreeze({ name, uses: options.uses })
+  throw new HoldfastError('HF_DECLARATION_INVALID', {
+    detail: `client '${name}': the name must be 1 to 63 letters and digits, and start with a lowercase letter`,
+  })
+}

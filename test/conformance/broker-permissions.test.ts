@@ -1,0 +1,173 @@
+/**
+ * Runs a system on real NATS and Redis servers under the generated permissions, and then attacks
+ * it with the credentials of `orders` and `ledger`.
+ */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { jetstream, jetstreamManager } from '@nats-io/jetstream'
+import { connect, type NatsConnection } from '@nats-io/transport-node'
+import { generateNatsPermissions, generateRedisPermissions } from 'holdfast/internal'
+import { serve, type TelemetryEvent } from 'holdfast/node'
+import { RedisConnection } from '../../packages/holdfast/src/adapters/redis/connection.ts'
+import { accessSystem, cloudEvent } from '../support/access-system.ts'
+import { waitUntil } from '../support/broker-rig.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { NatsCluster } from '../support/nats-server.ts'
+import { RedisServer } from '../support/redis-server.ts'
+
+const USERS = ['orders', 'payments', 'ledger', 'billing']
+const FORGED = JSON.stringify(cloudEvent('payments.charged', 'forged'))
+
+const urlOf = (url: string, user: string): string => url.replace('//', `//${user}:secret-${user}@`)
+
+interface Shop extends AsyncDisposable {
+  readonly telemetry: readonly TelemetryEvent[]
+  /** Places an order, and waits until both of its events are consumed and acknowledged. */
+  placeOrder(): Promise<void>
+}
+
+async function startShop(
+  variable: string,
+  url: string,
+  ack: 'broker' | 'end-to-end',
+): Promise<Shop> {
+  const telemetry: TelemetryEvent[] = []
+  const credentials = USERS.map((user) => [`${variable}_${user.toUpperCase()}`, urlOf(url, user)])
+  const running = await serve(accessSystem({ ack }), {
+    environment: {
+      PORT: '0',
+      DATABASE_URL: await freshPostgresUrl(),
+      [variable]: url,
+      ...Object.fromEntries(credentials),
+    },
+    onTelemetry: (event) => telemetry.push(event),
+  })
+  const count = (type: TelemetryEvent['type']): number =>
+    telemetry.filter((each) => each.type === type).length
+  const request = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"id":"a"}',
+  }
+  return {
+    telemetry,
+    async placeOrder() {
+      await waitUntil(
+        'the order is placed',
+        async () => (await fetch(`${running.origin}/orders`, request)).ok,
+      )
+      await waitUntil(
+        'its events arrive',
+        () => count('event.consumed') >= 2 && count('event.delivered') === 2,
+      )
+    },
+    [Symbol.asyncDispose]: () => running.drain(),
+  }
+}
+
+async function assertForgeryIsDiscarded({ telemetry }: Shop): Promise<void> {
+  await waitUntil('the forged event is reported', () =>
+    telemetry.some((each) => each.type === 'error' && each.code === 'HF_CALLER_DENIED'),
+  )
+  assert.ok(!telemetry.some((each) => 'id' in each && each.id === 'forged'))
+}
+
+async function startNats(): Promise<NatsCluster> {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-nats-config-'))
+  const passwords = USERS.map((user) => `NATS_PASSWORD_${user.toUpperCase()}: "secret-${user}"`)
+  // NATS looks for a variable in the enclosing blocks before it reads the environment.
+  const config = generateNatsPermissions(accessSystem()).replace('{', `{\n${passwords.join('\n')}`)
+  writeFileSync(join(folder, 'nats.conf'), config)
+  return NatsCluster.start(1, ['-js', '-c', join(folder, 'nats.conf')]).finally(() =>
+    rmSync(folder, { recursive: true }),
+  )
+}
+
+async function attackNats(url: string, shop: Shop): Promise<void> {
+  const login = (user: string): Promise<NatsConnection> =>
+    connect({
+      servers: url,
+      user,
+      pass: `secret-${user}`,
+      inboxPrefix: `_INBOX.holdfast-shop.${user}`,
+    })
+  const [orders, ledger] = await Promise.all([login('orders'), login('ledger')])
+  const [own, other] = ['holdfast-shop-orders-ledger', 'holdfast-shop-payments-ledger']
+  const denied = /permissions violation/i
+  try {
+    const manager = await jetstreamManager(orders)
+    await assert.rejects(orders.request(`${other}.0`, FORGED), denied)
+    await assert.rejects(ledger.request(`${other}.0`, FORGED), denied)
+    await assert.rejects(manager.streams.getMessage(other, { seq: 1 }), denied)
+    await assert.rejects(manager.streams.delete(own), denied)
+    await assert.rejects(
+      manager.consumers.add(own, { name: 'push', deliver_subject: `${other}.0` }),
+      denied,
+    )
+    await assert.rejects(async () => {
+      for await (const message of orders.subscribe('_INBOX.>')) assert.fail(message.subject)
+    }, denied)
+    await jetstream(orders).publish(`${own}.0`, FORGED)
+    await assertForgeryIsDiscarded(shop)
+  } finally {
+    await Promise.all([orders.close(), ledger.close()])
+  }
+}
+
+async function attackRedis(url: string, shop: Shop): Promise<void> {
+  const login = (user: string): RedisConnection => new RedisConnection(new URL(urlOf(url, user)))
+  const [orders, ledger] = [login('orders'), login('ledger')]
+  const [own, other] = ['holdfast-shop:orders>ledger:0', 'holdfast-shop:payments>ledger:0']
+  const fields = ['*', 'type', '', 'to', '', 'body', FORGED]
+  const script = `return redis.call('XADD', unpack(ARGV))`
+  const denied = /NOPERM|can't (?:access|run)|ACL/
+  try {
+    await assert.rejects(orders.command('XADD', other, ...fields), denied)
+    await assert.rejects(ledger.command('XADD', other, ...fields), denied)
+    await assert.rejects(orders.command('EVAL', script, 0, other, ...fields), denied)
+    await assert.rejects(ledger.command('EVAL', script, 1, other, other, ...fields), denied)
+    await assert.rejects(orders.command('XRANGE', other, '-', '+'), denied)
+    await assert.rejects(orders.command('FLUSHALL'), denied)
+    await assert.rejects(
+      orders.subscribe('holdfast-shop:replies:payments:1', () => {}),
+      denied,
+    )
+    await orders.command('XADD', own, ...fields)
+    await assertForgeryIsDiscarded(shop)
+  } finally {
+    orders.close()
+    ledger.close()
+  }
+}
+
+for (const ack of ['broker', 'end-to-end'] as const) {
+  test(`NATS with ${ack} acknowledgment delivers events and refuses forged ones`, async (context) => {
+    const cluster = await startNats()
+    context.after(() => cluster.stop())
+    const [url = ''] = cluster.urls
+    await using shop = await startShop('HOLDFAST_NATS_URL', url, ack)
+
+    await shop.placeOrder()
+
+    assert.doesNotMatch(cluster.server('n0').output, /Violation/)
+    await attackNats(url, shop)
+  })
+
+  test(`Redis with ${ack} acknowledgment delivers events and refuses forged ones`, async (context) => {
+    const server = await RedisServer.start()
+    context.after(() => server.stop())
+    for (const user of USERS)
+      await server.command('ACL', 'SETUSER', user, 'on', `>secret-${user}`, '+@all', '~*')
+    for (const line of generateRedisPermissions(accessSystem()).split('\n'))
+      await server.command(...line.split(' '))
+    await using shop = await startShop('HOLDFAST_REDIS_URL', server.url, ack)
+
+    await shop.placeOrder()
+
+    assert.deepEqual(await server.command('ACL', 'LOG'), [])
+    await attackRedis(server.url, shop)
+  })
+}

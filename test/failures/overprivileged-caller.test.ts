@@ -1,0 +1,84 @@
+/**
+ * X3: every service may call everything.
+ *
+ * An attacker who controls one service has its valid identity, and tries to issue refunds and to
+ * forge events with it. The invariants are those of `rpc/server/access-control.ts`.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
+import { accessSystem, cloudEvent, orders, type Release } from '../support/access-system.ts'
+
+const stubs = { billing: () => async () => ({ status: 404, headers: {}, body: new Uint8Array() }) }
+
+/** Returns the statuses of a legitimate charge, a refund and a forged event, all sent as `orders`. */
+async function attack(release: Release): Promise<readonly number[]> {
+  const statuses: number[] = []
+  const workload = async (world: WorkloadContext): Promise<void> => {
+    const post = async (
+      target: string,
+      path: string,
+      body: unknown,
+      type = 'json',
+    ): Promise<void> => {
+      const headers = { 'content-type': `application/${type}`, 'holdfast-caller': 'support' }
+      const request = { method: 'POST', path, body, headers, caller: 'orders' }
+      statuses.push((await world.request(target, request)).status)
+    }
+    await post('payments', '/payments/charge', { id: 'a' })
+    await post('payments', '/payments/refund', { id: 'a' })
+    await post(
+      'ledger',
+      '/holdfast/events',
+      cloudEvent('payments.charged', 'b'),
+      'cloudevents+json',
+    )
+  }
+  const { violations } = await simulate(accessSystem(release), {
+    seeds: 1,
+    faults: [],
+    stubs,
+    workload,
+    allow: { noResult: ['payments.refund', 'ledger POST /holdfast/events'] },
+  })
+  assert.deepEqual(violations, [])
+  return statuses
+}
+
+test('a compromised service whose edge allows every operation can issue refunds', async () => {
+  assert.deepEqual((await attack({ only: 'all' })).slice(0, 2), [200, 200])
+})
+
+test('with `only`, it can neither issue refunds nor forge the events of another service', async () => {
+  assert.deepEqual(await attack({ only: ['charge'] }), [200, 403, 403])
+})
+
+async function deploy(previous: Release, next: Release): Promise<string> {
+  const { violations } = await simulate(accessSystem(next), {
+    seeds: 8,
+    faults: [],
+    stubs,
+    previousVersion: accessSystem(previous),
+    workload: async (world) => {
+      for (let n = 0; n < 8; n += 1) {
+        await world.client(orders).place.outcome({ id: `o${n}` })
+        await world.sleep('1s')
+      }
+    },
+  })
+  return JSON.stringify(violations)
+}
+
+const LISTED: Release = { only: ['charge', 'balance'] }
+const CALLED: Release = { ...LISTED, checksBalance: true }
+
+test('a mixed-version simulation reports a call that is released with its permission', async () => {
+  assert.match(
+    await deploy({}, CALLED),
+    /orders>payments\.balance: HF_CALLER_DENIED.*one release before/,
+  )
+})
+
+test('it passes if the permission was released first', async () => {
+  assert.equal(await deploy(LISTED, CALLED), '[]')
+})
