@@ -45,7 +45,7 @@ export function withLines(text: string): string {
 function renderLine(code: string): string {
   // `code` is a call to `edge()`, which either returns an edge or throws.
   const pay = runInNewContext(code, { edge, payments }) as Edge
-  const [, operation = 'authorize'] = /ops: \{ (\w+):/.exec(code) ?? []
+  const [, operation = 'authorize'] = /(?:ops: \{ |only: \[')(\w+)/.exec(code) ?? []
   const orders = service(contract('orders', {}), sql({ migrations: new URL('file:///orders/') }), {
     uses: [pay],
     handlers: {},

@@ -153,9 +153,8 @@ export interface BaseEdgeOptions<
    * and the map draws only these. `'all'` includes operations that are added to the contract later.
    *
    * @example
-   * edge(payments, { deadline: '3s', only: ['authorize'] })
-   * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
-   * //   outcome may be UNKNOWN; idempotency key: orderId
+   * edge(payments, { deadline: '3s', only: ['balance'] })
+   * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out); read-only
    */
   readonly only?: readonly Only[] | 'all'
   /**
@@ -284,13 +283,13 @@ export function edge<C extends Contract, Only extends keyof Callable<C> = keyof 
   // The options that the compiler allows for each operation are a subset of OperationDeclaration.
   const declared = (options.ops ?? {}) as Readonly<Record<string, OperationDeclaration>>
   assertKnownOptions(`edge to '${name}'`, options, EDGE_OPTIONS)
+  const shared = resolveEdgePolicy(name, options)
   const selected = selectOperations(contract, options.only)
   for (const each of Object.keys(declared)) {
     if (!(each in operations)) throwInvalidEdge(name, `the contract has no operation '${each}'`)
     if (!selected.includes(each))
       throwInvalidEdge(name, `\`ops\` has options for '${each}', which is not in \`only\``)
   }
-  const shared = resolveEdgePolicy(name, options)
   const callable = selected.flatMap((key) => {
     const operation = operations[key]
     if (operation === undefined || operation.kind === 'event') return []

@@ -3,7 +3,7 @@
  * Holdfast.
  */
 import { type FunctionsOf, type Wrapped, wrapFunctions, type WrapOptions } from '../../rpc/index.ts'
-import type { Contract, Edge } from '../../model/index.ts'
+import type { Callable, Contract, Edge } from '../../model/index.ts'
 import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.ts'
 
 /**
@@ -11,7 +11,7 @@ import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.t
  * breaker, bulkhead, cache and fallback. Each operation that you implement becomes a function with
  * the four outcomes of a call.
  *
- * @throws HF_DECLARATION_INVALID if a function matches no operation, or if its operation uses
+ * @throws HF_DECLARATION_INVALID if a function matches no operation of the edge, or if its operation uses
  *   hedging.
  * @example
  * const stripe = wrap(pay, {
@@ -19,11 +19,11 @@ import { nodeClock, nodeRandom, createNodeTimerWheel } from '../../world/index.t
  * })
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })
  */
-export function wrap<C extends Contract, F extends FunctionsOf<C>>(
-  edge: Edge<C>,
-  functions: F,
-  options: Partial<WrapOptions> = {},
-): Wrapped<C, keyof F> {
+export function wrap<
+  C extends Contract,
+  F extends FunctionsOf<C>,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+>(edge: Edge<C, Only>, functions: F, options: Partial<WrapOptions> = {}): Wrapped<C, keyof F> {
   const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
   return wrapFunctions(edge, functions, { world, ...options })
 }

@@ -143,8 +143,12 @@ export function buildFunctionStages(implementation: FunctionImplementation): rea
  * )
  * const receipt = await stripe.charge({ orderId: 'o1', cents: 500 })
  */
-export function wrapFunctions<C extends Contract, F extends FunctionsOf<C>>(
-  edge: Edge<C>,
+export function wrapFunctions<
+  C extends Contract,
+  F extends FunctionsOf<C>,
+  Only extends keyof Callable<C> = keyof Callable<C>,
+>(
+  edge: Edge<C, Only>,
   functions: F,
   { world, onTelemetry, name = ANONYMOUS, classifyError }: WrapOptions,
 ): Wrapped<C, keyof F> {

@@ -28,6 +28,7 @@ test('the stages are in the expected order, and each explains its position', () 
       'response headers',
       'retry-after jitter',
       'error mapping',
+      'access',
       'route',
       'drain',
       'events',
