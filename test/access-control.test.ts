@@ -320,10 +320,20 @@ for (const transport of ['http', 'mux'] as const) {
   })
 }
 
-test('the mode is enforce unless HOLDFAST_ACCESS is exactly audit', () => {
-  const modeOf = (text?: string): string =>
-    readConfig({ HOLDFAST_ACCESS: text }, accessSystem()).access
+const modeOf = (text?: string): string =>
+  readConfig({ HOLDFAST_ACCESS: text }, accessSystem()).access
 
+test('the mode is enforce unless HOLDFAST_ACCESS is exactly audit', () => {
   assert.deepEqual([modeOf(), modeOf(''), modeOf('audit')], ['enforce', 'enforce', 'audit'])
   assert.throws(() => modeOf('off'), /HOLDFAST_ACCESS must be 'enforce' or 'audit'/)
+})
+
+test("a service's broker URL needs the shared one, and is never shown in an error", () => {
+  const own = { HOLDFAST_REDIS_URL_ORDERS: 'http://orders:secret@r0' }
+
+  assert.throws(() => readConfig(own, accessSystem()), /is set, but HOLDFAST_REDIS_URL is not/)
+  assert.throws(
+    () => readConfig({ ...own, HOLDFAST_REDIS_URL: 'redis://r0' }, accessSystem()),
+    (error) => /same form/.test(String(error)) && !String(error).includes('secret'),
+  )
 })

@@ -279,7 +279,7 @@ for (const engine of engines) {
       assert.deepEqual(serviceContext.telemetry, [])
     })
 
-    test('an edge to another service is rejected with HF_EVENT_NO_SUBSCRIPTION', async () => {
+    test('an edge to another service or from another producer is rejected', async () => {
       const responses = await Promise.all(
         ['orders>mail', 'mail>inventory', 'unknown>inventory'].map((edge) =>
           post(inventory(), { ...placed, edge }),
@@ -288,7 +288,11 @@ for (const engine of engines) {
 
       assert.deepEqual(
         responses.map((each) => [each.status, parseProblem(each)['code']]),
-        responses.map(() => [404, 'HF_EVENT_NO_SUBSCRIPTION']),
+        [
+          [404, 'HF_EVENT_NO_SUBSCRIPTION'],
+          [403, 'HF_CALLER_DENIED'],
+          [403, 'HF_CALLER_DENIED'],
+        ],
       )
     })
 

@@ -15,6 +15,7 @@ const LINES = 30
 
 async function simulateOrders(system: System, seeds: number): Promise<SimulationResult> {
   return simulate(system, {
+    access: 'audit', // The naive version declares no edges.
     seeds,
     // Suppress the simulator's own report of the dual write, so that the test can observe the
     // damage.

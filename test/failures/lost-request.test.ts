@@ -18,6 +18,7 @@ test('without a deadline, a lost request blocks for five minutes until `fetch` t
 
   let longestMs = 0
   await simulate(naiveSystem, {
+    access: 'audit', // The naive version declares no edges.
     seeds: 4,
     faults: ['request-loss'],
     stubs: { till: tillWithoutDeadline },

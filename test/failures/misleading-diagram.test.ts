@@ -27,6 +27,7 @@ async function observeOneRequest(
   const down = createStockStub(() => 503)
   const { observation, result } = await observeSimulation(system, {
     postgres: openPgliteMemory,
+    access: 'audit',
     seeds: 1,
     faults: [],
     allow: whileStockIsDown(system),
@@ -54,7 +55,7 @@ test('the map reports each undeclared edge as an error', async () => {
 
   assert.deepEqual(
     undeclared.map(({ severity, location }) => `${severity} ${location}`).toSorted(),
-    ['error depot>stock', 'error page>shelves', 'error shelves>depot'],
+    ['error depot>stock', 'error page>shelves.count', 'error shelves>depot.count'],
   )
 })
 

@@ -102,16 +102,19 @@ test('with a quota, the crawler gets 429 with Retry-After and the shop is unaffe
 /** Returns how many of a crawler's 120 concurrent requests three instances serve. */
 async function countServed(scope: 'instance' | 'global'): Promise<number> {
   const statuses: number[] = []
-  const { violations } = await simulate(pageWithQuota({ perSecond: 1, burst: 20, scope }), {
-    seeds: 1,
-    faults: [],
-    instances: { page: 3 },
-    stubs: { stock: createStockStub(() => 200).stub },
-    workload: async (world) =>
-      world.concurrently(120, async (n) => {
-        statuses.push((await send(world, 'crawler', `c${n}`)).status)
-      }),
-  })
+  const { violations } = await simulate(
+    withClients(pageWithQuota({ perSecond: 1, burst: 20, scope })),
+    {
+      seeds: 1,
+      faults: [],
+      instances: { page: 3 },
+      stubs: { stock: createStockStub(() => 200).stub },
+      workload: async (world) =>
+        world.concurrently(120, async (n) => {
+          statuses.push((await send(world, 'crawler', `c${n}`)).status)
+        }),
+    },
+  )
   assert.deepEqual(violations, [])
   return statuses.filter((status) => status === 200).length
 }

@@ -6,8 +6,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { system } from 'holdfast'
 import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
-import { accessSystem, cloudEvent, orders, type Release } from '../support/access-system.ts'
+import {
+  accessSystem,
+  cloudEvent,
+  orders,
+  type Release,
+  serviceOf,
+} from '../support/access-system.ts'
 
 const stubs = { billing: () => async () => ({ status: 404, headers: {}, body: new Uint8Array() }) }
 
@@ -81,4 +88,29 @@ test('a mixed-version simulation reports a call that is released with its permis
 
 test('it passes if the permission was released first', async () => {
   assert.equal(await deploy(LISTED, CALLED), '[]')
+})
+
+test('events that an old consumer denies are all delivered after it is upgraded', async () => {
+  const next = accessSystem()
+  const oldLedger = { ...serviceOf(next, 'ledger'), subscriptions: [] }
+  const counts = { denied: 0, dead: 0, emitted: 0, consumed: 0 }
+
+  const { violations } = await simulate(next, {
+    seeds: 4,
+    faults: [],
+    stubs,
+    previousVersion: system('shop', { services: [oldLedger] }),
+    workload: (world) => world.client(orders).place({ id: 'a' }),
+    onTelemetry: (event) => {
+      if (event.type === 'event.emitted') counts.emitted += 1
+      if (event.type === 'event.consumed' && !event.duplicate) counts.consumed += 1
+      if (event.type !== 'event.delivery_failed') return
+      if (event.error.startsWith('HF_CALLER_DENIED')) counts.denied += 1
+      if (event.retryInMs === undefined) counts.dead += 1
+    },
+  })
+
+  assert.deepEqual(violations, [])
+  assert.ok(counts.denied > 0 && counts.emitted > 0)
+  assert.deepEqual([counts.dead, counts.consumed], [0, counts.emitted])
 })

@@ -30,6 +30,7 @@ async function sendAll(
 test('without a size limit, an oversized line is accepted, rejected downstream and lost', async () => {
   let accepted = 0
   const { violations } = await simulate(naiveShop(), {
+    access: 'audit', // The naive version declares no edges.
     seeds: 1,
     faults: [],
     stubs: { orders: naiveOrders },

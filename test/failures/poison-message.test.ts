@@ -55,6 +55,7 @@ async function simulatePoison(
   const allow = { errors: [{ operation, error: /the line cannot be packed/ }] }
   return {
     result: await simulate(system, {
+      access: 'audit', // The naive version declares no edges.
       ...rest,
       allow,
       faultDuration,

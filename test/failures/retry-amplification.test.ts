@@ -23,6 +23,7 @@ async function countUpstreamRequests(
   const down = createStockStub(respond)
   const system = buildLayers(3, mode)
   const { violations } = await simulate(system, {
+    access: 'audit', // The naive version declares no edges.
     allow: whileStockIsDown(system),
     seeds: 1,
     faults: [],

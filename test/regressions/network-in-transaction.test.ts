@@ -38,6 +38,7 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   const env = {
     ...process.env,
     PORT: String(first),
+    HOLDFAST_ACCESS: 'audit',
     HOLDFAST_DIR: directory.path,
     DATABASE_URL: await freshPostgresUrl(),
   }

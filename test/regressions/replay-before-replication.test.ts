@@ -87,7 +87,10 @@ const serviceContext = createTestContext(
 /** A new server each time, so that admission control has no history. */
 async function post(path: string, body: Uint8Array | string, type: string, timeoutMs: number) {
   const headers = { 'content-type': type, 'holdfast-deadline-ms': String(timeoutMs) }
-  return createServiceServer(serviceContext).handle({ ...incomingRequest(body, headers), path })
+  return createServiceServer({ ...serviceContext, access: 'audit' }).handle({
+    ...incomingRequest(body, headers),
+    path,
+  })
 }
 
 async function call(name: string, id: string, timeoutMs: number): Promise<boolean> {

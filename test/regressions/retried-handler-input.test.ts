@@ -95,7 +95,9 @@ for (const name of ['save', 'savePrepared', 'read', 'single', 'batched']) {
   test(`${name}: both attempts receive the whole value`, async () => {
     attempts.length = 0
 
-    const { status } = await createServiceServer(context).handle(requestFor(name))
+    const { status } = await createServiceServer({ ...context, access: 'audit' }).handle(
+      requestFor(name),
+    )
 
     assert.ok(status < 300, String(status))
     assert.deepEqual(attempts, ['a,b', 'a,b'])

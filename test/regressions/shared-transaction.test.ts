@@ -118,7 +118,9 @@ async function run(statements: readonly string[], id = newId()): Promise<string 
     path: '/docs/run',
   }
   // A new server each time, so that admission control has no history.
-  const { status, body } = await createServiceServer(serviceContext).handle(request)
+  const { status, body } = await createServiceServer({ ...serviceContext, access: 'audit' }).handle(
+    request,
+  )
   return status === 200 ? z.string().parse(JSON.parse(new TextDecoder().decode(body))) : status
 }
 
@@ -141,7 +143,7 @@ async function deliver(events: readonly z.infer<typeof Statements>[]): Promise<v
     attempt: 1,
   }))
   const headers = { 'content-type': BATCH_MEDIA_TYPE, ...DEADLINE }
-  const { status } = await createServiceServer(serviceContext).handle(
+  const { status } = await createServiceServer({ ...serviceContext, access: 'audit' }).handle(
     incomingRequest(writeEnvelopes(messages, 'feed'), headers),
   )
   assert.equal(status, 204)

@@ -2,7 +2,7 @@
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { AccessMode, ServiceContext } from '../../packages/holdfast/src/context/index.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/context/index.ts'
 import { HoldfastError } from '../../packages/holdfast/src/errors/index.ts'
 import type { Service, System } from '../../packages/holdfast/src/model/index.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/index.ts'
@@ -54,7 +54,7 @@ export interface TestServer {
 /** Serves a service on a database that already has its tables. */
 export function createTestServer(
   database: Database,
-  options: { readonly service: Service; readonly system: System; readonly access?: AccessMode },
+  options: { readonly service: Service; readonly system: System },
 ): TestServer {
   const network = new ManualNetwork()
   const telemetry: TelemetryEvent[] = []
@@ -65,7 +65,7 @@ export function createTestServer(
     world: realWorld(network),
     database,
     resolve: (target) => `http://${target}:1`,
-    onTelemetry: (event) => telemetry.push(event),
+    onTelemetry: (event) => event.type !== 'access.denied' && telemetry.push(event),
     wake: () => {},
   }
   const { handle, ...server } = createServiceServer(serviceContext)

@@ -232,5 +232,5 @@ export async function simulateShop(
   }
   return variant === 'holdfast'
     ? simulate(holdfastShop(), common)
-    : simulate(naiveShop(), { ...common, stubs: { orders: naiveOrders } })
+    : simulate(naiveShop(), { ...common, access: 'audit', stubs: { orders: naiveOrders } })
 }

@@ -57,6 +57,7 @@ export interface ClusterOptions {
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
   readonly replicas?: SimulateOptions['replicas']
+  readonly access?: SimulateOptions['access']
   readonly onTelemetry: SimulateOptions['onTelemetry']
   /** Decides which version of a service each process runs. */
   readonly rollout: RollingDeploy
@@ -248,10 +249,10 @@ interface ServiceEnvironment {
 /** Creates the main function of a service's processes. */
 function createMain(
   tenant: DatabaseUser,
-  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules'>,
+  clusterOptions: Pick<ClusterOptions, 'rollout' | 'system' | 'broker' | 'modules' | 'access'>,
   environment: ServiceEnvironment,
 ): ProcessMain {
-  const { rollout, system, broker, modules } = clusterOptions
+  const { rollout, system, broker, modules, access } = clusterOptions
   if ('service' in tenant) {
     const current = { service: tenant.service, system }
     const versionOf = async (process: string): Promise<Version> => {
@@ -259,7 +260,7 @@ function createMain(
       const isIsolated = version === current && modules instanceof URL
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
-    return createServiceMain({ versionOf, broker, ...environment })
+    return createServiceMain({ versionOf, broker, access, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -272,7 +273,9 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker'> & { readonly versionOf: (process: string) => Promise<Version> },
+    Pick<ClusterOptions, 'broker' | 'access'> & {
+      readonly versionOf: (process: string) => Promise<Version>
+    },
 ): ProcessMain {
   const { versionOf, migrations, server, discovery, createTelemetryListener, ready, started } =
     options
@@ -292,6 +295,7 @@ function createServiceMain(
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
       onTelemetry: createTelemetryListener(name),
+      access: options.access,
       broker: options.broker?.connect(incarnation),
     })
     const listener = await world.network.listen({ host: service.name, port: PORT }, host.handle)

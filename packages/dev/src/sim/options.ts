@@ -151,6 +151,12 @@ export interface SimulateOptions {
    * either version, and those on the previous version are replaced while the workload runs.
    */
   readonly previousVersion?: System
+  /**
+   * With `'audit'`, services accept requests that no edge allows, as with `HOLDFAST_ACCESS=audit`.
+   *
+   * @defaultValue 'enforce'
+   */
+  readonly access?: 'enforce' | 'audit'
   /** Sends requests to the system. Fault injection starts when the workload does. */
   readonly workload: (world: WorkloadContext) => Promise<unknown> | void
   /** Invariants that must hold for committed data at all times after the workload starts. */

@@ -30,6 +30,7 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   broker: true,
   isolatedPackages: true,
   previousVersion: true,
+  access: true,
   seeds: true,
   onlyFaults: true,
   plan: true,

@@ -228,8 +228,11 @@ function readServiceBrokerUrls(
   problems: string[],
 ): Pick<Config, 'natsServersByService' | 'redisUrlsByService'> {
   const names = services.map(({ name }) => name)
-  const read = (shared: string, service: string, isValid: (text: string) => boolean) => {
-    const name = `${shared}_${toEnvName(service)}`
+  const read = (
+    shared: string,
+    name: string,
+    isValid: (text: string) => boolean,
+  ): string | undefined => {
     const text = environment[name]
     if (text === undefined || text === '') return undefined
     if (!environment[shared]) problems.push(`${name} is set, but ${shared} is not`)
@@ -239,10 +242,14 @@ function readServiceBrokerUrls(
   }
   return {
     natsServersByService: readByName(names, (name) => {
-      const text = read('HOLDFAST_NATS_URL', name, (urls) => splitList(urls).every(isNatsUrl))
+      const text = read('HOLDFAST_NATS_URL', `HOLDFAST_NATS_URL_${toEnvName(name)}`, (urls) =>
+        splitList(urls).every(isNatsUrl),
+      )
       return text === undefined ? undefined : splitList(text)
     }),
-    redisUrlsByService: readByName(names, (name) => read('HOLDFAST_REDIS_URL', name, isRedisUrl)),
+    redisUrlsByService: readByName(names, (name) =>
+      read('HOLDFAST_REDIS_URL', `HOLDFAST_REDIS_URL_${toEnvName(name)}`, isRedisUrl),
+    ),
   }
 }
 

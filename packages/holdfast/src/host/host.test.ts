@@ -61,6 +61,7 @@ test("a GET on the events path reports whether the consumer's database accepts w
     connections: { ...fresh, acquire },
     migrations: [],
     resolve: (target) => `http://${target}:1`,
+    access: 'audit',
     onTelemetry: () => undefined,
   })
   const probe = async (): Promise<number> => {

@@ -20,6 +20,7 @@
 import type { Service, System, TelemetryEvent } from 'holdfast/internal'
 import { randomFor } from '../prng.ts'
 import { FAULT_KINDS, type FaultKind } from '../faults/fault.ts'
+import { WORKLOAD_NAME } from '../network/identity.ts'
 import type { SimulateOptions } from '../options.ts'
 import type { Process } from './process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
@@ -105,7 +106,9 @@ export class RollingDeploy {
  */
 export function describeContractMismatch(event: TelemetryEvent): string | undefined {
   // A denied event is delivered after the deploy, but a denied call fails.
-  if (event.type === 'access.denied' && event.kind === 'call' && event.caller !== 'client') {
+  if (event.type === 'access.denied') {
+    if (!event.enforced || event.kind === 'event' || event.caller === WORKLOAD_NAME)
+      return undefined
     return `${event.caller}>${event.operation}: HF_CALLER_DENIED: the two services run different versions, and that of ${event.service} does not allow this call. Add an operation to \`only\` one release before the first call, and remove it one release after the last`
   }
   if (event.type !== 'call.completed' && event.type !== 'event.delivery_failed') return undefined

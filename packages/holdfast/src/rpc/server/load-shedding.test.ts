@@ -11,9 +11,16 @@ import type { Criticality } from '../../model/index.ts'
 import type { TelemetryEvent } from '../../telemetry/index.ts'
 import { OUTCOME_TRAITS } from '../../policy/index.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
-import { audit, paymentsService } from '../../../../../test/support/payments.ts'
+import {
+  audit,
+  pay,
+  paymentsService,
+  paymentsSystem,
+} from '../../../../../test/support/payments.ts'
 import { paymentsShop } from '../../../../../test/support/payments-shop.ts'
 import { scheduling } from './execute.ts'
+import { client } from '../../model/index.ts'
+import { AccessControl } from './access-control.ts'
 import { DrainState } from './drain.ts'
 import {
   createRequestContext,
@@ -354,7 +361,10 @@ test('a shed request serializes nothing, sets no timer, reads no body, and emits
     ...server.serviceContext,
     onTelemetry: (event: TelemetryEvent) => events.push(event),
   }
-  const fullServer = { ...server, serviceContext, router: createRouter(serviceContext.service) }
+  const { service } = serviceContext
+  const system = { ...paymentsSystem(service), clients: [client('anonymous', { uses: [pay] })] }
+  const accessControl = new AccessControl({ ...serviceContext, system })
+  const fullServer = { ...server, serviceContext, accessControl, router: createRouter(service) }
   for (let index = 0; index < 256; index += 1) server.drainState.enter()
   const pipeline = createServerPipeline(fullServer)
   const send = async (): Promise<Reply> =>
