@@ -28,7 +28,7 @@ test('fifty concurrent calls to an unresolved host name cause one lookup', async
     resolve: () => `http://localhost:${port}`,
     external: ['payments'],
   })
-  const paymentsEdge = edge(payments, { deadline: '5s', concurrency: 100 })
+  const paymentsEdge = edge(payments, { only: 'all', deadline: '5s', concurrency: 100 })
 
   const calls = Array.from({ length: 50 }, async () => call(paymentsEdge.balance, { account: 'a' }))
   const responses = await Promise.all(calls)

@@ -36,6 +36,7 @@ test('15: aborting the first caller does not cancel a request that other callers
   const ref: { world?: ManualWorld } = {}
   const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 100)
   const { world, callBalance } = await createAbortableEdge(slow.handler, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '1s' } } },
   })
@@ -87,7 +88,11 @@ test('17: an address that refuses connections is avoided', async () => {
   // A dead address stayed in rotation. With two addresses, every second request failed until a
   // restart.
   const { world, call } = await startInstances(notSent, balanceHandler)
-  const paymentsEdge = edge(payments, { deadline: '1s', ops: { balance: { breaker: false } } })
+  const paymentsEdge = edge(payments, {
+    only: 'all',
+    deadline: '1s',
+    ops: { balance: { breaker: false } },
+  })
 
   const codes = await callRepeatedly(world, 100, async () =>
     call.outcome(paymentsEdge.balance, account),
@@ -102,6 +107,7 @@ test('18: the queue for a connection is bounded in length and in time', async ()
   // The pool's queue was unbounded, so a hung upstream exhausted the memory of its callers.
   const { world, call } = await startScripted(neverRespond)
   const bounded = edge(payments, {
+    only: 'all',
     deadline: '1s',
     concurrency: { inFlight: 8, queue: 4, queueTimeout: '50ms' },
     ops: { balance: { maxAttempts: 1, breaker: false } },
@@ -122,7 +128,11 @@ test('19: concurrent callers refresh an expired cache entry once', async () => {
   const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 100)
   const { world, call } = await startScripted(slow.handler)
   ref.world = world
-  const cached = edge(payments, { deadline: '1s', ops: { balance: { cache: { maxAge: '1s' } } } })
+  const cached = edge(payments, {
+    only: 'all',
+    deadline: '1s',
+    ops: { balance: { cache: { maxAge: '1s' } } },
+  })
   await world.run(call.outcome(cached.balance, account))
   await world.advance(2_000)
 
@@ -142,6 +152,7 @@ test('20: an invalid response does not replace a valid cached response, which is
     neverRespond,
   )
   const cached = edge(payments, {
+    only: 'all',
     deadline: '200ms',
     ops: { balance: { maxAttempts: 1, cache: { maxAge: '1s', staleWhileRevalidate: '1ms' } } },
   })
@@ -187,6 +198,7 @@ test('22: a queued call is not started if its caller has aborted', async () => {
   const ref: { world?: ManualWorld } = {}
   const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 30)
   const { world, callBalance } = await createAbortableEdge(slow.handler, {
+    only: 'all',
     deadline: '1s',
     concurrency: { inFlight: 1, queue: 5, queueTimeout: '100ms' },
   })

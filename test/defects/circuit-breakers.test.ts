@@ -31,6 +31,7 @@ test('1: a slot is released when the work finishes, not when the caller stops wa
   // This function ignores its abort signal.
   const slow = createSlowUpstream(() => world, 10_000)
   const two = edge(payments, {
+    only: 'all',
     deadline: '100ms',
     concurrency: { inFlight: 2, queue: 0 },
     ops: { balance: { maxAttempts: 1, breaker: false } },
@@ -55,7 +56,11 @@ test('2: a call that times out does not abort other calls', async () => {
   const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 80)
   const { world, call } = await startScripted(neverRespond, slow.handler)
   ref.world = world
-  const short = edge(payments, { deadline: '100ms', ops: { balance: { maxAttempts: 1 } } })
+  const short = edge(payments, {
+    only: 'all',
+    deadline: '100ms',
+    ops: { balance: { maxAttempts: 1 } },
+  })
 
   const late = call.outcome(short.balance, account)
   await world.advance(60)
@@ -69,6 +74,7 @@ test('3: bulkhead rejections never open the circuit', async () => {
   // A burst of local rejections opened the breaker for a healthy upstream.
   const { world, call } = await startScripted(neverRespond, balanceHandler)
   const one = edge(payments, {
+    only: 'all',
     deadline: '10s',
     concurrency: { inFlight: 1, queue: 0 },
     ops: { balance: { maxAttempts: 1 } },
@@ -85,7 +91,7 @@ test('4: one failure does not open a circuit', async () => {
   // With the default settings, the first failed request to a low-traffic service opened the circuit
   // for 30 seconds.
   const { world, call } = await startScripted(failingHandler, balanceHandler)
-  const once = edge(payments, { deadline: '1s', ops: { balance: { maxAttempts: 1 } } })
+  const once = edge(payments, { only: 'all', deadline: '1s', ops: { balance: { maxAttempts: 1 } } })
 
   const codes = await callRepeatedly(world, 3, async () => call.outcome(once.balance, account))
 
@@ -96,6 +102,7 @@ test('5: concurrent callers share a response, but a failure is not cached for la
   // A coalesced failure was replayed to later callers as if their own requests had failed.
   const { world, call } = await startScripted(failingHandler, balanceHandler)
   const cached = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { maxAttempts: 1, cache: { maxAge: '10s' } } },
   })
@@ -148,7 +155,7 @@ test('9: while a half-open probe is in flight, other calls are rejected immediat
   // All callers waited without a limit behind one probe to an unresponsive upstream.
   const steps = [...Array.from({ length: 20 }, () => failingHandler), neverRespond]
   const { world, call } = await startScripted(...steps)
-  const once = edge(payments, { deadline: '5s', ops: { balance: { maxAttempts: 1 } } })
+  const once = edge(payments, { only: 'all', deadline: '5s', ops: { balance: { maxAttempts: 1 } } })
   await callRepeatedly(world, 20, async () => call.outcome(once.balance, account))
   await world.advance(1_300)
   const probe = call.outcome(once.balance, account)

@@ -21,7 +21,10 @@ import {
 
 test('10: an aborted call is not retried', async () => {
   // The backoff continued after the abort, and the retry was sent although the caller was gone.
-  const { world, callBalance } = await createAbortableEdge(loseConnection, { deadline: '10s' })
+  const { world, callBalance } = await createAbortableEdge(loseConnection, {
+    only: 'all',
+    deadline: '10s',
+  })
   const controller = new AbortController()
   const result = callBalance(controller.signal)
   await world.advance(0)
@@ -39,6 +42,7 @@ test('11: an aborted call does not occupy a queue slot', async () => {
   const ref: { world?: ManualWorld } = {}
   const slow = createSlowUpstream(() => ref.world ?? assert.fail('the world is not set'), 30)
   const { world, callBalance } = await createAbortableEdge(slow.handler, {
+    only: 'all',
     deadline: '1s',
     concurrency: { inFlight: 1, queue: 1, queueTimeout: '100ms' },
   })
@@ -69,6 +73,7 @@ for (const [failureName, failure] of Object.entries({
     const failures = Array.from({ length: 40 }, () => failure)
     const { world, call } = await startScripted(...failures, balanceHandler)
     const many = edge(payments, {
+      only: 'all',
       deadline: '10s',
       concurrency: 100,
       ops: { balance: { maxAttempts: 2, breaker: false } },
@@ -102,7 +107,7 @@ test("13: `Retry-After` is honored in full and is not capped at the client's max
   const busy = async () => ({ status: 429, headers, body: new Uint8Array() })
   const { world, call } = await startScripted(busy, balanceHandler)
   const atMs = await recordSendTimes(world)
-  const paymentsEdge = edge(payments, { deadline: '1s' })
+  const paymentsEdge = edge(payments, { only: 'all', deadline: '1s' })
 
   for (let second = 0; second < 125; second += 1) {
     // oxlint-disable-next-line no-await-in-loop -- one call per second.
@@ -118,7 +123,11 @@ test("13: `Retry-After` is honored in full and is not capped at the client's max
 test('14: a timeout while waiting for response headers is retried like any other timeout', async () => {
   // The most common failure, a header timeout, was not retried.
   const { world, call } = await startScripted(neverRespond, balanceHandler)
-  const twice = edge(payments, { deadline: '1s', ops: { balance: { maxAttempts: 2 } } })
+  const twice = edge(payments, {
+    only: 'all',
+    deadline: '1s',
+    ops: { balance: { maxAttempts: 2 } },
+  })
 
   assert.equal(codeOf(await world.run(call.outcome(twice.balance, account))), 'ok')
 })

@@ -74,7 +74,7 @@ function shopContract(name: string) {
 
 /** Builds a shop that calls the price list for every sale. */
 function shopWithCall(name: string): Service {
-  const prices = edge(list, { deadline: '1s' })
+  const prices = edge(list, { only: 'all', deadline: '1s' })
   return service(shopContract(name), tablesOf(name), {
     uses: [prices],
     handlers: {

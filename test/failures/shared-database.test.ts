@@ -102,7 +102,7 @@ const billing = contract('billing', {
   }),
 })
 
-const toAccounts = edge(accounts, { deadline: '1s' })
+const toAccounts = edge(accounts, { only: 'all', deadline: '1s' })
 
 function billingService(database: string) {
   return service(billing, tables(database), {

@@ -23,7 +23,11 @@ const RESOLVER_UPDATED_MS = 7_000
 const END_MS = 60_000
 const INTERVAL_MS = 100
 
-const toPayments = edge(payments, { deadline: '300ms', ops: { balance: { maxAttempts: 2 } } })
+const toPayments = edge(payments, {
+  only: 'all',
+  deadline: '300ms',
+  ops: { balance: { maxAttempts: 2 } },
+})
 
 /** Returns the success rate for each ten-second interval. */
 async function measureSuccessRates(

@@ -66,7 +66,7 @@ async function call(
     onTelemetry: (event) => events.push(event),
     name: 'orders',
   })
-  const money = edge(payments, { deadline, ops: { authorize: { maxAttempts } } })
+  const money = edge(payments, { only: 'all', deadline, ops: { authorize: { maxAttempts } } })
   const outcome = client.outcome(money.authorize, { orderId: 'o1', cents: 1 })
   await world.run(outcome)
   const event = events.find((each) => each.type === 'call.completed')
@@ -74,7 +74,7 @@ async function call(
 }
 
 function policyOf(deadlineMs: number, attemptsMax: number): enforced.EdgePolicySummary {
-  const { policy } = edge(payments, { deadline: '1s' }).authorize
+  const { policy } = edge(payments, { only: 'all', deadline: '1s' }).authorize
   return { ...enforced.summarizePolicy(policy), deadlineMs, attemptsMax }
 }
 

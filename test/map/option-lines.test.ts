@@ -28,7 +28,7 @@ test('every option that can be declared has an example, and no two have the same
 })
 
 test('an outdated line is regenerated, and an invalid declaration throws', () => {
-  const old = " * edge(payments, { deadline: '2s' })\n * // outdated text\n */"
+  const old = " * edge(payments, { only: 'all', deadline: '2s' })\n * // outdated text\n */"
 
   assert.match(
     withLines(old),

@@ -26,6 +26,8 @@ test('`only` rejects events, unknown names, an empty list and options for other 
     () => edge(payments, { deadline, only: ['charged'] }),
     /'charged', which is not a command/,
   )
+  // @ts-expect-error: the contract has several operations.
+  assert.throws(() => edge(payments, { deadline }), /must name the operations/)
   // @ts-expect-error: a single name must be in a list.
   assert.throws(() => edge(payments, { deadline, only: 'charge' }), /must name the operations/)
   assert.throws(() => edge(payments, { deadline, only: [] }), /must name the operations/)
@@ -63,10 +65,11 @@ test('the map draws only the listed calls, and counts only them toward latency',
   assert.ok(waitMs(narrow) > 0 && waitMs(narrow) < waitMs(wide))
 })
 
+const labels = ({ edges }: ReturnType<typeof buildDiagram>): unknown =>
+  edges.find(({ source }) => source === 'support')?.lines.map(({ text }) => text)
+
 test('every format shows clients', () => {
   const map = buildMap(accessSystem())
-  const labels = ({ edges }: ReturnType<typeof buildDiagram>): unknown =>
-    edges.find(({ source }) => source === 'support')?.lines.map(({ text }) => text)
 
   assert.match(renderText(map).join('\n'), /clients\n +support +==refund==> +payments/)
   assert.match(renderMermaid(map), /s_support == "refund" ==> s_payments/)

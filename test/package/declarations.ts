@@ -29,7 +29,7 @@ export const added = event({ payload: Item })
 export const stock = contract('stock', { add, clear, find, added })
 export const { add: addOperation, added: addedEvent } = stock
 
-export const toStock = edge(stock, { deadline: '1s' })
+export const toStock = edge(stock, { only: 'all', deadline: '1s' })
 export const { add: addCall } = toStock
 
 export const database = sql({ migrations: new URL('./migrations', import.meta.url) })

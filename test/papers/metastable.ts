@@ -224,7 +224,7 @@ const thresholds: Paper = {
 }
 
 /** The default circuit breaker options of an edge. */
-const defaultBreaker = edge(payments, { deadline: '5s' }).balance.policy.breaker
+const defaultBreaker = edge(payments, { only: 'all', deadline: '5s' }).balance.policy.breaker
 
 const recovery: Paper = {
   id: 'N11',

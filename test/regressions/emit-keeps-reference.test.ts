@@ -43,7 +43,7 @@ test('emit and call capture a value when they are called, also in a caller-manag
     subscriptions: [subscribe(counter.counted, ({ event: payload }) => void events.push(payload))],
   })
   await using running = await startServices(provider)
-  const api = edge(counter, { deadline: '30s' })
+  const api = edge(counter, { only: 'all', deadline: '30s' })
   const input = { n: 1, seen: [] }
 
   const echoed = running.call(api.echo, input)

@@ -178,7 +178,7 @@ test('over HTTP, a retry, a redirect and gzip work, and no internal header is se
   const resolve = (): string => `http://127.0.0.1:${address.port}`
   const call = createClient({ world: nodeWorld(network), resolve, external: ['api'] })
 
-  assert.deepEqual(await call.outcome(edge(api, { deadline: '60s' }).charge, {}), DONE)
+  assert.deepEqual(await call.outcome(edge(api, { only: 'all', deadline: '60s' }).charge, {}), DONE)
 
   assert.equal(received.length, 3)
   for (const headers of received) {

@@ -30,7 +30,7 @@ describe('nul-in-payload', () => {
     running = await startServices(provider)
   })
   after(async () => running[Symbol.asyncDispose]())
-  const api = edge(orders, { deadline: '30s' })
+  const api = edge(orders, { only: 'all', deadline: '30s' })
 
   for (const [name, order, message] of [
     ['a NUL', { id: 'a', note: 'x\0y' }, 'note: the text contains a NUL'],

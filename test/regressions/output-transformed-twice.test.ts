@@ -58,11 +58,11 @@ describe('output-transformed-twice', () => {
     running = await startServices(provider)
   })
   after(async () => running[Symbol.asyncDispose]())
-  const api = edge(prices, { deadline: '30s' })
+  const api = edge(prices, { only: 'all', deadline: '30s' })
 
   for (const transport of ['http', 'mux'] as const) {
     test(`inputs, outputs and business errors are transformed once over ${transport}`, async () => {
-      const over = edge(prices, { deadline: '30s', transport })
+      const over = edge(prices, { only: 'all', deadline: '30s', transport })
 
       assert.deepEqual(await running.call(over.echo, row), CENTS)
       assert.deepEqual(await running.call(over.price, { id: 'a' }), CENTS)
@@ -98,7 +98,11 @@ describe('output-transformed-twice', () => {
 
   test('a cached response is transformed once, and each caller gets its own Date', async () => {
     const cache = { maxAge: '10m' } as const
-    const cached = edge(prices, { deadline: '30s', ops: { price: { cache }, stamp: { cache } } })
+    const cached = edge(prices, {
+      only: 'all',
+      deadline: '30s',
+      ops: { price: { cache }, stamp: { cache } },
+    })
 
     await running.call(cached.price, { id: 'a' })
     ;(await running.call(cached.stamp, { id: 'a' })).at.setTime(0)

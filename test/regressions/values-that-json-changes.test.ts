@@ -76,7 +76,7 @@ describe('values-that-json-changes', () => {
     running = await startServices(provider)
   })
   after(async () => running[Symbol.asyncDispose]())
-  const api = edge(orders, { deadline: '30s', ops: { send: { breaker: false } } })
+  const api = edge(orders, { only: 'all', deadline: '30s', ops: { send: { breaker: false } } })
 
   for (const [name, [value, message]] of Object.entries(rejected)) {
     for (const as of ['event', 'output', 'error'] as const) {

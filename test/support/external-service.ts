@@ -33,7 +33,7 @@ export const api = contract('api', {
 })
 
 /** The edge to it, with default retries and circuit breaker. */
-export const apiEdge = edge(api, { deadline: '5s' })
+export const apiEdge = edge(api, { only: 'all', deadline: '5s' })
 
 /** A response with exactly these headers and this body. */
 export function respond(

@@ -42,7 +42,7 @@ export const payments = contract('payments', {
 })
 
 /** The edge over which callers use `payments`. */
-export const pay = edge(payments, { deadline: '1s' })
+export const pay = edge(payments, { only: 'all', deadline: '1s' })
 
 const audits = contract('audits', {
   check: query({ input: z.object({ orderId: z.string() }), output: z.object({ ok: z.boolean() }) }),
@@ -53,7 +53,11 @@ const audits = contract('audits', {
 })
 
 /** The edge over which `payments` calls `audits`. */
-export const audit = edge(audits, { deadline: '1s', ops: { check: { maxAttempts: 1 } } })
+export const audit = edge(audits, {
+  only: 'all',
+  deadline: '1s',
+  ops: { check: { maxAttempts: 1 } },
+})
 
 /** Hooks with which a test changes or breaks individual handlers. */
 export interface PaymentsHooks {

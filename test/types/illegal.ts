@@ -20,7 +20,7 @@ import {
 import { z } from 'zod'
 import { orders, payments } from './contracts.ts'
 
-const pay = edge(payments, { deadline: '3s' })
+const pay = edge(payments, { only: 'all', deadline: '3s' })
 const database = sql({ migrations: new URL('file:///migrations/') })
 const Shape = z.object({ id: z.string(), cents: z.int() })
 
@@ -31,33 +31,35 @@ const get = (): { status: string } => ({ status: 'pending' })
 /** Invalid edge options. */
 export function edges(): void {
   // @ts-expect-error an edge has a deadline: EdgeOptions
-  edge(payments, {})
+  edge(payments, { only: 'all' })
   // @ts-expect-error a preset without a deadline does not replace one: deadline
-  edge(payments, { preset: 'no-retry' })
+  edge(payments, { only: 'all', preset: 'no-retry' })
+  // @ts-expect-error an edge to a contract with several operations lists them: only
+  edge(payments, { deadline: '3s' })
   // @ts-expect-error a preset has a known name: "eager"
-  edge(payments, { preset: 'eager' })
+  edge(payments, { only: 'all', preset: 'eager' })
   // @ts-expect-error a duration has a unit: number
-  edge(payments, { deadline: 3 })
+  edge(payments, { only: 'all', deadline: 3 })
   // @ts-expect-error a duration has a unit: "3"
-  edge(payments, { deadline: '3' })
+  edge(payments, { only: 'all', deadline: '3' })
   // @ts-expect-error a duration has a known unit: "2 weeks"
   const fortnight: Duration = '2 weeks'
   // @ts-expect-error a retried command has an idempotency key: RetryNeedsAKey
-  edge(payments, { deadline: '3s', ops: { refund: { maxAttempts: 3 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { refund: { maxAttempts: 3 } } })
   // @ts-expect-error attempts are bounded: 100
-  edge(payments, { deadline: '3s', ops: { release: { maxAttempts: 100 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { release: { maxAttempts: 100 } } })
   // @ts-expect-error only a query can be hedged: HedgeNeedsAQuery
-  edge(payments, { deadline: '3s', ops: { authorize: { hedge: '80ms' } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { hedge: '80ms' } } })
   // @ts-expect-error only a query can be cached: CacheNeedsAQuery
-  edge(payments, { deadline: '3s', ops: { authorize: { cache: { maxAge: '1s' } } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { cache: { maxAge: '1s' } } } })
   // @ts-expect-error a fallback matches the output type: number
-  edge(payments, { deadline: '3s', ops: { authorize: { fallback: { authId: 7 } } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { fallback: { authId: 7 } } } })
   // @ts-expect-error a fallback has every output field: authId
-  edge(payments, { deadline: '3s', ops: { authorize: { fallback: {} } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { fallback: {} } } })
   // @ts-expect-error a policy refers to an operation of the contract: autorize
-  edge(payments, { deadline: '3s', ops: { autorize: { maxAttempts: 3 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { autorize: { maxAttempts: 3 } } })
   // @ts-expect-error an event cannot be called: authorized
-  edge(payments, { deadline: '3s', ops: { authorized: { maxAttempts: 3 } } })
+  edge(payments, { only: 'all', deadline: '3s', ops: { authorized: { maxAttempts: 3 } } })
   void fortnight
 }
 
@@ -194,7 +196,7 @@ export function values(): void {
     tag: command({ input: Shape, refuses: { no: z.map(z.string(), z.int()) } }),
     tagged: event({ payload: Tagged }),
   })
-  const api = edge(shop, { deadline: '3s' })
+  const api = edge(shop, { only: 'all', deadline: '3s' })
   service(shop, database, {
     handlers: {
       // @ts-expect-error an output is JSON: FieldMustBeJson

@@ -27,6 +27,7 @@ interface Tables {
 const migrations = new URL('file:///migrations/')
 
 const pay = edge(payments, {
+  only: 'all',
   deadline: '3s',
   ops: {
     authorize: { maxAttempts: 3, deadline: '800ms', fallback: { authId: 'none' } },

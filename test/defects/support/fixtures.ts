@@ -2,6 +2,8 @@
  * Edges, upstream handlers and callers that the defect tests share.
  */
 import { createClient } from '../../../packages/holdfast/src/rpc/index.ts'
+import type { Duration } from 'holdfast'
+import type { BaseEdgeOptions } from '../../../packages/holdfast/src/model/edge.ts'
 import type { HoldfastError } from '../../../packages/holdfast/src/errors/index.ts'
 import { type Call, edge } from '../../../packages/holdfast/src/model/index.ts'
 import type { WireHandler } from '../../../packages/holdfast/src/world/index.ts'
@@ -81,14 +83,14 @@ export async function startInstances(...handlers: readonly WireHandler[]): Promi
 /** Creates an edge whose calls accept an abort signal. */
 export async function createAbortableEdge(
   handler: WireHandler,
-  options: Parameters<typeof edge<typeof payments>>[1],
+  options: BaseEdgeOptions<typeof payments> & { readonly deadline: Duration },
 ): Promise<{
   readonly world: ManualWorld
   readonly callBalance: (signal?: AbortSignal) => Promise<CallResult>
 }> {
   const { world } = await startScripted(handler)
   const balanceOptions = { breaker: false, ...options.ops?.balance }
-  const { balance } = edge(payments, { ...options, ops: { balance: balanceOptions } })
+  const { balance } = edge(payments, { only: 'all', ...options, ops: { balance: balanceOptions } })
   const caller: Caller = {
     name: 'orders',
     world,

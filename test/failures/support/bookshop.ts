@@ -39,7 +39,7 @@ export const orders = contract('orders', {
   fromReadModel: query({ input: z.object({ customer: z.string() }), output: Page }),
 })
 
-const toCatalog = edge(catalog, { deadline: '1s' })
+const toCatalog = edge(catalog, { only: 'all', deadline: '1s' })
 
 const tables = (name: string) =>
   sql({ migrations: new URL(`./bookshop/${name}/`, import.meta.url) })

@@ -60,7 +60,7 @@ export const reports = contract('reports', {
 })
 
 const migrations = new URL('./migrations/', import.meta.url)
-const toStock = edge(stock, { deadline: '1s' })
+const toStock = edge(stock, { only: 'all', deadline: '1s' })
 
 const stockService = service(stock, kysely<{ missing: { id: number } }>({ migrations }), {
   handlers: {

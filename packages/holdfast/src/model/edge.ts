@@ -9,7 +9,8 @@
  *   G1. Every edge has a deadline.
  *   G2. Only queries and commands with an idempotency key are attempted more than once.
  *   G3. Every accepted option is enforced. An option that this version cannot enforce is rejected.
- *   G4. An edge has only the operations that `only` lists, in its type and in its value.
+ *   G4. An edge has only the operations that `only` lists, in its type and in its value. The
+ *       list is required unless the contract has just one operation.
  */
 import type { Duration } from '../time/index.ts'
 import type { Transport } from '../world/index.ts'
@@ -54,7 +55,7 @@ interface CommonOperationOptions<Op> {
    * A shorter deadline for this operation. It cannot extend the edge's deadline.
    *
    * @example
-   * edge(payments, { deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
+   * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { deadline: '800ms' } } })
    * // orders ==authorize==> payments deadline 800 ms, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId
    */
@@ -63,7 +64,7 @@ interface CommonOperationOptions<Op> {
    * The output to return when the outcome is `failed` or `unknown`. It is marked as degraded.
    *
    * @example
-   * edge(payments, { deadline: '3s', ops: { balance: { fallback: { cents: 0 } } } })
+   * edge(payments, { only: 'all', deadline: '3s', ops: { balance: { fallback: { cents: 0 } } } })
    * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out); read-only;
    * //   fallback on failure
    */
@@ -74,7 +75,7 @@ interface CommonOperationOptions<Op> {
    *
    * @defaultValue true: it opens when half of at least 20 calls in the last 10 seconds have failed
    * @example
-   * edge(payments, { deadline: '3s', ops: { authorize: { breaker: { failureRate: 0.3, openFor: '5s' } } } })
+   * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { breaker: { failureRate: 0.3, openFor: '5s' } } } })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId;
    * //   breaker opens for 5 s at 30 % failures in at least 20 calls
@@ -97,7 +98,7 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
          * while there is only one endpoint.
          *
          * @example
-         * edge(payments, { deadline: '3s', ops: { balance: { hedge: '80ms' } } })
+         * edge(payments, { only: 'all', deadline: '3s', ops: { balance: { hedge: '80ms' } } })
          * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out);
          * //   read-only; hedged after 80 ms
          */
@@ -107,7 +108,7 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
          *
          * @defaultValue off
          * @example
-         * edge(payments, { deadline: '3s', ops: { balance: { cache: { maxAge: '1s' } } } })
+         * edge(payments, { only: 'all', deadline: '3s', ops: { balance: { cache: { maxAge: '1s' } } } })
          * // orders ==balance==> payments deadline 3 s, up to 3 attempts (2 if they time out);
          * //   read-only; cached for 1 s
          */
@@ -121,7 +122,7 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
            *
            * @defaultValue 3 if the command has an idempotency key, otherwise 1
            * @example
-           * edge(payments, { deadline: '3s', ops: { authorize: { maxAttempts: 2 } } })
+           * edge(payments, { only: 'all', deadline: '3s', ops: { authorize: { maxAttempts: 2 } } })
            * // orders ==authorize==> payments deadline 3 s, up to 2 attempts;
            * //   outcome may be UNKNOWN; idempotency key: orderId
            */
@@ -134,11 +135,19 @@ export type OperationPolicy<Op> = CommonOperationOptions<Op> &
 /** The operations of a contract that can be called: its commands and queries. */
 export type Callable<C extends Contract> = OfKind<C, 'command' | 'query'>
 
-/** The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1). */
+/** True if `T` is a union of several types. */
+type IsUnion<T, All = T> = T extends unknown ? ([All] extends [T] ? false : true) : never
+
+/**
+ * The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1), and
+ * `only` if the contract has several operations (G4).
+ */
 export type EdgeOptions<
   C extends Contract,
   Only extends keyof Callable<C> = keyof Callable<C>,
-> = BaseEdgeOptions<C, Only> &
+> = BaseEdgeOptions<C, Only> & {
+  readonly [K in true extends IsUnion<keyof Callable<C>> ? 'only' : never]: unknown
+} &
   // `deadline` comes last because the compiler reports the last member of a union as the missing
   // one.
   ({ readonly preset: TimedPreset } | { readonly deadline: Duration })
@@ -151,6 +160,7 @@ export interface BaseEdgeOptions<
   /**
    * The operations that the caller may call. The provider denies its calls to any other operation,
    * and the map draws only these. `'all'` includes operations that are added to the contract later.
+   * It is required if the contract has more than one command or query.
    *
    * @example
    * edge(payments, { deadline: '3s', only: ['balance'] })
@@ -162,7 +172,7 @@ export interface BaseEdgeOptions<
    * less time remaining, the shorter time applies.
    *
    * @example
-   * edge(payments, { deadline: '3s' })
+   * edge(payments, { only: ['authorize'], deadline: '3s' })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId
    */
@@ -177,7 +187,7 @@ export interface BaseEdgeOptions<
    *
    * @defaultValue none
    * @example
-   * edge(payments, { preset: 'background' })
+   * edge(payments, { only: ['authorize'], preset: 'background' })
    * // orders ==authorize==> payments deadline 10 s, up to 5 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
@@ -187,7 +197,7 @@ export interface BaseEdgeOptions<
    *
    * @defaultValue 64 in flight and 192 queued. If you set this option, the queue defaults to 16.
    * @example
-   * edge(payments, { deadline: '3s', concurrency: 8 })
+   * edge(payments, { only: ['authorize'], deadline: '3s', concurrency: 8 })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; concurrency 8, queue 16
    */
@@ -198,7 +208,7 @@ export interface BaseEdgeOptions<
    *
    * @defaultValue the criticality of the request that makes the call, or 'critical'
    * @example
-   * edge(payments, { deadline: '3s', criticality: 'sheddable' })
+   * edge(payments, { only: ['authorize'], deadline: '3s', criticality: 'sheddable' })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; criticality: sheddable
    */
@@ -210,7 +220,7 @@ export interface BaseEdgeOptions<
    *
    * @defaultValue 'http'
    * @example
-   * edge(payments, { deadline: '3s', transport: 'mux' })
+   * edge(payments, { only: ['authorize'], deadline: '3s', transport: 'mux' })
    * // orders ==authorize==> payments deadline 3 s, up to 3 attempts (2 if they time out);
    * //   outcome may be UNKNOWN; idempotency key: orderId; over a multiplexed connection
    */
@@ -318,10 +328,10 @@ export function edge<C extends Contract, Only extends keyof Callable<C> = keyof 
 }
 
 /** Returns the names of the operations that `only` selects, in the order of the contract (G4). */
-function selectOperations(contract: Contract, only: unknown = 'all'): readonly string[] {
+function selectOperations(contract: Contract, only: unknown): readonly string[] {
   const { name, operations } = contract['~contract']
   const callable = Object.keys(operations).filter((each) => operations[each]?.kind !== 'event')
-  if (only === 'all') return callable
+  if (only === 'all' || (only === undefined && callable.length <= 1)) return callable
   const choices = `List some of ${callable.map((each) => `'${each}'`).join(', ')}, or use 'all'`
   if (!Array.isArray(only) || only.length === 0)
     throwInvalidEdge(name, `\`only\` must name the operations that the caller uses. ${choices}`)

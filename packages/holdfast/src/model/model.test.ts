@@ -71,7 +71,7 @@ test('a service rejects two routes that differ only in their parameter names', (
 })
 
 test('G2: by default only queries and commands with an idempotency key are retried', () => {
-  const pay = edge(payments, { deadline: '2s' })
+  const pay = edge(payments, { only: 'all', deadline: '2s' })
   assert.equal(pay.charge.policy.attemptsMax, 3)
   assert.equal(pay.balance.policy.attemptsMax, 3)
   assert.equal(pay.note.policy.attemptsMax, 1)
@@ -79,6 +79,7 @@ test('G2: by default only queries and commands with an idempotency key are retri
 
 test("an operation's deadline can shorten the edge's deadline but not extend it", () => {
   const pay = edge(payments, {
+    only: 'all',
     deadline: '2s',
     ops: { charge: { deadline: '1s' }, balance: { deadline: '9s' } },
   })
@@ -87,7 +88,8 @@ test("an operation's deadline can shorten the edge's deadline but not extend it"
 })
 
 // Bypasses the types, as plain JavaScript would.
-const declareEdge = (options: object): unknown => edge(payments, { deadline: '2s', ...options })
+const declareEdge = (options: object): unknown =>
+  edge(payments, { only: 'all', deadline: '2s', ...options })
 
 test('G3: an option that cannot be enforced is rejected by name', () => {
   for (const [options, part] of [
@@ -120,6 +122,7 @@ test('G3: an option that cannot be enforced is rejected by name', () => {
 
 test('an edge resolves every policy value and records where each was declared', () => {
   const { balance, note } = edge(payments, {
+    only: 'all',
     deadline: '2s',
     concurrency: 8,
     criticality: 'sheddable',
@@ -163,7 +166,7 @@ test('an edge resolves every policy value and records where each was declared', 
 
 test('a system reports all of its problems in one error', () => {
   const broken = service(orders, db, {
-    uses: [edge(payments, { deadline: '1s' })],
+    uses: [edge(payments, { only: 'all', deadline: '1s' })],
     handlers: {},
     subscriptions: [subscribe(payments.charged, () => {}), subscribe(payments.charged, () => {})],
   })

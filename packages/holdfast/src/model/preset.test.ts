@@ -14,7 +14,7 @@ const timed = ['interactive', 'background'] satisfies readonly TimedPreset[]
 
 /** Declares an edge without type checking, as plain JavaScript would. */
 function declareUntyped(options: object): unknown {
-  return edge(payments, options as never)
+  return edge(payments, { only: 'all', ...options } as never)
 }
 
 function stack(...frames: readonly string[]): string {
@@ -24,7 +24,7 @@ function stack(...frames: readonly string[]): string {
 for (const preset of timed) {
   test(`${preset}: an edge gets the preset's values and records the preset as their source`, () => {
     const expected: PresetPolicy = presets[preset]
-    const { authorize, ping } = edge(payments, { preset })
+    const { authorize, ping } = edge(payments, { only: 'all', preset })
 
     assert.equal(authorize.policy.deadlineMs, durationMs(expected.deadline ?? assert.fail()))
     assert.equal(authorize.policy.edge.criticality, expected.criticality)
@@ -44,6 +44,7 @@ for (const preset of timed) {
 
 test('explicit options override a preset and are recorded as the source', () => {
   const { authorize, balance } = edge(payments, {
+    only: 'all',
     preset: 'background',
     deadline: '4s',
     criticality: 'critical',
@@ -61,7 +62,7 @@ test('explicit options override a preset and are recorded as the source', () => 
 })
 
 test('no-retry: makes one attempt and still requires a deadline', () => {
-  const { authorize } = edge(payments, { preset: 'no-retry', deadline: '1s' })
+  const { authorize } = edge(payments, { only: 'all', preset: 'no-retry', deadline: '1s' })
 
   assert.equal(authorize.policy.attemptsMax, 1)
   assert.throws(() => declareUntyped({ preset: 'no-retry' }), /no deadline is set/)

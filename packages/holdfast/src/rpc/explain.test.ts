@@ -9,6 +9,7 @@ import { explain, explainServer } from './explain.ts'
 import { clientStages } from './client/client-pipeline.ts'
 
 const pay = edge(payments, {
+  only: 'all',
   deadline: '1s',
   concurrency: 7,
   criticality: 'sheddable',
@@ -65,7 +66,7 @@ test('each value shows whether it comes from the edge, the operation or a defaul
 })
 
 test('the transport is explained, and it is always HTTP for an external service', () => {
-  const multiplexed = edge(payments, { deadline: '1s', transport: 'mux' })
+  const multiplexed = edge(payments, { only: 'all', deadline: '1s', transport: 'mux' })
   const transports = [false, true].map((isExternal) =>
     explain(multiplexed.balance, { isExternal })
       .find(({ name }) => name === 'transport')

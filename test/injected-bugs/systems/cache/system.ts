@@ -30,6 +30,7 @@ const pricesService = service(prices, database, {
 })
 
 const toPrices = edge(prices, {
+  only: 'all',
   deadline: '1s',
   ops: { get: { cache: { maxAge: '1s', staleWhileRevalidate: '1s' } } },
 })

@@ -66,7 +66,10 @@ const vaultService = service(vault, database, {
   },
 })
 
-const [toLocks, toVault] = [edge(locks, { deadline: '2s' }), edge(vault, { deadline: '2s' })]
+const [toLocks, toVault] = [
+  edge(locks, { only: 'all', deadline: '2s' }),
+  edge(vault, { deadline: '2s' }),
+]
 
 function workerService(own: typeof one): Service {
   return service(own, database, {

@@ -50,7 +50,10 @@ const seatsService = service(seats, database, {
   },
 })
 
-const [toPurse, toSeats] = [edge(purse, { deadline: '2s' }), edge(seats, { deadline: '2s' })]
+const [toPurse, toSeats] = [
+  edge(purse, { only: 'all', deadline: '2s' }),
+  edge(seats, { deadline: '2s' }),
+]
 
 const tripsService = service(trips, database, {
   uses: [toPurse, toSeats],

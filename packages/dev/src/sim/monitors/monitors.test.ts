@@ -33,7 +33,9 @@ const database = sql({ migrations: new URL('./none/', import.meta.url) })
 const shop = system('shop', {
   services: [
     service(orders, database, {
-      uses: [edge(payments, { deadline: '3s', ops: { rate: { cache: { maxAge: '1s' } } } })],
+      uses: [
+        edge(payments, { only: 'all', deadline: '3s', ops: { rate: { cache: { maxAge: '1s' } } } }),
+      ],
       handlers: { look: ({ input }) => input },
     }),
     service(payments, database, {

@@ -128,6 +128,7 @@ export function wrapFetch(
   const { concurrency, criticality, ...rest } = policy
   const common = { breaker }
   const fetchEdge = edge(contract(name, operations), {
+    only: 'all',
     deadline,
     ...(concurrency === undefined ? {} : { concurrency }),
     ...(criticality === undefined ? {} : { criticality }),

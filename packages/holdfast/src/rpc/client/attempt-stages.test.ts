@@ -37,7 +37,7 @@ test('the circuit of an operation that takes 15 s closes again after an outage',
   const { call } = await startInstancesIn(world, [
     (request) => (isDown ? notSent(request) : slowHandler(request)),
   ])
-  const llm = edge(payments, { deadline: '60s', ops: { balance: { maxAttempts: 1 } } })
+  const llm = edge(payments, { only: 'all', deadline: '60s', ops: { balance: { maxAttempts: 1 } } })
   const codes: string[] = []
   const callOnce = async (): Promise<void> => {
     codes.push(codeOf(await call.outcome(llm.balance, account)))
@@ -162,7 +162,7 @@ test('immediate rejections by an open circuit do not shorten the hedge delay', a
   let handler: WireHandler = broken
   const delegate: WireHandler = (request) => handler(request)
   const { call, sentTo } = await startInstancesIn(world, [delegate, delegate])
-  const hedged = edge(payments, { deadline: '1s', ops: { balance: { hedge: true } } })
+  const hedged = edge(payments, { only: 'all', deadline: '1s', ops: { balance: { hedge: true } } })
   const callOnce = async (): Promise<string> =>
     codeOf(await world.run(call.outcome(hedged.balance, account)))
   // oxlint-disable-next-line no-await-in-loop -- the calls must be sequential.
@@ -179,7 +179,11 @@ test('immediate rejections by an open circuit do not shorten the hedge delay', a
 
 test('a hedged call that is already canceled is not sent', async () => {
   const { world, call } = await startInstances(balanceResponse, balanceResponse)
-  const hedged = edge(payments, { deadline: '1s', ops: { balance: { hedge: '80ms' } } })
+  const hedged = edge(payments, {
+    only: 'all',
+    deadline: '1s',
+    ops: { balance: { hedge: '80ms' } },
+  })
   // The first call discovers the endpoints. Hedging needs two.
   await world.run(call(hedged.balance, account))
   const signal = AbortSignal.abort()

@@ -15,6 +15,7 @@ const shardOf = ({ account }: { readonly account: string }): string => account.s
 
 test('R1: while one shard is down, all calls to the other shard succeed', async () => {
   const sharded = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { maxAttempts: 1, breaker: { keyBy: shardOf } } },
   })

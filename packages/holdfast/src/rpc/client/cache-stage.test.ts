@@ -21,6 +21,7 @@ test('a response that depends on the tenant is cached separately for each tenant
     json(200, { cents: currentTenant() })(request),
   )
   const perTenant = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '1m', varyBy: () => String(currentTenant()) } } },
   })
@@ -84,7 +85,11 @@ test('a stale response is served when a fifth of the deadline remains, and the r
   const { world, call, telemetry } = await startScripted(json(200, { cents: 5 }), slow)
   set.world = world
   const cache = { maxAge: '10s', staleWhileRevalidate: '1ms', staleIfError: '1m' } as const
-  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache, maxAttempts: 1 } } })
+  const cachedEdge = edge(payments, {
+    only: 'all',
+    deadline: '1s',
+    ops: { balance: { cache, maxAttempts: 1 } },
+  })
   const request = async (): Promise<unknown> =>
     world.run(call.outcome(cachedEdge.balance, { account: 'a' }))
   await request()

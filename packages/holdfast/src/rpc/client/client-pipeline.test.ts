@@ -255,7 +255,7 @@ test('no attempt starts before `Retry-After` has passed', async () => {
     { code: 'HF_IDEMPOTENCY_KEY_IN_PROGRESS', effect: 'none' },
     { 'retry-after': '2' },
   )
-  const slowEdge = edge(payments, { deadline: '10s' })
+  const slowEdge = edge(payments, { only: 'all', deadline: '10s' })
   const { world, call } = await startScripted(
     (request) => (times.push(world.clock.monotonicMs()), busy(request)),
     (request) => (times.push(world.clock.monotonicMs()), authorized(request)),
@@ -329,6 +329,7 @@ test('canceling a call during backoff ends it immediately', async () => {
 test('a call over an undeclared edge fails, even if the edge has a fallback', async () => {
   const { world } = await startScripted(authorized)
   const fallbackEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { authorize: { fallback: { authId: 'none' } } },
   })
@@ -346,6 +347,7 @@ test('a call over an undeclared edge fails, even if the edge has a fallback', as
 
 test('a fallback replaces the failure of an unreachable callee and is marked as degraded', async () => {
   const fallbackEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { fallback: { cents: 0 } }, authorize: { fallback: { authId: 'none' } } },
   })

@@ -18,7 +18,7 @@ for (const [callee, external, baggage] of [
   test(`${callee} receives tracestate and ${baggage === undefined ? 'no baggage' : 'baggage'}`, async () => {
     const world = new ManualWorld()
     const call = createClient({ world, resolve: () => 'http://payments:80', external })
-    const pay = edge(payments, { deadline: '1s' })
+    const pay = edge(payments, { only: 'all', deadline: '1s' })
     const trace = newTrace(world.random, { tracestate: 'vendor=1', baggage: 'tenant=t1' })
     const context = { trace, deadline: Deadline.in(world.clock, 500), operation: 'orders.place' }
 
@@ -43,7 +43,7 @@ for (const [callee, isExternal, authorization] of [
       isExternal: () => isExternal,
       credentials: new Map([['payments', { authorization: 'Bearer secret' }]]),
     })
-    const pay = edge(payments, { deadline: '1s' })
+    const pay = edge(payments, { only: 'all', deadline: '1s' })
 
     await world.run(calls.bind(undefined).outcome(pay.balance, { account: 'a' }))
 

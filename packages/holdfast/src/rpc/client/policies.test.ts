@@ -44,6 +44,7 @@ const codeOf = ({ kind, error }: AnyOutcome): string => error?.code ?? kind
 test('the retry budget limits the extra load on a callee that is down', async () => {
   const { world, call } = await startScripted(loseConnection)
   const edgeWithoutBreaker = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { breaker: false } },
   })
@@ -105,6 +106,7 @@ test('a circuit opens only for its own operation, rejects without sending, and l
 test('bulkhead rejections never open the circuit', async () => {
   const { world, call } = await startScripted(neverRespond)
   const limitedEdge = edge(payments, {
+    only: 'all',
     deadline: '10s',
     concurrency: { inFlight: 1, queue: 0 },
     ops: { balance: { maxAttempts: 1 } },
@@ -138,6 +140,7 @@ test('caller errors and exceeded quotas never open the circuit', async () => {
 test('the bulkhead limits the calls in flight, queues a few briefly, and rejects the rest', async () => {
   const { world, call } = await startScripted(neverRespond)
   const limitedEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     concurrency: { inFlight: 2, queue: 1, queueTimeout: '40ms' },
     ops: { balance: { maxAttempts: 1 } },
@@ -174,6 +177,7 @@ test('a queued call is sent as soon as a bulkhead slot is free', async () => {
   const set = await startScripted(slow)
   world.now = set.world
   const limitedEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     concurrency: 1,
     ops: { balance: { maxAttempts: 1 } },
@@ -241,6 +245,7 @@ test('a failing endpoint is ejected without any call failing', async () => {
 test('a slow attempt is hedged to another endpoint, and the slower attempt is canceled', async () => {
   const { world, call, sentTo } = await startInstances(neverRespond, balanceResponse)
   const hedged = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { hedge: '80ms', breaker: false } },
   })
@@ -268,6 +273,7 @@ test('a slow attempt is hedged to another endpoint, and the slower attempt is ca
 test('1,000 identical concurrent calls send one request, and a cache hit sends none', async () => {
   const { world, call, telemetry } = await startScripted(balanceResponse)
   const cachedEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '10s' } } },
   })
@@ -299,6 +305,7 @@ test('a waiter that times out does not affect the others, and the request is abo
   const { world, call } = await startScripted(slow)
   set.world = world
   const cachedEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '10s' }, maxAttempts: 1 } },
   })
@@ -325,6 +332,7 @@ test('a waiter that times out does not affect the others, and the request is abo
 test('a cached response is frozen, so one caller cannot change what the next one receives', async () => {
   const { world, call } = await startScripted(balanceResponse)
   const cachedEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '10s' } } },
   })
@@ -341,7 +349,11 @@ test('a stale response is served as degraded when the callee fails, and an inval
     notSent,
   )
   const cache = { maxAge: '1s', staleWhileRevalidate: '1ms', staleIfError: '1m' } as const
-  const cachedEdge = edge(payments, { deadline: '1s', ops: { balance: { cache, maxAttempts: 1 } } })
+  const cachedEdge = edge(payments, {
+    only: 'all',
+    deadline: '1s',
+    ops: { balance: { cache, maxAttempts: 1 } },
+  })
   await world.run(call(cachedEdge.balance, account))
 
   await world.advance(2_000)
@@ -359,6 +371,7 @@ test('a stale response is served as degraded when the callee fails, and an inval
 test('stale-while-revalidate serves the stale response immediately and sends one refresh request', async () => {
   const { world, call } = await startScripted(balanceResponse, json(200, { cents: 6 }))
   const cachedEdge = edge(payments, {
+    only: 'all',
     deadline: '1s',
     ops: { balance: { cache: { maxAge: '1s' } } },
   })
@@ -377,7 +390,7 @@ test('stale-while-revalidate serves the stale response immediately and sends one
 
 test('the criticality header is sent only if the edge lowers the default', async () => {
   const { world, call } = await startScripted(authorized)
-  const sheddableEdge = edge(payments, { deadline: '1s', criticality: 'sheddable' })
+  const sheddableEdge = edge(payments, { only: 'all', deadline: '1s', criticality: 'sheddable' })
 
   await world.run(call(pay.authorize, charge))
   await world.run(call(sheddableEdge.authorize, charge))

@@ -15,6 +15,7 @@ import { charge } from '../../../../../test/support/scripted-server.ts'
 import { createClient } from './client.ts'
 
 const singleAttemptEdge = edge(payments, {
+  only: 'all',
   deadline: '1s',
   ops: { authorize: { maxAttempts: 1, breaker: false } },
 })

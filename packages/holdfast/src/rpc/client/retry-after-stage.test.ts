@@ -20,6 +20,7 @@ const inTwoSeconds = { 'retry-after': '2' }
 const throttled = problem(429, { code: 'HF_QUOTA_EXCEEDED', effect: 'none' }, inTwoSeconds)
 const singleAttempt = { maxAttempts: 1 } as const
 const pay = edge(payments, {
+  only: 'all',
   deadline: '10s',
   concurrency: { inFlight: 1, queue: 2 },
   ops: {
@@ -123,6 +124,7 @@ test('the bulkhead queue size limits the waiting calls, and a canceled call free
 test("W3: an attempt's timeout starts when the hold ends", async () => {
   const { world, call } = await startScripted(throttled, balanceResponse)
   const retryingEdge = edge(payments, {
+    only: 'all',
     deadline: '10s',
     ops: { authorize: singleAttempt, balance: { maxAttempts: 3 } },
   })

@@ -20,6 +20,7 @@ for (const [declared, external, expected] of [
     const world = new ManualWorld()
     const call = createClient({ world, resolve: () => 'http://payments:80', external })
     const pay = edge(payments, {
+      only: 'all',
       deadline: '1s',
       ...(declared === undefined ? {} : { transport: declared }),
     })

@@ -32,7 +32,7 @@ const throttled = new HoldfastError('HF_QUOTA_EXCEEDED', { detail: 'slowly', ret
 
 /** Creates an edge with a one-second deadline and the given options. */
 function createEdge(options: Partial<EdgeOptions<typeof stripe>> = {}) {
-  return edge(stripe, { deadline: '1s', ...options })
+  return edge(stripe, { only: 'all', deadline: '1s', ...options })
 }
 
 /**
