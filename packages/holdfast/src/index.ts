@@ -16,6 +16,7 @@ export {
 export type { Duration } from './time/index.ts'
 export {
   command,
+  compensation,
   contract,
   edge,
   event,
@@ -39,6 +40,9 @@ export {
   type CallOptions,
   type Command,
   type CommandContext,
+  type Compensation,
+  type CompensationContext,
+  type CompensationPrepareContext,
   type TransactionContext,
   type Contract,
   type ContractOf,
@@ -70,4 +74,22 @@ export {
   type SubscriptionOptions,
   type System,
   type TransactionIsolation,
+} from './model/index.ts'
+export {
+  type CancelSagaResult,
+  type Saga,
+  saga,
+  type SagaAbort,
+  type SagaConcurrency,
+  type SagaFailure,
+  type SagaOptions,
+  type SagaReader,
+  type SagaRetry,
+  type SagaSnapshot,
+  type SagaStatus,
+  type SagaWaiter,
+  type SagaWriter,
+  type StartedSaga,
+  type Steps,
+  type StepsWithPivot,
 } from './model/index.ts'

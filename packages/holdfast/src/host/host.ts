@@ -15,6 +15,7 @@ import { activateSubscriptions } from '../outbox/index.ts'
 import { type BrokerFactory, httpPush, createRelay } from '../messaging/index.ts'
 import { EVENTS_PATH, type Permits } from '../rpc/index.ts'
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/index.ts'
+import { SagaRuntime } from '../sagas/index.ts'
 import { createWorkers } from './workers.ts'
 import { createServiceServer } from './service-server.ts'
 import { expireAllLeases } from '../coordination/index.ts'
@@ -107,6 +108,7 @@ export function createServiceHost(options: HostOptions): ServiceHost {
     credentials: options.credentials,
     public: options.public,
     access: options.access,
+    sagas: new SagaRuntime({ service, database, world, onTelemetry }),
     onTelemetry,
     wake: (edges) => eventRelay.wake(edges),
   }

@@ -30,3 +30,4 @@ export {
 export type { RelayHealth } from './relay/health.ts'
 export { createRelay } from './relay/relay.ts'
 export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
+export { Wakeup } from './relay/wakeup.ts'
