@@ -70,6 +70,7 @@ export const database = sql({ migrations: new URL('./', import.meta.url) })
 
 /** Each attempt of a step is exactly one request. */
 export const rooms = edge(hotel, {
+  only: 'all',
   preset: 'no-retry',
   deadline: '20s',
   ops: {

@@ -120,6 +120,7 @@ export class Deployment implements AsyncDisposable {
       connections: connectPostgres({ url }),
       migrations: [SEEN],
       resolve: (target) => `http://${target}`,
+      access: 'audit', // Tests probe the hosts directly.
       onTelemetry: () => {},
     })
     this.#hosts.push(host)
