@@ -5,7 +5,7 @@ import { NO_SAGAS, type ServiceContext } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
 import type { SagaWriter } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
-import { createEmitter, type Emitter, type PendingEvent } from '../outbox/index.ts'
+import { createEmitter, type Emitter, type OutboxChange } from '../outbox/index.ts'
 
 /** The state of one handler invocation in one transaction. */
 export interface HandlerScope {
@@ -16,7 +16,7 @@ export interface HandlerScope {
     readonly sagas: SagaWriter
   }
   /** Closes the scope after the handler has returned, and returns the events that it emitted. */
-  collect(): Promise<readonly PendingEvent[]>
+  collect(): Promise<readonly OutboxChange[]>
 }
 
 /** Opens the scope of one handler invocation. A retried transaction needs a new scope. */
@@ -29,7 +29,9 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
     start: (saga, state) => pending.track(writer.start(saga, state)),
     cancel: (saga, id) => pending.track(writer.cancel(saga, id)),
   }
-  const emitter = createEmitter(service.contract)
+  const emitter = createEmitter(service.contract, {
+    query: (text, params) => tx.frameworkQuery(text, params),
+  })
   return {
     context: { tx: service.db.wrapExecutor(tx), emit: emitter.emit, sagas },
     collect: async () => {
