@@ -155,7 +155,8 @@ export class SagaRig implements AsyncDisposable {
   /** Starts `hotel`, and one instance of `trips` with these sagas. */
   static async open(engine: DatabaseEngine, ...sagas: readonly Saga[]): Promise<SagaRig> {
     const rig = new SagaRig([await engine.fresh(), await engine.fresh()])
-    const host = await rig.#start(hotelService, [hotelService], rig.#pools[1])
+    const caller = service(trips, database, { uses: [rooms], handlers: {} })
+    const host = await rig.#start(hotelService, [caller, hotelService], rig.#pools[1])
     await rig.#network.listen({ host: 'hotel', port: 1 }, async (request) =>
       rig.intercept(request.path.split('/').at(-1) ?? '', async () => host.handle(request)),
     )
