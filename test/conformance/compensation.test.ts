@@ -48,7 +48,7 @@ const wallet = contract('wallet', {
   hold: command({ input: Order, idempotencyKey: 'from-caller' }),
   unhold: compensation('hold'),
 })
-const funds = edge(wallet, { deadline: '30s' })
+const funds = edge(wallet, { only: 'all', deadline: '30s' })
 const migrations = new URL('file:///nowhere/')
 const walletService = service(wallet, sql({ migrations }), {
   handlers: { hold: () => {}, unhold: () => {} },

@@ -95,6 +95,9 @@ export {
   type Edge,
   type EdgeOperation,
   edgeOperations,
+  client,
+  listPermissions,
+  type Permission,
   type EdgePolicy,
   event,
   FIRST_ATTEMPT_RATIO,
@@ -171,3 +174,4 @@ export {
   withDeadline,
   type World,
 } from './world/index.ts'
+export { generateNatsPermissions, generateRedisPermissions } from './adapters/index.ts'

@@ -18,6 +18,7 @@ import type { Faults } from './faults/fault.ts'
 import { createStubMain, PORT } from './process/external-stub.ts'
 import { instanceNames, drawInstanceCounts } from './process/instances.ts'
 import { maybeCrashAtCommit } from './faults/nemesis.ts'
+import { withWorkloadClient } from './network/identity.ts'
 import type { SimulatedNetwork } from './network/network.ts'
 import type { SimulateOptions } from './options.ts'
 import { createProgramMain } from './programs/program.ts'
@@ -58,6 +59,7 @@ export interface ClusterOptions {
   readonly cpu?: SimulateOptions['cpu']
   readonly modules?: SimulateOptions['modules']
   readonly replicas?: SimulateOptions['replicas']
+  readonly access?: SimulateOptions['access']
   readonly onTelemetry: SimulateOptions['onTelemetry']
   /** Decides which version of a service each process runs. */
   readonly rollout: RollingDeploy
@@ -251,11 +253,11 @@ function createMain(
   tenant: DatabaseUser,
   clusterOptions: Pick<
     ClusterOptions,
-    'rollout' | 'system' | 'broker' | 'modules' | 'environment' | 'overrides'
+    'rollout' | 'system' | 'broker' | 'modules' | 'access' | 'environment' | 'overrides'
   >,
   environment: ServiceEnvironment,
 ): ProcessMain {
-  const { rollout, system, broker, modules } = clusterOptions
+  const { rollout, system, broker, modules, access } = clusterOptions
   if ('service' in tenant) {
     const current = { service: tenant.service, system }
     const versionOf = async (process: string): Promise<Version> => {
@@ -264,7 +266,7 @@ function createMain(
       return isIsolated ? loadIsolatedVersion(modules, current) : version
     }
     const sources = { environment: clusterOptions.environment, overrides: clusterOptions.overrides }
-    return createServiceMain({ versionOf, broker, ...sources, ...environment })
+    return createServiceMain({ versionOf, broker, access, ...sources, ...environment })
   }
   return createProgramMain({
     service: tenant.program,
@@ -277,7 +279,7 @@ function createMain(
 /** Creates the main function of a Holdfast service, which runs the same host as production does. */
 function createServiceMain(
   options: ServiceEnvironment &
-    Pick<ClusterOptions, 'broker' | 'environment' | 'overrides'> & {
+    Pick<ClusterOptions, 'broker' | 'access' | 'environment' | 'overrides'> & {
       readonly versionOf: (process: string) => Promise<Version>
     },
 ): ProcessMain {
@@ -292,13 +294,14 @@ function createServiceMain(
     await topology.start()
     const host = createServiceHost({
       service: withStatementStacks(handlerUs === 0 ? service : withCpuCost(service, occupy)),
-      system,
+      system: withWorkloadClient(system),
       world,
       connections: createConnectionPool(server, incarnation, { isUserManaged: false }),
       migrations,
       resolve: (target) => (topology.has(target) ? topology.resolve(target) : `http://${target}`),
       onUnreachable: (target) => topology.reportUnreachable(target),
       onTelemetry: createTelemetryListener(name),
+      access: options.access,
       broker: options.broker?.connect(incarnation),
       environment: { ...options.environment },
       // The previous version of a rolling deploy may not have every dependency yet.

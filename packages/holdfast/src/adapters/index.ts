@@ -26,3 +26,5 @@ export {
 } from './tls/tls-network.ts'
 export { type Fetch, type FetchPolicy, wrapFetch } from './wrap/wrap-fetch.ts'
 export { wrap } from './wrap/wrap.ts'
+export { generateNatsPermissions } from './nats/permissions.ts'
+export { generateRedisPermissions } from './redis/permissions.ts'

@@ -212,6 +212,7 @@ async function startAll(
       onUnreachable,
       credentials: config.credentials,
       public: config.public,
+      access: config.access,
       onTelemetry,
       broker,
       environment,

@@ -29,4 +29,5 @@ export {
 } from './dead-letters/orphaned.ts'
 export type { RelayHealth } from './relay/health.ts'
 export { createRelay } from './relay/relay.ts'
+export { type BrokerUser, defaultBrokerPrefix, listBrokerUsers } from './broker/broker-users.ts'
 export { Wakeup } from './relay/wakeup.ts'

@@ -30,6 +30,7 @@ import {
   type Monitor,
   setBounded,
   type ObservedMessage,
+  callHeaders,
 } from './observed-message.ts'
 
 const CHECK_NAME = 'each idempotency key has at most one effect'
@@ -69,7 +70,7 @@ export class IdempotencyMonitor implements Monitor {
     const { name } = operation
     if (this.#isLost(message.target.service, this.#startedAtMs.get(message))) return undefined
     const owner =
-      operation.idempotencyKey === 'from-caller' ? message.request.headers[header.caller] : '*'
+      operation.idempotencyKey === 'from-caller' ? callHeaders(message.request)[header.caller] : '*'
     const violation = this.#checkNotCompensated(message, `${name} ${owner} ${key}`)
     if (violation !== undefined || headers[header.replayed] === 'true') return violation
     if (operation.compensates !== undefined)
