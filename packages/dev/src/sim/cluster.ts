@@ -103,7 +103,7 @@ export function buildCluster(options: ClusterOptions): Cluster {
   const addProcess = (
     name: string,
     program: ProcessMain,
-    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost'> = {},
+    processOptions: Pick<ProcessOptions, 'service' | 'cpuCost' | 'isFramework'> = {},
   ): Process => {
     const clockError = chooseClockError(name, options)
     const process = new Process(name, program, surroundings, { ...processOptions, clockError })
@@ -130,7 +130,8 @@ export function buildCluster(options: ClusterOptions): Cluster {
       const kind = 'service' in tenant ? 'service' : 'program'
       const cpuCost = resolveCpuCost(options.cpu?.[tenant.name], kind)
       const names = instanceNames(tenant.name, instances[tenant.name])
-      users.push(names.map((name) => addProcess(name, program, { service: tenant.name, cpuCost })))
+      const settings = { service: tenant.name, cpuCost, isFramework: kind === 'service' }
+      users.push(names.map((name) => addProcess(name, program, settings)))
     }
     return users.flat()
   })

@@ -29,6 +29,8 @@ export interface ExecutionContext {
    * The timers behind the patched globals. They separate the program's timers from the framework's.
    */
   readonly programTimers: Timers
+  /** The timers behind `setInterval`, if they differ from `programTimers`. */
+  readonly intervalTimers?: Timers
   /** Reports an uncaught error. */
   onUncaughtError(error: unknown): void
   /**

@@ -76,18 +76,34 @@ export interface SimulateOptions {
   /** Ends the run at this simulated time, in milliseconds, and skips the final checks. */
   readonly untilMs?: number
   /**
-   * The maximum length of the fault phase. It ends earlier if the workload finishes.
+   * The maximum length of the fault phase. It ends earlier if the workload finishes. Unless this
+   * option is set, it also ends 10 seconds into a sleep of more than a minute.
    *
    * @defaultValue '60s'
    */
   readonly faultDuration?: Duration
   /**
    * How long the system has, after the fault phase, to finish its work and satisfy the `eventually`
-   * checks.
+   * checks. Time during which it only waits for a timer does not count.
    *
    * @defaultValue '600s'
    */
   readonly recoveryTimeout?: Duration
+  /**
+   * Skips the time during which the system only waits for a timer that is more than a minute away,
+   * and injects faults again around that timer. If false, every poll and every slot of a schedule is
+   * simulated, within a limit of 200,000 steps.
+   *
+   * @defaultValue true
+   */
+  readonly skipIdleTime?: boolean
+  /**
+   * How often, after the workload has finished, the run may wait for a durable timer without the
+   * number of such timers falling. Beyond that, the work is reported as repeating forever.
+   *
+   * @defaultValue 100
+   */
+  readonly maxTimerWaits?: number
   /** Stubs for the system's external services, by name. */
   readonly stubs?: Readonly<Record<string, Stub>>
   /** Programs that do not use Holdfast, by name. Each runs as a separate simulated process. */

@@ -3,17 +3,18 @@
  *
  * In the fault phase, the workload runs, faults are injected, and the `always` checks run after
  * commits. In the recovery phase, faults stop, links heal and crashed processes are restarted. A
- * live system then becomes quiescent within simulated minutes, and the final checks run.
+ * live system then becomes quiescent within simulated minutes, and the final checks run. If it
+ * only waits for a distant timer, the idle time is skipped, a short fault window opens around the
+ * timer, and recovery starts again.
  *
  * Invariants:
  *   U1. A run is determined by the seed, the system and the options. Equal runs have equal hashes.
- *   U2. A run terminates, because each phase is bounded in simulated time.
+ *   U2. A run terminates, because each phase is bounded (`time/recovery.ts`).
  *   U3. A run stops at its first violation, so the trace ends at the failure.
  */
 import { durationMs, type System, type TelemetryEvent, type Network } from 'holdfast/internal'
 import { SimulatedBroker } from './network/broker.ts'
 import type { CheckFailure } from './invariants/invariants.ts'
-import { randomFor } from './prng.ts'
 import { collectFaultTargets } from './faults/fault-targets.ts'
 import { DatabaseContext } from './database/server-clock.ts'
 import { type Standby, createStandbys } from './database/standby.ts'
@@ -45,10 +46,17 @@ import {
   chooseIdlePeriodMs,
   STOP_MS_MAX,
   chooseFaultExtensionMs,
+  FAULTS_AFTER_TIMER_MS,
+  FAULTS_WHILE_ASLEEP_MS,
+  hasFaultWindow,
 } from './time/phases.ts'
+import { DurableTimers } from './time/durable-timers.ts'
+import { isLongOneShot } from './time/idle-time.ts'
+import { QUIESCENCE_CHECK_MS, Recovery } from './time/recovery.ts'
 import { Scheduler } from './time/scheduler.ts'
 import {
   type UnfinishedWork,
+  buildAwaitedCondition,
   findRemovedSubscriptions,
   findUnfinishedWork,
 } from './invariants/liveness.ts'
@@ -58,20 +66,12 @@ import { HandlerFailures } from './verdict/handler-failures.ts'
 import { WorkloadRecorder } from './verdict/workload-recorder.ts'
 
 /**
- * Limits the events in the recovery phase, because code that retries without a delay would never
- * finish.
- */
-const RECOVERY_EVENTS_MAX = 200_000
-
-/**
- * The interval between quiescence checks, in milliseconds. If an open transaction prevents a check,
- * it is retried sooner, with exponential backoff.
- */
-const QUIESCENCE_CHECK_MS = { interval: 200, retry: 7 }
-/**
  * The minimum age of a stuck request, in milliseconds. A long poll can be in flight for 30 seconds.
  */
 const STUCK_MS_MIN = 30_000
+
+/** How often the fault phase checks whether the workload is asleep, in microseconds. */
+const SLEEP_CHECK_US = 1_000_000
 
 /** The simulation of one seed. */
 export class Run {
@@ -94,11 +94,13 @@ export class Run {
   readonly #recorder: WorkloadRecorder
   readonly #pendingTasks = new PendingTasks()
   readonly #endUs: number
+  readonly #recovery: Recovery
+  /** The SQL condition for the outbox rows that the run must deliver. */
+  readonly #isAwaited: string
   /** The start of the fault phase. */
   #faultsStartedAtUs = 0
   #clients = 0
   #hasWorkloadReturned = false
-  #isQuiescent = false
 
   constructor(
     seed: number,
@@ -158,6 +160,22 @@ export class Run {
     this.#invariants = new InvariantScheduler(options, { servers, observer, scheduler })
     const onPromote = (name: string): void => this.#onPromote(name)
     this.#standbys = createStandbys(options.standby ?? {}, { servers, scheduler, onPromote })
+    this.#isAwaited = buildAwaitedCondition(findRemovedSubscriptions(system, previousVersion))
+    this.#recovery = this.#createRecovery()
+  }
+
+  #createRecovery(): Recovery {
+    const { servers } = this.#cluster
+    return new Recovery({
+      seed: this.#seed,
+      scheduler: this.#scheduler,
+      servers,
+      timers: new DurableTimers(servers, this.#isAwaited),
+      options: this.#options,
+      findUnfinishedWork: () => this.#findUnfinishedWork(),
+      workloadState: () => this.#workloadState,
+      checkEventually: async () => this.#invariants.checkEventually(),
+    })
   }
 
   #createProcessHost(): ClusterOptions['surroundings'] {
@@ -232,6 +250,17 @@ export class Run {
     return this.#limiter.isClosed || (this.#hasWorkloadReturned && this.#pendingTasks.isEmpty)
   }
 
+  /** The workload is asleep if it waits for nothing but timers that were set for over a minute. */
+  get #workloadState(): 'running' | 'asleep' | 'finished' {
+    if (this.#isWorkloadFinished) return 'finished'
+    const client = this.#cluster.processes.find(({ name }) => name === CLIENT)?.alive
+    if (client === undefined || this.#network.describeResources(client).length > 0) return 'running'
+    const timers = this.#scheduler
+      .listEvents()
+      .filter(({ event }) => event.actor === client && event.recurs === undefined)
+    return timers.length > 0 && timers.every(isLongOneShot) ? 'asleep' : 'running'
+  }
+
   #onTelemetry(event: TelemetryEvent): void {
     this.#options.onTelemetry?.(event)
     this.#monitors.onTelemetry(event)
@@ -256,11 +285,11 @@ export class Run {
   }
 
   async #runFaultPhase(): Promise<void> {
-    const { services, stubs } = this.#cluster
+    const { services } = this.#cluster
     this.#faultsStartedAtUs = this.#scheduler.nowUs
     this.#faults.begin()
     this.#rollout.begin(services)
-    const client = this.#cluster.startClient(async (incarnation) => {
+    this.#cluster.startClient(async (incarnation) => {
       const { world } = incarnation
       const { resolve } = this.#cluster
       const onTelemetry = this.#cluster.createTelemetryListener('client')
@@ -291,46 +320,97 @@ export class Run {
       }
       this.#hasWorkloadReturned = true
     })
-    const databases = [...this.#cluster.servers.values()].map(({ wallClock }) => wallClock)
+    this.#startNemesis()
+    const isExplicit = this.#options.faultDuration !== undefined
+    await this.#runWhileWorkloadIsActive(isExplicit ? Infinity : FAULTS_WHILE_ASLEEP_MS)
+    const hasPlan = this.#options.plan !== undefined
+    await this.#runUntil(chooseFaultExtensionMs(this.#seed, hasPlan), () => false)
+  }
+
+  #startNemesis(): void {
+    const { services, stubs, processes, servers, replicas } = this.#cluster
+    const all = [...services, ...stubs, ...processes.filter(({ name }) => name === CLIENT)]
     startNemesis({
       seed: this.#seed,
       scheduler: this.#scheduler,
       faults: this.#faults,
       network: this.#network,
       crashable: [...services, ...stubs],
-      processes: [...services, ...stubs, client],
-      clocks: [...services, ...stubs, client, ...databases],
+      processes: all,
+      clocks: [...all, ...[...servers.values()].map(({ wallClock }) => wallClock)],
       standbys: this.#standbys,
-      replicas: this.#cluster.replicas,
+      replicas,
     })
-    const { faultDuration = DEFAULT_DURATIONS.faultDuration, plan } = this.#options
-    await this.#runUntil(durationMs(faultDuration), () => this.#isWorkloadFinished)
-    await this.#runUntil(chooseFaultExtensionMs(this.#seed, plan !== undefined), () => false)
   }
 
-  async #runRecoveryPhase(): Promise<void> {
+  /**
+   * Runs for at most `faultDuration`, until the workload finishes or has been asleep for
+   * `asleepMs`.
+   */
+  async #runWhileWorkloadIsActive(asleepMs: number): Promise<void> {
+    const { faultDuration = DEFAULT_DURATIONS.faultDuration, skipIdleTime } = this.#options
+    const scheduler = this.#scheduler
+    const untilUs = scheduler.nowUs + durationMs(faultDuration) * 1_000
+    let activeAtUs = scheduler.nowUs
+    do {
+      const stepUs = Math.min(scheduler.nowUs + SLEEP_CHECK_US, untilUs)
+      // oxlint-disable-next-line no-await-in-loop -- Simulated time advances in steps.
+      await this.#runUntilUs(stepUs, () => this.#isWorkloadFinished)
+      if (this.#isOver || this.#isWorkloadFinished) return
+      if (skipIdleTime === false || this.#workloadState !== 'asleep') activeAtUs = scheduler.nowUs
+    } while (scheduler.nowUs < untilUs && scheduler.nowUs - activeAtUs < asleepMs * 1_000)
+  }
+
+  /** Injects faults around the timer at `wakeupUs`, and into the requests that follow it. */
+  async #runFaultWindow(nth: number, wakeupUs: number): Promise<void> {
+    this.#faults.resume(nth)
+    for (const server of this.#cluster.servers.values()) server.renumber()
+    this.#startNemesis()
+    await this.#runUntilUs(wakeupUs + FAULTS_AFTER_TIMER_MS * 1_000, () => false)
+    if (this.#workloadState === 'running') await this.#runWhileWorkloadIsActive(1)
+    this.#heal()
+  }
+
+  #heal(): void {
     this.#faults.heal()
     this.#network.links.heal()
     this.#scheduler.note('*', 'heal', `${this.#faults.fired.length} faults injected`)
     this.#rollout.finish(this.#cluster.services)
     for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
-    const eventsMax = this.#scheduler.eventCount + RECOVERY_EVENTS_MAX
-    const isDone = (): boolean => this.#isQuiescent || this.#scheduler.eventCount > eventsMax
+  }
+
+  /** Runs until the system is quiescent, idle or out of time. */
+  async #recover(): Promise<void> {
+    const recovery = this.#recovery
+    const isDone = (): boolean => recovery.isDone
+    recovery.startCounting()
     // Pending work is visible in Holdfast services, but unmodified programs need an idle period to
     // finish theirs.
-    if (this.#options.programs !== undefined)
+    if (this.#options.programs !== undefined && this.#workloadState !== 'asleep')
       await this.#runUntil(chooseIdlePeriodMs(this.#seed), isDone)
-    this.#scheduleQuiescenceCheck()
-    await this.#runUntil(
-      durationMs(this.#options.recoveryTimeout ?? DEFAULT_DURATIONS.recoveryTimeout),
-      isDone,
-    )
+    recovery.begin()
+    while (!this.#isOver && !isDone() && this.#scheduler.nowUs < recovery.deadlineUs)
+      // oxlint-disable-next-line no-await-in-loop -- The deadline moves while the system waits.
+      await this.#runUntilUs(recovery.deadlineUs, isDone)
+  }
+
+  async #runRecoveryPhase(): Promise<void> {
+    this.#heal()
+    for (let nth = 1; ; nth += 1) {
+      // oxlint-disable-next-line no-await-in-loop -- The phases of a run are sequential.
+      await this.#recover()
+      const wakeupUs = this.#isOver ? undefined : this.#recovery.skipIfIdle(this.#endUs)
+      if (wakeupUs === undefined || this.#isOver) break
+      if (hasFaultWindow(this.#seed, nth, this.#options.plan !== undefined))
+        // oxlint-disable-next-line no-await-in-loop -- As above.
+        await this.#runFaultWindow(nth, wakeupUs)
+    }
     // A polling process may have a transaction open right now, so give it time to finish.
     await this.#runUntil(
       QUIESCENCE_CHECK_MS.interval,
       () => this.#findUnfinishedWork() !== undefined,
     )
-    if (this.#violations.length > 0 || this.#isPastTimeLimit) return
+    if (this.#isOver) return
     this.#checkLiveness()
     if (this.#violations.length > 0) return
     const failure = await this.#invariants.runFinal()
@@ -355,25 +435,6 @@ export class Run {
       this.#reportMonitorViolation(violation)
   }
 
-  /** Checks periodically whether the system is quiescent. */
-  #scheduleQuiescenceCheck(blockedCount = 0): void {
-    const { interval, retry } = QUIESCENCE_CHECK_MS
-    const { nowUs } = this.#scheduler
-    // Add jitter so that the check does not always coincide with a process that polls at a fixed
-    // interval.
-    const jitteredMs = interval * (0.75 + randomFor(this.#seed, 'check time', nowUs) / 2)
-    const afterMs =
-      blockedCount === 0 ? jitteredMs : Math.min(retry * 2 ** (blockedCount - 1), interval + retry)
-    const run = async (): Promise<void> => {
-      const remaining = this.#findUnfinishedWork()
-      const isFinished = remaining?.pending.length === 0
-      this.#isQuiescent = isFinished && (await this.#invariants.checkEventually())
-      if (!this.#isQuiescent)
-        this.#scheduleQuiescenceCheck(remaining === undefined ? blockedCount + 1 : 0)
-    }
-    this.#scheduler.at({ afterUs: afterMs * 1_000, label: 'check quiescence', run })
-  }
-
   /** Returns the unfinished work. Requests count only if they started before `beforeUs`. */
   #findUnfinishedWork(beforeUs?: number): UnfinishedWork | undefined {
     const inFlight = [
@@ -383,19 +444,19 @@ export class Run {
       ...(this.#broker?.pendingWork ?? []),
       ...this.#network.describeInFlight(beforeUs),
     ]
-    const removed = findRemovedSubscriptions(this.#system, this.#options.previousVersion)
-    return findUnfinishedWork(this.#cluster, inFlight, this.#isWorkloadFinished, removed)
+    return findUnfinishedWork(this.#cluster, inFlight, this.#isAwaited)
   }
 
   #checkLiveness(): void {
-    const cutoffUs = this.#scheduler.nowUs - STUCK_MS_MIN * 1_000
-    const { pending, dead } = this.#findUnfinishedWork(cutoffUs) ?? {
-      pending: ['an open transaction'],
-      dead: [],
-    }
-    if (pending.length === 0 && dead.length === 0) return
+    const work = this.#findUnfinishedWork(this.#scheduler.nowUs - STUCK_MS_MIN * 1_000)
+    const workload = this.#isWorkloadFinished ? [] : ['the workload is still running']
+    const problems =
+      work === undefined
+        ? ['an open transaction']
+        : [...work.dead, ...workload, ...work.pending, ...this.#recovery.describeTimers()]
+    if (problems.length === 0) return
     const check = 'all work finishes after the faults stop'
-    this.#reportViolation('liveness', check, [...dead, ...pending].join('; '))
+    this.#reportViolation('liveness', check, problems.join('; '))
   }
 
   /** True once the run has reached `untilMs`. */
@@ -403,9 +464,17 @@ export class Run {
     return this.#scheduler.nowUs >= this.#endUs
   }
 
+  get #isOver(): boolean {
+    return this.#violations.length > 0 || this.#isPastTimeLimit
+  }
+
   async #runUntil(withinMs: number, isDone: () => boolean): Promise<void> {
+    await this.#runUntilUs(this.#scheduler.nowUs + withinMs * 1_000, isDone)
+  }
+
+  async #runUntilUs(untilUs: number, isDone: () => boolean): Promise<void> {
     await this.#scheduler.run({
-      untilUs: Math.min(this.#scheduler.nowUs + withinMs * 1_000, this.#endUs),
+      untilUs: Math.min(untilUs, this.#endUs),
       isDone: () => this.#violations.length > 0 || isDone(),
       afterEvent: () => (this.#invariants.hasDueChecks ? this.#runDueChecks() : undefined),
     })

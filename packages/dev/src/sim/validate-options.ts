@@ -20,6 +20,8 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   faults: true,
   faultDuration: true,
   recoveryTimeout: true,
+  skipIdleTime: true,
+  maxTimerWaits: true,
   stubs: true,
   programs: true,
   modules: true,
@@ -42,9 +44,26 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
 }
 
 /** Rejects unknown options and fault kinds. @throws HF_CONFIG_INVALID (effect none) */
-export function validateScenario(scenario: object & { readonly faults?: readonly string[] }): void {
+export function validateScenario(
+  scenario: object & {
+    readonly faults?: readonly string[]
+    readonly skipIdleTime?: unknown
+    readonly maxTimerWaits?: unknown
+  },
+): void {
   assertKnown('simulation option', Object.keys(scenario), Object.keys(OPTIONS))
   assertKnown('fault kind', scenario.faults ?? [], FAULT_KINDS)
+  const { skipIdleTime = true, maxTimerWaits = 0 } = scenario
+  if (typeof skipIdleTime !== 'boolean') throw invalid('skipIdleTime', 'a boolean', skipIdleTime)
+  if (!Number.isInteger(maxTimerWaits) || Number(maxTimerWaits) < 0)
+    throw invalid('maxTimerWaits', 'an integer of at least 0', maxTimerWaits)
+}
+
+function invalid(option: string, expected: string, value: unknown): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `${option} must be ${expected}; got ${String(value)}`,
+    fix: 'Correct the value or remove the option.',
+  })
 }
 
 function assertKnown(category: string, given: readonly string[], known: readonly string[]): void {

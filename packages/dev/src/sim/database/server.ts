@@ -34,7 +34,7 @@ import { maybePauseSender } from '../faults/pause-during-send.ts'
 import type { Faults } from '../faults/fault.ts'
 import { chooseStatementDelayUs } from '../faults/slow-statement.ts'
 import type { Postgres } from './postgres.ts'
-import type { ClockError, Incarnation } from '../process/process.ts'
+import { type ClockError, EPOCH_MS, type Incarnation } from '../process/process.ts'
 import type { Scheduler } from '../time/scheduler.ts'
 import { ConnectionQueue } from './connection-queue.ts'
 import { chooseErrorQuery, connectionLossWeight, pauseWeight } from './statement-faults.ts'
@@ -169,6 +169,23 @@ export class DatabaseServer {
     const rows = this.peek(text)
     this.#peekCache.set(text, { commits: this.#commits, rows })
     return rows
+  }
+
+  /** Like `peek`, for a statement that changes the framework's tables. */
+  write(text: string, params: readonly unknown[] = []): void {
+    this.peek(text, params)
+    this.#commits += 1
+  }
+
+  /** Returns the simulated time at which the server's clock shows `wallMs`, unless it jumps. */
+  toSimulatedUs(wallMs: number): number {
+    return Math.ceil((wallMs - EPOCH_MS - this.#clockError.offsetMs) * 1_000)
+  }
+
+  /** Numbers the following statements and commits from `Faults.firstOrdinal`. */
+  renumber(): void {
+    this.#statements = Math.max(this.#statements, this.#faults.firstOrdinal)
+    this.#commits = Math.max(this.#commits, this.#faults.firstOrdinal)
   }
 
   /** Counts the connections that a process holds or is waiting for. */

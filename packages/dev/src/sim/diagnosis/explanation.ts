@@ -4,6 +4,7 @@
  *
  * The summary is built from the trace of the shrunk run, so it describes what actually happened.
  */
+import { formatSpan } from '../time/format-span.ts'
 import { diagnose } from './root-cause.ts'
 import { NO_DETAIL } from '../invariants/invariants.ts'
 import { findLoggedError, findRace } from './trace-queries.ts'
@@ -160,5 +161,6 @@ function pluralize(count: number, noun: string): string {
 }
 
 function formatDuration(ms: number): string {
+  if (ms >= 3_600_000) return formatSpan(ms * 1_000)
   return ms < 1_000 ? `${ms.toFixed(0)} ms` : `${(ms / 1_000).toFixed(1)} s`
 }

@@ -9,7 +9,9 @@
  *   F1. Whether a fault is injected depends only on the seed and the fault's name. Excluding one
  *       fault with `only` does not change any other.
  *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
- *       whole run.
+ *       whole run. `resume` opens another window after skipped time.
+ *   F3. The names of a window's faults do not depend on how much happened before it, so shrinking can
+ *       remove earlier faults without moving later ones.
  *
  * Based on Groce et al., Swarm Testing (ISSTA 2012). The fault and recovery phases follow
  * TigerBeetle.
@@ -104,6 +106,9 @@ const ENABLE_PROBABILITY = 0.6
  */
 const INJECTION_POINTS_MAX = 10_000
 
+/** The ordinals after the nth skip start at n times this. */
+const ORDINALS_PER_WINDOW = 1_000_000
+
 /** Decides which faults are injected in one run, and records them. */
 export class Faults {
   readonly #seed: number
@@ -116,6 +121,7 @@ export class Faults {
   readonly #suppressed = new Set<string>()
   readonly #onInject: (name: string) => void
   #isActive = false
+  #firstOrdinal = 0
 
   constructor(options: {
     readonly seed: number
@@ -141,6 +147,17 @@ export class Faults {
   /** Starts the fault phase. */
   begin(): void {
     this.#isActive = true
+  }
+
+  /** Injects faults again after the nth skip, until `heal` is called. */
+  resume(nth: number): void {
+    this.#firstOrdinal = nth * ORDINALS_PER_WINDOW
+    this.#isActive = true
+  }
+
+  /** The lowest ordinal that a message, statement or other injection point may have now (F3). */
+  get firstOrdinal(): number {
+    return this.#firstOrdinal
   }
 
   /** Ends the fault phase. */

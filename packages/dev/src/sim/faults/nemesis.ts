@@ -74,20 +74,22 @@ export interface NemesisContext {
 
 /** Starts injecting faults. Injection stops when the fault phase ends. */
 export function startNemesis(context: NemesisContext): void {
+  const first = context.faults.firstOrdinal
   if (context.crashable.length > 0) {
-    scheduleNextFault(context, 'crash', 0, injectCrash)
-    scheduleNextFault(context, 'process-pause', 0, injectPause)
+    scheduleNextFault(context, 'crash', first, injectCrash)
+    scheduleNextFault(context, 'process-pause', first, injectPause)
   }
   if (context.processes.length > 1) {
-    scheduleNextFault(context, 'partition', 0, injectPartition)
-    scheduleNextFault(context, 'one-way-partition', 0, injectOneWayPartition)
-    scheduleNextFault(context, 'flapping', 0, injectFlapping)
-    scheduleNextFault(context, 'slow-link', 0, injectSlowLink)
-    scheduleNextFault(context, 'dns-misroute', 0, injectMisroute)
+    scheduleNextFault(context, 'partition', first, injectPartition)
+    scheduleNextFault(context, 'one-way-partition', first, injectOneWayPartition)
+    scheduleNextFault(context, 'flapping', first, injectFlapping)
+    scheduleNextFault(context, 'slow-link', first, injectSlowLink)
+    scheduleNextFault(context, 'dns-misroute', first, injectMisroute)
   }
-  scheduleNextFault(context, 'clock-jump', 0, injectClockJump)
-  if (context.standbys.length > 0) scheduleNextFault(context, 'failover', 0, injectFailover)
-  if (context.replicas.length > 0) scheduleNextFault(context, 'replica-lag', 0, injectReplicaLag)
+  scheduleNextFault(context, 'clock-jump', first, injectClockJump)
+  if (context.standbys.length > 0) scheduleNextFault(context, 'failover', first, injectFailover)
+  if (context.replicas.length > 0)
+    scheduleNextFault(context, 'replica-lag', first, injectReplicaLag)
 }
 
 /** May crash a process at the moment of a commit, before it learns that the commit succeeded. */
@@ -116,11 +118,12 @@ function scheduleNextFault(
   const meanMs = BASE_INTERVAL_MS / probability / computeSizeFactor(context, kind)
   const afterUs = -Math.log(1 - randomFor(seed, `${kind} when`, ordinal)) * meanMs * 1_000
   const run = (): void => {
-    if (!faults.isActive) return
+    // An attempt that is left over from an earlier fault window must not run in this one.
+    if (!faults.isActive || ordinal < faults.firstOrdinal) return
     inject(context, ordinal)
     scheduleNextFault(context, kind, ordinal + 1, inject)
   }
-  scheduler.at({ afterUs, label: `nemesis ${kind}`, run })
+  scheduler.at({ afterUs, label: `nemesis ${kind}`, recurs: 'poll', run })
 }
 
 const LINK_FAULTS: ReadonlySet<FaultKind> = new Set([

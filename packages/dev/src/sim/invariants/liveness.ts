@@ -5,17 +5,25 @@
  */
 import { declaredRoutes, subtractRoutes, type System } from 'holdfast/internal'
 import type { Cluster } from '../cluster.ts'
+import { IS_DELAYED_EVENT } from '../time/durable-timers.ts'
 
 /**
- * Builds a query that counts outbox rows by edge. A row that is never due is a dead letter. Events
- * of `removed` subscriptions (`edge event`) do not count, because they accumulate by design until
- * an operator retires the subscription.
+ * Builds the condition for the outbox rows that a run must deliver. Events of `removed`
+ * subscriptions (`edge event`) do not count, because they accumulate by design until an operator
+ * retires the subscription.
  */
-const buildOutboxQuery = (removed: readonly string[]): string => `
+export const buildAwaitedCondition = (removed: readonly string[]): string =>
+  `concat(edge, ' ', headers ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')`
+
+/**
+ * Builds a query that counts outbox rows by edge. A row that is never due is a dead letter. Delayed
+ * events are left to `durable-timers.ts`.
+ */
+const buildOutboxQuery = (isAwaited: string): string => `
   select edge, due_at is not distinct from 'infinity' as dead, count(*)::int as messages,
     max(attempts) as attempts, max(last_error) as error
   from hf.outbox
-  where concat(edge, ' ', headers ->> 'event') <> all('{${removed.map((each) => `"${each}"`).join(',')}}')
+  where ${isAwaited} and not (${IS_DELAYED_EVENT})
   group by 1, 2 order by 1, 2`
 
 /**
@@ -41,24 +49,20 @@ export interface UnfinishedWork {
 }
 
 /**
- * Lists unfinished work, including the requests and messages in `inFlight`. Returns `undefined`
- * while a transaction is open, because the outboxes cannot be inspected then.
+ * Lists unfinished work other than timers, including the requests and messages in `inFlight`.
+ * Returns `undefined` while a transaction is open, because the outboxes cannot be inspected then.
  */
 export function findUnfinishedWork(
   cluster: Cluster,
   inFlight: readonly string[],
-  isWorkloadFinished: boolean,
-  removed: readonly string[],
+  isAwaited: string,
 ): UnfinishedWork | undefined {
   const servers = [...cluster.servers.values()]
   if (!servers.every((server) => server.isIdle && !server.hasUncommittedWrites)) return undefined
-  const processProblems = isWorkloadFinished
-    ? cluster.describeUnavailable()
-    : ['the workload is still running', ...cluster.describeUnavailable()]
-  const outboxes = servers.flatMap((server) => server.peekCommitted(buildOutboxQuery(removed)))
+  const outboxes = servers.flatMap((server) => server.peekCommitted(buildOutboxQuery(isAwaited)))
   return {
     pending: [
-      ...processProblems,
+      ...cluster.describeUnavailable(),
       ...outboxes.filter(({ dead }) => dead !== true).map(describeUndelivered),
       ...summarizeInFlight(inFlight),
     ],

@@ -13,6 +13,8 @@
  *   E3. A refusal does not count as an effect.
  *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
  *       even if a paused process responds to it afterward.
+ *   E5. The workload may use a key again once its retention has passed. A service that does so has
+ *       retried for longer than the callee can deduplicate, which is a violation.
  */
 import {
   header,
@@ -21,6 +23,7 @@ import {
   type TelemetryEvent,
   type WireResponse,
 } from 'holdfast/internal'
+import { CLIENT } from '../process/process.ts'
 import { findOperationByRoute } from '../shrink/operations.ts'
 import {
   type MonitorViolation,
@@ -32,12 +35,17 @@ import {
 
 const CHECK_NAME = 'each idempotency key has at most one effect'
 
+interface Execution {
+  readonly edge: string
+  readonly atMs: number
+}
+
 /** Monitors executions by idempotency key and event ID. */
 export class IdempotencyMonitor implements Monitor {
   readonly #system: System
   readonly #nowMs: () => number
-  /** For each service, maps each execution to the edge on which it first occurred. */
-  readonly #executions = new Map<string, Map<string, string>>()
+  /** For each service, maps each execution to where and when it first occurred. */
+  readonly #executions = new Map<string, Map<string, Execution>>()
 
   /** The time at which each request was first served. */
   readonly #startedAtMs = new WeakMap<ObservedMessage, number>()
@@ -68,6 +76,7 @@ export class IdempotencyMonitor implements Monitor {
     return this.#recordExecution(message.target.service, `${name} ${owner} ${key}`, {
       edge: edgeOf(message),
       description: `${message.target.service}.${name} was executed twice for the key ${key}`,
+      retentionMs: operation.retentionMs,
     })
   }
 
@@ -95,15 +104,25 @@ export class IdempotencyMonitor implements Monitor {
   #recordExecution(
     service: string,
     executionKey: string,
-    { edge, description }: { readonly edge: string; readonly description: string },
+    {
+      edge,
+      description,
+      retentionMs = Infinity,
+    }: { readonly edge: string; readonly description: string; readonly retentionMs?: number },
   ): MonitorViolation | undefined {
-    const executions = this.#executions.get(service) ?? new Map<string, string>()
+    const executions = this.#executions.get(service) ?? new Map<string, Execution>()
     this.#executions.set(service, executions)
     const first = executions.get(executionKey)
-    if (first === undefined) setBounded(executions, executionKey, edge)
-    if (first === undefined) return undefined
-    const edges = first === edge ? `both over ${edge}` : `first over ${first}, now over ${edge}`
-    return { edge, check: CHECK_NAME, detail: `${description}, ${edges}` }
+    const atMs = this.#nowMs()
+    const isExpired = first !== undefined && atMs - first.atMs >= retentionMs
+    if (first === undefined || (isExpired && edge.startsWith(`${CLIENT}>`))) {
+      setBounded(executions, executionKey, { edge, atMs })
+      return undefined
+    }
+    const edges =
+      first.edge === edge ? `both over ${edge}` : `first over ${first.edge}, now over ${edge}`
+    const reason = isExpired ? ', because it was sent again after its retention had passed' : ''
+    return { edge, check: CHECK_NAME, detail: `${description}, ${edges}${reason}` }
   }
 
   #findIdempotentCommand({

@@ -207,6 +207,7 @@ export class SimulatedBroker {
         afterUs: waitMs * 1_000,
         actor: incarnation,
         label,
+        recurs: 'poll',
         run: stopWaiting,
       })
       const take = (delivery: ReceivedMessage | undefined): boolean => {
@@ -277,7 +278,7 @@ export class SimulatedBroker {
   }
 
   #nextOrdinal(name: string): number {
-    const ordinal = this.#ordinals.get(name) ?? 0
+    const ordinal = Math.max(this.#ordinals.get(name) ?? 0, this.#faults.firstOrdinal)
     this.#ordinals.set(name, ordinal + 1)
     return ordinal
   }

@@ -52,7 +52,7 @@ export class SimulatedDiscovery {
 
   #lookUp(caller: Incarnation, name: string, origins: readonly string[]): Promise<LookupResult> {
     const link = `${caller.process.name}>${name}`
-    const ordinal = this.#ordinals.get(link) ?? 0
+    const ordinal = Math.max(this.#ordinals.get(link) ?? 0, this.#faults.firstOrdinal)
     this.#ordinals.set(link, ordinal + 1)
     const result = this.#faults.maybeInject('discovery-flap', link, ordinal)
       ? pickFaultyResult(origins, randomFor(this.#seed, `forgotten ${link}`, ordinal))

@@ -170,7 +170,7 @@ export class SimulatedNetwork implements ExchangeNetwork {
     const intended = this.#lookUp(from, hostname)
     if (intended === undefined) return this.#rejectUnknownHost(from, hostname)
     const edge = `${from.process.name}>${intended.name}`
-    const ordinal = this.#ordinals.get(edge) ?? 0
+    const ordinal = Math.max(this.#ordinals.get(edge) ?? 0, this.faults.firstOrdinal)
     this.#ordinals.set(edge, ordinal + 1)
     this.#edges.add(`${from.process.service}>${intended.service}`)
     this.#requested.add(intended.service)

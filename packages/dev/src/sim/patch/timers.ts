@@ -105,7 +105,9 @@ class SimulatedTimer {
   }
 
   #arm(): void {
-    this.#cancel = this.#actor.programTimers.after(this.#delayMs, () => {
+    const { programTimers, intervalTimers = programTimers } = this.#actor
+    const timers = this.#isRepeated ? intervalTimers : programTimers
+    this.#cancel = timers.after(this.#delayMs, () => {
       if (this.#isRepeated) this.#arm()
       this.#run()
     })

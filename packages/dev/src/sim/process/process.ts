@@ -9,7 +9,8 @@
  *   P1. After `crash`, no code of the incarnation resumes from an `await`.
  *   P2. At most one incarnation of a process is alive.
  *   P3. The wall clock is off by `offsetMs`, both clocks run fast by `driftPpm`, and the monotonic
- *       clock restarts with each incarnation.
+ *       clock restarts with each incarnation. Clocks do not drift during skipped time, because a real
+ *       machine corrects its clock long before days of drift add up.
  *   P4. Work that occupies the CPU is lost when its incarnation crashes.
  */
 import {
@@ -22,7 +23,8 @@ import {
 import { type ExecutionContext, bindTimers, never } from '../current-process.ts'
 import { RandomStream } from '../prng.ts'
 import { ZERO_CPU_COST, type CpuCost } from './cpu-model.ts'
-import type { Scheduler } from '../time/scheduler.ts'
+import { LONG_WAIT_US } from '../time/phases.ts'
+import type { ScheduledEvent, Scheduler } from '../time/scheduler.ts'
 
 /**
  * The main function of a process. The process exits if the promise rejects, and otherwise keeps
@@ -57,6 +59,8 @@ export interface ProcessOptions {
   readonly service?: string
   readonly clockError?: ClockError
   readonly cpuCost?: CpuCost
+  /** True if only the framework sets the timers of its `World`, as in a Holdfast service. */
+  readonly isFramework?: boolean
 }
 
 /** The name of the process that runs the workload. */
@@ -88,6 +92,7 @@ export class Incarnation implements ExecutionContext {
   readonly name: string
   readonly world: World
   readonly programTimers: Timers
+  readonly intervalTimers: Timers
   /** The simulated time at which the incarnation started. */
   readonly startedAtUs: number
   isDead = false
@@ -102,12 +107,13 @@ export class Incarnation implements ExecutionContext {
     this.name = `${process.name}#${number}`
     this.startedAtUs = scheduler.nowUs
     this.#host = host
-    const timers = (label: string): Timers =>
-      createTimers(scheduler, this, process.clockError, label)
+    const timers = (label: string, recurs?: ScheduledEvent['recurs']): Timers =>
+      createTimers(scheduler, this, process.clockError, { label, recurs })
     this.programTimers = bindTimers(timers(PROGRAM_TIMER))
+    this.intervalTimers = bindTimers(timers(PROGRAM_TIMER, 'interval'))
     this.world = {
       clock: createClock(scheduler, process.clockError),
-      timers: timers('timer'),
+      timers: timers('timer', process.isFramework ? 'poll' : undefined),
       random: new RandomStream(seed, this.name),
       network: host.connectNetwork(this),
     }
@@ -187,6 +193,7 @@ export class Process {
   readonly service: string
   readonly clockError: ClockError
   readonly cpuCost: CpuCost
+  readonly isFramework: boolean
   readonly #program: ProcessMain
   readonly #host: ProcessHost
   #alive: Incarnation | undefined
@@ -202,12 +209,14 @@ export class Process {
       service = name,
       clockError = { offsetMs: 0, driftPpm: 0 },
       cpuCost = ZERO_CPU_COST,
+      isFramework = false,
     }: ProcessOptions = {},
   ) {
     this.name = name
     this.service = service
     this.clockError = clockError
     this.cpuCost = cpuCost
+    this.isFramework = isFramework
     this.#program = program
     this.#host = host
   }
@@ -296,22 +305,32 @@ export class Process {
 function createClock(scheduler: Scheduler, error: ClockError): Clock {
   const bootUs = scheduler.nowUs
   const rate = (1 + error.driftPpm * 1e-6) / 1000
+  const skippedAtBootUs = scheduler.skippedUs
+  const driftMs = (skippedUs: number): number => skippedUs * error.driftPpm * 1e-9
   return {
-    monotonicMs: () => BOOT_MS + (scheduler.nowUs - bootUs) * rate,
-    wallMs: () => EPOCH_MS + error.offsetMs + scheduler.nowUs * rate,
+    monotonicMs: () =>
+      BOOT_MS + (scheduler.nowUs - bootUs) * rate - driftMs(scheduler.skippedUs - skippedAtBootUs),
+    wallMs: () => EPOCH_MS + error.offsetMs + scheduler.nowUs * rate - driftMs(scheduler.skippedUs),
   }
 }
 
+/** A timer that may be skipped to is affected by drift for at most this long (P3). */
+const DRIFT_MS_MAX = 3_600_000
+
 /** Returns how much simulated time passes while a drifting clock measures `delayMs`. */
 function simulatedUs(delayMs: number, { driftPpm }: ClockError): number {
-  return (Math.max(0, delayMs) * 1000) / (1 + driftPpm * 1e-6)
+  const rate = 1 + driftPpm * 1e-6
+  if (delayMs * 1000 <= LONG_WAIT_US) return (Math.max(0, delayMs) * 1000) / rate
+  // How much of the wait will be skipped is unknown. Assume whichever makes the timer fire later.
+  const driftingMs = Math.min(delayMs, DRIFT_MS_MAX)
+  return (delayMs - driftingMs + driftingMs / Math.min(1, rate)) * 1000
 }
 
 function createTimers(
   scheduler: Scheduler,
   actor: Incarnation,
   clockError: ClockError,
-  label: string,
+  { label, recurs }: Pick<ScheduledEvent, 'label' | 'recurs'>,
 ): Timers {
   return {
     after: (delayMs, run) => {
@@ -321,7 +340,7 @@ function createTimers(
       const runAndForget = (): void => {
         run()
       }
-      return scheduler.at({ afterUs, actor, label, run: runAndForget })
+      return scheduler.at({ afterUs, actor, label, recurs, run: runAndForget })
     },
   }
 }

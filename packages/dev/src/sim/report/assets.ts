@@ -32,6 +32,7 @@ svg { max-width: 100%; height: auto } svg text { font: 12px system-ui, sans-seri
 .time { text-anchor: end; fill: var(--dim); font-size: 11px } .gap { fill: var(--dim); paint-order: stroke; stroke: var(--paper); stroke-width: 4 }
 .process { stroke: var(--ink); stroke-width: 1.5 } .database { stroke: var(--line); stroke-width: 5 }
 .fold { stroke: var(--line); stroke-dasharray: 2 5 }
+.skip > line { stroke: var(--dim); stroke-dasharray: 8 4 } .skip text { fill: var(--dim); paint-order: stroke; stroke: var(--paper); stroke-width: 4 }
 .step > line { stroke: var(--good); stroke-width: 1.6 } .step > path { fill: var(--good) }
 .response > line { stroke: var(--response) } .response > path { fill: var(--response) }
 .lost > line { stroke: var(--bad); stroke-dasharray: 6 4 } .step .cross { fill: var(--bad); text-anchor: middle; font-size: 18px }

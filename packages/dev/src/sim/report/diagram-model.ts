@@ -35,7 +35,16 @@ export interface Message {
 export interface Mark {
   readonly line: string
   readonly atUs: number
-  readonly kind: 'crash' | 'start' | 'pause' | 'jump' | 'write' | 'commit' | 'fault' | 'violation'
+  readonly kind:
+    | 'crash'
+    | 'start'
+    | 'pause'
+    | 'jump'
+    | 'write'
+    | 'commit'
+    | 'fault'
+    | 'skip'
+    | 'violation'
   readonly text: string
 }
 
@@ -241,6 +250,7 @@ function toMarks({ atUs, source, kind, detail }: TraceStep): readonly Mark[] {
       },
     ]
   if (kind === 'failover') return [{ line, atUs, kind: 'fault', text: `fails over: ${detail}` }]
+  if (kind === 'skip') return [{ line: '*', atUs, kind, text: `skipped ${detail}` }]
   if (kind === 'fault') return faultMark(atUs, detail)
   if (kind === 'sql') return sqlMark(line, atUs, detail)
   if (kind === 'engine') {

@@ -14,6 +14,7 @@
 import { type Mark, type Message, type DiagramModel, buildDiagramModel } from './diagram-model.ts'
 import { renderPage } from './page.ts'
 import { truncate, escapeHtml } from './escape.ts'
+import { formatSpan } from '../time/format-span.ts'
 import type { TraceStep } from '../trace.ts'
 
 /** The contents of a failure report. */
@@ -49,6 +50,9 @@ const STEP_PX = { min: 13, perDecade: 9, max: 64 }
 
 /** An interval of at least this length is labeled with its duration. */
 const LABELED_GAP_US = 100_000
+
+/** Times and intervals from this length on are shown in days, hours and minutes. */
+const LONG_US = 600_000_000
 
 /** Renders the failure report as an HTML document. */
 export function renderReport({
@@ -130,7 +134,7 @@ class DiagramLayout {
       const gapUs = time - (this.#times[index - 1] ?? time)
       const label = `<text class="time" x="${LEFT - 24}" y="${y + 4}">${formatTime(time)}</text>`
       if (gapUs < LABELED_GAP_US) return this.#step(time, label)
-      const caption = `≈ ${(gapUs / 1e6).toFixed(1)} s skipped`
+      const caption = `≈ ${gapUs < LONG_US ? `${(gapUs / 1e6).toFixed(1)} s` : formatSpan(gapUs)} skipped`
       const middle = (y + this.#y(this.#times[index - 1] ?? time)) / 2
       const fold = `<line class="fold" x1="${LEFT}" x2="${this.width - 20}" y1="${middle}" y2="${middle}"/>`
       return `${fold}<text class="gap" x="${LEFT + 8}" y="${middle - 4}">${caption}</text>${this.#step(time, label)}`
@@ -162,12 +166,17 @@ class DiagramLayout {
 
   mark({ line, atUs, kind, text }: Mark): string {
     const y = this.#y(atUs)
+    const lengthMax = Math.floor((this.width - LEFT - 40) / VIOLATION_CHARACTER_PX)
     if (kind === 'violation') {
       const below = y + VIOLATION_OFFSET_PX
-      const lengthMax = Math.floor((this.width - LEFT - 40) / VIOLATION_CHARACTER_PX)
       const rule = `<line x1="${LEFT}" x2="${this.width - 20}" y1="${below}" y2="${below}"/>`
       const caption = `<text x="${LEFT + 8}" y="${below + 18}">✗ ${escapeHtml(truncate(text, lengthMax))}</text>`
       return this.#step(atUs, `${tooltip(text)}${rule}${caption}`, 'violation')
+    }
+    if (kind === 'skip') {
+      const rule = `<line x1="${LEFT}" x2="${this.width - 20}" y1="${y}" y2="${y}"/>`
+      const caption = `<text x="${LEFT + 8}" y="${y - 5}">${escapeHtml(truncate(text, lengthMax))}</text>`
+      return this.#step(atUs, `${tooltip(text)}${rule}${caption}`, 'skip')
     }
     const x = this.#x(line)
     const symbol =
@@ -193,10 +202,11 @@ class DiagramLayout {
 }
 
 /**
- * Formats the time since the start of the run: in milliseconds below 10 seconds, and in seconds
- * from then on.
+ * Formats the time since the start of the run: in milliseconds below 10 seconds, then in seconds,
+ * and from 10 minutes on in its two largest units.
  */
 function formatTime(us: number): string {
+  if (us >= LONG_US) return formatSpan(us).split(' ', 2).join(' ')
   return us < 10_000_000 ? `${(us / 1_000).toFixed(1)} ms` : `${(us / 1e6).toFixed(1)} s`
 }
 

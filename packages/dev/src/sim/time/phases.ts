@@ -23,6 +23,26 @@ export const DEFAULT_DURATIONS: Readonly<Record<'faultDuration' | 'recoveryTimeo
   recoveryTimeout: '600s',
 }
 
+/** A wait of at most this length is simulated in full. A longer one is skipped. */
+export const LONG_WAIT_US = 60_000_000
+
+/** How long the default fault phase continues once the workload only waits for long timers. */
+export const FAULTS_WHILE_ASLEEP_MS = 10_000
+
+/** How long a fault window stays open after the timer that ended a skip is due. */
+export const FAULTS_AFTER_TIMER_MS = 5_000
+
+/** The number of skips that are always followed by a fault window. */
+const FAULT_WINDOWS_MIN = 3
+
+/**
+ * Returns true if faults are injected after the nth skip, counting from 1. They become rarer, so
+ * that a run with many timers still makes progress and has few faults to shrink.
+ */
+export function hasFaultWindow(seed: number, nth: number, hasPlan: boolean): boolean {
+  return hasPlan || randomFor(seed, 'fault window', nth) < FAULT_WINDOWS_MIN / nth
+}
+
 /** How long an extended fault phase continues after the workload ends. */
 const FAULT_EXTENSION_MS = 5_000
 const FAULT_EXTENSION_PROBABILITY = 0.125

@@ -43,6 +43,17 @@ export interface ScheduledEvent {
   readonly run: () => void | Promise<void>
   /** True if the event ends the work that occupies the CPU, so that it bypasses the run queue. */
   readonly endsWork?: boolean
+  /**
+   * Set if the event may run late when idle time is skipped: a `poll` is background work of the
+   * framework or the simulator, and an `interval` is a tick of `setInterval`.
+   */
+  readonly recurs?: 'poll' | 'interval' | undefined
+}
+
+/** An event that has not run yet. */
+export interface PendingEvent {
+  readonly atUs: number
+  readonly event: ScheduledEvent
 }
 
 /**
@@ -76,6 +87,7 @@ export class Scheduler {
   readonly #seed: number
   readonly #trace: Trace
   #nowUs = 0
+  #skippedUs = 0
   #sequence = 0
   #eventCount = 0
   /** The event count at the start of the current instant. */
@@ -89,6 +101,11 @@ export class Scheduler {
   /** The virtual time since the run started, in microseconds. */
   get nowUs(): number {
     return this.#nowUs
+  }
+
+  /** The part of `nowUs` that was skipped. */
+  get skippedUs(): number {
+    return this.#skippedUs
   }
 
   /** The number of events that have run. */
@@ -141,6 +158,31 @@ export class Scheduler {
     return [...this.#queue.values()]
       .filter(({ event, isCancelled }) => event.actor === actor && !isCancelled)
       .map(({ event }) => event.label)
+  }
+
+  /** Returns the events that are still to run, in no particular order. */
+  listEvents(): readonly PendingEvent[] {
+    return [...this.#queue.values()].filter(
+      ({ event, isCancelled }) => !isCancelled && event.actor?.isDead !== true,
+    )
+  }
+
+  /** Advances the clock without running events. Those that it passes run next, in order. */
+  skipTo(atUs: number): void {
+    const passed: Entry[] = []
+    for (let next = this.#queue.peek(); next && next.atUs < atUs; next = this.#queue.peek()) {
+      this.#queue.pop()
+      passed.push(next)
+    }
+    for (const entry of passed) {
+      entry.atUs = atUs
+      entry.tieBreaker = TIE_BREAKER.deferred
+      entry.sequence = this.#sequence++
+      this.#queue.push(entry)
+    }
+    this.#skippedUs += atUs - this.#nowUs
+    this.#nowUs = atUs
+    this.#eventCountAtInstantStart = this.#eventCount
   }
 
   /** Adds a line to the trace at the current time. */

@@ -1,0 +1,37 @@
+/**
+ * Carries leases and subscription heartbeats across skipped time.
+ *
+ * A running process would have kept renewing them. If they lapsed instead, every skip would look
+ * like a crash to the relay, which would then deliver the awaited events in crash-recovery mode.
+ *
+ * Invariants:
+ *   H1. A timestamp is moved only if a process advanced it just before the skip. The lease of a
+ *       holder that has crashed or stopped renewing therefore expires.
+ */
+import type { DatabaseServer } from '../database/server.ts'
+
+/** The timestamps that a running process advances every few seconds. */
+const HEARTBEATS = [
+  { table: 'hf.lease', key: 'name', column: 'expires_at' },
+  { table: 'hf.subscription', key: `concat(edge, ' ', event)`, column: 'declared_at' },
+] as const
+
+/**
+ * Records the current heartbeats. Returns a function that moves those that have advanced since then
+ * forward by `skippedUs`. Call both only while no transaction is open.
+ */
+export function watchHeartbeats(servers: Iterable<DatabaseServer>): (skippedUs: number) => void {
+  const watched = [...servers].flatMap((server) =>
+    HEARTBEATS.map(({ table, key, column }) => {
+      const [row] = server.peek(
+        `select coalesce(jsonb_object_agg(${key}, ${column}), '{}')::text as before from ${table}`,
+      )
+      const update = `update ${table} set ${column} = ${column} + $2::float8 * interval '1 microsecond'
+        where ${column} > ($1::text::jsonb ->> ${key})::timestamptz`
+      return { server, update, before: row?.['before'] }
+    }),
+  )
+  return (skippedUs) => {
+    for (const { server, update, before } of watched) server.write(update, [before, skippedUs])
+  }
+}
