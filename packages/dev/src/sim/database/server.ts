@@ -171,6 +171,11 @@ export class DatabaseServer {
     return rows
   }
 
+  /** True if the table exists. Call it only while no transaction is open. */
+  hasTable(name: string): boolean {
+    return this.peek('select where to_regclass($1) is not null', [name]).length > 0
+  }
+
   /** Like `peek`, for a statement that changes the framework's tables. */
   write(text: string, params: readonly unknown[] = []): void {
     this.peek(text, params)

@@ -15,7 +15,8 @@ export interface TimerSource {
    * Selects one row per group of timers, with these columns:
    *
    * - `name` (text): identifies the group in reports, and is unique within the database.
-   * - `due_at` (timestamptz): when the group's earliest timer is due. It must be finite.
+   * - `due_at` (timestamptz): when the group's earliest timer is due. It is null for work that
+   *   only an operator can resume, which is reported like a dead letter.
    * - `timers` (integer): the number of timers in the group.
    * - `detail` (text or null): what a report should add, such as the last error.
    * - `slot_at` (timestamptz, only for recurring work): the slot that `due_at` belongs to. They
@@ -47,6 +48,16 @@ const TIMER_SOURCES: readonly TimerSource[] = [
       from hf.outbox where ${IS_DELAYED_EVENT} and ${isAwaited} group by 1`,
   },
   {
+    table: 'hf.saga',
+    // A claimed saga is running now. Its `wake_at` is only the expiry of the claim.
+    query: () => `
+      select concat('saga ', name, ' ', id) as name, 1 as timers, stuck_reason as detail,
+        case when owner is null then wake_at else least(wake_at, updated_at) end as due_at
+      from hf.saga
+      where expires_at is null and not is_paused
+        and coalesce(isfinite(wake_at), stuck_reason is not null)`,
+  },
+  {
     table: 'hf.schedule',
     query: () => `
       select concat('schedule ', name) as name, next_at as due_at, 1 as timers, null as detail, slot_at
@@ -59,7 +70,10 @@ const TIMER_SOURCES: readonly TimerSource[] = [
 export interface DurableTimer {
   readonly database: string
   readonly name: string
-  /** The simulated time at which the earliest timer is due, unless the database's clock jumps. */
+  /**
+   * The simulated time at which the earliest timer is due, unless the database's clock jumps. It is
+   * infinite if the work needs an operator.
+   */
   readonly atUs: number
   readonly count: number
   readonly detail: string | undefined
@@ -83,7 +97,7 @@ export class DurableTimers {
   list(): readonly DurableTimer[] {
     return [...this.#servers.values()]
       .flatMap((server) => this.#sourcesOf(server).flatMap((each) => this.#read(server, each)))
-      .toSorted((one, other) => one.atUs - other.atUs)
+      .toSorted((one, other) => (one.atUs === other.atUs ? 0 : one.atUs - other.atUs))
   }
 
   /** Prevents all recurring work from becoming due again. */
@@ -101,7 +115,7 @@ export class DurableTimers {
     return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail }) => ({
       database: server.name,
       name: String(name),
-      atUs: server.toSimulatedUs(Number(dueMs)),
+      atUs: dueMs === null ? Infinity : server.toSimulatedUs(Number(dueMs)),
       count: Number(timers),
       detail: typeof detail === 'string' ? detail : undefined,
       isRecurring: recurring !== undefined,
@@ -110,8 +124,7 @@ export class DurableTimers {
   }
 
   #sourcesOf(server: DatabaseServer): readonly TimerSource[] {
-    const exists = ({ table }: TimerSource): boolean =>
-      server.peek(`select where to_regclass('${table}') is not null`).length > 0
+    const exists = ({ table }: TimerSource): boolean => server.hasTable(table)
     const sources = this.#sources.get(server) ?? TIMER_SOURCES.filter(exists)
     this.#sources.set(server, sources)
     return sources

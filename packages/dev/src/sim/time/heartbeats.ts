@@ -1,5 +1,5 @@
 /**
- * Carries leases and subscription heartbeats across skipped time.
+ * Carries leases and heartbeats across skipped time.
  *
  * A running process would have kept renewing them. If they lapsed instead, every skip would look
  * like a crash to the relay, which would then deliver the awaited events in crash-recovery mode.
@@ -14,6 +14,7 @@ import type { DatabaseServer } from '../database/server.ts'
 const HEARTBEATS = [
   { table: 'hf.lease', key: 'name', column: 'expires_at' },
   { table: 'hf.subscription', key: `concat(edge, ' ', event)`, column: 'declared_at' },
+  { table: 'hf.saga_definition', key: `concat(name, ' ', hash)`, column: 'last_seen_at' },
 ] as const
 
 /**
@@ -22,7 +23,7 @@ const HEARTBEATS = [
  */
 export function watchHeartbeats(servers: Iterable<DatabaseServer>): (skippedUs: number) => void {
   const watched = [...servers].flatMap((server) =>
-    HEARTBEATS.map(({ table, key, column }) => {
+    HEARTBEATS.filter(({ table }) => server.hasTable(table)).map(({ table, key, column }) => {
       const [row] = server.peek(
         `select coalesce(jsonb_object_agg(${key}, ${column}), '{}')::text as before from ${table}`,
       )

@@ -90,7 +90,7 @@ export class IdleTime {
       ...durable.filter(({ isRecurring }) => !isRecurring),
       ...events.filter(isLongOneShot).map(toWakeup),
     ])
-    if (timer === undefined) return undefined
+    if (timer === undefined || timer.atUs === Infinity) return undefined
     const waitUs = timer.atUs - nowUs
     const recurring = this.#listOnTime(durable, events, waitUs)
     const wakeup = earliest([timer, ...recurring]) ?? timer

@@ -172,7 +172,7 @@ export class Recovery {
     const { scheduler, options, workloadState, checkEventually } = this.#context
     const workload = workloadState()
     if (workload === 'running') return
-    const timers = this.#listOneShot()
+    const timers = this.#listOneShot().filter(({ atUs }) => atUs < Infinity)
     const [first] = timers
     if (first === undefined && workload === 'finished') {
       this.#isQuiescent = await checkEventually()
@@ -200,10 +200,12 @@ export class Recovery {
 }
 
 function describeTimer({ name, atUs, count, detail }: DurableTimer, nowUs: number): string {
-  const state =
-    atUs > nowUs
-      ? `is due in ${formatSpan(atUs - nowUs)}`
-      : `is overdue by ${formatSpan(nowUs - atUs)}`
-  const others = count > 1 ? ` (and ${count - 1} more)` : ''
-  return `${name}${others} ${state}${detail === undefined ? '' : `, ${detail}`}`
+  const state = describeDueTime(atUs - nowUs)
+  const others = count > 1 ? `, the first of ${count},` : ''
+  return `${name}${others} ${state}${detail === undefined ? '' : ` (${detail})`}`
+}
+
+function describeDueTime(inUs: number): string {
+  if (inUs === Infinity) return 'needs an operator'
+  return inUs > 0 ? `is due in ${formatSpan(inUs)}` : `is overdue by ${formatSpan(-inUs)}`
 }
