@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Duration } from 'holdfast'
-import { type Check, explain, type SimulateOptions, simulate } from 'holdfast-dev/sim'
+import { contract, type Duration, external, system } from 'holdfast'
+import { type Check, explain, type SimulateOptions, simulate, type Stub } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { renderReport, simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { createReminderSystem, reminders } from './reminder-system.ts'
@@ -99,11 +99,35 @@ test('a frequent interval misses the skipped ticks, and a daily one misses none'
   assert.ok(ticks.second < 200, `${ticks.second} ticks`)
 })
 
+test("a stub's timer fires on time, and a loop of short timers prevents skipping", async () => {
+  const provider = external(contract('provider', {}))
+  const withStub = system('stubbed', { services: reminding.services, external: [provider] })
+  const firedAfterS: number[] = []
+  const run = async (delayMs: number, repeats: boolean) => {
+    const stub: Stub = ({ world: { timers, clock } }) => {
+      const startMs = clock.monotonicMs()
+      const fire = (): void => {
+        if (repeats) timers.after(delayMs, fire)
+        else firedAfterS.push(Math.round((clock.monotonicMs() - startMs) / 1_000))
+      }
+      timers.after(delayMs, fire)
+      return { fetch: () => new Response() }
+    }
+    const workload = remindAfter(repeats ? 90 : 2 * DAY)
+    const result = await simulate(withStub, { ...QUIET, stubs: { provider: stub }, workload })
+    assert.deepEqual(result.violations, [])
+    return linesOf(result.trace, 'skip').length
+  }
+
+  assert.deepEqual([await run(DAY * 1_000, false), firedAfterS], [2, [DAY]])
+  assert.equal(await run(1_000, true), 0)
+})
+
 test('no lease is lost across a skip', async () => {
   const changes: string[] = []
   await measure({
     instances: { reminders: 2 },
-    workload: remindAfter(72 * HOUR),
+    workload: remindAfter(72 * HOUR, 1, 8),
     onTelemetry: (event) => void (event.type === 'lease' && changes.push(event.change)),
   })
 

@@ -99,9 +99,10 @@ export interface SimulateOptions {
   readonly skipIdleTime?: boolean
   /**
    * How often, after the workload has finished, the run may wait for a durable timer without the
-   * number of such timers falling. Beyond that, the work is reported as repeating forever.
+   * number of such timers falling. Beyond that, the work is reported as repeating forever. Each
+   * further 1,000 also adds 200,000 steps to the limit of the recovery phase.
    *
-   * @defaultValue 100
+   * @defaultValue 1000
    */
   readonly maxTimerWaits?: number
   /** Stubs for the system's external services, by name. */

@@ -375,6 +375,7 @@ export class Run {
     this.#faults.heal()
     this.#network.links.heal()
     this.#scheduler.note('*', 'heal', `${this.#faults.fired.length} faults injected`)
+    this.#recovery.onHeal()
     this.#rollout.finish(this.#cluster.services)
     for (const process of [...this.#cluster.services, ...this.#cluster.stubs]) process.start()
   }
@@ -383,7 +384,6 @@ export class Run {
   async #recover(): Promise<void> {
     const recovery = this.#recovery
     const isDone = (): boolean => recovery.isDone
-    recovery.startCounting()
     // Pending work is visible in Holdfast services, but unmodified programs need an idle period to
     // finish theirs.
     if (this.#options.programs !== undefined && this.#workloadState !== 'asleep')

@@ -5,8 +5,9 @@
  * like a crash to the relay, which would then deliver the awaited events in crash-recovery mode.
  *
  * Invariants:
- *   H1. A timestamp is moved only if a process advanced it just before the skip. The lease of a
- *       holder that has crashed or stopped renewing therefore expires.
+ *   H1. A timestamp is moved only if a process has advanced it since faults were last injected,
+ *       and only by the skipped time. The lease of a holder that has crashed or stopped renewing
+ *       therefore expires.
  */
 import type { DatabaseServer } from '../database/server.ts'
 

@@ -21,8 +21,14 @@ import { LONG_WAIT_US } from './phases.ts'
 import { SchedulePeriods, isFewRuns, isIntervalOnTime } from './recurring-work.ts'
 import type { PendingEvent, Scheduler } from './scheduler.ts'
 
-/** The idle time before a skip. It exceeds the interval of every heartbeat (`heartbeats.ts`). */
-const SETTLE_US = 12_000_000
+/** The idle time before a skip, in which every worker polls at least once. */
+const SETTLE_US = 2_000_000
+
+/** The idle time before the first skip after faults. It exceeds the interval of every heartbeat. */
+const HEARTBEAT_US_MAX = 12_000_000
+
+/** A schedule that is overdue by more than this is not waited for. */
+const OVERDUE_US_MAX = 12_000_000
 
 /** A skip ends this long before the timer, so that the overdue polls and cleanups finish first. */
 const LEAD_US = 3_000_000
@@ -35,6 +41,11 @@ const SKIP_US_MIN = 10_000_000
  * asked for, such as a leader's hourly round.
  */
 const POLL_US_MAX = 1_800_000_000
+
+const ELECTION_US_MAX = 600_000_000
+
+const LEADER_LEASES = `select (extract(epoch from expires_at) * 1000)::float8 as ms
+  from hf.lease where name not like 'relay:%' and isfinite(expires_at)`
 
 /** A time at which the system has something to do. */
 interface Wakeup {
@@ -56,9 +67,11 @@ export class IdleTime {
   readonly #timers: DurableTimers
   readonly #periods = new SchedulePeriods()
   /** Set while the system waits for the same distant wakeup. */
-  #settling:
-    | { readonly sinceUs: number; untilUs: number; readonly carry: (us: number) => void }
-    | undefined
+  #settling: { readonly readyAtUs: number; untilUs: number } | undefined
+  /** Moves the heartbeats that have advanced since the first wait after the last faults. */
+  #carryHeartbeats: ((skippedUs: number) => void) | undefined
+  /** The time from which every live heartbeat has been observed. */
+  #heartbeatsSeenAtUs = 0
   /** The source of the event that most recently prevented a skip. */
   #obstacle: string | undefined
 
@@ -99,13 +112,21 @@ export class IdleTime {
     const obstacles = events.filter(({ atUs, event }) => event.recurs === undefined && atUs < toUs)
     const userTimer = obstacles.find(({ event }) => event.label.endsWith('timer'))
     this.#obstacle = userTimer?.event.actor?.name
-    return obstacles.length === 0 ? { toUs, wakeup } : undefined
+    if (obstacles.length > 0) return undefined
+    const earlierUs = toUs - this.#findElectionUs()
+    return earlierUs - nowUs < SKIP_US_MIN ? undefined : { toUs: earlierUs, wakeup }
+  }
+
+  /** Reports that faults were injected, so a process that was renewing a lease may have crashed. */
+  onFaults(): void {
+    this.#carryHeartbeats = undefined
+    this.#settling = undefined
   }
 
   /** Performs a skip that `plan` has just returned. */
   skip({ toUs, wakeup }: Skip): void {
     const skippedUs = toUs - this.#scheduler.nowUs
-    this.#settling?.carry(skippedUs)
+    this.#carryHeartbeats?.(skippedUs)
     this.#settling = undefined
     this.#scheduler.note('*', 'skip', `${formatSpan(skippedUs)} of idle time, until ${wakeup.name}`)
     this.#scheduler.skipTo(toUs)
@@ -118,11 +139,28 @@ export class IdleTime {
     if (!isWorthwhile || nowUs >= (this.#settling?.untilUs ?? Infinity)) this.#settling = undefined
     if (this.#settling === undefined) {
       if (!isWorthwhile || waitUs <= LONG_WAIT_US) return false
-      const carry = watchHeartbeats(this.#servers.values())
-      this.#settling = { sinceUs: nowUs, untilUs: toUs, carry }
+      if (this.#carryHeartbeats === undefined) {
+        this.#carryHeartbeats = watchHeartbeats(this.#servers.values())
+        this.#heartbeatsSeenAtUs = nowUs + HEARTBEAT_US_MAX
+      }
+      const readyAtUs = Math.max(nowUs + SETTLE_US, this.#heartbeatsSeenAtUs)
+      this.#settling = { readyAtUs, untilUs: toUs }
     }
     this.#settling.untilUs = toUs
-    return nowUs - this.#settling.sinceUs >= SETTLE_US
+    return nowUs >= this.#settling.readyAtUs
+  }
+
+  /**
+   * Returns the time that leaders need to resume their rounds. A skip ends their terms, because they
+   * measure them on their own clocks, and the next election takes less than a lease.
+   */
+  #findElectionUs(): number {
+    const remainingUs = [...this.#servers.values()].flatMap((server) =>
+      server
+        .peekCommitted(LEADER_LEASES)
+        .map((lease) => server.toSimulatedUs(Number(lease['ms'])) - this.#scheduler.nowUs),
+    )
+    return Math.min(Math.max(0, ...remainingUs), ELECTION_US_MAX)
   }
 
   /** Returns the recurring work that runs on time during a wait of `waitUs`. */
@@ -135,7 +173,9 @@ export class IdleTime {
     // An overdue schedule is left out, because one that keeps failing must not prevent all skips.
     const schedules = durable.filter(
       (each) =>
-        each.isRecurring && each.atUs > nowUs - SETTLE_US && this.#periods.isOnTime(each, waitUs),
+        each.isRecurring &&
+        each.atUs > nowUs - OVERDUE_US_MAX &&
+        this.#periods.isOnTime(each, waitUs),
     )
     const timers = events.filter(({ event: { recurs, afterUs } }) =>
       recurs === 'interval'

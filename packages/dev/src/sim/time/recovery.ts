@@ -5,7 +5,7 @@
  * Invariants:
  *   R1. Waiting for a timer does not use up `recoveryTimeout`, which counts from when the system
  *       last had nothing else to do.
- *   R2. Recovery is bounded. All recovery phases of a run share `EVENTS_MAX`, and after the workload
+ *   R2. Recovery is bounded. All recovery phases of a run share one event budget, and after the workload
  *       has finished, at most `maxTimerWaits` waits may fail to reduce the number of durable timers.
  */
 import { durationMs } from 'holdfast/internal'
@@ -22,7 +22,8 @@ import type { Scheduler } from './scheduler.ts'
 /** Limits the events, because code that retries without a delay would never finish. */
 const EVENTS_MAX = 200_000
 
-const TIMER_WAITS_DEFAULT = 100
+/** Enough for a saga that retries every few minutes until its default timeout of 24 hours. */
+const TIMER_WAITS_DEFAULT = 1_000
 
 /**
  * Schedules are stopped after this many waits that did not reduce the number of timers. A schedule
@@ -57,6 +58,8 @@ export class Recovery {
   readonly #context: RecoveryContext
   readonly #idleTime: IdleTime
   readonly #timeoutUs: number
+  readonly #waitsMax: number
+  readonly #eventBudget: number
   #eventsMax = Infinity
   #startedAtUs = 0
   #deadlineUs = 0
@@ -70,6 +73,8 @@ export class Recovery {
     const { scheduler, servers, timers, options } = context
     this.#context = context
     this.#idleTime = new IdleTime(scheduler, servers, timers)
+    this.#waitsMax = options.maxTimerWaits ?? TIMER_WAITS_DEFAULT
+    this.#eventBudget = EVENTS_MAX * Math.ceil(Math.max(1, this.#waitsMax / TIMER_WAITS_DEFAULT))
     this.#timeoutUs =
       durationMs(options.recoveryTimeout ?? DEFAULT_DURATIONS.recoveryTimeout) * 1_000
   }
@@ -84,9 +89,11 @@ export class Recovery {
     return this.#isQuiescent || this.#skip !== undefined || this.#isExhausted
   }
 
-  /** Starts to count events against the limit, if it has not started yet. */
-  startCounting(): void {
-    this.#eventsMax = Math.min(this.#eventsMax, this.#context.scheduler.eventCount + EVENTS_MAX)
+  /** Reports that a fault phase or a fault window has ended. */
+  onHeal(): void {
+    const eventsMax = this.#context.scheduler.eventCount + this.#eventBudget
+    this.#eventsMax = Math.min(this.#eventsMax, eventsMax)
+    this.#idleTime.onFaults()
   }
 
   /** Starts a phase. */
@@ -122,25 +129,24 @@ export class Recovery {
   #explainEnd([first]: readonly DurableTimer[]): readonly string[] {
     const { scheduler, options, workloadState } = this.#context
     const { obstacle } = this.#idleTime
-    if (this.#hasTooManyWaits) {
-      return [
-        `timers were still being set after ${this.#waits - 1} waits and ${formatSpan(scheduler.nowUs)}, so this work may repeat forever. If it does end, raise maxTimerWaits`,
-      ]
+    if (!this.#isExhausted) {
+      const isBlocked = workloadState() === 'running' && (first?.atUs ?? 0) > scheduler.nowUs
+      return isBlocked
+        ? ['idle time is skipped only while the workload sleeps for more than a minute']
+        : []
     }
-    if (first !== undefined && first.atUs <= scheduler.nowUs) return []
-    if (workloadState() === 'running')
-      return ['idle time is skipped only while the workload sleeps for more than a minute']
-    if (!this.#isExhausted) return []
-    const limit = `the run reached its limit of ${EVENTS_MAX} steps while it waited for a timer`
-    if (options.skipIdleTime === false) return [`${limit}, because skipIdleTime is false`]
-    if (obstacle === undefined) return [limit]
+    const limit = this.#hasTooManyWaits ? `${this.#waitsMax} waits` : `${this.#eventBudget} steps`
+    const end = `the run reached its limit of ${limit} after ${formatSpan(scheduler.nowUs)}`
+    if (this.#hasTooManyWaits || (obstacle === undefined && options.skipIdleTime !== false))
+      return [`${end}, so this work may repeat forever. If it does end, raise maxTimerWaits`]
+    if (obstacle === undefined) return [`${end}, because skipIdleTime is false`]
     return [
-      `${limit}. Idle time cannot be skipped because ${obstacle} keeps setting short timers. Use setInterval for polling, or a shorter wait`,
+      `${end}. Idle time cannot be skipped because ${obstacle} keeps setting short timers. Poll with setInterval, or shorten the wait`,
     ]
   }
 
   get #hasTooManyWaits(): boolean {
-    return this.#waits > (this.#context.options.maxTimerWaits ?? TIMER_WAITS_DEFAULT)
+    return this.#waits > this.#waitsMax
   }
 
   get #isExhausted(): boolean {
