@@ -38,27 +38,31 @@ async function measure(options: SimulateOptions): Promise<{ steps: number; state
   return { steps: events, statements: linesOf(trace, 'sql').length }
 }
 
+async function measureDelay(seconds: number) {
+  return measure({ workload: remindAfter(seconds), finally: { mailed: mailed(1) } })
+}
+
+async function measureSleep(duration: Duration) {
+  return measure({
+    workload: async (w) => {
+      await w.sleep(duration)
+      await w.client(reminders).note({ id: 'a' })
+    },
+  })
+}
+
 test('a delayed event of 10 minutes, 72 hours or 30 days costs about as much as one of 20 seconds', async () => {
-  const cost = async (seconds: number) =>
-    measure({ workload: remindAfter(seconds), finally: { mailed: mailed(1) } })
-  const short = await cost(20)
+  const short = await measureDelay(20)
 
   for (const seconds of [600, 72 * HOUR, 30 * DAY]) {
-    const long = await cost(seconds)
+    const long = await measureDelay(seconds)
     assert.ok(long.steps < 1.5 * short.steps, `${long.steps} steps, against ${short.steps}`)
     assert.ok(long.statements < 1.5 * short.statements)
   }
 })
 
 test('a long sleep of the workload costs less than twice as much as one of 20 seconds', async () => {
-  const cost = async (duration: Duration) =>
-    measure({
-      workload: async (w) => {
-        await w.sleep(duration)
-        await w.client(reminders).note({ id: 'a' })
-      },
-    })
-  const [short, long] = [await cost('20s'), await cost('30d')]
+  const [short, long] = [await measureSleep('20s'), await measureSleep('30d')]
 
   assert.ok(long.steps < 2 * short.steps, `${long.steps} steps, against ${short.steps}`)
 })

@@ -361,7 +361,7 @@ export class Run {
     } while (scheduler.nowUs < untilUs && scheduler.nowUs - activeAtUs < asleepMs * 1_000)
   }
 
-  /** Injects faults around the timer at `wakeupUs`, and into the requests that follow it. */
+  /** Injects faults until just after `wakeupUs`, and into the requests that follow. */
   async #runFaultWindow(nth: number, wakeupUs: number): Promise<void> {
     this.#faults.resume(nth)
     for (const server of this.#cluster.servers.values()) server.renumber()

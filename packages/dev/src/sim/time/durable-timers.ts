@@ -12,9 +12,9 @@ export interface TimerSource {
   /** The table. Databases that do not have it are not queried. */
   readonly table: string
   /**
-   * Selects one row per group of timers, with these columns:
+   * Selects one row per group of timers that are due at about the same time, with these columns:
    *
-   * - `name` (text): identifies the group in reports, and is unique within the database.
+   * - `name` (text): describes the group in reports. For recurring work, it must be unique.
    * - `due_at` (timestamptz): when the group's earliest timer is due. It is null for work that
    *   only an operator can resume, which is reported like a dead letter.
    * - `timers` (integer): the number of timers in the group.
@@ -45,7 +45,8 @@ const TIMER_SOURCES: readonly TimerSource[] = [
     query: ({ isAwaited }) => `
       select concat('delayed event ', headers ->> 'event', ' on ', edge) as name,
         min(due_at) as due_at, count(*) as timers, null as detail
-      from hf.outbox where ${IS_DELAYED_EVENT} and ${isAwaited} group by 1`,
+      from hf.outbox where ${IS_DELAYED_EVENT} and ${isAwaited}
+      group by 1, date_trunc('second', due_at)`,
   },
   {
     table: 'hf.saga',
@@ -111,7 +112,7 @@ export class DurableTimers {
     const rows = server.peekCommitted(`
       select name, (extract(epoch from due_at) * 1000)::float8 as due_ms, timers::int, detail::text,
         (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms
-      from (${query({ isAwaited: this.#isAwaited })}) as source order by name`)
+      from (${query({ isAwaited: this.#isAwaited })}) as source order by name, due_at`)
     return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail }) => ({
       database: server.name,
       name: String(name),

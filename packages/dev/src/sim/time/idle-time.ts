@@ -58,6 +58,8 @@ export interface Skip {
   readonly toUs: number
   /** The timer that fires shortly after the skip. */
   readonly wakeup: Wakeup
+  /** The time of the last timer that follows so soon that it gets no skip of its own. */
+  readonly lastUs: number
 }
 
 /** Decides when idle time is skipped in one run, and skips it. */
@@ -99,10 +101,11 @@ export class IdleTime {
     const events = this.#scheduler.listEvents()
     const durable = this.#timers.list()
     for (const each of durable) if (each.isRecurring) this.#periods.observe(each, nowUs)
-    const timer = earliest([
+    const oneShot = [
       ...durable.filter(({ isRecurring }) => !isRecurring),
       ...events.filter(isLongOneShot).map(toWakeup),
-    ])
+    ]
+    const timer = earliest(oneShot)
     if (timer === undefined || timer.atUs === Infinity) return undefined
     const waitUs = timer.atUs - nowUs
     const recurring = this.#listOnTime(durable, events, waitUs)
@@ -114,7 +117,11 @@ export class IdleTime {
     this.#obstacle = userTimer?.event.actor?.name
     if (obstacles.length > 0) return undefined
     const earlierUs = toUs - this.#findElectionUs()
-    return earlierUs - nowUs < SKIP_US_MIN ? undefined : { toUs: earlierUs, wakeup }
+    if (earlierUs - nowUs < SKIP_US_MIN) return undefined
+    const lastUs = oneShot
+      .filter(({ atUs }) => atUs <= wakeup.atUs + LONG_WAIT_US)
+      .reduce((latest, { atUs }) => Math.max(latest, atUs), wakeup.atUs)
+    return { toUs: earlierUs, wakeup, lastUs }
   }
 
   /** Reports that faults were injected, so a process that was renewing a lease may have crashed. */

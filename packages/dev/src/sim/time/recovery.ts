@@ -105,14 +105,14 @@ export class Recovery {
 
   /**
    * If the phase ended because the system is idle, skips to shortly before the next timer, but not
-   * beyond `endUs`. Returns the time of that timer.
+   * beyond `endUs`. Returns the time of that timer, or of the last one within a minute of it.
    */
   skipIfIdle(endUs: number): number | undefined {
     const skip = this.#skip
     if (skip === undefined) return undefined
     this.#skip = undefined
     this.#idleTime.skip({ ...skip, toUs: Math.min(skip.toUs, endUs) })
-    return skip.wakeup.atUs
+    return skip.lastUs
   }
 
   /** Describes the timers that have not fired, and why. Call it while no transaction is open. */
