@@ -8,7 +8,8 @@ import { contract, type Duration, external, system } from 'holdfast'
 import { type Check, explain, type SimulateOptions, simulate, type Stub } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { renderReport, simulateEach } from '../../packages/dev/src/sim/index.ts'
-import { createReminderSystem, reminders } from './reminder-system.ts'
+import { createReminderSystem, every, reminders } from './reminder-system.ts'
+import { sleep } from './small-system.ts'
 
 const HOUR = 3_600
 const DAY = 24 * HOUR
@@ -78,7 +79,7 @@ test('delayed events, sleeps and setTimeout fire on time and in order', async ()
       startMs = Date.now()
       await w.client(reminders).set({ id: 'late', seconds: 2 * DAY + 10 })
       await w.client(reminders).set({ id: 'early', seconds: HOUR })
-      setTimeout(() => record('timeout'), DAY * 1_000)
+      void sleep(DAY * 1_000).then(() => record('timeout'))
       await w.sleep('2d')
       record('sleep')
     },
@@ -93,8 +94,8 @@ test('a frequent interval misses the skipped ticks, and a daily one misses none'
   await measure({
     allow: { emptyWorkload: true },
     workload: async (w) => {
-      setInterval(() => (ticks.second += 1), 1_000)
-      setInterval(() => (ticks.day += 1), DAY * 1_000)
+      every(1_000, () => (ticks.second += 1))
+      every(DAY * 1_000, () => (ticks.day += 1))
       await w.sleep('100h')
     },
   })

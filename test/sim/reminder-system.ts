@@ -60,3 +60,8 @@ export function createReminderSystem(mail: (id: string) => void = () => {}): Sys
   })
   return system('reminding', { services: [remindersService, mailer] })
 }
+
+/** Calls `run` every `ms` milliseconds on the clock of the calling simulated process. */
+export function every(ms: number, run: () => void): void {
+  setInterval(run, ms)
+}

@@ -1,0 +1,59 @@
+/**
+ * Tests what happens to schedules while the simulator skips idle time.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { contract, type Duration, event, schedule, service, sql, subscribe, system } from 'holdfast'
+import { type SimulateOptions, simulate } from 'holdfast-dev/sim'
+import { z } from 'zod'
+
+const jobs = contract('jobs', { later: event({ payload: z.object({}) }) })
+const database = sql({ migrations: new URL('./reminders/migrations/', import.meta.url) })
+
+/** Sleeps next to a schedule, and returns the number of committed runs in each seed. */
+async function countRuns(
+  { cron, sleep, delay }: { cron: string; sleep: Duration; delay?: Duration },
+  options: Partial<SimulateOptions> = {},
+): Promise<readonly number[]> {
+  const tick = service(jobs, database, {
+    handlers: {},
+    subscriptions: [subscribe(jobs.later, () => {})],
+    schedules: [
+      schedule('tick', { cron }, async ({ tx, slot, emit }) => {
+        await tx.query(`insert into log (id, what) values ($1, 'ran')`, [slot.toISOString()])
+        if (delay !== undefined) emit.later({}, { delay })
+      }),
+    ],
+  })
+  const runs: number[] = []
+  const { violations } = await simulate(system('ticking', { services: [tick] }), {
+    seeds: 1,
+    faults: [],
+    allow: { emptyWorkload: true },
+    workload: (w) => w.sleep(sleep),
+    finally: {
+      count: async (check) => void runs.push((await check.sql('jobs')`select from log`).length),
+    },
+    ...options,
+  })
+  assert.deepEqual(violations, [])
+  return runs
+}
+
+test('a daily schedule runs in every slot, also under faults', async () => {
+  assert.deepEqual(await countRuns({ cron: '0 3 * * *', sleep: '5d' }), [5])
+  assert.deepEqual(await countRuns({ cron: '0,5 9 * * *', sleep: '3d' }), [6])
+  const faults = ['crash', 'sql-error', 'db-connection-lost', 'process-pause'] as const
+  const runs = await countRuns({ cron: '0 3 * * *', sleep: '3d' }, { seeds: 4, faults })
+  assert.deepEqual(runs, [3, 3, 3, 3])
+})
+
+test('a schedule that runs every minute misses the skipped slots', async () => {
+  const [runs = 0] = await countRuns({ cron: '* * * * *', sleep: '72h' })
+
+  assert.ok(runs >= 3 && runs <= 6, `${runs} runs`)
+})
+
+test('a schedule that emits a delayed event in every slot does not keep the run alive', async () => {
+  await countRuns({ cron: '* * * * *', sleep: '2m', delay: '1h' })
+})
