@@ -180,7 +180,9 @@ test('clock drift does not add up over skipped time', async () => {
     faults: ['clock-skew'],
     workload: async (w) => {
       await w.client(reminders).set({ id: 'a', seconds: 300 * DAY })
+      const startMs = Date.now()
       await w.sleep(`${300 * DAY + 10}s`)
+      assert.equal(Math.floor((Date.now() - startMs) / 5_000) * 5, 300 * DAY + 10)
       await w.client(reminders).note({ id: 'a' })
     },
     finally: {
