@@ -23,6 +23,8 @@ const OPTIONS: Readonly<Record<keyof SimulateOptionsWithEngine, true>> = {
   skipIdleTime: true,
   maxTimerWaits: true,
   stubs: true,
+  environment: true,
+  overrides: true,
   programs: true,
   modules: true,
   instances: true,

@@ -1,9 +1,9 @@
 /**
  * Builds the part of a handler's context that every read-write transaction has.
  */
-import { NO_SAGAS, type ServiceContext } from '../context/index.ts'
+import { NO_SAGAS, type ServiceContext, useOf } from '../context/index.ts'
 import type { Transaction } from '../db/index.ts'
-import type { SagaWriter } from '../model/index.ts'
+import type { SagaWriter, Use } from '../model/index.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createEmitter, type Emitter, type OutboxChange } from '../outbox/index.ts'
 
@@ -14,6 +14,7 @@ export interface HandlerScope {
     readonly tx: unknown
     readonly emit: Emitter['emit']
     readonly sagas: SagaWriter
+    readonly use: Use
   }
   /** Closes the scope after the handler has returned, and returns the events that it emitted. */
   collect(): Promise<readonly OutboxChange[]>
@@ -33,7 +34,12 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
     query: (text, params) => tx.frameworkQuery(text, params),
   })
   return {
-    context: { tx: service.db.wrapExecutor(tx), emit: emitter.emit, sagas },
+    context: {
+      tx: service.db.wrapExecutor(tx),
+      emit: emitter.emit,
+      sagas,
+      use: useOf(serviceContext),
+    },
     collect: async () => {
       await pending.settle()
       return emitter.collect()
