@@ -153,7 +153,7 @@ function readInternalPorts(
 ): Pick<Config, 'security' | 'healthPort'> {
   const identities = Object.fromEntries(
     readByName(
-      system.services.map(({ name }) => name),
+      [...system.services, ...system.clients].map(({ name }) => name),
       (name) => environment[`HOLDFAST_IDENTITY_${toEnvName(name)}`] || undefined,
     ),
   )

@@ -18,7 +18,10 @@ export async function certs(
   }
   const system = await loadSystem(folder)
   const { directory } = readConfig(process.env, system)
-  const names = new Set([...[...system.services, ...system.clients].map(({ name }) => name), ...client])
+  const names = new Set([
+    ...[...system.services, ...system.clients].map(({ name }) => name),
+    ...client,
+  ])
   const variables = await ensureCertificates(directory, [...names])
   if (json === true) return printJson(variables)
   print(`# Development certificates for ${[...names].join(', ')}. Do not use them in production.`)
