@@ -12,7 +12,14 @@ import {
 } from '../../packages/holdfast/src/adapters/index.ts'
 import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
 import { createClient } from '../../packages/holdfast/src/rpc/index.ts'
-import { contract, edge, query, service, system } from '../../packages/holdfast/src/model/index.ts'
+import {
+  client,
+  contract,
+  edge,
+  query,
+  service,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
 import type { Network } from '../../packages/holdfast/src/world/index.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
@@ -34,7 +41,10 @@ export async function startEchoServer(certs?: string): Promise<number> {
   const world = nodeWorld(await openNetwork('echo', certs))
   const { handle } = createServiceServer({
     service: echoService,
-    system: system('bench', { services: [echoService] }),
+    system: system('bench', {
+      services: [echoService],
+      clients: [client('bench', { uses: [edge(echo, { deadline: '5s' })] })],
+    }),
     world,
     database: noopDatabase,
     resolve: () => '',

@@ -26,7 +26,7 @@ const payments = contract('payments', {
   authorize: command({ input: Order, idempotencyKey: ({ id }) => id }),
   cancel: compensation('authorize'),
 })
-const funds = edge(wallet, { deadline: '2s' })
+const funds = edge(wallet, { only: 'all', deadline: '2s' })
 const database = sql({ migrations: new URL('./bank/migrations/', import.meta.url) })
 
 const add =
