@@ -14,7 +14,7 @@ const mail = edge(
     send: command({ input: z.object({}) }),
     queue: command({ input: z.object({}), idempotencyKey: 'from-caller', retention: '24h' }),
   }),
-  { deadline: '1s' },
+  { only: 'all', deadline: '1s' },
 )
 const input = () => ({})
 const nothing = (): void => {}

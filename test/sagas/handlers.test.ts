@@ -31,6 +31,8 @@ const open = () => SagaRig.open(postgres, simple, review)
 const storedIds = async (rig: SagaRig) =>
   (await listSagas(rig.trips, { limit: 100 })).map(({ id }) => id)
 
+const restrict = (tx: SqlExecutor) => tx.query('set local role pg_read_all_settings')
+
 describe('sagas in handlers', { concurrency: 4 }, () => {
   test('C1: a handler that throws or returns a business error starts no saga', async () => {
     await using rig = await open()
@@ -132,7 +134,6 @@ describe('sagas in handlers', { concurrency: 4 }, () => {
   })
 
   test('handlers and local steps work after SET LOCAL ROLE', async () => {
-    const restrict = (tx: SqlExecutor) => tx.query('set local role pg_read_all_settings')
     const restricted = saga(trips, database, {
       ...defaults,
       name: 'restricted',

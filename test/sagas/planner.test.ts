@@ -263,12 +263,13 @@ test('each event ends one wait, and a parallel step waits for all', async () => 
   assert.deepEqual([run.plan.isFinished, run.signals], [true, []])
 })
 
+const from = (by: string) =>
+  ({
+    id: (event: { tripId: string; by: string }) => (event.by === by ? event.tripId : undefined),
+    timeout: '1h',
+  }) as const
+
 test("a wait does not consume an event that only another wait's id selects", async () => {
-  const from = (by: string) =>
-    ({
-      id: (event: { tripId: string; by: string }) => (event.by === by ? event.tripId : undefined),
-      timeout: '1h',
-    }) as const
   const run = await begin((steps) =>
     steps
       .waitFor('manager', hotel.approved, from('manager'))
@@ -341,6 +342,11 @@ test('a loop that exceeds its max fails the saga', async () => {
   assert.match(repeat.progress.failure?.message ?? '', /reached its max of 2/)
 })
 
+const saving =
+  (value: unknown): Options['steps'] =>
+  (steps) =>
+    steps.call('a', rooms.reserve, { ...reserve, save: () => value as never })
+
 for (const [result, reason] of [
   [{ n: 'one' }, /the state of 'trip' is invalid/],
   [{ other: 1 }, /'other', which is not a field/],
@@ -348,10 +354,6 @@ for (const [result, reason] of [
   [Promise.resolve({}), /only the handlers of local steps can be asynchronous/],
 ] as const) {
   test(`an invalid result is reported (${reason.source}), and corrected code continues`, async () => {
-    const saving =
-      (value: unknown): Options['steps'] =>
-      (steps) =>
-        steps.call('a', rooms.reserve, { ...reserve, save: () => value as never })
     const run = await begin(saving(result))
     assert.deepEqual(await run.answer('ok'), ['a'])
     assert.match(run.stuckReason, reason)
@@ -364,12 +366,13 @@ for (const [result, reason] of [
   })
 }
 
+const inOrder =
+  (...names: string[]): Options['steps'] =>
+  (steps) => {
+    for (const name of names) steps.local(name, nothing)
+  }
+
 test('P1: after steps are reordered, the remaining ones run in the new order', async () => {
-  const inOrder =
-    (...names: string[]): Options['steps'] =>
-    (steps) => {
-      for (const name of names) steps.local(name, nothing)
-    }
   const run = await begin(inOrder('a', 'b', 'c'))
   await run.answer('ok')
   run.saga = declare(inOrder('c', 'b', 'a'))

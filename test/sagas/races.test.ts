@@ -90,7 +90,11 @@ describe('a stale worker', { concurrency: 4 }, () => {
   test('a stale worker that learns of a success does not send the next call', async () => {
     await using rig = await SagaRig.open(postgres, booking)
     using response = new Gate()
-    rig.intercept = (_operation, send) => send().finally(() => response.pass())
+    rig.intercept = async (_operation, send) => {
+      const answer = await send()
+      await response.pass()
+      return answer
+    }
     using release = rig.hold('release')
     await rig.start(booking, { id: 't1' })
     await response.reached

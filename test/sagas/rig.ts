@@ -125,7 +125,7 @@ const hotelService = service(hotel, database, {
 
 /** The caller of `trips.run`. It is declared, but never started. */
 const desk = service(contract('desk', {}), database, {
-  uses: [edge(trips, { preset: 'no-retry', deadline: '20s' })],
+  uses: [edge(trips, { only: 'all', preset: 'no-retry', deadline: '20s' })],
   handlers: {},
 })
 
@@ -150,7 +150,7 @@ export interface Work {
 /** How an instance of `trips` differs from the default. */
 export interface InstanceOptions {
   readonly world?: Partial<World>
-  readonly db?: DatabaseDeclaration<unknown>
+  readonly db?: DatabaseDeclaration
   readonly wrap?: (connection: Connection) => Connection
 }
 

@@ -51,6 +51,8 @@ function watchClaims(rig: SagaRig, untilClaimed: number): { total: number; perKe
   return peak
 }
 
+const isSmall = (line: string): boolean => line.includes('small')
+
 describe('the saga worker', { concurrency: 3 }, () => {
   for (const [concurrency, expected] of [
     [{ max: 3 }, { total: 3, perKey: 3 }],
@@ -77,7 +79,6 @@ describe('the saga worker', { concurrency: 3 }, () => {
     await rig.insert(declared, ...states(500, (index) => `big/${index}`))
     await rig.insert(declared, ...states(70, (index) => `small${index}/1`))
     const instance = await rig.addInstance([declared])
-    const isSmall = (line: string): boolean => line.includes('small')
     await eventually(async () => (await rig.lines('hotel')).filter(isSmall).length === 70)
     await instance.drain()
 

@@ -14,7 +14,7 @@ const hotel = contract('hotel', {
   count: query({ input: Item, output: z.number() }),
   approved: event({ payload: Item }),
 })
-const rooms = edge(hotel, { deadline: '3s' })
+const rooms = edge(hotel, { only: 'all', deadline: '3s' })
 const input = (): { item: string } => ({ item: 'a' })
 const id = (): string => 't1'
 const compensate = rooms.release

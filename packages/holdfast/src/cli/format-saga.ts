@@ -4,6 +4,7 @@
  */
 import { escapeText } from '../errors/index.ts'
 import type { SagaControl, SagaDetails, SagaSummary, StepRecord } from '../sagas/index.ts'
+import { formatTimestamp } from '../world/index.ts'
 import { plural } from './format.ts'
 import { paint } from './output.ts'
 
@@ -113,5 +114,5 @@ function describeProgress({ failures, dueAtMs, isInFlight }: StepRecord): string
 }
 
 function formatTime(epochMs: number): string {
-  return new Date(epochMs).toISOString().replace(/\.\d+Z$/, 'Z')
+  return formatTimestamp(epochMs).replace(/\.\d+Z$/, 'Z')
 }
