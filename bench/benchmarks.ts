@@ -5,11 +5,12 @@ import { growth } from './growth/bench.ts'
 import type { Benchmark } from './method/benchmark.ts'
 import { overload } from './overload/bench.ts'
 import { policy } from './policy/bench.ts'
+import { sagas } from './sagas/bench.ts'
 import { scale } from './scale/bench.ts'
 import { sim } from './sim/bench.ts'
 import { install, memory, startup } from './startup/bench.ts'
 
 /** The benchmarks by name, in the order in which `all` runs them. */
 export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
-  Object.entries({ policy, call, events, overload, scale, sim, startup, install, memory, growth }),
+  Object.entries({ policy, call, events, sagas, overload, scale, sim, startup, install, memory, growth }),
 )

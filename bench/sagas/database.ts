@@ -1,0 +1,44 @@
+/** Prepares and observes the database of a `sagas` subject, from outside the subject's process. */
+import { readFileSync } from 'node:fs'
+import type { Client } from 'pg'
+
+/** Copies the one saga that the engine has put to sleep. The copies have random IDs and wake at different times. */
+export async function addSleepingSagas(client: Client, count: number): Promise<void> {
+  const { rowCount } = await client.query(
+    `insert into hf.saga (name, id, status, key, definition, fingerprint, context, progress, token, wake_at)
+     select name, copy.id, status, key, definition, fingerprint, context, progress, token,
+       wake_at + n * interval '10 milliseconds'
+     from hf.saga, (select n, gen_random_uuid()::text as id from generate_series(1, $1) as n order by 2) as copy
+     where name = 'sleeping' and owner is null and not is_ready`,
+    [count],
+  )
+  if (rowCount !== count) throw new Error(`Expected ${count} sleeping sagas, but added ${rowCount}.`)
+  // Otherwise the server would do this work during a sample.
+  await client.query('vacuum analyze hf.saga')
+  await client.query('checkpoint')
+}
+
+/** Returns the number of rows that local steps have inserted since the last call. */
+export async function takeEffectCount(client: Client): Promise<number> {
+  return (await client.query('delete from effects')).rowCount ?? 0
+}
+
+/** Returns a counter of the transactions that have written, each of which waits for the disk. */
+export async function countCommits(client: Client): Promise<number> {
+  const { rows } = await client.query<{ id: string }>('select pg_current_xact_id()::text as id')
+  return Number(rows[0]?.id)
+}
+
+/** Returns the CPU time of the server's processes in microseconds, by process ID. It is empty except on Linux. */
+export async function readServerCpuUs(client: Client): Promise<ReadonlyMap<number, number>> {
+  const { rows } = await client.query<{ pid: number }>('select pid from pg_stat_activity')
+  const times = new Map<number, number>()
+  for (const { pid } of rows) {
+    try {
+      times.set(pid, Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'utf8'), 10) / 1_000)
+    } catch {
+      // The process has exited, or there is no /proc.
+    }
+  }
+  return times
+}

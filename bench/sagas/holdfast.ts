@@ -1,0 +1,117 @@
+/** The sagas in Holdfast. A command starts each one, without a network, because the peers have no network hop either. */
+import { z } from 'zod'
+import {
+  connectPostgres,
+  httpNetwork,
+  nodeWorld,
+} from '../../packages/holdfast/src/adapters/index.ts'
+import { createServiceHost } from '../../packages/holdfast/src/host/index.ts'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  saga,
+  service,
+  type SqlExecutor,
+  system,
+} from '../../packages/holdfast/src/model/index.ts'
+import { noMigrations, post } from '../method/services.ts'
+import type { Engine, EngineOptions } from './engine.ts'
+
+const Order = z.object({ id: z.string() })
+const Receipt = z.object({ receipt: z.string() })
+
+const provider = contract('provider', {
+  apply: command({ input: Order, output: Receipt, idempotencyKey: 'from-caller' }),
+  undo: compensation('apply'),
+})
+
+const start = command({ input: Order })
+const orders = contract('orders', { local: start, calls: start, sleeping: start })
+
+const toProvider = edge(provider, { only: ['apply', 'undo'], deadline: '5s' })
+
+const common = {
+  state: Order.extend({ receipt: z.string().optional() }),
+  id: ({ id }: { readonly id: string }) => id,
+}
+
+const insert =
+  (step: string) =>
+  async ({ tx, id }: { readonly tx: SqlExecutor; readonly id: string }): Promise<void> => {
+    await tx.query('insert into effects values ($1, $2)', [id, step])
+  }
+
+const call = {
+  input: ({ id }: { readonly id: string }) => ({ id }),
+  save: ({ output }: { readonly output: z.infer<typeof Receipt> }) => output,
+  compensate: toProvider.undo,
+}
+
+const local = saga(orders, noMigrations, {
+  ...common,
+  name: 'local',
+  steps: (steps) => steps.local('a', insert('a')).local('b', insert('b')).local('c', insert('c')),
+})
+
+const calls = saga(orders, noMigrations, {
+  ...common,
+  name: 'calls',
+  steps: (steps) =>
+    steps
+      .call('a', toProvider.apply, call)
+      .call('b', toProvider.apply, call)
+      .call('c', toProvider.apply, call),
+})
+
+const sleeping = saga(orders, noMigrations, {
+  ...common,
+  name: 'sleeping',
+  timeout: '48h',
+  steps: (steps) => steps.sleep('pause', '24h'),
+})
+
+const ordersService = service(orders, noMigrations, {
+  uses: [toProvider],
+  sagas: [local, calls, sleeping],
+  handlers: {
+    local: async ({ sagas, input }) => void (await sagas.start(local, input)),
+    calls: async ({ sagas, input }) => void (await sagas.start(calls, input)),
+    sleeping: async ({ sagas, input }) => void (await sagas.start(sleeping, input)),
+  },
+})
+
+/** It is only declared. The shared endpoint responds in its place. */
+const providerService = service(provider, noMigrations, {
+  handlers: { apply: () => ({ receipt: '' }), undo: () => {} },
+})
+
+/** Starts the service, and one saga that sleeps for a day. */
+export async function startHoldfast(options: EngineOptions): Promise<Engine> {
+  const onCompleted = new Map<string, () => void>()
+  const host = createServiceHost({
+    service: ordersService,
+    system: system('bench', { services: [ordersService, providerService] }),
+    world: nodeWorld(httpNetwork()),
+    connections: connectPostgres({ url: options.databaseUrl, poolSize: options.poolSize }),
+    migrations: [],
+    resolve: () => options.endpointOrigin,
+    onTelemetry(event) {
+      if (event.type === 'saga' && event.change === 'completed') onCompleted.get(event.id)?.()
+      // Failures distort the measurement, so they must be visible.
+      if (event.type === 'error' || (event.type === 'saga' && event.change === 'step-failed'))
+        console.error(event)
+    },
+  })
+  await host.start()
+  await post(host, '/orders/sleeping', { id: 'original' })
+  const run = (path: string) => async (id: string) => {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    onCompleted.set(id, resolve)
+    await post(host, path, { id })
+    await promise
+    onCompleted.delete(id)
+  }
+  return { local: run('/orders/local'), calls: run('/orders/calls') }
+}
